@@ -56,9 +56,9 @@ pub struct AgentConfig {
 
 impl fmt::Debug for AgentConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = f.debug_struct("AgentConfig");
-        shown.field("node", &self.node).field("data_dir", &self.data_dir).field("control_addresses", &self.control_addresses);
-        shown.finish_non_exhaustive()
+        let mut debug = f.debug_struct("AgentConfig");
+        debug.field("node", &self.node).field("data_dir", &self.data_dir).field("control_addresses", &self.control_addresses);
+        debug.finish_non_exhaustive()
     }
 }
 

@@ -55,23 +55,24 @@ impl DrainOnStop {
             tracing::warn!(error = reply.error, "drain request not confirmed, retrying");
             return;
         }
-        let said = if reply.refused.is_empty() { DrainReply::Remaining(reply.left) } else { DrainReply::Rejected(reply.refused) };
-        self.reply.send_modify(|(now, count)| (*now, *count) = (said, *count + 1));
+        let drain_reply =
+            if reply.refused.is_empty() { DrainReply::Remaining(reply.left) } else { DrainReply::Rejected(reply.refused) };
+        self.reply.send_modify(|(now, count)| (*now, *count) = (drain_reply, *count + 1));
     }
 
     /// Drains the node. Returns when it is empty, when the drain is rejected, or after `within` and the extra time.
     pub(crate) async fn drain(&self, within: Duration) {
-        let (silence, grace) = self.timeouts;
+        let (reply_timeout, grace) = self.timeouts;
         let deadline = Instant::now() + within + grace;
         self.drain_timeout.send_replace(Some(within));
-        let mut said = self.reply.subscribe();
-        let mut told = None;
+        let mut replies = self.reply.subscribe();
+        let mut last_logged = None;
         loop {
-            let patience = deadline.min(Instant::now() + silence);
-            match timeout_at(patience, said.changed()).await {
+            let reply_deadline = deadline.min(Instant::now() + reply_timeout);
+            match timeout_at(reply_deadline, replies.changed()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return,
-                Err(_) if patience == deadline => {
+                Err(_) if reply_deadline == deadline => {
                     tracing::warn!(?within, "drain timed out; the remaining instances keep running");
                     return;
                 }
@@ -80,19 +81,19 @@ impl DrainOnStop {
                     return;
                 }
             }
-            let now = said.borrow_and_update().0.clone();
+            let now = replies.borrow_and_update().0.clone();
             match now {
                 DrainReply::Remaining(0) => {
                     tracing::info!("node drained");
                     return;
                 }
-                DrainReply::Rejected(why) => {
-                    tracing::warn!(why, "drain rejected; instances keep running");
+                DrainReply::Rejected(reason) => {
+                    tracing::warn!(why = reason, "drain rejected; instances keep running");
                     return;
                 }
-                DrainReply::Remaining(left) if told != Some(left) => {
+                DrainReply::Remaining(left) if last_logged != Some(left) => {
                     tracing::info!(left, "draining the node");
-                    told = Some(left);
+                    last_logged = Some(left);
                 }
                 DrainReply::Remaining(_) | DrainReply::Pending => {}
             }

@@ -83,7 +83,7 @@ impl Instances {
         let mut state = self.state();
         let other = state.epoch.replace(epoch).is_some_and(|before| before != epoch);
         for known in state.entries.values() {
-            known.mailbox.put(|news| news.epoch_changed = Some(other || news.epoch_changed == Some(true)));
+            known.mailbox.put(|update| update.epoch_changed = Some(other || update.epoch_changed == Some(true)));
         }
     }
 
@@ -94,12 +94,12 @@ impl Instances {
             self.apply_assignment(&mut state, assignment);
         }
         state.complete |= assigned.complete;
-        let gone: Vec<_> = if assigned.complete {
+        let unassigned: Vec<_> = if assigned.complete {
             state.entries.keys().filter(|instance| !assigned.listed.contains(instance)).copied().collect()
         } else {
             assigned.removed
         };
-        for instance in gone {
+        for instance in unassigned {
             unassign(&mut state, instance, assigned.revision);
         }
     }
@@ -120,23 +120,23 @@ impl Instances {
                 known.revision.get_or_insert(revision);
                 known.needs_contact |= matches!(&desired, Desired::Assigned(a) if a.spec.stop_on_disconnect.is_some());
                 known.desired = desired.clone();
-                known.mailbox.put(|news| news.desired = Some(desired));
+                known.mailbox.put(|update| update.desired = Some(desired));
             }
-            Err(distrust) => tracing::error!(instance = short_id(instance), %distrust, "rejected an assignment"),
+            Err(rejection) => tracing::error!(instance = short_id(instance), distrust = %rejection, "rejected an assignment"),
         }
     }
 
     /// Forwards the answer to a claim.
     pub(crate) fn claim_answered(&self, instance: InstanceId, answer: ClaimAnswer) {
         if let Some(known) = self.state().entries.get(&instance) {
-            known.mailbox.put(|news| news.claim = Some(answer));
+            known.mailbox.put(|update| update.claim = Some(answer));
         }
     }
 
     /// Forwards the confirmation that the report of `state` is committed.
     pub(crate) fn report_committed(&self, instance: InstanceId, state: InstanceState) {
         if let Some(known) = self.state().entries.get(&instance) {
-            known.mailbox.put(|news| news.acknowledged = news.acknowledged.max(Some(state)));
+            known.mailbox.put(|update| update.acknowledged = update.acknowledged.max(Some(state)));
         }
     }
 
@@ -146,12 +146,12 @@ impl Instances {
         match hint {
             Hint::Instance(instance) => {
                 if let Some(known) = state.entries.get(&instance) {
-                    known.mailbox.put(|news| news.inspect = true);
+                    known.mailbox.put(|update| update.inspect = true);
                 }
             }
             Hint::Everything => {
                 for known in state.entries.values().filter(|known| known.mailbox.runtime().is_none_or(|has| has == kind)) {
-                    known.mailbox.put(|news| (news.inspect, news.recovered) = (true, true));
+                    known.mailbox.put(|update| (update.inspect, update.recovered) = (true, true));
                 }
             }
         }
@@ -171,7 +171,7 @@ impl Instances {
                 known.mailbox.set_runtime(found.runtime);
                 if complete {
                     known.desired = Desired::Unassigned;
-                    known.mailbox.put(|news| news.desired = Some(Desired::Unassigned));
+                    known.mailbox.put(|update| update.desired = Some(Desired::Unassigned));
                 }
             }
         }
@@ -188,8 +188,8 @@ impl Instances {
         let state = self.state();
         let scales = |(id, known): (&InstanceId, &InstanceEntry)| {
             let Desired::Assigned(assignment) = &known.desired else { return None };
-            let wanted = assignment.goal == Goal::Run && assignment.spec.autoscale.is_some();
-            wanted.then(|| self.context.runtime(assignment.spec.runtime).map(|runtime| (*id, runtime))).flatten()
+            let is_autoscaled = assignment.goal == Goal::Run && assignment.spec.autoscale.is_some();
+            is_autoscaled.then(|| self.context.runtime(assignment.spec.runtime).map(|runtime| (*id, runtime))).flatten()
         };
         state.entries.iter().filter_map(scales).collect()
     }
@@ -256,7 +256,7 @@ fn unassign(state: &mut State, instance: InstanceId, revision: Revision) {
     }
     if known.desired != Desired::Unassigned {
         known.desired = Desired::Unassigned;
-        known.mailbox.put(|news| news.desired = Some(Desired::Unassigned));
+        known.mailbox.put(|update| update.desired = Some(Desired::Unassigned));
     }
 }
 
@@ -264,10 +264,11 @@ fn unassign(state: &mut State, instance: InstanceId, revision: Revision) {
 fn remove_if_idle(all: &Weak<Instances>, instance: InstanceId) -> bool {
     let Some(all) = all.upgrade() else { return true };
     let mut state = all.state();
-    let over = state.entries.get(&instance).is_none_or(|known| known.mailbox.is_empty() && known.desired == Desired::Unassigned);
-    if over {
+    let is_idle =
+        state.entries.get(&instance).is_none_or(|known| known.mailbox.is_empty() && known.desired == Desired::Unassigned);
+    if is_idle {
         state.entries.remove(&instance);
         all.context.stats.forget(instance);
     }
-    over
+    is_idle
 }

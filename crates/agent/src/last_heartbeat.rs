@@ -49,10 +49,10 @@ impl LastHeartbeat {
     /// Loads the last heartbeat from `dir`. Without a saved value of this boot, the time starts now.
     pub(crate) fn open(dir: &Path, host_boot: &str, now: SinceBoot) -> Self {
         let path = dir.join("contact");
-        let kept = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice::<SavedHeartbeat>(&bytes).ok());
+        let saved = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice::<SavedHeartbeat>(&bytes).ok());
         // Instances do not survive a boot of the host, so the saved value does not apply to them.
-        let kept = kept.filter(|kept| kept.host_boot == host_boot).map(|kept| Duration::from_millis(kept.heard_ms));
-        let last = HeartbeatTimes { answered: kept.map_or(now, |kept| kept.min(now)), saved: kept };
+        let saved = saved.filter(|saved| saved.host_boot == host_boot).map(|saved| Duration::from_millis(saved.heard_ms));
+        let last = HeartbeatTimes { answered: saved.map_or(now, |saved| saved.min(now)), saved };
         Self { path, host_boot: host_boot.to_owned(), times: Mutex::new(last) }
     }
 
@@ -64,22 +64,22 @@ impl LastHeartbeat {
 
     /// Time since the last answered heartbeat.
     pub(crate) fn age(&self, now: SinceBoot) -> Span {
-        let silence = now.saturating_sub(self.lock().answered);
-        Span(u64::try_from(silence.as_millis()).unwrap_or(u64::MAX))
+        let elapsed = now.saturating_sub(self.lock().answered);
+        Span(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX))
     }
 
     /// Saves the last heartbeat for the next run of the agent. No fsync: after a crash of the host, the value is not used.
     pub(crate) fn save(&self) -> io::Result<()> {
-        let HeartbeatTimes { answered: heard, saved: kept } = *self.lock();
-        if kept.is_some_and(|kept| heard < kept + SAVE_INTERVAL) {
+        let HeartbeatTimes { answered, saved } = *self.lock();
+        if saved.is_some_and(|saved| answered < saved + SAVE_INTERVAL) {
             return Ok(());
         }
-        let heard_ms = u64::try_from(heard.as_millis()).unwrap_or(u64::MAX);
-        let bytes = serde_json::to_vec(&SavedHeartbeat { host_boot: self.host_boot.clone(), heard_ms })?;
+        let answered_ms = u64::try_from(answered.as_millis()).unwrap_or(u64::MAX);
+        let bytes = serde_json::to_vec(&SavedHeartbeat { host_boot: self.host_boot.clone(), heard_ms: answered_ms })?;
         let new = self.path.with_extension("new");
         fs::write(&new, bytes)?;
         fs::rename(&new, &self.path)?;
-        self.lock().saved = Some(heard);
+        self.lock().saved = Some(answered);
         Ok(())
     }
 

@@ -90,8 +90,8 @@ impl Mailbox {
     /// Waits for the next update.
     pub(crate) async fn next(&self) -> InstanceUpdate {
         loop {
-            if let Some(news) = self.take() {
-                return news;
+            if let Some(update) = self.take() {
+                return update;
             }
             self.changed.notified().await;
         }

@@ -104,16 +104,16 @@ impl Sessions {
                 None => (false, SessionEnd::Disconnected("no address of a control node is known".into())),
             };
             self.connection.send_modify(|connection| connection.control_node = None);
-            let why = match end {
-                SessionEnd::NodeRemoved(why) => return why,
-                SessionEnd::Disconnected(why) => why,
+            let reason = match end {
+                SessionEnd::NodeRemoved(reason) => return reason,
+                SessionEnd::Disconnected(reason) => reason,
             };
             failures = if welcomed { 1 } else { failures + 1 };
             let delay = backoff(failures, (REDIAL_FIRST, self.config.timing.max_reconnect_delay));
             if welcomed || failures % 20 == 1 {
-                tracing::warn!(why, failures, "not connected to a control node; instances keep running");
+                tracing::warn!(why = reason, failures, "not connected to a control node; instances keep running");
             } else {
-                tracing::debug!(why, failures, "not connected to a control node");
+                tracing::debug!(why = reason, failures, "not connected to a control node");
             }
             tokio::time::sleep(delay).await;
         }
@@ -143,7 +143,7 @@ impl Sessions {
 
     /// Connects, sends the hello message and waits for the welcome message.
     async fn open(&mut self, address: &str) -> Result<OpenSession, SessionEnd> {
-        let lost = |what: &str, why: String| SessionEnd::Disconnected(format!("{address}: {what}: {why}"));
+        let lost = |what: &str, reason: String| SessionEnd::Disconnected(format!("{address}: {what}: {reason}"));
         let timing = self.config.timing;
         let channel = timeout(timing.connect_timeout, self.config.connector.connect(address))
             .await
@@ -169,7 +169,7 @@ impl Sessions {
             .map_err(|status| lost("hello", format!("{}: {}", status.code(), status.message())))?;
         match first {
             Some(control_message::Message::Welcome(welcome)) => {
-                self.incarnation.accept(ClusterIncarnation(welcome.generation)).map_err(|why| lost("rejected", why))?;
+                self.incarnation.accept(ClusterIncarnation(welcome.generation)).map_err(|reason| lost("rejected", reason))?;
                 let connector = Arc::clone(&self.config.connector);
                 Ok(OpenSession { inbound, outgoing, logs, welcome, connector })
             }

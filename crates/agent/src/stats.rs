@@ -54,10 +54,10 @@ impl Sampler {
 /// Processor load between two measurements, in thousandths of a processor. None when the interval is too short or too long, or
 /// when the process has changed.
 fn rate(earlier: &InstanceStats, later: &InstanceStats) -> Option<u64> {
-    let apart = later.at.since(earlier.at).0;
+    let interval = later.at.since(earlier.at).0;
     let used = later.cpu_time_us.checked_sub(earlier.cpu_time_us)?;
     // CPU microseconds divided by elapsed milliseconds are thousandths of a processor.
-    (SAMPLE_INTERVAL.as_millis() as u64 * 9 / 10..=MAX_SAMPLE_AGE_MS).contains(&apart).then(|| used / apart)
+    (SAMPLE_INTERVAL.as_millis() as u64 * 9 / 10..=MAX_SAMPLE_AGE_MS).contains(&interval).then(|| used / interval)
 }
 
 #[cfg(test)]

@@ -191,8 +191,9 @@ fn started(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         Observed::Exited { .. } => facts.record_observed(record, observed),
         Observed::Absent | Observed::Created => facts.record_vanished(record),
         Observed::Running { .. } => {
-            let told = facts.wait_until_stable(record).or_else(|| facts.report(record)).or_else(|| facts.health_report(record));
-            told.unwrap_or(match facts.goal() {
+            let report_step =
+                facts.wait_until_stable(record).or_else(|| facts.report(record)).or_else(|| facts.health_report(record));
+            report_step.unwrap_or(match facts.goal() {
                 Goal::Run => facts.check_contact(record),
                 Goal::Stop | Goal::Remove => facts.stop_after_delay(record.stop_grace),
             })

@@ -77,8 +77,8 @@ impl InstanceTask {
     /// Runs until the instance and its record are removed. `finish` returns false when new updates have arrived.
     pub(crate) async fn run(mut self, finish: impl Fn() -> bool) {
         loop {
-            if let Some(news) = self.mailbox.take() {
-                self.apply_update(news);
+            if let Some(update) = self.mailbox.take() {
+                self.apply_update(update);
             }
             self.update_prober();
             let step = self.next();
@@ -125,12 +125,12 @@ impl InstanceTask {
 
     /// Health checks run from the first sight of the process until it exits or has to stop.
     fn update_prober(&mut self) {
-        let wanted = match &self.desired {
+        let to_probe = match &self.desired {
             Desired::Assigned(assignment) if assignment.goal == Goal::Run => Some(&assignment.spec),
             _ => None,
         };
         let runs = self.record.as_ref().filter(|record| record.phase == Phase::Started);
-        let Some((spec, record)) = wanted.filter(|spec| !spec.health_checks.is_empty()).zip(runs) else {
+        let Some((spec, record)) = to_probe.filter(|spec| !spec.health_checks.is_empty()).zip(runs) else {
             self.prober = None;
             return;
         };
@@ -145,15 +145,15 @@ impl InstanceTask {
         }
     }
 
-    fn apply_update(&mut self, news: InstanceUpdate) {
-        if let Some(desired) = news.desired {
+    fn apply_update(&mut self, update: InstanceUpdate) {
+        if let Some(desired) = update.desired {
             self.desired = desired;
             self.remember_runtime();
             if matches!(&self.desired, Desired::Assigned(assignment) if assignment.goal > Goal::Run) {
                 self.run_state.stop_requested_at.get_or_insert_with(|| since_boot().into());
             }
         }
-        match news.claim {
+        match update.claim {
             Some(ClaimAnswer::Granted(granted)) => {
                 self.grant = granted;
                 self.run_state.claim = Claim::Granted;
@@ -164,15 +164,15 @@ impl InstanceTask {
             }
             None => {}
         }
-        match (&self.run_state.claim, news.epoch_changed) {
+        match (&self.run_state.claim, update.epoch_changed) {
             (Claim::Rejected(_), Some(_)) | (Claim::Granted | Claim::Unusable(_), Some(true)) => {
                 self.run_state.claim = Claim::None;
             }
             _ => {}
         }
-        self.run_state.committed_state = self.run_state.committed_state.max(news.acknowledged);
-        self.run_state.health = news.health.or(self.run_state.health.take());
-        if news.inspect {
+        self.run_state.committed_state = self.run_state.committed_state.max(update.acknowledged);
+        self.run_state.health = update.health.or(self.run_state.health.take());
+        if update.inspect {
             self.observed = None;
             if let Some(prober) = &self.prober {
                 prober.probe_now();
@@ -228,8 +228,8 @@ impl InstanceTask {
             Step::Prepare => self.prepare().await?,
             Step::Start => self.start().await?,
             Step::Stop(grace) => {
-                let cut_off = self.record.as_ref().is_some_and(|record| record.cut_off);
-                tracing::info!(instance = short_id(self.instance), %grace, cut_off, "stopping");
+                let disconnected = self.record.as_ref().is_some_and(|record| record.cut_off);
+                tracing::info!(instance = short_id(self.instance), %grace, cut_off = disconnected, "stopping");
                 self.observed = None;
                 self.runtime()?.stop(self.instance, grace).await?;
             }
@@ -299,12 +299,12 @@ impl InstanceTask {
             runtime.prepare(&workload).await
         });
         let mut slow = Box::pin(tokio::time::sleep(SLOW_PREPARE));
-        let mut told = false;
+        let mut reported = false;
         let result = loop {
             tokio::select! {
                 result = &mut preparing => break result,
-                () = &mut slow, if !told => {
-                    told = true;
+                () = &mut slow, if !reported => {
+                    reported = true;
                     self.report_preparing();
                 }
                 news = mailbox.next() => {
@@ -419,10 +419,10 @@ impl InstanceTask {
             tracing::debug!(instance, step, times, delay_ms, %problem, "step failed again");
         }
         let deadline = tokio::time::Instant::now() + delay;
-        while let Ok(news) = tokio::time::timeout_at(deadline, self.mailbox.next()).await {
-            let worth_it = news.desired.is_some() || news.recovered;
-            self.apply_update(news);
-            if worth_it {
+        while let Ok(update) = tokio::time::timeout_at(deadline, self.mailbox.next()).await {
+            let should_retry = update.desired.is_some() || update.recovered;
+            self.apply_update(update);
+            if should_retry {
                 return;
             }
         }

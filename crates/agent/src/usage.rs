@@ -44,8 +44,8 @@ pub(crate) async fn measure_periodically(context: Arc<Context>, instances: Arc<I
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let wanted = stream::iter(instances.autoscaled());
-        wanted.for_each_concurrent(MAX_CONCURRENT, |(instance, runtime)| measure(&context, instance, runtime)).await;
+        let autoscaled = stream::iter(instances.autoscaled());
+        autoscaled.for_each_concurrent(MAX_CONCURRENT, |(instance, runtime)| measure(&context, instance, runtime)).await;
     }
 }
 

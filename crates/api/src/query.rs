@@ -229,10 +229,10 @@ impl ExecQuery {
     }
 }
 
-fn parse_bounded<T: TryFrom<u32>>(key: &str, value: &str, most: u32) -> Result<T, QueryError> {
+fn parse_bounded<T: TryFrom<u32>>(key: &str, value: &str, limit: u32) -> Result<T, QueryError> {
     let number: u32 = parse_value(key, value)?;
-    let fits = (1..=most).contains(&number).then(|| T::try_from(number).ok()).flatten();
-    fits.ok_or_else(|| QueryError { key: key.to_owned(), reason: format!("{number} is not between 1 and {most}") })
+    let fits = (1..=limit).contains(&number).then(|| T::try_from(number).ok()).flatten();
+    fits.ok_or_else(|| QueryError { key: key.to_owned(), reason: format!("{number} is not between 1 and {limit}") })
 }
 
 impl HealthCheckQuery {
@@ -296,8 +296,8 @@ pub fn value(query: &str, name: &str) -> Option<String> {
 
 /// The values of all `namespace` and `namespace[]` keys. An empty list does not filter.
 pub fn namespaces(query: &str) -> Vec<String> {
-    let wanted = form_urlencoded::parse(query.as_bytes()).filter(|(key, _)| key.trim_end_matches("[]") == "namespace");
-    wanted.map(|(_, value)| value.into_owned()).collect()
+    let requested = form_urlencoded::parse(query.as_bytes()).filter(|(key, _)| key.trim_end_matches("[]") == "namespace");
+    requested.map(|(_, value)| value.into_owned()).collect()
 }
 
 /// True for `?consistency=stale`: the control node reads its local state, regardless of its age.

@@ -32,9 +32,9 @@ pub fn seal(key: &SecretKey, state: &State, spec: &DeploymentSpec, password: &st
 /// Returns a password, encrypted with the current data key.
 pub(crate) fn rekey(key: &SecretKey, state: &State, id: DeploymentId, digest: &[u8; 32]) -> Result<Vec<u8>, SealError> {
     let spec = &state.deployment(id).ok_or(SealError::Open)?.spec;
-    let kept = state.registry_password(id, digest, state.current_key_id()).ok_or(SealError::Open)?;
+    let stored = state.registry_password(id, digest, state.current_key_id()).ok_or(SealError::Open)?;
     let context = context(&spec.namespace, &spec.name);
-    let clear = keyring::open(key, state, kept.key, &context, &kept.sealed)?;
+    let clear = keyring::open(key, state, stored.key, &context, &stored.sealed)?;
     Ok(keyring::seal(key, state, &context, &clear)?.1)
 }
 
@@ -55,20 +55,20 @@ pub fn login(key: &SecretKey, state: &State, deployment: &Deployment) -> Result<
 
 fn manifest_password(key: &SecretKey, state: &State, deployment: &Deployment) -> Result<String, String> {
     let (namespace, name) = (&deployment.spec.namespace, &deployment.spec.name);
-    let fault = |why: &str| format!("config.password of deployment '{namespace}/{name}' {why}: apply its manifest again");
-    let kept = deployment.registry_password.as_ref().ok_or_else(|| fault("is not stored"))?;
+    let fault = |reason: &str| format!("config.password of deployment '{namespace}/{name}' {reason}: apply its manifest again");
+    let stored = deployment.registry_password.as_ref().ok_or_else(|| fault("is not stored"))?;
     let clear =
-        keyring::open(key, state, kept.key, &context(namespace, name), &kept.sealed).map_err(|_| fault("is unreadable"))?;
+        keyring::open(key, state, stored.key, &context(namespace, name), &stored.sealed).map_err(|_| fault("is unreadable"))?;
     String::from_utf8(clear.to_vec()).map_err(|_| fault("is not text"))
 }
 
 fn secret_login(key: &SecretKey, state: &State, spec: &DeploymentSpec, name: &str) -> Result<RegistryLogin, String> {
     let field = "config.image_pull_secret";
-    let clear = secrets::open_variable(key, state, &spec.namespace, name).map_err(|why| format!("{field}: {why}"))?;
+    let clear = secrets::open_variable(key, state, &spec.namespace, name).map_err(|reason| format!("{field}: {reason}"))?;
     let registry = spec.config.server.clone().unwrap_or_else(|| registry_of(&spec.image).to_owned());
-    let (username, password) = credentials(&clear, &registry, repository_of(&spec.image)).map_err(|why| {
+    let (username, password) = credentials(&clear, &registry, repository_of(&spec.image)).map_err(|reason| {
         format!(
-            "{field}: secret '{name}' in namespace '{}' {why}: set a new value with `ring secret create {name} -n {}`, \
+            "{field}: secret '{name}' in namespace '{}' {reason}: set a new value with `ring secret create {name} -n {}`, \
              either {{\"username\": …, \"password\": …}} or a Docker config.json",
             spec.namespace, spec.namespace
         )
@@ -109,7 +109,7 @@ fn credentials(value: &str, registry: &str, repository: &str) -> Result<(String,
     let Some((_, entry)) = fitting.max_by_key(|(length, _)| *length) else {
         return Err(format!("has no entry for registry '{registry}'"));
     };
-    entry_credentials(entry).map_err(|why| format!("{why} for registry '{registry}'"))
+    entry_credentials(entry).map_err(|reason| format!("{reason} for registry '{registry}'"))
 }
 
 fn username_password(value: &Value) -> Option<(String, String)> {
@@ -120,12 +120,12 @@ fn username_password(value: &Value) -> Option<(String, String)> {
 /// Returns the length of the path that a key of `auths` covers. None means that the key belongs to another registry or path.
 fn match_length(key: &str, registry: &str, repository: &str) -> Option<usize> {
     let (host, path) = split(key);
-    let (wanted, _) = split(registry);
+    let (registry_host, _) = split(registry);
     let path = path.trim_matches('/');
     // This path is the version of the registry API and not a part of image names.
     let path = if matches!(path, "v1" | "v2") { "" } else { path };
     let covers = path.is_empty() || repository == path || repository.strip_prefix(path).is_some_and(|rest| rest.starts_with('/'));
-    (host == wanted && covers).then_some(path.len())
+    (host == registry_host && covers).then_some(path.len())
 }
 
 /// Splits the address of a registry into host and path, and ignores a scheme.

@@ -115,8 +115,8 @@ pub(crate) async fn refresh(context: &Context) {
     let path = context.paths.credentials();
     let Ok(target) = context.target() else { return };
     let Ok(named) = target.parse_hosts() else { return };
-    let list = |kept: &Credentials| kept.get(&target.context).map(|credential| credential.control_nodes.clone());
-    let Ok(Some(before)) = Credentials::load(&path).map(|kept| list(&kept)) else { return };
+    let list = |credentials: &Credentials| credentials.get(&target.context).map(|credential| credential.control_nodes.clone());
+    let Ok(Some(before)) = Credentials::load(&path).map(|credentials| list(&credentials)) else { return };
     // With `RING_HOST`, commands use only the given hosts.
     let is_due = |nodes: &ControlNodes| !nodes.is_valid_for(&named) || now() - REFRESH_AFTER > nodes.asked_at;
     if !before.as_ref().is_none_or(is_due) || has_env_hosts() {
@@ -128,11 +128,11 @@ pub(crate) async fn refresh(context: &Context) {
     let nothing = || ControlNodes { named: named.to_string(), urls: Vec::new(), authority: None, asked_at: now() };
     let nodes = found.or(unchanged).unwrap_or_else(nothing);
     // Another command may have changed the file in the meantime.
-    if let Ok(mut kept) = Credentials::load(&path)
-        && let Some(credential) = kept.get(&target.context).cloned()
+    if let Ok(mut credentials) = Credentials::load(&path)
+        && let Some(credential) = credentials.get(&target.context).cloned()
     {
-        kept.set(&target.context, crate::config::Credential { control_nodes: Some(nodes), ..credential });
-        let _ = kept.save(&path);
+        credentials.set(&target.context, crate::config::Credential { control_nodes: Some(nodes), ..credential });
+        let _ = credentials.save(&path);
     }
 }
 

@@ -73,34 +73,34 @@ pub(crate) use named;
 const MIN_PREFIX: usize = 4;
 
 /// Finds an object by its id, full name, id prefix or short name, in this order.
-pub(crate) fn resolve<'a, T: Named>(items: &'a [T], wanted: &str) -> Result<&'a T, CliError> {
-    let lower = wanted.to_lowercase();
+pub(crate) fn resolve<'a, T: Named>(items: &'a [T], reference: &str) -> Result<&'a T, CliError> {
+    let lower = reference.to_lowercase();
     let by_id = |item: &&T| item.id() == lower;
-    let by_name = |item: &&T| item.full_name() == wanted;
-    let by_prefix = |item: &&T| wanted.len() >= MIN_PREFIX && item.id().starts_with(&lower);
-    let by_short = |item: &&T| item.short_name() == Some(wanted);
-    let ways: [&dyn Fn(&&T) -> bool; 4] = [&by_id, &by_name, &by_prefix, &by_short];
-    for way in ways {
-        let found: Vec<&T> = items.iter().filter(way).collect();
+    let by_name = |item: &&T| item.full_name() == reference;
+    let by_prefix = |item: &&T| reference.len() >= MIN_PREFIX && item.id().starts_with(&lower);
+    let by_short = |item: &&T| item.short_name() == Some(reference);
+    let matchers: [&dyn Fn(&&T) -> bool; 4] = [&by_id, &by_name, &by_prefix, &by_short];
+    for matcher in matchers {
+        let found: Vec<&T> = items.iter().filter(matcher).collect();
         if let Some(one) = single_match(&found) {
             return Ok(one);
         }
         if !found.is_empty() {
             let matches = found.iter().map(|item| format!("{}  {}", item.id(), item.full_name())).collect();
-            return Err(CliError::Ambiguous { kind: T::KIND, wanted: wanted.to_owned(), matches });
+            return Err(CliError::Ambiguous { kind: T::KIND, wanted: reference.to_owned(), matches });
         }
     }
-    Err(CliError::NotFound { kind: T::KIND, wanted: wanted.to_owned(), near: suggest_name(items, wanted) })
+    Err(CliError::NotFound { kind: T::KIND, wanted: reference.to_owned(), near: suggest_name(items, reference) })
 }
 
 /// The closest existing name.
-pub(crate) fn suggest_name<T: Named>(items: &[T], wanted: &str) -> Option<String> {
-    if !wanted.contains('/')
-        && let Some(short) = closest_name(wanted, items.iter().filter_map(T::short_name))
+pub(crate) fn suggest_name<T: Named>(items: &[T], requested: &str) -> Option<String> {
+    if !requested.contains('/')
+        && let Some(short) = closest_name(requested, items.iter().filter_map(T::short_name))
     {
         return Some(short);
     }
-    closest_name(wanted, items.iter().map(T::full_name))
+    closest_name(requested, items.iter().map(T::full_name))
 }
 
 fn single_match<'a, T: Named>(found: &[&'a T]) -> Option<&'a T> {

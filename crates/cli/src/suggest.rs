@@ -1,9 +1,9 @@
 //! Suggestions for unknown names.
 
 /// Returns the closest of `names` if it is similar enough. A name that differs only in its namespace always is.
-pub(crate) fn closest_name<S: AsRef<str>>(wanted: &str, names: impl IntoIterator<Item = S>) -> Option<String> {
-    let lower = wanted.to_lowercase();
-    let most = (lower.chars().count() / 3).max(1);
+pub(crate) fn closest_name<S: AsRef<str>>(requested: &str, names: impl IntoIterator<Item = S>) -> Option<String> {
+    let lower = requested.to_lowercase();
+    let limit = (lower.chars().count() / 3).max(1);
     let last = |name: &str| name.rsplit('/').next().unwrap_or(name).to_owned();
     let distance = |name: &str| {
         let name = name.to_lowercase();
@@ -13,7 +13,7 @@ pub(crate) fn closest_name<S: AsRef<str>>(wanted: &str, names: impl IntoIterator
         strsim::damerau_levenshtein(&lower, &name)
     };
     let scored = names.into_iter().map(|name| (distance(name.as_ref()), name.as_ref().to_owned()));
-    scored.filter(|(distance, _)| *distance <= most).min().map(|(_, name)| name)
+    scored.filter(|(distance, _)| *distance <= limit).min().map(|(_, name)| name)
 }
 
 #[cfg(test)]

@@ -27,9 +27,9 @@ pub(crate) fn decode(bytes: Vec<u8>) -> Result<String, String> {
 /// The position of the first invalid byte.
 pub(crate) fn decode_utf8(bytes: Vec<u8>) -> Result<String, String> {
     String::from_utf8(bytes).map_err(|error| {
-        let good = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        let line = good.split(|byte| *byte == b'\n').count();
-        format!("byte {} (line {line}) is not UTF-8: save it as UTF-8", good.len() + 1)
+        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+        let line = valid.split(|byte| *byte == b'\n').count();
+        format!("byte {} (line {line}) is not UTF-8: save it as UTF-8", valid.len() + 1)
     })
 }
 

@@ -35,8 +35,8 @@ impl ConfigRestart {
         }
         for id in outdated_workers(&state) {
             let rollout_deadline = Some(self.options.rollout_deadline);
-            let succession = ReplaceDeployment { id, successor: DeploymentId(Uuid::now_v7()), rollout_deadline };
-            let committed = cluster.propose(Command::RestartDeployment(succession)).await?;
+            let replacement = ReplaceDeployment { id, successor: DeploymentId(Uuid::now_v7()), rollout_deadline };
+            let committed = cluster.propose(Command::RestartDeployment(replacement)).await?;
             if let Reply::Refused(refusal) = committed.reply {
                 tracing::debug!(%id, %refusal.message, "cannot restart the deployment for a changed config");
             } else {

@@ -55,10 +55,10 @@ impl DataKeyRotation {
                     bytes += sealed.len();
                     values.push(RekeyedValue { value, sealed });
                 }
-                Err(why) => {
+                Err(reason) => {
                     tracing::error!(
                         ?value,
-                        "cannot decrypt a stored value: {why}; the key rotation waits until the value is replaced or deleted"
+                        "cannot decrypt a stored value: {reason}; the key rotation waits until the value is replaced or deleted"
                     );
                     damaged.insert(value);
                 }
@@ -99,8 +99,8 @@ impl<C: Cluster> Controller<C> for DataKeyRotation {
         let (mut damaged, mut since, mut last) = (BTreeSet::new(), Instant::now(), KeyId(0));
         loop {
             let state = cluster.local();
-            let under_way = state.current_data_key().filter(|key| !key.settled).map(|key| key.id);
-            let Some(key) = under_way else {
+            let in_progress = state.current_data_key().filter(|key| !key.settled).map(|key| key.id);
+            let Some(key) = in_progress else {
                 sleep(CHECK_INTERVAL).await;
                 continue;
             };

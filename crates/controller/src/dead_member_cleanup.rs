@@ -30,18 +30,19 @@ impl DeadMemberCleanup {
 
     async fn check<C: Cluster>(&self, cluster: &C, leading_for: Duration) {
         let status = cluster.members();
-        let Some((id, name, silent)) = longest_silent(&status, leading_for).filter(|(_, _, silent)| *silent >= self.timeout)
+        let Some((id, name, contact_age)) =
+            longest_silent(&status, leading_for).filter(|(_, _, contact_age)| *contact_age >= self.timeout)
         else {
             return;
         };
-        let silent = Span::seconds(silent.as_secs());
+        let contact_age = Span::seconds(contact_age.as_secs());
         match cluster.remove_member(id).await {
             Ok(()) => {
-                tracing::warn!("control node {id} ({name}) has not answered for {silent}; removed it from the cluster");
+                tracing::warn!("control node {id} ({name}) has not answered for {contact_age}; removed it from the cluster");
             }
             Err(MemberError::Shutdown) => return,
             Err(error) => {
-                tracing::warn!("control node {id} ({name}) has not answered for {silent}, but cannot be removed: {error}");
+                tracing::warn!("control node {id} ({name}) has not answered for {contact_age}, but cannot be removed: {error}");
                 return;
             }
         }
@@ -56,8 +57,8 @@ impl DeadMemberCleanup {
 fn longest_silent(status: &StoreStatus, leading_for: Duration) -> Option<(MemberId, String, Duration)> {
     let others = status.peers.iter().filter(|peer| peer.voter && peer.id != status.id);
     // The silence of a voter counts at most since the election of this leader.
-    let silent = others.map(|peer| (peer.id, peer.name.clone(), peer.last_ack.unwrap_or(leading_for).min(leading_for)));
-    silent.max_by_key(|(id, _, silent)| (*silent, std::cmp::Reverse(*id)))
+    let contact_age = others.map(|peer| (peer.id, peer.name.clone(), peer.last_ack.unwrap_or(leading_for).min(leading_for)));
+    contact_age.max_by_key(|(id, _, contact_age)| (*contact_age, std::cmp::Reverse(*id)))
 }
 
 /// Builds the removal command with its entry for the audit log.
@@ -69,10 +70,10 @@ fn removal_command(id: MemberId, by: String) -> Command {
 #[async_trait]
 impl<C: Cluster> Controller<C> for DeadMemberCleanup {
     async fn run(self, cluster: C) {
-        let (begun, pause) = (Instant::now(), (self.timeout / CHECKS_PER_TIMEOUT).clamp(MIN_INTERVAL, MAX_INTERVAL));
+        let (started_at, pause) = (Instant::now(), (self.timeout / CHECKS_PER_TIMEOUT).clamp(MIN_INTERVAL, MAX_INTERVAL));
         loop {
             sleep(pause).await;
-            self.check(&cluster, begun.elapsed()).await;
+            self.check(&cluster, started_at.elapsed()).await;
         }
     }
 }

@@ -65,8 +65,8 @@ pub struct DeliveryError {
 }
 
 impl From<String> for DeliveryError {
-    fn from(why: String) -> Self {
-        Self { reason: why, retry_after: None }
+    fn from(reason: String) -> Self {
+        Self { reason, retry_after: None }
     }
 }
 
@@ -210,11 +210,11 @@ impl<C: Cluster> DeliveryLoop<C> {
         let failed = result.err();
         let again = failed.is_some() && attempt < options.max_attempts;
         let now = self.cluster.now();
-        let asked = failed.as_ref().and_then(|failed| failed.retry_after).map(|after| options.limit_pause(after));
-        if let Some(asked) = asked {
-            self.paused_until.insert(webhook.id, now + asked);
+        let retry_after = failed.as_ref().and_then(|failed| failed.retry_after).map(|after| options.limit_pause(after));
+        if let Some(retry_after) = retry_after {
+            self.paused_until.insert(webhook.id, now + retry_after);
         }
-        let retry_at = again.then(|| now + options.backoff(attempt).max(asked.unwrap_or_default()));
+        let retry_at = again.then(|| now + options.backoff(attempt).max(retry_after.unwrap_or_default()));
         let error = failed.map(|failed| failed.reason);
         if let Some(error) = &error {
             let id = delivery.id();

@@ -36,10 +36,10 @@ impl Heartbeats {
     /// Records a heartbeat. `at` uses the clock of this control node, also for heartbeats that another control node forwards.
     /// A heartbeat with an older epoch or time is ignored.
     pub fn record(&self, node: NodeId, epoch: Epoch, via: MemberId, at: Timestamp) {
-        let mut sightings = self.lock();
-        let newer = sightings.get(&node).is_none_or(|last| (last.epoch, last.at) <= (epoch, at));
+        let mut heartbeats = self.lock();
+        let newer = heartbeats.get(&node).is_none_or(|last| (last.epoch, last.at) <= (epoch, at));
         if newer {
-            sightings.insert(node, ReceivedHeartbeat { epoch, via, at });
+            heartbeats.insert(node, ReceivedHeartbeat { epoch, via, at });
         }
     }
 
@@ -59,16 +59,16 @@ impl Heartbeats {
 
     /// The last heartbeats in the form that the planner needs.
     pub(crate) fn snapshot(&self) -> BTreeMap<NodeId, Heartbeat> {
-        let contact = |sighting: &ReceivedHeartbeat| Heartbeat { epoch: sighting.epoch, received_at: sighting.at };
-        self.lock().iter().map(|(node, sighting)| (*node, contact(sighting))).collect()
+        let contact = |heartbeat: &ReceivedHeartbeat| Heartbeat { epoch: heartbeat.epoch, received_at: heartbeat.at };
+        self.lock().iter().map(|(node, heartbeat)| (*node, contact(heartbeat))).collect()
     }
 
     /// Removes deleted nodes. A registration after the last heartbeat counts as a heartbeat.
     pub(crate) fn prune(&self, state: &State, now: Timestamp) {
-        self.lock().retain(|id, sighting| {
+        self.lock().retain(|id, heartbeat| {
             let Some(node) = state.node(*id) else { return false };
-            let contact = Heartbeat { epoch: sighting.epoch, received_at: sighting.at }.with_registration(node, now);
-            (sighting.epoch, sighting.at) = (contact.epoch, contact.received_at);
+            let contact = Heartbeat { epoch: heartbeat.epoch, received_at: heartbeat.at }.with_registration(node, now);
+            (heartbeat.epoch, heartbeat.at) = (contact.epoch, contact.received_at);
             true
         });
     }

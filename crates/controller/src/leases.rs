@@ -41,7 +41,7 @@ impl<C: Cluster> Controller<C> for LeaseMonitor {
         let stall = self.options.leases.unreachable_after.duration() / 2 + interval;
         let mut since = clock::wall_clock();
         let mut last = ClockSample::now();
-        let mut held_back = 0;
+        let mut suppressed = 0;
         loop {
             let sample = ClockSample::now();
             if let Some(fault) = last.detect_jump(&sample, stall) {
@@ -52,15 +52,15 @@ impl<C: Cluster> Controller<C> for LeaseMonitor {
                 }
             }
             last = sample;
-            let judgement = self.check(&cluster, since);
-            if judgement.suppressed_losses > 0 && judgement.suppressed_losses != held_back {
+            let check = self.check(&cluster, since);
+            if check.suppressed_losses > 0 && check.suppressed_losses != suppressed {
                 tracing::warn!(
-                    nodes = judgement.suppressed_losses,
+                    nodes = check.suppressed_losses,
                     "too many nodes are unreachable at once, so none becomes lost; check the network of this control node"
                 );
             }
-            held_back = judgement.suppressed_losses;
-            if self.propose_changes(&cluster, judgement).await.is_err() {
+            suppressed = check.suppressed_losses;
+            if self.propose_changes(&cluster, check).await.is_err() {
                 return;
             }
             sleep(interval).await;
@@ -76,14 +76,14 @@ impl LeaseMonitor {
         check_leases(&state, &self.heartbeats.snapshot(), since, now, &self.options.leases)
     }
 
-    async fn propose_changes<C: Cluster>(&self, cluster: &C, judgement: LeaseCheck) -> Result<(), ProposeError> {
-        if judgement.changes.is_empty() {
+    async fn propose_changes<C: Cluster>(&self, cluster: &C, check: LeaseCheck) -> Result<(), ProposeError> {
+        if check.changes.is_empty() {
             return Ok(());
         }
-        for change in &judgement.changes {
+        for change in &check.changes {
             tracing::info!(node = %change.node, status = ?change.status, "node status changes");
         }
-        match cluster.propose(Command::SetNodeStatus { changes: judgement.changes }).await {
+        match cluster.propose(Command::SetNodeStatus { changes: check.changes }).await {
             Ok(_) => Ok(()),
             Err(error @ (ProposeError::Shutdown | ProposeError::Storage(_))) => Err(error),
             Err(error) => {

@@ -95,8 +95,8 @@ impl Controllers {
 
     /// Starts the controllers for webhooks.
     fn start_webhooks<C: Cluster>(&mut self, cluster: C, deliverer: Arc<dyn Deliverer>, options: ControllerOptions) {
-        let herald = leader_announcement::LeaderAnnouncer(options.clone());
-        self.tasks.spawn(supervise::run_while_leader("leader-announcement", cluster.clone(), self.stop.clone(), herald));
+        let announcer = leader_announcement::LeaderAnnouncer(options.clone());
+        self.tasks.spawn(supervise::run_while_leader("leader-announcement", cluster.clone(), self.stop.clone(), announcer));
         let deliveries = deliveries::Deliveries::new(deliverer, options);
         self.tasks.spawn(supervise::run_while_leader("deliveries", cluster, self.stop.clone(), deliveries));
     }

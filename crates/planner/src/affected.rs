@@ -34,7 +34,7 @@ fn is_pending(deployment: &Deployment) -> bool {
 /// Returns the deployments that changes of `keys` between `before` and `state` can affect. Updates `pending`.
 pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut PendingDeployments) -> BTreeSet<DeploymentId> {
     let mut found = BTreeSet::new();
-    let (mut room, mut moves) = (false, false);
+    let (mut capacity_changed, mut moves) = (false, false);
     for key in keys {
         match key {
             RowKey::Deployment(id) => {
@@ -45,7 +45,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
             }
             RowKey::Instance(id) => {
                 let (old, new) = (before.instance(*id), state.instance(*id));
-                room |= old.is_some_and(|old| old.uses_resources()) && !new.is_some_and(|new| new.uses_resources());
+                capacity_changed |= old.is_some_and(|old| old.uses_resources()) && !new.is_some_and(|new| new.uses_resources());
                 moves |= old.is_some_and(|old| old.moving.is_some());
                 if let Some(instance) = new.or(old) {
                     add_same_name(before, state, instance.deployment, &mut found);
@@ -54,7 +54,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
             }
             RowKey::Node(id) => {
                 let (old, new) = (before.node(*id), state.node(*id));
-                room |= new.is_some_and(|new| old.is_none_or(|old| accepts_more(old, new)));
+                capacity_changed |= new.is_some_and(|new| old.is_none_or(|old| accepts_more(old, new)));
                 found.extend(state.instances_on(*id).map(|instance| instance.deployment));
             }
             RowKey::Secret(id) => {
@@ -81,11 +81,11 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
             _ => {}
         }
     }
-    if room {
+    if capacity_changed {
         // Includes the other versions, because one of them may have to stop an instance first.
         pending.0.iter().take(MAX_WOKEN).for_each(|id| add_same_name(before, state, *id, &mut found));
     }
-    if room || moves {
+    if capacity_changed || moves {
         found.extend(next_migrations(state));
     }
     found

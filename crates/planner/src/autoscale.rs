@@ -72,14 +72,14 @@ fn decide(
         total = total.saturating_add(load.cpu.0);
         count += 1;
     }
-    let wanted = deployment.desired_replicas();
+    let desired = deployment.desired_replicas();
     let each = LoadTarget::new(&spec.resources, &bounds);
-    let replicas = bounds.within(each.needed(total, count, u64::from(wanted))?);
+    let replicas = bounds.within(each.needed(total, count, u64::from(desired))?);
     let since = deployment.scale.and_then(|scale| scale.at).unwrap_or(deployment.created_at);
-    let pause = if replicas > wanted { options.up_after } else { options.down_after };
-    (replicas != wanted && since + pause <= now).then(|| {
-        let message = each.message(total, count, &bounds, wanted, replicas);
-        Action::Autoscale { deployment: deployment.id, from: wanted, replicas, message }
+    let pause = if replicas > desired { options.up_after } else { options.down_after };
+    (replicas != desired && since + pause <= now).then(|| {
+        let message = each.message(total, count, &bounds, desired, replicas);
+        Action::Autoscale { deployment: deployment.id, from: desired, replicas, message }
     })
 }
 
@@ -100,17 +100,17 @@ impl LoadTarget {
 
     /// Returns the number of instances for a load of `total`, measured on `count` of `wanted` instances. None if the load is
     /// close to the target or not known well enough.
-    fn needed(&self, total: u64, count: u64, wanted: u64) -> Option<u32> {
+    fn needed(&self, total: u64, count: u64, desired: u64) -> Option<u32> {
         if count == 0 {
             return None;
         }
-        let (carried, unknown) = (wanted.saturating_mul(self.target), wanted.saturating_sub(count));
+        let (target_load, unknown) = (desired.saturating_mul(self.target), desired.saturating_sub(count));
         let at_most = total.saturating_add(unknown.saturating_mul(self.target));
         let number = |load: u64| u32::try_from(load.div_ceil(self.target)).unwrap_or(u32::MAX);
-        if total.saturating_mul(100) > carried.saturating_mul(100 + DEAD_BAND) {
+        if total.saturating_mul(100) > target_load.saturating_mul(100 + DEAD_BAND) {
             Some(number(total))
         } else {
-            let idle = at_most.saturating_mul(100) < carried.saturating_mul(100 - DEAD_BAND);
+            let idle = at_most.saturating_mul(100) < target_load.saturating_mul(100 - DEAD_BAND);
             idle.then(|| number(at_most))
         }
     }

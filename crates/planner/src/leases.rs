@@ -68,7 +68,7 @@ pub fn check_leases(
     options: &LeaseOptions,
 ) -> LeaseCheck {
     let mut check = LeaseCheck::default();
-    let (mut silent, mut suspects) = (Vec::new(), 0);
+    let (mut expired, mut suspects) = (Vec::new(), 0);
     let watched = |status| matches!(status, NodeStatus::Ready | NodeStatus::Unreachable);
     for node in state.nodes().filter(|node| watched(node.status)) {
         let heartbeat = heartbeats.get(&node.id).filter(|contact| contact.epoch == node.epoch);
@@ -82,7 +82,7 @@ pub fn check_leases(
         let noted = Some(last_heartbeat).filter(|_| state.cluster_version() >= STORES_UNREACHABLE_SINCE);
         let (suspect, lost) = (last_heartbeat + options.unreachable_after, last_heartbeat + options.lost_after);
         if now >= lost {
-            silent.push((&**node, noted));
+            expired.push((&**node, noted));
         }
         if now >= suspect {
             suspects += 1;
@@ -95,15 +95,21 @@ pub fn check_leases(
             check.schedule_check(suspect, now);
         }
     }
-    check.apply_losses(state, &silent, suspects, now, options);
+    check.apply_losses(state, &expired, suspects, now, options);
     check
 }
 
 impl LeaseCheck {
-    fn set_status(&mut self, node: &Node, status: NodeStatus, heard: Option<Timestamp>) {
+    fn set_status(&mut self, node: &Node, status: NodeStatus, last_heartbeat: Option<Timestamp>) {
         if node.status != status || node.held {
-            let silent_since = heard.filter(|_| status == NodeStatus::Unreachable);
-            self.changes.push(NodeChange { node: node.id, epoch: node.epoch, status, held: false, silent_since });
+            let unreachable_since = last_heartbeat.filter(|_| status == NodeStatus::Unreachable);
+            self.changes.push(NodeChange {
+                node: node.id,
+                epoch: node.epoch,
+                status,
+                held: false,
+                silent_since: unreachable_since,
+            });
         }
     }
 
@@ -119,7 +125,7 @@ impl LeaseCheck {
     fn apply_losses(
         &mut self,
         state: &State,
-        silent: &[(&Node, Option<Timestamp>)],
+        expired: &[(&Node, Option<Timestamp>)],
         suspects: usize,
         now: Timestamp,
         options: &LeaseOptions,
@@ -131,13 +137,13 @@ impl LeaseCheck {
         let share = total * options.max_lost_percent as usize / 100;
         let allowed = if total <= 2 { share.max(1) } else { share };
         if lost + suspects > allowed {
-            self.suppressed_losses = silent.len() as u32;
+            self.suppressed_losses = expired.len() as u32;
         }
         let (status, held) = if self.suppressed_losses > 0 { (NodeStatus::Unreachable, true) } else { (NodeStatus::Lost, false) };
-        for &(node, silent_since) in silent {
+        for &(node, unreachable_since) in expired {
             self.changes.retain(|change| change.node != node.id);
             if (node.status, node.held) != (status, held) {
-                self.changes.push(NodeChange { node: node.id, epoch: node.epoch, status, held, silent_since });
+                self.changes.push(NodeChange { node: node.id, epoch: node.epoch, status, held, silent_since: unreachable_since });
             }
         }
     }

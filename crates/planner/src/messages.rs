@@ -20,7 +20,7 @@ pub(crate) fn describe_exit(outcome: &ExitOutcome) -> String {
         }
         ExitOutcome::Signal { signal, oom_killed: false } => format!("killed by signal {signal}"),
         ExitOutcome::NotStarted { message, .. } => format!("not started: {message}"),
-        ExitOutcome::Unknown(why) => unknown_exit(*why).to_owned(),
+        ExitOutcome::Unknown(reason) => unknown_exit(*reason).to_owned(),
     }
 }
 
@@ -68,10 +68,10 @@ pub(crate) fn never_completes(name: &str) -> String {
 
 /// The dependency has failed.
 pub(crate) fn dependency_failed(found: &Deployment, condition: DependencyCondition) -> String {
-    let why = if found.message.is_empty() { String::new() } else { format!(" ({})", found.message) };
+    let reason = if found.message.is_empty() { String::new() } else { format!(" ({})", found.message) };
     let name = &found.spec.name;
     let next = format!("correct it and apply it again; this deployment starts when '{name}' {}", condition_text(condition));
-    format!("dependency '{name}' has the status {}{why}: {next}", found.status)
+    format!("dependency '{name}' has the status {}{reason}: {next}", found.status)
 }
 
 /// The dependency has an unfulfilled dependency itself.
@@ -81,8 +81,8 @@ pub(crate) fn dependency_blocked(found: &Deployment) -> String {
 }
 
 /// Explains why the exit status is unknown.
-pub(crate) fn unknown_exit(why: UnknownExit) -> &'static str {
-    match why {
+pub(crate) fn unknown_exit(reason: UnknownExit) -> &'static str {
+    match reason {
         UnknownExit::NodeLost => {
             "its node is lost, so the exit status is unknown until the node returns and its agent reports the result"
         }
@@ -167,9 +167,9 @@ pub(crate) fn being_replaced(child: DeploymentId) -> String {
 
 /// The new version did not become ready before the deadline.
 pub(crate) fn rollout_overdue(ready: u32, of: u32, deadline: Span, detail: &str) -> String {
-    let why = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
+    let reason = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
     format!(
-        "{ready} of {of} ready, and no further instance became ready within {deadline}{why}; the old version keeps running: \
+        "{ready} of {of} ready, and no further instance became ready within {deadline}{reason}; the old version keeps running: \
          check the logs and health checks of this version, then apply a corrected one"
     )
 }
@@ -242,10 +242,14 @@ pub(crate) fn improvement(improvement: &Improvement, from: &str, to: &str) -> St
         Improvement::Label { key, from, to } => {
             format!("{key}={} has {} of its instances, {key}={} has {}", from.0, from.1, to.0, to.1)
         }
-        Improvement::Node { from: here, to: there } => format!("{from} has {here} of its instances, {to} has {there}"),
-        Improvement::Load { from: here, to: there } => {
-            format!("{from} has {} % of its cpu or memory reserved, {to} would have {} %", percent(here), percent(there))
+        Improvement::Node { from: on_source, to: on_target } => {
+            format!("{from} has {on_source} of its instances, {to} has {on_target}")
         }
-        Improvement::Instances { from: here, to: there } => format!("{from} has {here} instances, {to} has {there}"),
+        Improvement::Load { from: on_source, to: on_target } => {
+            format!("{from} has {} % of its cpu or memory reserved, {to} would have {} %", percent(on_source), percent(on_target))
+        }
+        Improvement::Instances { from: on_source, to: on_target } => {
+            format!("{from} has {on_source} instances, {to} has {on_target}")
+        }
     }
 }

@@ -36,8 +36,8 @@ pub fn preview(state: &State, deployments: &[DeploymentId]) -> Vec<Preview> {
     let mut placer = Placer::new(state);
     let found: Vec<_> = deployments.iter().map(|id| state.deployment(*id)).collect();
     for deployment in found.iter().flatten() {
-        for gone in stopping_instances(state, deployment) {
-            placer.release(gone);
+        for stopping in stopping_instances(state, deployment) {
+            placer.release(stopping);
         }
     }
     found
@@ -68,20 +68,20 @@ fn preview_deployment<'a>(state: &'a State, placer: &mut Placer<'a>, deployment:
     let views = view::instances(state, deployment.id);
     let mut counts = InstanceCounts::from_views(state, &deployment.spec, &views);
     let running = || views.iter().filter(|view| view.may_run()).map(|view| view.slot);
-    let taken: BTreeSet<u32> = running().collect();
-    let mut giving_way = replaced_instances(state, deployment);
+    let used: BTreeSet<u32> = running().collect();
+    let mut replaced = replaced_instances(state, deployment);
     let missing = deployment.desired_replicas().saturating_sub(u32::try_from(running().count()).unwrap_or(u32::MAX)) as usize;
-    let free = (0..deployment.desired_replicas()).filter(|slot| !taken.contains(slot)).take(missing);
+    let free = (0..deployment.desired_replicas()).filter(|slot| !used.contains(slot)).take(missing);
     let instances = free.map(|slot| {
         let mut placed = placer.place(deployment, &mut counts);
         let first = if placed.is_ok() {
-            giving_way.len().checked_sub(1)
+            replaced.len().checked_sub(1)
         } else {
             let contends = capacity::may_need_capacity(deployment);
-            giving_way.iter().rposition(|gone| contends && placer.fits_without(deployment, &counts, gone))
+            replaced.iter().rposition(|stopping| contends && placer.fits_without(deployment, &counts, stopping))
         };
         if let Some(index) = first {
-            placer.release(giving_way.remove(index));
+            placer.release(replaced.remove(index));
         }
         if placed.is_err() && first.is_some() {
             placed = placer.place(deployment, &mut counts);

@@ -51,10 +51,10 @@ enum FollowUpMove {
     Forbidden,
 }
 
-fn simulate_moves(state: &State, onward: FollowUpMove) -> Vec<PlannedMove> {
+fn simulate_moves(state: &State, follow_up: FollowUpMove) -> Vec<PlannedMove> {
     let mut all: Vec<MovableDeployment<'_>> =
         state.deployments().filter_map(|deployment| MovableDeployment::new(state, deployment)).collect();
-    let mut simulation = Simulation { state, placer: Placer::new(state), onward, moves: BTreeMap::new(), attempts: 0 };
+    let mut simulation = Simulation { state, placer: Placer::new(state), follow_up, moves: BTreeMap::new(), attempts: 0 };
     // An even spread of each deployment has priority over an even load of the nodes.
     simulation.improve_until_stable(&mut all, Improvement::improves_spread);
     simulation.improve_until_stable(&mut all, |_| true);
@@ -73,11 +73,11 @@ fn is_feasible(state: &State, moves: &[PlannedMove]) -> bool {
         let counts = all_counts
             .entry(one.deployment)
             .or_insert_with(|| InstanceCounts::from_views(state, &deployment.spec, &view::instances(state, one.deployment)));
-        let room = placer.accepts(one.to, deployment, counts);
-        if room {
+        let fits = placer.accepts(one.to, deployment, counts);
+        if fits {
             placer.move_instance(one.instance, deployment, counts, (from, to));
         }
-        room
+        fits
     })
 }
 
@@ -141,7 +141,7 @@ fn is_stable(state: &State, deployment: &Deployment, live: &[&Instance]) -> bool
 struct Simulation<'a> {
     state: &'a State,
     placer: Placer<'a>,
-    onward: FollowUpMove,
+    follow_up: FollowUpMove,
     /// The last migration of each instance, with its sequence number.
     moves: BTreeMap<InstanceId, (usize, PlannedMove)>,
     attempts: usize,
@@ -149,13 +149,13 @@ struct Simulation<'a> {
 
 impl<'a> Simulation<'a> {
     /// Simulates migrations with an accepted improvement until none is left.
-    fn improve_until_stable(&mut self, all: &mut [MovableDeployment<'a>], wanted: impl Fn(&Improvement) -> bool) {
+    fn improve_until_stable(&mut self, all: &mut [MovableDeployment<'a>], accept: impl Fn(&Improvement) -> bool) {
         loop {
             let before = self.attempts;
             for group in all.iter_mut() {
                 while self.moves.len() < limits::MIGRATIONS_PER_REBALANCE
                     && self.attempts < ATTEMPTS_PER_MOVE * limits::MIGRATIONS_PER_REBALANCE
-                    && self.simulate_next(group, &wanted)
+                    && self.simulate_next(group, &accept)
                 {}
             }
             if self.attempts == before {
@@ -165,17 +165,20 @@ impl<'a> Simulation<'a> {
     }
 
     /// Simulates the next migration of a deployment. Returns false if there is none.
-    fn simulate_next(&mut self, group: &mut MovableDeployment<'a>, wanted: &impl Fn(&Improvement) -> bool) -> bool {
+    fn simulate_next(&mut self, group: &mut MovableDeployment<'a>, accept: &impl Fn(&Improvement) -> bool) -> bool {
         for from in group.nodes(self.state) {
-            let better = self.placer.find_better_node(group.deployment, &group.counts, from).filter(|(_, gain)| wanted(gain));
-            let Some((to, gain)) = better else { continue };
-            let stays = |instance: &InstanceId| self.onward == FollowUpMove::Forbidden && self.moves.contains_key(instance);
-            let there = group.instances.iter().rposition(|(instance, node)| *node == from.id && !stays(instance));
-            let Some(at) = there else { continue };
+            let better = self
+                .placer
+                .find_better_node(group.deployment, &group.counts, from)
+                .filter(|(_, improvement)| accept(improvement));
+            let Some((to, improvement)) = better else { continue };
+            let stays = |instance: &InstanceId| self.follow_up == FollowUpMove::Forbidden && self.moves.contains_key(instance);
+            let position = group.instances.iter().rposition(|(instance, node)| *node == from.id && !stays(instance));
+            let Some(at) = position else { continue };
             let (instance, node) = &mut group.instances[at];
             *node = to.id;
             self.placer.move_instance(*instance, group.deployment, &mut group.counts, (from, to));
-            self.record_move(*instance, group.deployment.id, (from, to), &gain);
+            self.record_move(*instance, group.deployment.id, (from, to), &improvement);
             return true;
         }
         false
@@ -189,12 +192,12 @@ impl<'a> Simulation<'a> {
         improvement: &Improvement,
     ) {
         self.attempts += 1;
-        let why = messages::improvement(improvement, from.name.as_str(), to.name.as_str());
+        let reason = messages::improvement(improvement, from.name.as_str(), to.name.as_str());
         let origin = self.moves.get(&instance).map_or(from.id, |(_, first)| first.from);
         if origin == to.id {
             self.moves.remove(&instance);
         } else {
-            let planned = PlannedMove { instance, deployment, from: origin, to: to.id, reason: why };
+            let planned = PlannedMove { instance, deployment, from: origin, to: to.id, reason };
             self.moves.insert(instance, (self.attempts, planned));
         }
     }

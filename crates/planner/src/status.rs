@@ -65,7 +65,7 @@ impl DerivedStatus {
 }
 
 /// Returns the status for a failed start.
-pub(crate) fn from_start_failure(cause: StartFailure, said: &str) -> DerivedStatus {
+pub(crate) fn from_start_failure(cause: StartFailure, message: &str) -> DerivedStatus {
     let status = match cause {
         StartFailure::ImageNotFound | StartFailure::ImagePull => DeploymentStatus::ImagePullBackOff,
         StartFailure::Create => DeploymentStatus::CreateContainerError,
@@ -74,7 +74,7 @@ pub(crate) fn from_start_failure(cause: StartFailure, said: &str) -> DerivedStat
         StartFailure::FileSystem => DeploymentStatus::FileSystemError,
         StartFailure::Cancelled | StartFailure::NodeGone | StartFailure::Other => DeploymentStatus::Error,
     };
-    DerivedStatus::with_reason(status, cause.as_str(), messages::start_failure(cause, said))
+    DerivedStatus::with_reason(status, cause.as_str(), messages::start_failure(cause, message))
 }
 
 /// Returns the reason for an unsuccessful end.
@@ -84,7 +84,7 @@ pub(crate) fn exit_reason(outcome: &ExitOutcome) -> &'static str {
         ExitOutcome::Signal { oom_killed: true, .. } => "oom_killed",
         ExitOutcome::Signal { .. } => "signal",
         ExitOutcome::NotStarted { cause, .. } => cause.as_str(),
-        ExitOutcome::Unknown(why) => why.as_str(),
+        ExitOutcome::Unknown(reason) => reason.as_str(),
     }
 }
 

@@ -18,10 +18,10 @@ pub(crate) struct Source<'a>(&'a [u8]);
 
 impl Source<'_> {
     fn bytes<const N: usize>(&mut self) -> [u8; N] {
-        let (taken, rest) = self.0.split_at(N.min(self.0.len()));
+        let (head, rest) = self.0.split_at(N.min(self.0.len()));
         self.0 = rest;
         let mut bytes = [0; N];
-        bytes[..taken.len()].copy_from_slice(taken);
+        bytes[..head.len()].copy_from_slice(head);
         bytes
     }
 

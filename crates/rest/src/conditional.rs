@@ -78,11 +78,11 @@ impl ConditionalRead {
             }
             // A waiting request must not keep old rows in memory.
             drop(state);
-            let is_over = tokio::select! {
-                news = changes.next() => news.is_none(),
+            let should_stop = tokio::select! {
+                change = changes.next() => change.is_none(),
                 () = sleep_until(end) => true,
             };
-            if is_over {
+            if should_stop {
                 return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
             }
             state = app.store.local_state();

@@ -119,10 +119,10 @@ impl ApiError {
 /// The reply to plain HTTP on a TLS port. The request is not executed, but its content was already sent unencrypted.
 pub(crate) fn https_required(headers: &axum::http::HeaderMap) -> impl IntoResponse + use<> {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or("HOST:PORT");
-    let shown: String = host.chars().take(200).collect();
+    let short_host: String = host.chars().take(200).collect();
     let refused = ApiError::new(
         ErrorCode::RequestHttps,
-        format!("this port requires HTTPS, but the request used plain HTTP; use https://{shown}"),
+        format!("this port requires HTTPS, but the request used plain HTTP; use https://{short_host}"),
     )
     .hint("use the fingerprint of the certificate authority: ring login --host https://HOST:PORT --ca-fingerprint SHA256");
     ([(header::CONNECTION, "close")], refused)

@@ -19,15 +19,15 @@ pub(super) fn text(app: &App) -> String {
     out.metric("ring_raft_committed_index", "gauge", "Index of the last committed log entry", status.committed);
     out.metric("ring_raft_applied_index", "gauge", "Index of the last applied log entry", status.applied);
     out.metric("ring_raft_snapshot_index", "gauge", "Index of the last log entry in the Raft snapshot", status.snapshot);
-    let silence = u64::try_from(app.heartbeats.leader_contact_age().as_millis()).unwrap_or(u64::MAX);
-    out.metric("ring_leader_contact_age_milliseconds", "gauge", "Time since the last leader contact", silence);
+    let contact_age = u64::try_from(app.heartbeats.leader_contact_age().as_millis()).unwrap_or(u64::MAX);
+    out.metric("ring_leader_contact_age_milliseconds", "gauge", "Time since the last leader contact", contact_age);
     out.metric("ring_agent_sessions", "gauge", "Agent sessions on this control node", app.sessions.sessions() as u64);
-    let strange = app.foreign_reports.total();
+    let foreign_reports = app.foreign_reports.total();
     out.metric(
         "ring_agent_reports_refused_total",
         "counter",
         "Rejected reports of agents about instances of other nodes",
-        strange,
+        foreign_reports,
     );
     let refused = app.rejections().by_limit().collect();
     out.labelled_metric(

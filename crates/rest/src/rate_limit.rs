@@ -57,7 +57,7 @@ impl<K: Eq + Hash> RateLimiter<K> {
         let full = self.refill * self.burst;
         let wait = keys.iter().filter_map(|key| {
             let level = buckets.get(key)?.empty_at.saturating_duration_since(now) + self.refill;
-            level.checked_sub(full).filter(|over| !over.is_zero())
+            level.checked_sub(full).filter(|excess| !excess.is_zero())
         });
         if let Some(wait) = wait.max() {
             return Err(wait);

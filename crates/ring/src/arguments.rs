@@ -42,7 +42,7 @@ pub(crate) fn original() -> Vec<OsString> {
 
 /// Finds secrets: the number of the argument, and the offset of the secret in it.
 fn secrets(arguments: &[OsString]) -> Vec<(usize, usize)> {
-    let is = |wanted: &str| arguments.iter().skip(1).any(|argument| argument == wanted);
+    let is = |requested: &str| arguments.iter().skip(1).any(|argument| argument == requested);
     let short: Vec<_> = SHORT_OPTIONS.iter().filter(|(command, _)| is(command)).map(|(_, option)| *option).collect();
     let mut found = Vec::new();
     for (i, argument) in arguments.iter().enumerate().skip(1) {

@@ -71,27 +71,24 @@ impl Client {
     }
 
     /// Sends a request with the normal timeout. Returns an outer error when the engine is unavailable.
-    pub(crate) async fn request<T, Answer>(
-        &self,
-        question: impl FnOnce(Docker) -> Answer,
-    ) -> Result<Result<T, Error>, RuntimeError>
+    pub(crate) async fn request<T, Answer>(&self, call: impl FnOnce(Docker) -> Answer) -> Result<Result<T, Error>, RuntimeError>
     where
         Answer: Future<Output = Result<T, Error>>,
     {
-        self.request_within(REQUEST_TIMEOUT, question).await
+        self.request_within(REQUEST_TIMEOUT, call).await
     }
 
     /// Sends a request that may take longer than normal.
     pub(crate) async fn request_within<T, Answer>(
         &self,
-        patience: Duration,
-        question: impl FnOnce(Docker) -> Answer,
+        time_limit: Duration,
+        call: impl FnOnce(Docker) -> Answer,
     ) -> Result<Result<T, Error>, RuntimeError>
     where
         Answer: Future<Output = Result<T, Error>>,
     {
         let docker = self.docker().await?;
-        let answer = timeout(patience, question(docker)).await.map_err(|_| self.timed_out())?;
+        let answer = timeout(time_limit, call(docker)).await.map_err(|_| self.timed_out())?;
         match answer {
             Err(error) if is_broken(&error) => Err(self.unavailable(&error)),
             answer => Ok(answer),
@@ -106,11 +103,11 @@ impl Client {
     }
 
     /// Converts an error of the engine. `doing` names the failed operation.
-    pub(crate) fn error(&self, kind: RuntimeErrorKind, doing: &str, error: &Error) -> RuntimeError {
+    pub(crate) fn error(&self, kind: RuntimeErrorKind, operation: &str, error: &Error) -> RuntimeError {
         if is_broken(error) {
             return self.unavailable(error);
         }
-        RuntimeError::new(kind, format!("{doing}: {}", error_message(error)))
+        RuntimeError::new(kind, format!("{operation}: {}", error_message(error)))
     }
 
     /// Drops the connection and returns a timeout error.

@@ -77,12 +77,13 @@ fn bindings(ports: &[Port]) -> HashMap<String, Option<Vec<PortBinding>>> {
 /// Classifies an error message of the engine as a start failure.
 pub(crate) fn cause(message: &str) -> StartFailure {
     let message = message.to_ascii_lowercase();
-    let says = |words: &[&str]| words.iter().any(|word| message.contains(word));
-    if says(&["no such image"]) {
+    let contains_any = |words: &[&str]| words.iter().any(|word| message.contains(word));
+    if contains_any(&["no such image"]) {
         StartFailure::ImageNotFound
-    } else if says(&["port is already allocated", "address already in use", "network", "cannot assign requested address"]) {
+    } else if contains_any(&["port is already allocated", "address already in use", "network", "cannot assign requested address"])
+    {
         StartFailure::Network
-    } else if says(&["mount", "bind source path", "volume", "no space left"]) {
+    } else if contains_any(&["mount", "bind source path", "volume", "no space left"]) {
         StartFailure::FileSystem
     } else {
         StartFailure::Create

@@ -47,21 +47,21 @@ async fn read(containers: &Containers, sender: &mpsc::Sender<Hint>) {
     if sender.send(Hint::Everything).await.is_err() {
         return;
     }
-    let mut told = true;
+    let mut reported = true;
     loop {
-        told &= wait_available(&containers.client).await;
+        reported &= wait_available(&containers.client).await;
         containers.outages.engine_recovered(now());
         if containers.config.engine == Engine::Docker {
             containers.probe_cache.forget();
         }
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().saturating_sub(OVERLAP);
         network::remove_leftovers(containers).await;
-        if !told && sender.send(Hint::Everything).await.is_err() {
+        if !reported && sender.send(Hint::Everything).await.is_err() {
             return;
         }
-        told = false;
-        let Some(heard) = forward_events(containers, since, sender).await else { return };
-        containers.outages.engine_failed(heard);
+        reported = false;
+        let Some(last_event_at) = forward_events(containers, since, sender).await else { return };
+        containers.outages.engine_failed(last_event_at);
     }
 }
 
@@ -86,8 +86,8 @@ async fn forward_events(containers: &Containers, since: Duration, sender: &mpsc:
     let mut filters = if labelled { labels::node_filter(config.node) } else { HashMap::new() };
     filters.insert("type".to_owned(), vec!["container".to_owned()]);
     let options = EventsOptions { since: Some(since.as_secs().to_string()), until: None, filters: Some(filters) };
-    let mut heard = now();
-    let Ok(docker) = client.docker().await else { return Some(heard) };
+    let mut last_event_at = now();
+    let Ok(docker) = client.docker().await else { return Some(last_event_at) };
     let mut events = docker.events(Some(options)).boxed();
     let mut ping = interval(PING);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -105,9 +105,9 @@ async fn forward_events(containers: &Containers, since: Duration, sender: &mpsc:
             _ = ping.tick() => {
                 let asked = now();
                 if !matches!(client.request(|docker| async move { docker.ping().await }).await, Ok(Ok(_))) {
-                    return Some(heard);
+                    return Some(last_event_at);
                 }
-                heard = asked;
+                last_event_at = asked;
             }
         }
     }

@@ -42,13 +42,13 @@ pub(crate) async fn exec(
     // From here on, the command may run and has to be ended.
     let ending = EndOnDrop::new(Arc::clone(containers), exec.clone());
     let (id, address, has_terminal) = (exec.clone(), containers.client.address(), request.terminal.is_some());
-    let asked = containers.client.request(|docker| async move {
+    let response = containers.client.request(|docker| async move {
         if has_terminal {
             return terminal::start(&address, docker.client_version(), &id).await;
         }
         docker.start_exec(&id, Some(StartExecOptions::default())).await
     });
-    let (output, input) = match asked.await? {
+    let (output, input) = match response.await? {
         Ok(StartExecResults::Attached { output, input }) => (output, input),
         Ok(StartExecResults::Detached) => {
             return Err(exec_error(instance, "the engine did not attach to the command; try again"));
@@ -83,8 +83,8 @@ async fn create(
         cmd: Some(request.command.clone()),
         ..ExecConfig::default()
     };
-    let asked = containers.client.request(|docker| async move { docker.create_exec(&container, config).await });
-    asked.await?.map(|made| made.id).map_err(|error| failed(containers, instance, &error))
+    let response = containers.client.request(|docker| async move { docker.create_exec(&container, config).await });
+    response.await?.map(|created| created.id).map_err(|error| failed(containers, instance, &error))
 }
 
 /// The container of a running instance.

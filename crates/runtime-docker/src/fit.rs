@@ -38,17 +38,17 @@ pub(crate) async fn fit(
 
 /// Limits the values to the range that the engine accepts. A limit above the capacity of the host has no effect.
 fn clamp(host: &mut HostConfig, processors: Option<i64>) {
-    let most =
+    let max =
         processors.filter(|processors| *processors > 0).map_or(i64::MAX, |processors| processors.saturating_mul(1_000_000_000));
-    host.nano_cpus = host.nano_cpus.map(|limit| limit.max(MIN_CPU).min(most));
+    host.nano_cpus = host.nano_cpus.map(|limit| limit.max(MIN_CPU).min(max));
     host.memory = host.memory.map(|limit| limit.max(MIN_MEMORY));
     host.memory_swap = host.memory_swap.map(|limit| limit.max(MIN_MEMORY));
 }
 
 /// The `USER` of an image: empty, `user` or `user:group`.
 async fn user_of(containers: &Containers, image: &str) -> Result<String, RuntimeError> {
-    let asked = containers.client.request(|docker| async move { docker.inspect_image(image).await }).await?;
-    let found = asked.map_err(|error| {
+    let response = containers.client.request(|docker| async move { docker.inspect_image(image).await }).await?;
+    let found = response.map_err(|error| {
         containers.client.error(RuntimeErrorKind::Start(StartFailure::Create), &format!("cannot read image '{image}'"), &error)
     })?;
     Ok(found.config.and_then(|config| config.user).unwrap_or_default())

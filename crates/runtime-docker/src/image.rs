@@ -37,10 +37,10 @@ pub(crate) struct ImageRequest {
 
 impl ImageRequest {
     /// Whether a registry is contacted, which can take long. `here` is the local image.
-    pub(crate) fn needs_pull(&self, here: Option<&LocalImage>) -> bool {
+    pub(crate) fn needs_pull(&self, local: Option<&LocalImage>) -> bool {
         match self.policy {
-            PullPolicy::Always => here.is_none() || !self.is_by_digest(),
-            PullPolicy::IfNotPresent => here.is_none(),
+            PullPolicy::Always => local.is_none() || !self.is_by_digest(),
+            PullPolicy::IfNotPresent => local.is_none(),
             PullPolicy::Never => false,
         }
     }
@@ -88,43 +88,43 @@ impl Images<'_> {
     ///
     /// An image with a digest is pulled only when the host does not have it. After a failed pull, a local image replaces it only
     /// when it was built or loaded on this host: see [`PullError::allows_local_image`].
-    pub(crate) async fn ensure(self, wanted: ImageRequest, here: Option<LocalImage>) -> Result<LocalImage, RuntimeError> {
-        let by_digest = wanted.is_by_digest();
-        let here = match here {
+    pub(crate) async fn ensure(self, request: ImageRequest, local: Option<LocalImage>) -> Result<LocalImage, RuntimeError> {
+        let by_digest = request.is_by_digest();
+        let local = match local {
             Some(exact) if by_digest => return Ok(exact),
-            None if wanted.original_name != wanted.image => self.find_built(&wanted.original_name).await?,
-            here => here,
+            None if request.original_name != request.image => self.find_built(&request.original_name).await?,
+            local => local,
         };
-        match (wanted.policy, here) {
+        match (request.policy, local) {
             // Below version 4, a cluster recorded the id of an image that was built on its host.
-            (_, Some(here)) if here.digest.as_deref() == Some(split(&wanted.image).1) => Ok(here),
-            (PullPolicy::IfNotPresent, Some(here)) if !by_digest => Ok(here),
-            (PullPolicy::Never, Some(here)) => Ok(here),
-            (PullPolicy::Never, None) => Err(registry::missing_local_image(&wanted.image)),
-            (PullPolicy::IfNotPresent | PullPolicy::Always, here) => self.pull(wanted, here).await,
+            (_, Some(local)) if local.digest.as_deref() == Some(split(&request.image).1) => Ok(local),
+            (PullPolicy::IfNotPresent, Some(local)) if !by_digest => Ok(local),
+            (PullPolicy::Never, Some(local)) => Ok(local),
+            (PullPolicy::Never, None) => Err(registry::missing_local_image(&request.image)),
+            (PullPolicy::IfNotPresent | PullPolicy::Always, local) => self.pull(request, local).await,
         }
     }
 
     /// The local image with this name, if it was built on this host. A pulled image has another digest than the required one.
     async fn find_built(self, named: &str) -> Result<Option<LocalImage>, RuntimeError> {
-        Ok(self.local_image(named).await?.filter(|here| here.origin == ImageOrigin::Host))
+        Ok(self.local_image(named).await?.filter(|local| local.origin == ImageOrigin::Host))
     }
 
-    async fn pull(self, wanted: ImageRequest, here: Option<LocalImage>) -> Result<LocalImage, RuntimeError> {
-        let (image, logged_in, by_digest) = (wanted.image.clone(), wanted.login.is_some(), wanted.is_by_digest());
-        let replaceable = here.as_ref().is_some_and(|here| here.origin == ImageOrigin::Host);
-        let patience = if replaceable { FALLBACK_TIMEOUT } else { FIRST_ANSWER_TIMEOUT };
-        let refused = match fetch(self.client, self.pulls, wanted, patience).await {
+    async fn pull(self, request: ImageRequest, local: Option<LocalImage>) -> Result<LocalImage, RuntimeError> {
+        let (image, logged_in, by_digest) = (request.image.clone(), request.login.is_some(), request.is_by_digest());
+        let replaceable = local.as_ref().is_some_and(|local| local.origin == ImageOrigin::Host);
+        let timeout = if replaceable { FALLBACK_TIMEOUT } else { FIRST_ANSWER_TIMEOUT };
+        let refused = match fetch(self.client, self.pulls, request, timeout).await {
             Ok(digest) => return self.after_pull(&image, digest).await,
             Err(refused) => refused,
         };
-        match here {
+        match local {
             // The engine itself is unavailable.
             _ if refused.error.kind == RuntimeErrorKind::Unavailable => Err(refused.error),
             // A registry may still have the digest, so the instance waits for it.
-            Some(here) if refused.allows_local_image(here.origin, logged_in) && (refused.by_registry || !by_digest) => {
+            Some(local) if refused.allows_local_image(local.origin, logged_in) && (refused.by_registry || !by_digest) => {
                 tracing::warn!(image, error = %refused.error, "cannot pull the image, using the one built on this host");
-                Ok(here)
+                Ok(local)
             }
             Some(_) => Err(refused.with_local_image_advice()),
             None => Err(refused.error),
@@ -133,11 +133,11 @@ impl Images<'_> {
 
     /// The image after a pull. `digest` is the digest of the tag, if the engine reported it.
     async fn after_pull(self, image: &str, digest: Option<String>) -> Result<LocalImage, RuntimeError> {
-        let gone = || {
+        let not_found = || {
             let message = format!("image '{image}' was removed from this host after the pull");
             RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message)
         };
-        let found = self.local_image(image).await?.ok_or_else(gone)?;
+        let found = self.local_image(image).await?.ok_or_else(not_found)?;
         if found.origin == ImageOrigin::Host {
             return Ok(found);
         }

@@ -22,9 +22,9 @@ pub(crate) fn container_labels(workload: &Workload, node: Option<NodeId>) -> Has
 
 /// Filter for all containers of this node.
 pub(crate) fn node_filter(node: Option<NodeId>) -> HashMap<String, Vec<String>> {
-    let mut wanted = vec![INSTANCE.to_owned()];
-    wanted.extend(node.map(|node| format!("{NODE}={node}")));
-    HashMap::from([("label".to_owned(), wanted)])
+    let mut filters = vec![INSTANCE.to_owned()];
+    filters.extend(node.map(|node| format!("{NODE}={node}")));
+    HashMap::from([("label".to_owned(), filters)])
 }
 
 /// Filter for the container of one instance.

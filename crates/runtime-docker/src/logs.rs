@@ -34,12 +34,12 @@ pub(crate) async fn lines(
         existing_lines(containers, instance, request).await?
     };
     let mut skip = LineSkipper::new(surplus);
-    let wanted = lines.map_ok(move |line| {
+    let selected = lines.map_ok(move |line| {
         let mut given = Vec::new();
         skip.push(line, |line| given.push(Ok(LogLine { gap: line.gap || std::mem::take(&mut gap), ..line })));
         stream::iter(given)
     });
-    Ok(wanted.try_flatten().boxed())
+    Ok(selected.try_flatten().boxed())
 }
 
 /// The existing output. An engine that stops in the middle counts as hanging.

@@ -52,10 +52,10 @@ impl Pulls {
         Pull: Future<Output = Pulled> + Send + 'static,
     {
         let pulling = {
-            let mut under_way = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut in_progress = self.running.lock().unwrap_or_else(PoisonError::into_inner);
             // Drops finished and cancelled pulls.
-            under_way.retain(|_, pulling| pulling.upgrade().is_some_and(|pulling| pulling.peek().is_none()));
-            let joined = under_way.get(&key).and_then(WeakShared::upgrade);
+            in_progress.retain(|_, pulling| pulling.upgrade().is_some_and(|pulling| pulling.peek().is_none()));
+            let joined = in_progress.get(&key).and_then(WeakShared::upgrade);
             joined.unwrap_or_else(|| {
                 let slots = Arc::clone(&self.slots);
                 let pulling = async move {
@@ -63,7 +63,7 @@ impl Pulls {
                     pull(PullSlot(slots.acquire_owned().await.ok())).await
                 };
                 let pulling = pulling.boxed().shared();
-                under_way.extend(pulling.downgrade().map(|weak| (key, weak)));
+                in_progress.extend(pulling.downgrade().map(|weak| (key, weak)));
                 pulling
             })
         };

@@ -25,20 +25,20 @@ pub(crate) struct ObservationContext {
 }
 
 /// Converts the state of a container.
-pub(crate) fn observed(container: &ContainerInspectResponse, moment: ObservationContext) -> Observed {
+pub(crate) fn observed(container: &ContainerInspectResponse, context: ObservationContext) -> Observed {
     let Some(state) = &container.state else { return Observed::Absent };
     let started_at = time(state.started_at.as_deref());
     if state.running == Some(true) || state.paused == Some(true) || state.restarting == Some(true) {
-        return Observed::Running { started_at: started_at.unwrap_or(moment.now), address: address(container) };
+        return Observed::Running { started_at: started_at.unwrap_or(context.now), address: address(container) };
     }
     match (started_at, command_outcome(state)) {
-        (None, Some(outcome)) => Observed::Exited { outcome, started_at: None, finished_at: moment.now },
+        (None, Some(outcome)) => Observed::Exited { outcome, started_at: None, finished_at: context.now },
         (None, None) => Observed::Created,
         (Some(started), _) => {
             let finished = time(state.finished_at.as_deref());
-            let outcome = outcome(state, started, finished, moment);
+            let outcome = outcome(state, started, finished, context);
             // The engine records the start slightly late, so a short process can exit before its recorded start.
-            Observed::Exited { outcome, started_at, finished_at: finished.unwrap_or(moment.now).max(started) }
+            Observed::Exited { outcome, started_at, finished_at: finished.unwrap_or(context.now).max(started) }
         }
     }
 }
@@ -46,8 +46,8 @@ pub(crate) fn observed(container: &ContainerInspectResponse, moment: Observation
 /// Whether the container was ever started. Such a container must not be started again.
 pub(crate) fn was_started(state: &ContainerState) -> bool {
     let alive = state.running == Some(true) || state.paused == Some(true) || state.restarting == Some(true);
-    let over = matches!(state.status, Some(ContainerStateStatusEnum::EXITED | ContainerStateStatusEnum::DEAD));
-    alive || over || time(state.started_at.as_deref()).is_some()
+    let has_exited = matches!(state.status, Some(ContainerStateStatusEnum::EXITED | ContainerStateStatusEnum::DEAD));
+    alive || has_exited || time(state.started_at.as_deref()).is_some()
 }
 
 /// The outcome of a command that could not be executed, with the engine's message.
@@ -62,19 +62,19 @@ pub(crate) fn command_outcome(state: &ContainerState) -> Option<ExitOutcome> {
 
 /// The shell's exit code for a command that could not be executed. None for other messages.
 pub(crate) fn command_error(message: &str) -> Option<i32> {
-    let says = |words: &[&str]| words.iter().any(|word| message.contains(word));
+    let contains_any = |words: &[&str]| words.iter().any(|word| message.contains(word));
     // Messages of runc and crun.
-    let command = says(&["exec: \"", "executable file", "open executable"]) && !says(&["error mounting"]);
+    let command = contains_any(&["exec: \"", "executable file", "open executable"]) && !contains_any(&["error mounting"]);
     let refused = ["permission denied", "Permission denied", "is a directory", "exec format error"];
-    command.then(|| if says(&refused) { 126 } else { 127 })
+    command.then(|| if contains_any(&refused) { 126 } else { 127 })
 }
 
-fn outcome(state: &ContainerState, started: Timestamp, finished: Option<Timestamp>, moment: ObservationContext) -> ExitOutcome {
+fn outcome(state: &ContainerState, started: Timestamp, finished: Option<Timestamp>, context: ObservationContext) -> ExitOutcome {
     let code = state.exit_code.and_then(|code| i32::try_from(code).ok()).unwrap_or(255);
-    if matches!(code, 0 | 255) && is_unclean_exit(started, finished, moment.boot) {
+    if matches!(code, 0 | 255) && is_unclean_exit(started, finished, context.boot) {
         return ExitOutcome::Unknown(UnknownExit::HostRestarted);
     }
-    if code == INVENTED_CODE && finished.is_none_or(|finished| moment.outages.cover(finished)) {
+    if code == INVENTED_CODE && finished.is_none_or(|finished| context.outages.cover(finished)) {
         return ExitOutcome::Unknown(UnknownExit::InstanceVanished);
     }
     match code - 128 {

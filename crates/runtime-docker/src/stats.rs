@@ -16,34 +16,35 @@ const ONCE: StatsOptions = StatsOptions { stream: false, one_shot: true };
 pub(crate) async fn stats(containers: &Containers, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {
     let container = running(containers, instance).await?;
     let id = container.id.clone().unwrap_or_default();
-    let asked = containers.client.request(|docker| async move { docker.stats(&id, Some(ONCE)).boxed().next().await.transpose() });
+    let response =
+        containers.client.request(|docker| async move { docker.stats(&id, Some(ONCE)).boxed().next().await.transpose() });
     let what = format!("cannot measure instance {instance}");
-    match asked.await? {
-        Ok(Some(told)) => Ok(convert(&told, &container, now())),
+    match response.await? {
+        Ok(Some(raw_stats)) => Ok(convert(&raw_stats, &container, now())),
         Ok(None) => Err(crate::exec::not_running(instance)),
         Err(error) if status(&error) == Some(404) => Err(crate::exec::not_running(instance)),
         Err(error) => Err(containers.failed(&what, &error)),
     }
 }
 
-fn convert(told: &ContainerStatsResponse, container: &ContainerInspectResponse, at: Timestamp) -> InstanceStats {
-    let cpu = told.cpu_stats.as_ref().and_then(|cpu| cpu.cpu_usage.as_ref()?.total_usage);
+fn convert(raw_stats: &ContainerStatsResponse, container: &ContainerInspectResponse, at: Timestamp) -> InstanceStats {
+    let cpu = raw_stats.cpu_stats.as_ref().and_then(|cpu| cpu.cpu_usage.as_ref()?.total_usage);
     let limit = container.host_config.as_ref().and_then(|host| host.memory).filter(|bytes| *bytes > 0);
-    let networks = told.networks.as_ref().filter(|networks| !networks.is_empty());
+    let networks = raw_stats.networks.as_ref().filter(|networks| !networks.is_empty());
     let network = |bytes: fn(&bollard::models::ContainerNetworkStats) -> Option<u64>| {
         networks.map(|networks| networks.values().filter_map(bytes).sum())
     };
-    let block = |operation| told.blkio_stats.as_ref().and_then(|stats| block(stats, operation));
+    let block = |operation| raw_stats.blkio_stats.as_ref().and_then(|stats| block(stats, operation));
     InstanceStats {
         at,
         cpu_time_us: cpu.unwrap_or_default() / 1000,
-        memory: Memory(told.memory_stats.as_ref().map_or(0, memory)),
+        memory: Memory(raw_stats.memory_stats.as_ref().map_or(0, memory)),
         memory_limit: limit.and_then(|bytes| u64::try_from(bytes).ok()).map(Memory),
         network_received: network(|network| network.rx_bytes),
         network_sent: network(|network| network.tx_bytes),
         block_read: block("read"),
         block_written: block("write"),
-        processes: told.pids_stats.as_ref().and_then(|pids| pids.current),
+        processes: raw_stats.pids_stats.as_ref().and_then(|pids| pids.current),
     }
 }
 

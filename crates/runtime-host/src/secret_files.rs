@@ -55,19 +55,19 @@ impl<Kept: Clone + Serialize + DeserializeOwned> SecretFiles<Kept> {
     }
 
     /// Stores the data of an instance.
-    pub fn store(&self, instance: InstanceId, kept: Kept) {
+    pub fn store(&self, instance: InstanceId, contents: Kept) {
         if let Some(path) = self.path(instance)
-            && let Err(error) = write(&path, &kept)
+            && let Err(error) = write(&path, &contents)
         {
             tracing::warn!(%instance, %error, "cannot write the environment to tmpfs, keeping it in memory only");
         }
-        self.memory().insert(instance, kept);
+        self.memory().insert(instance, contents);
     }
 
     /// The data of an instance, also from an earlier run of the agent.
     pub fn get(&self, instance: InstanceId) -> Option<Kept> {
-        let kept = self.memory().get(&instance).cloned();
-        kept.or_else(|| serde_json::from_slice(&fs::read(self.path(instance)?).ok()?).ok())
+        let contents = self.memory().get(&instance).cloned();
+        contents.or_else(|| serde_json::from_slice(&fs::read(self.path(instance)?).ok()?).ok())
     }
 
     /// Deletes the data of an instance.
@@ -86,8 +86,8 @@ impl<Kept: Clone + Serialize + DeserializeOwned> SecretFiles<Kept> {
     }
 }
 
-fn write(path: &Path, kept: &impl Serialize) -> io::Result<()> {
-    let text = serde_json::to_vec(kept)?;
+fn write(path: &Path, contents: &impl Serialize) -> io::Result<()> {
+    let text = serde_json::to_vec(contents)?;
     let no_follow = i32::try_from(OFlags::NOFOLLOW.bits()).unwrap_or_default();
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true).mode(0o600).custom_flags(no_follow);

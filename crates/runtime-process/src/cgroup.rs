@@ -57,7 +57,7 @@ impl Cgroups {
 
     /// Description of the enforced limits, for users.
     pub(crate) fn describe(&self) -> &'static str {
-        let has = |wanted| self.0.iter().any(|(control, _)| *control == wanted);
+        let has = |requested| self.0.iter().any(|(control, _)| *control == requested);
         match (has(Controller::Unified), has(Controller::Memory), has(Controller::Cpu)) {
             (true, ..) => "cpu and memory limits by cgroup v2",
             (false, true, true) => "cpu and memory limits by cgroup v1",
@@ -69,7 +69,7 @@ impl Cgroups {
 
     /// Whether these limits are enforced on this host.
     pub(crate) fn enforces(&self, limits: Limits) -> bool {
-        let has = |wanted| self.0.iter().any(|(control, _)| *control == Controller::Unified || *control == wanted);
+        let has = |requested| self.0.iter().any(|(control, _)| *control == Controller::Unified || *control == requested);
         (limits.memory.is_none() || has(Controller::Memory)) && (limits.cpu_milli.is_none() || has(Controller::Cpu))
     }
 
@@ -96,9 +96,9 @@ impl Cgroup {
     /// Moves the calling process to the groups of the shims, which have no limits.
     pub(crate) fn move_to_shims(&self) -> io::Result<()> {
         self.0.iter().try_for_each(|(_, dir)| {
-            let beside = dir.with_file_name("supervisors");
-            make_dir(&beside)?;
-            fs::write(beside.join("cgroup.procs"), "0")
+            let shims_dir = dir.with_file_name("supervisors");
+            make_dir(&shims_dir)?;
+            fs::write(shims_dir.join("cgroup.procs"), "0")
         })
     }
 

@@ -234,13 +234,13 @@ impl Shared {
         let dir = self.dir(instance);
         self.secret_files.forget(instance);
         self.kill_leftovers(&dir)?;
-        let doomed = self.config.root.join(format!("{REMOVING}{instance}"));
-        match fs::rename(dir.path(), &doomed) {
+        let trash_dir = self.config.root.join(format!("{REMOVING}{instance}"));
+        match fs::rename(dir.path(), &trash_dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             other => other?,
         }
         self.cgroups.of(instance).remove();
-        remove_all(&doomed)
+        remove_all(&trash_dir)
     }
 }
 
@@ -268,8 +268,8 @@ fn clean_up(root: &std::path::Path) -> io::Result<()> {
     for entry in fs::read_dir(root)?.flatten() {
         let dir = InstanceDir::at(&entry.path());
         let removing = entry.file_name().to_string_lossy().starts_with(REMOVING);
-        let half_made = dir.instance().is_some() && !dir.record().exists() && !dir.starting().exists();
-        if removing || half_made {
+        let is_incomplete = dir.instance().is_some() && !dir.record().exists() && !dir.starting().exists();
+        if removing || is_incomplete {
             remove_all(&entry.path())?;
         }
     }

@@ -92,8 +92,8 @@ impl Shared {
     ) -> Result<ExecOrder, RuntimeError> {
         let path = self.dir(instance).record();
         let found = self.blocking(move |shared| {
-            let kept = shared.secret_files.get(instance).map(|kept| kept.environment);
-            Ok((record::read::<Record>(&path)?, kept.unwrap_or_else(|| environment_of(process))))
+            let contents = shared.secret_files.get(instance).map(|contents| contents.environment);
+            Ok((record::read::<Record>(&path)?, contents.unwrap_or_else(|| environment_of(process))))
         });
         let (record, environment) = found.await?;
         Ok(ExecOrder {

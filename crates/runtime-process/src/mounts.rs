@@ -182,20 +182,20 @@ fn write_files(order: &StartOrder, dir: &InstanceDir) -> io::Result<PathBuf> {
     Ok(files)
 }
 
-fn bind_mount(source: &Path, wanted: &Mount) -> io::Result<()> {
-    create_mount_point(&wanted.destination, source.is_dir())?;
-    mount_bind_recursive(source, &wanted.destination)?;
-    if wanted.read_only {
+fn bind_mount(source: &Path, requested: &Mount) -> io::Result<()> {
+    create_mount_point(&requested.destination, source.is_dir())?;
+    mount_bind_recursive(source, &requested.destination)?;
+    if requested.read_only {
         // A remount replaces all flags, so restrictions of the file system must be repeated.
-        let found = statvfs(&wanted.destination)?.f_flag;
-        let kept = [
+        let found = statvfs(&requested.destination)?.f_flag;
+        let preserved = [
             (StatVfsMountFlags::NOSUID, MountFlags::NOSUID),
             (StatVfsMountFlags::NODEV, MountFlags::NODEV),
             (StatVfsMountFlags::NOEXEC, MountFlags::NOEXEC),
         ];
-        let kept = kept.into_iter().filter(|(flag, _)| found.contains(*flag)).map(|(_, flag)| flag);
-        let flags = kept.fold(MountFlags::BIND | MountFlags::RDONLY, |all, flag| all | flag);
-        mount_remount(&wanted.destination, flags, c"")?;
+        let preserved = preserved.into_iter().filter(|(flag, _)| found.contains(*flag)).map(|(_, flag)| flag);
+        let flags = preserved.fold(MountFlags::BIND | MountFlags::RDONLY, |all, flag| all | flag);
+        mount_remount(&requested.destination, flags, c"")?;
     }
     Ok(())
 }

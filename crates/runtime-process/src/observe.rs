@@ -44,8 +44,8 @@ pub(crate) fn observe(dir: &InstanceDir) -> io::Result<State> {
         return Ok(State::Exited(exit));
     }
     let Some(starting) = record::read::<Starting>(&dir.starting())? else {
-        let made = record::read::<Record>(&dir.record())?.is_some();
-        return Ok(if made { State::Created } else { State::Absent });
+        let has_record = record::read::<Record>(&dir.record())?.is_some();
+        return Ok(if has_record { State::Created } else { State::Absent });
     };
     if starting.boot != proc::boot_id() {
         return record_unknown_exit(dir, UnknownExit::HostRestarted);

@@ -46,23 +46,27 @@ impl Shared {
 
     /// Waits until the shim has recorded the result of the execution.
     pub(crate) async fn wait_started(self: &Arc<Self>, instance: InstanceId) -> Result<(), RuntimeError> {
-        let settled = async {
+        let start_finished = async {
             while matches!(self.observe(instance).await?, State::Starting(_)) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
             Ok(())
         };
-        timeout(SHIM_TIMEOUT, settled).await.unwrap_or_else(|_| Err(unavailable(instance)))
+        timeout(SHIM_TIMEOUT, start_finished).await.unwrap_or_else(|_| Err(unavailable(instance)))
     }
 
     async fn start_order(self: &Arc<Self>, instance: InstanceId) -> Result<StartOrder, RuntimeError> {
         let dir = self.dir(instance);
-        let kept = self.blocking(move |shared| Ok(shared.secret_files.get(instance))).await?.ok_or_else(|| {
+        let contents = self.blocking(move |shared| Ok(shared.secret_files.get(instance))).await?.ok_or_else(|| {
             let message = "the environment was lost in a restart of the host, because it is never stored on disk";
             RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message)
         })?;
         let record = self.blocking(move |_| record::read(&dir.record())).await?;
-        Ok(StartOrder { record: record.ok_or_else(|| not_found(instance))?, environment: kept.environment, files: kept.files })
+        Ok(StartOrder {
+            record: record.ok_or_else(|| not_found(instance))?,
+            environment: contents.environment,
+            files: contents.files,
+        })
     }
 
     /// Runs a shim and returns its answer. None when it exited without one.

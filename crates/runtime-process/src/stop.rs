@@ -75,16 +75,16 @@ impl Shared {
         else {
             return Ok(());
         };
-        let begun = std::time::Instant::now();
-        while !proc::session_of(starting.shim).is_empty() && begun.elapsed() < KILL_TIMEOUT {
+        let started_at = std::time::Instant::now();
+        while !proc::session_of(starting.shim).is_empty() && started_at.elapsed() < KILL_TIMEOUT {
             self.send(dir, &starting, None, Signal::KILL);
             std::thread::sleep(Duration::from_millis(2));
         }
         Ok(())
     }
 
-    async fn wait_stopped(self: &Arc<Self>, instance: InstanceId, patience: Duration) -> Result<bool, RuntimeError> {
-        let deadline = Instant::now() + patience;
+    async fn wait_stopped(self: &Arc<Self>, instance: InstanceId, time_limit: Duration) -> Result<bool, RuntimeError> {
+        let deadline = Instant::now() + time_limit;
         let mut changes = self.changes();
         loop {
             changes.mark_unchanged();

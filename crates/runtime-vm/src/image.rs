@@ -105,40 +105,40 @@ impl Images {
     }
 
     async fn find_local(&self, image: &str) -> Option<Local> {
-        let Some(here) = self.engine.find(image).await else {
+        let Some(local) = self.engine.find(image).await else {
             return self.cache.find_by_name(image).map(|root| Local::Ready(Box::new(root)));
         };
-        let ready = self.cache.find_by_name(&here.id).map(|root| here.describe(root));
-        Some(ready.map_or(Local::Engine(here), |root| Local::Ready(Box::new(root))))
+        let ready = self.cache.find_by_name(&local.id).map(|root| local.describe(root));
+        Some(ready.map_or(Local::Engine(local), |root| Local::Ready(Box::new(root))))
     }
 
     /// Returns the root file system of an image that the host has.
     async fn load_local(&self, image: &str, local: Local) -> Result<RootImage, RuntimeError> {
-        let here = match local {
+        let local_image = match local {
             Local::Ready(root) => return Ok(*root),
-            Local::Engine(here) => here,
+            Local::Engine(local_image) => local_image,
         };
         let broken = |error: String| {
             refuse(StartFailure::ImagePull, format!("image '{image}' in the container engine of this host: {error}"))
         };
         // Only one task saves the image. The others wait for its result.
-        let _claim = self.cache.lock_image(&here.id).await;
-        if let Some(root) = self.cache.find_by_name(&here.id) {
-            return Ok(here.describe(root));
+        let _claim = self.cache.lock_image(&local_image.id).await;
+        if let Some(root) = self.cache.find_by_name(&local_image.id) {
+            return Ok(local_image.describe(root));
         }
-        let workshop = self.create_work_dir(image)?;
-        let (config, layers) = self.engine.save(&here, workshop.path().join("image.tar")).await.map_err(broken)?;
+        let work_dir = self.create_work_dir(image)?;
+        let (config, layers) = self.engine.save(&local_image, work_dir.path().join("image.tar")).await.map_err(broken)?;
         let config = ImageConfig::parse(&config).map_err(broken)?;
         // Some engines use the digest of the configuration as the id. This digest is already locked.
-        let _claim = if config.digest == here.id { None } else { Some(self.cache.lock_image(&config.digest).await) };
-        let root = match self.cache.find(&config.digest, &here.digest) {
+        let _claim = if config.digest == local_image.id { None } else { Some(self.cache.lock_image(&config.digest).await) };
+        let root = match self.cache.find(&config.digest, &local_image.digest) {
             Some(root) => root,
-            None => self.build(image, &config, &here.digest, layers, workshop).await?,
+            None => self.build(image, &config, &local_image.digest, layers, work_dir).await?,
         };
-        for name in [image, here.id.as_str()] {
-            self.remember(name, &config.digest, &here.digest);
+        for name in [image, local_image.id.as_str()] {
+            self.remember(name, &config.digest, &local_image.digest);
         }
-        Ok(here.describe(root))
+        Ok(local_image.describe(root))
     }
 
     async fn pull(&self, image: &str, remote: &RemoteImage, limit: Duration) -> Result<RootImage, PullError> {
@@ -150,9 +150,9 @@ impl Images {
         let root = if let Some(root) = self.cache.find(&config.digest, &described.digest) {
             root
         } else {
-            let workshop = self.create_work_dir(image).map_err(own)?;
-            let layers = remote.fetch_layers(&described.layers, workshop.path()).await?;
-            self.build(image, &config, &described.digest, layers, workshop).await.map_err(own)?
+            let work_dir = self.create_work_dir(image).map_err(own)?;
+            let layers = remote.fetch_layers(&described.layers, work_dir.path()).await?;
+            self.build(image, &config, &described.digest, layers, work_dir).await.map_err(own)?
         };
         // Other instances of the deployment request the image by its digest.
         for name in [image, &by_digest(image, &described.digest)] {
@@ -166,8 +166,8 @@ impl Images {
     }
 
     /// Saves the image of a name. An error only causes an additional request to the registry.
-    fn remember(&self, name: &str, image: &str, told: &str) {
-        if let Err(error) = self.cache.save_name(name, image, told) {
+    fn remember(&self, name: &str, image: &str, display_digest: &str) {
+        if let Err(error) = self.cache.save_name(name, image, display_digest) {
             tracing::warn!(name, %error, "cannot save the digest of an image name");
         }
     }
@@ -179,7 +179,7 @@ impl Images {
         config: &ImageConfig,
         digest: &str,
         layers: Vec<Layer>,
-        workshop: Arc<TempDir>,
+        work_dir: Arc<TempDir>,
     ) -> Result<RootImage, RuntimeError> {
         let failed = |error: &io::Error| self.file_system_error(image, error);
         if layers.len() != config.layers.len() {
@@ -194,18 +194,18 @@ impl Images {
         let _slot = self.slots.acquire().await;
         let stop = StopOnDrop(StopFlag::new(AtomicBool::new(false)));
         let unpacking = {
-            let (workshop, digests) = (Arc::clone(&workshop), config.layers.clone());
+            let (work_dir, digests) = (Arc::clone(&work_dir), config.layers.clone());
             let (largest, stop) = (self.config.max_size, Arc::clone(&stop.0));
-            move || unpack_all(&layers, &digests, workshop.path(), largest, stop)
+            move || unpack_all(&layers, &digests, work_dir.path(), largest, stop)
         };
         let tree = tokio::task::spawn_blocking(unpacking).await.map_err(|error| failed(&io::Error::other(error)))?;
         let tree = tree.map_err(|error| failed(&error))?;
-        let unfinished = Cache::disk_path(workshop.path()).map_err(|error| failed(&error))?;
+        let unfinished = Cache::disk_path(work_dir.path()).map_err(|error| failed(&error))?;
         disk::create_ext4(tree, &unfinished).await.map_err(|error| failed(&error))?;
         let root = root_image(config);
-        self.cache.publish(workshop.path(), &config.digest, &root).map_err(|error| failed(&error))?;
-        let made = self.cache.find(&config.digest, digest);
-        made.ok_or_else(|| failed(&io::Error::other("the file system was deleted during its creation")))
+        self.cache.publish(work_dir.path(), &config.digest, &root).map_err(|error| failed(&error))?;
+        let cached = self.cache.find(&config.digest, digest);
+        cached.ok_or_else(|| failed(&io::Error::other("the file system was deleted during its creation")))
     }
 
     fn file_system_error(&self, image: &str, error: &io::Error) -> RuntimeError {
@@ -214,16 +214,16 @@ impl Images {
     }
 
     async fn pull_always(&self, image: &str, remote: &RemoteImage, known: bool) -> Result<RootImage, RuntimeError> {
-        let here = self.find_local(image).await;
-        let patience = if here.is_some() { SHORT_REGISTRY_TIMEOUT } else { REGISTRY_TIMEOUT };
-        let refused = match self.pull(image, remote, patience).await {
+        let local = self.find_local(image).await;
+        let timeout = if local.is_some() { SHORT_REGISTRY_TIMEOUT } else { REGISTRY_TIMEOUT };
+        let refused = match self.pull(image, remote, timeout).await {
             Ok(root) => return Ok(root),
             Err(refused) => refused,
         };
-        match here {
-            Some(here) if refused.allows_local_image(here.origin(), known) => {
+        match local {
+            Some(local) if refused.allows_local_image(local.origin(), known) => {
                 tracing::warn!(image, error = %refused.error, "could not fetch the image; using the one that was built on this host");
-                self.load_local(image, here).await
+                self.load_local(image, local).await
             }
             Some(_) => Err(refused.with_local_image_advice()),
             None => Err(refused.error),
@@ -235,7 +235,7 @@ impl Local {
     fn origin(&self) -> ImageOrigin {
         let from_registry = match self {
             Self::Ready(root) => root.from_registry,
-            Self::Engine(here) => here.is_from_registry(),
+            Self::Engine(local) => local.is_from_registry(),
         };
         if from_registry { ImageOrigin::Registry } else { ImageOrigin::Host }
     }
@@ -258,7 +258,7 @@ impl RootfsProvider for Images {
         match workload.spec.config.image_pull_policy {
             PullPolicy::Always if workload.image_digest.is_none() => self.pull_always(image, &remote()?, known).await,
             policy => match (self.find_local(image).await, policy) {
-                (Some(here), _) => self.load_local(image, here).await,
+                (Some(local), _) => self.load_local(image, local).await,
                 (None, PullPolicy::Never) => Err(missing_local_image(image)),
                 (None, _) => self.pull(image, &remote()?, REGISTRY_TIMEOUT).await.map_err(|refused| refused.error),
             },
@@ -280,8 +280,8 @@ impl Drop for StopOnDrop {
 }
 
 /// Unpacks all layers. Fails if the digest of a layer differs from the image configuration.
-fn unpack_all(layers: &[Layer], digests: &[String], workshop: &Path, largest: u64, stop: StopFlag) -> io::Result<PathBuf> {
-    let tree = workshop.join("tree");
+fn unpack_all(layers: &[Layer], digests: &[String], work_dir: &Path, largest: u64, stop: StopFlag) -> io::Result<PathBuf> {
+    let tree = work_dir.join("tree");
     fs::create_dir(&tree)?;
     fs::set_permissions(&tree, Permissions::from_mode(0o755))?;
     let mut unpacker = Unpacker::new(&tree, largest, stop)?;

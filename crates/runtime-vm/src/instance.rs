@@ -48,8 +48,8 @@ impl Instances {
         for entry in fs::read_dir(&self.root)?.flatten() {
             let path = entry.path();
             let removing = entry.file_name().to_string_lossy().starts_with(REMOVING);
-            let half_made = parse_instance_dir(&path).is_some() && !path.join("record").exists();
-            if removing || half_made {
+            let is_incomplete = parse_instance_dir(&path).is_some() && !path.join("record").exists();
+            if removing || is_incomplete {
                 remove_all(&path)?;
             }
         }
@@ -101,12 +101,12 @@ impl Instances {
     /// instance.
     pub(crate) fn remove_files(&self, instance: InstanceId) -> io::Result<()> {
         self.secret_files.forget(instance);
-        let doomed = self.root.join(format!("{REMOVING}{instance}"));
-        match fs::rename(self.dir(instance).path(), &doomed) {
+        let trash_dir = self.root.join(format!("{REMOVING}{instance}"));
+        match fs::rename(self.dir(instance).path(), &trash_dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             other => other?,
         }
-        remove_all(&doomed)
+        remove_all(&trash_dir)
     }
 }
 

@@ -74,13 +74,13 @@ pub(crate) struct Machine {
     starting: Option<StartRecord>,
     started: Option<StartedRecord>,
     api: VmmApi,
-    book: LogFile,
+    log_file: LogFile,
     events: Events,
     console: Console,
     /// None for a disk image.
     link: Option<GuestConnection>,
     /// The guest has sent a valid `Hello` on the current connection.
-    greeted: bool,
+    hello_received: bool,
     /// Last signal for a guest that is not connected.
     pending_signal: Option<ToGuest>,
     execs: ExecSessions,
@@ -139,19 +139,20 @@ impl Machine {
         instance: InstanceId,
         (record, vmm): (InstanceRecord, VmmRecord),
         (starting, started): (Option<StartRecord>, Option<StartedRecord>),
-        book: LogFile,
+        log_file: LogFile,
     ) -> std::io::Result<(Self, MachineHandle)> {
         let dir = machines.instances.dir(instance);
         let image = matches!(record.boot, BootSource::Image(_));
         let link = image.then(|| GuestConnection::listen(&dir.vsock())).transpose()?;
-        let begun = match (&starting, &started) {
+        let initial_stage = match (&starting, &started) {
             (None, _) => Stage::Booting,
             (Some(_), None) => Stage::Starting,
             (Some(_), Some(_)) => Stage::Running,
         };
-        let ((stage, told), (asker, asks)) = (channel::channel(begun), mpsc::channel(REQUEST_QUEUE));
+        let ((stage, stage_receiver), (request_sender, requests)) =
+            (channel::channel(initial_stage), mpsc::channel(REQUEST_QUEUE));
         // The console of a disk image is the output of the instance. For an OCI image, it is only read for error messages.
-        let console = Console::new(&dir.console(), if image { 0 } else { book.written() });
+        let console = Console::new(&dir.console(), if image { 0 } else { log_file.written() });
         let machine = Self {
             machines: Arc::clone(machines),
             instance,
@@ -163,16 +164,16 @@ impl Machine {
             vmm,
             starting,
             started,
-            book,
+            log_file,
             link,
-            greeted: false,
+            hello_received: false,
             pending_signal: None,
             execs: ExecSessions::default(),
             stats_requests: Vec::new(),
             stage,
-            requests: asks,
+            requests,
         };
-        Ok((machine, MachineHandle { requests: asker, stage: told }))
+        Ok((machine, MachineHandle { requests: request_sender, stage: stage_receiver }))
     }
 
     /// Supervises the machine until it ends, and removes everything except its files.

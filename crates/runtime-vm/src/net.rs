@@ -184,9 +184,9 @@ impl Network {
             return Err(other(format!("network of micro-VMs: the range {range} must be a private network from /8 to /30")));
         }
         let files = RecordFiles::new(&config.dir);
-        let (settled, records) = files.open().map_err(|error| other(format!("network of micro-VMs: {error}")))?;
+        let (network, records) = files.open().map_err(|error| other(format!("network of micro-VMs: {error}")))?;
         let last = records.values().map(|record| record.slot).max().unwrap_or(0);
-        let state = Mutex::new(State { network: settled, records, bound: BTreeSet::new(), last_slot: last, applied: None });
+        let state = Mutex::new(State { network, records, bound: BTreeSet::new(), last_slot: last, applied: None });
         Ok(Self { config, files, state, published: Mutex::default() })
     }
 
@@ -291,23 +291,23 @@ impl Network {
     }
 
     /// Removes the networks of all instances except `living`, and taps without a record. Returns their number.
-    pub async fn clean(&self, living: &BTreeSet<InstanceId>) -> Result<usize, RuntimeError> {
-        let mut gone = 0;
-        for instance in self.leftovers().await.into_iter().filter(|instance| !living.contains(instance)) {
+    pub async fn clean(&self, live: &BTreeSet<InstanceId>) -> Result<usize, RuntimeError> {
+        let mut removed = 0;
+        for instance in self.leftovers().await.into_iter().filter(|instance| !live.contains(instance)) {
             self.detach(instance).await?;
-            gone += 1;
+            removed += 1;
         }
         let mut state = self.state.lock().await;
         let cleaned = self.clean_locked(&mut state).await;
-        Ok(gone + cleaned.map_err(|error| other(format!("network of micro-VMs: cannot remove unused taps: {error}")))?)
+        Ok(removed + cleaned.map_err(|error| other(format!("network of micro-VMs: cannot remove unused taps: {error}")))?)
     }
 
     /// Returns the traffic of an instance, or None if it has no tap.
     pub async fn traffic(&self, instance: InstanceId) -> Result<Option<Traffic>, RuntimeError> {
         let name = self.state.lock().await.records.get(&instance).map(|record| self.tap(record));
         let Some(name) = name else { return Ok(None) };
-        let asked = async { HostNetwork::open()?.interface(&name).await };
-        let found = asked.await.map_err(|error| other(format!("network of instance {instance}: {error}")))?;
+        let query = async { HostNetwork::open()?.interface(&name).await };
+        let found = query.await.map_err(|error| other(format!("network of instance {instance}: {error}")))?;
         Ok(found.map(|tap| Traffic { received: tap.bytes.1, sent: tap.bytes.0 }))
     }
 

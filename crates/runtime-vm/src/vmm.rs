@@ -39,7 +39,12 @@ pub(crate) enum ExitBehaviour {
 }
 
 /// Starts a VMM without a VM. Deletes old sockets and events.
-pub(crate) fn start(config: &VmConfig, program: &Path, dir: &InstanceDir, afterwards: ExitBehaviour) -> io::Result<ProcessId> {
+pub(crate) fn start(
+    config: &VmConfig,
+    program: &Path,
+    dir: &InstanceDir,
+    exit_behaviour: ExitBehaviour,
+) -> io::Result<ProcessId> {
     for path in [dir.api(), dir.vsock(), dir.events()] {
         remove_file(&path)?;
     }
@@ -50,7 +55,7 @@ pub(crate) fn start(config: &VmConfig, program: &Path, dir: &InstanceDir, afterw
     command.arg("--api-socket").arg(api_argument(dir));
     command.arg("--event-monitor").arg(path_argument(&dir.events()));
     command.arg("--seccomp").arg(config.seccomp.to_string());
-    if afterwards == ExitBehaviour::Stay {
+    if exit_behaviour == ExitBehaviour::Stay {
         command.arg("--no-shutdown");
     }
     command.stdout(console).stderr(append(&dir.vmm_log())?);
@@ -87,8 +92,8 @@ pub(crate) async fn terminate(process: ProcessId, api: &VmmApi) -> bool {
 }
 
 /// Waits for the exit of a process, and kills it after a timeout. Returns whether it has exited.
-pub(crate) async fn kill_after(process: ProcessId, patience: Duration) -> bool {
-    if timeout(patience, proc::wait_exit(process)).await.is_err() {
+pub(crate) async fn kill_after(process: ProcessId, time_limit: Duration) -> bool {
+    if timeout(time_limit, proc::wait_exit(process)).await.is_err() {
         process.signal(Signal::KILL);
     }
     timeout(KILL_TIMEOUT, proc::wait_exit(process)).await.is_ok()

@@ -120,8 +120,8 @@ impl FakeRuntime {
     }
 
     /// Waits for a call that satisfies `wanted`. Earlier calls count too.
-    pub async fn called(&self, wanted: impl Fn(&FakeCall) -> bool + Send + Sync) {
-        self.wait(|world| world.calls.iter().any(&wanted)).await;
+    pub async fn called(&self, predicate: impl Fn(&FakeCall) -> bool + Send + Sync) {
+        self.wait(|world| world.calls.iter().any(&predicate)).await;
     }
 
     /// Waits until an instance was started.

@@ -56,11 +56,11 @@ pub struct PullError {
 
 impl PullError {
     /// Creates the error for an answer of a registry. `said` is the message of the registry or its client.
-    pub fn new(image: &str, answer: RegistryAnswer, login: Option<&Login>, said: &str) -> Self {
+    pub fn new(image: &str, answer: RegistryAnswer, login: Option<&Login>, detail: &str) -> Self {
         let message = match answer {
-            RegistryAnswer::Denied => format!("{}: {said}", login_message(image, login)),
-            RegistryAnswer::Unavailable => format!("image '{image}': the registry is unavailable: {said}"),
-            RegistryAnswer::NotFound | RegistryAnswer::Other => format!("image '{image}': {said}"),
+            RegistryAnswer::Denied => format!("{}: {detail}", login_message(image, login)),
+            RegistryAnswer::Unavailable => format!("image '{image}': the registry is unavailable: {detail}"),
+            RegistryAnswer::NotFound | RegistryAnswer::Other => format!("image '{image}': {detail}"),
         };
         let cause = if answer == RegistryAnswer::NotFound { StartFailure::ImageNotFound } else { StartFailure::ImagePull };
         Self {

@@ -98,11 +98,11 @@ impl<'a> Tx<'a> {
         match command {
             Command::Bootstrap(bootstrap) => self.bootstrap(bootstrap),
             Command::Apply { namespaces, configs, deployments, force, rollout_deadline } => {
-                let manner = ApplyOptions::new(*force, *rollout_deadline);
-                self.apply_manifest(namespaces, configs, deployments, manner)
+                let options = ApplyOptions::new(*force, *rollout_deadline);
+                self.apply_manifest(namespaces, configs, deployments, options)
             }
-            Command::RestartDeployment(succession) => self.restart_deployment(succession),
-            Command::RollbackDeployment(succession) => self.rollback_deployment(succession),
+            Command::RestartDeployment(replacement) => self.restart_deployment(replacement),
+            Command::RollbackDeployment(replacement) => self.rollback_deployment(replacement),
             Command::DeleteDeployments { ids } => self.delete_deployments(ids),
             Command::Prune { namespace, all } => self.prune(namespace, *all),
             Command::CreateNamespace { name } => self.create_namespace(name),
@@ -119,7 +119,7 @@ impl<'a> Tx<'a> {
                 self.put_config(&config, *create)
             }
             Command::DeleteConfig { id, force } => self.delete_config(*id, *force),
-            Command::CreateVolume(wanted) => self.create_volume(wanted),
+            Command::CreateVolume(request) => self.create_volume(request),
             Command::DeleteVolume { id, force } => self.delete_volume(*id, *force),
             Command::CreateUser { id, username, password_hash, role } => self.create_user(*id, username, password_hash, *role),
             Command::UpdateUser(update) => self.update_user(update),
@@ -138,7 +138,7 @@ impl<'a> Tx<'a> {
             Command::RegisterNode { node, boot, info } => self.register_node(*node, *boot, info),
             Command::SetNodeStatus { changes } => self.set_node_status(changes),
             Command::UpdateNode(update) => self.update_node(update),
-            Command::Rebalance(wanted) => self.rebalance(wanted),
+            Command::Rebalance(request) => self.rebalance(request),
             Command::RaiseLevel { level } => self.raise_level(*level),
             Command::RemoveNode { node } => self.remove_node(*node),
             Command::Claim { node, epoch, instances } => self.claim(*node, *epoch, instances),
@@ -148,13 +148,13 @@ impl<'a> Tx<'a> {
                 self.audit(records.clone());
                 Ok(Reply::Done)
             }
-            Command::RotateDataKey(wanted) => self.rotate_data_key(wanted),
-            Command::Reseal(wanted) => self.rekey(wanted),
+            Command::RotateDataKey(request) => self.rotate_data_key(request),
+            Command::Reseal(request) => self.rekey(request),
             Command::SettleDataKey { key } => self.settle_data_key(*key),
-            Command::RotateCa(wanted) => self.rotate_ca(wanted),
-            Command::ConfirmCa(wanted) => self.confirm_ca(wanted),
-            Command::StepCa(wanted) => self.step_ca(wanted),
-            Command::BeginGeneration(wanted) => self.begin_incarnation(wanted),
+            Command::RotateCa(request) => self.rotate_ca(request),
+            Command::ConfirmCa(request) => self.confirm_ca(request),
+            Command::StepCa(request) => self.step_ca(request),
+            Command::BeginGeneration(request) => self.begin_incarnation(request),
             Command::Hook(command) => self.apply_webhook_command(command),
             Command::Plan { actions } => self.plan(actions),
         }

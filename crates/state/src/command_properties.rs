@@ -80,8 +80,8 @@ impl Command {
                 let objects = Objects::Manifest(namespaces, configs, deployments);
                 (version::of_manifest(configs, deployments), Unchanged, Anytime, objects)
             }
-            Self::RestartDeployment(wanted) | Self::RollbackDeployment(wanted) => {
-                (ANY, Unchanged, Anytime, Objects::Deployments(from_ref(&wanted.id)))
+            Self::RestartDeployment(request) | Self::RollbackDeployment(request) => {
+                (ANY, Unchanged, Anytime, Objects::Deployments(from_ref(&request.id)))
             }
             Self::DeleteDeployments { ids } => (ANY, Unchanged, Anytime, Objects::Deployments(ids)),
             Self::Prune { namespace, .. } => (ANY, Unchanged, Anytime, Objects::Namespace(namespace)),
@@ -116,7 +116,7 @@ impl Command {
             Self::SetNodeStatus { changes } => (version::of_node_status(changes), Unchanged, Anytime, Objects::None),
             Self::UpdateNode(update) => (version::of_node_update(update), Unchanged, Anytime, Objects::Node(update.node)),
             Self::RemoveNode { node } => (ANY, Revoked, Anytime, Objects::Node(*node)),
-            Self::Rebalance(wanted) => (ANY, Unchanged, Anytime, Objects::Migrations(&wanted.moves)),
+            Self::Rebalance(request) => (ANY, Unchanged, Anytime, Objects::Migrations(&request.moves)),
             Self::Claim { .. } => (ANY, Unchanged, BeforeChange, Objects::None),
             Self::Report { epoch, reports, .. } => (version::of_report(*epoch, reports), Unchanged, BeforeChange, Objects::None),
             Self::RotateDataKey(new) => (ANY, Unchanged, Anytime, Objects::Global("data-key", "", &new.id)),

@@ -45,8 +45,8 @@ fn dependency_graph(state: &State, specs: &BTreeMap<Key, &DeploymentSpec>, mut o
         if graph.contains_key(&key) {
             continue;
         }
-        let stands = || Name::new(&key.1).ok().and_then(|name| state.deployment_named(&key.0, &name)).map(|d| &*d.spec);
-        let spec = specs.get(&key).copied().or_else(stands);
+        let current = || Name::new(&key.1).ok().and_then(|name| state.deployment_named(&key.0, &name)).map(|d| &*d.spec);
+        let spec = specs.get(&key).copied().or_else(current);
         let next: BTreeSet<Key> =
             spec.iter().flat_map(|spec| &spec.depends_on).map(|d| (key.0.clone(), d.deployment.clone())).collect();
         open.extend(next.iter().cloned());
@@ -58,13 +58,13 @@ fn dependency_graph(state: &State, specs: &BTreeMap<Key, &DeploymentSpec>, mut o
 /// Follows a graph in which each node has a successor, until a name repeats.
 fn find_cycle(graph: &BTreeMap<Key, BTreeSet<Key>>) -> Vec<String> {
     let mut path: Vec<&Key> = Vec::new();
-    let mut here = graph.keys().next();
-    while let Some(key) = here {
+    let mut current = graph.keys().next();
+    while let Some(key) = current {
         if let Some(first) = path.iter().position(|known| *known == key) {
             return path[first..].iter().map(|(_, name)| name.clone()).collect();
         }
         path.push(key);
-        here = graph.get(key).and_then(|next| next.iter().find(|to| graph.contains_key(*to)));
+        current = graph.get(key).and_then(|next| next.iter().find(|to| graph.contains_key(*to)));
     }
     Vec::new()
 }

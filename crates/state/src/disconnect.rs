@@ -13,8 +13,8 @@ const STOP_MARGIN: Span = Span::seconds(15);
 impl Node {
     /// Time of the last heartbeat of an unreachable or lost node. None while the node is reachable.
     pub fn unreachable_since(&self) -> Option<Timestamp> {
-        let silent = matches!(self.status, NodeStatus::Unreachable | NodeStatus::Lost);
-        silent.then(|| self.silent_since.unwrap_or(self.status_since))
+        let is_unreachable = matches!(self.status, NodeStatus::Unreachable | NodeStatus::Lost);
+        is_unreachable.then(|| self.silent_since.unwrap_or(self.status_since))
     }
 }
 
@@ -27,7 +27,7 @@ impl State {
     pub fn stopped_at(&self, instance: &Instance, not_before: Timestamp) -> Option<Timestamp> {
         let spec = &self.deployment(instance.deployment)?.spec;
         let limit = spec.stop_on_disconnect.filter(|_| instance.state != InstanceState::Assigned)?;
-        let silent = self.node(instance.node)?.unreachable_since()?;
-        Some(silent.max(not_before) + limit + spec.stop_grace + STOP_MARGIN)
+        let unreachable_since = self.node(instance.node)?.unreachable_since()?;
+        Some(unreachable_since.max(not_before) + limit + spec.stop_grace + STOP_MARGIN)
     }
 }

@@ -238,8 +238,8 @@ impl Instance {
         use StopCause::{Drained, MakesRoom, Rebalanced, ScaledDown, Superseded};
         let moving = [Superseded, MakesRoom, ScaledDown, Drained, Rebalanced];
         let moves = self.stop_cause.is_some_and(|cause| moving.contains(&cause));
-        let lingers = self.goal > Goal::Run && moves && !spec.health_checks.is_empty() && self.is_ready(spec);
-        if lingers { SHUTDOWN_DELAY } else { Span::ZERO }
+        let has_delay = self.goal > Goal::Run && moves && !spec.health_checks.is_empty() && self.is_ready(spec);
+        if has_delay { SHUTDOWN_DELAY } else { Span::ZERO }
     }
 }
 

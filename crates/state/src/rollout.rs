@@ -168,22 +168,22 @@ impl State {
     pub fn surge(&self, namespace: &Name, name: &Name) -> Option<u32> {
         let unfinished = |d: &Deployment| d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
         let mut any = false;
-        let (mut most, mut live) = (0, 0);
+        let (mut limit, mut live) = (0, 0);
         for deployment in self.deployments_named(namespace, name) {
             any |= unfinished(deployment);
             live += self.startable_count(deployment.id);
             if !deployment.deleting && !deployment.has_failed_rollout() {
-                most = most.max(deployment.desired_replicas());
+                limit = limit.max(deployment.desired_replicas());
             }
         }
-        any.then(|| (most + 1).saturating_sub(live))
+        any.then(|| (limit + 1).saturating_sub(live))
     }
 
     /// The current deployment of a name. This is the newest one that is not being deleted and not a failed update. During a
     /// rolling update it is the new version.
     pub fn deployment_named(&self, namespace: &Name, name: &Name) -> Option<&Arc<Deployment>> {
-        let standing = |d: &&Arc<Deployment>| !d.deleting && !d.has_failed_rollout();
-        self.deployments_named(namespace, name).filter(standing).max_by_key(|d| (d.is_rolling_out(), d.created_at, d.version))
+        let is_current = |d: &&Arc<Deployment>| !d.deleting && !d.has_failed_rollout();
+        self.deployments_named(namespace, name).filter(is_current).max_by_key(|d| (d.is_rolling_out(), d.created_at, d.version))
     }
 }
 

@@ -192,8 +192,8 @@ impl State {
     /// All deployments of a namespace by name, including those that are being deleted.
     pub fn deployments_in(&self, namespace: &Name) -> impl Iterator<Item = &Arc<Deployment>> {
         let from = (namespace.clone(), Name::least(), DeploymentId(uuid_from(0)));
-        let wanted = namespace.clone();
-        let entries = self.deployment_names.range(from..).take_while(move |(ns, ..)| *ns == wanted);
+        let requested = namespace.clone();
+        let entries = self.deployment_names.range(from..).take_while(move |(ns, ..)| *ns == requested);
         entries.filter_map(|(_, _, id)| self.deployments.get(id))
     }
 
@@ -427,9 +427,9 @@ impl State {
 
 /// The entries of one namespace in an index by name.
 fn in_namespace<'a, T>(names: &'a OrdMap<(Name, Name), T>, namespace: &Name) -> impl Iterator<Item = &'a T> + use<'a, T> {
-    let wanted = namespace.clone();
+    let requested = namespace.clone();
     let entries = names.range((namespace.clone(), Name::least())..);
-    entries.take_while(move |((ns, _), _)| *ns == wanted).map(|(_, id)| id)
+    entries.take_while(move |((ns, _), _)| *ns == requested).map(|(_, id)| id)
 }
 
 pub(crate) fn uuid_from(bytes: u128) -> uuid::Uuid {

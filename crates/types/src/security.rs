@@ -52,8 +52,8 @@ impl HostPaths {
 
     /// True if the path or export is equal to an entry or below it. The function compares only text: resolve symbolic links first
     /// where possible.
-    pub fn allow(&self, wanted: &str) -> bool {
-        !has_parent(wanted) && self.0.iter().any(|entry| path_contains(wanted, entry))
+    pub fn allow(&self, requested: &str) -> bool {
+        !has_parent(requested) && self.0.iter().any(|entry| path_contains(requested, entry))
     }
 }
 
@@ -61,8 +61,8 @@ fn has_parent(text: &str) -> bool {
     Path::new(path_of(text).1).components().any(|part| part == Component::ParentDir)
 }
 
-fn path_contains(wanted: &str, entry: &str) -> bool {
-    let ((server, path), (entry_server, entry_path)) = (path_of(wanted), path_of(entry));
+fn path_contains(requested: &str, entry: &str) -> bool {
+    let ((server, path), (entry_server, entry_path)) = (path_of(requested), path_of(entry));
     server == entry_server && Path::new(path).starts_with(entry_path)
 }
 
@@ -109,10 +109,10 @@ struct SecurityCheck<'a> {
 }
 
 impl SecurityCheck<'_> {
-    fn add(&mut self, path: &str, field: &str, what: &str, instead: &str) {
+    fn add(&mut self, path: &str, field: &str, what: &str, alternative: &str) {
         let (level, namespace) = (self.level, &self.spec.namespace);
         let message = format!(
-            "the security level of namespace '{namespace}' is {level}, which does not allow {what}: {instead}, or ask an \
+            "the security level of namespace '{namespace}' is {level}, which does not allow {what}: {alternative}, or ask an \
              administrator to change the level with `ring namespace security {namespace} LEVEL`"
         );
         self.violations.push(Violation::new(path, &format!("deployment.security.{field}"), Rule::Mismatch, message));
@@ -129,8 +129,8 @@ const PATH_ADVICE: &str = "use a local volume, or add the path to server.securit
 fn runtime(found: &mut SecurityCheck<'_>, allowed: &HostPaths) {
     let spec = found.spec;
     if spec.runtime == RuntimeKind::Process {
-        let instead = "use runtime docker, podman or cloud-hypervisor";
-        found.add("runtime", "runtime", "runtime process, which runs commands on the host itself", instead);
+        let alternative = "use runtime docker, podman or cloud-hypervisor";
+        found.add("runtime", "runtime", "runtime process, which runs commands on the host itself", alternative);
     }
     if spec.network == NetworkMode::Host {
         found.add("network.mode", "network", "the network of the host", "use network mode bridge and publish ports");

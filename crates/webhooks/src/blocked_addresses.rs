@@ -14,11 +14,11 @@ const METADATA_V6: [Ipv6Addr; 2] =
 
 /// Returns the reason why an address is blocked, or None if it is allowed.
 pub(super) fn blocked_reason(address: IpAddr, allow_local: bool) -> Option<&'static str> {
-    let why = match address {
+    let reason = match address {
         IpAddr::V4(address) => blocked_v4(address),
         IpAddr::V6(address) => blocked_v6(address),
     };
-    why.filter(|why| !(allow_local && *why == LOOPBACK))
+    reason.filter(|reason| !(allow_local && *reason == LOOPBACK))
 }
 
 const LOOPBACK: &str = "it is a loopback address";
@@ -44,7 +44,8 @@ fn blocked_v6(address: Ipv6Addr) -> Option<&'static str> {
         () if METADATA_V6.contains(&address) => Some("it is a cloud metadata address"),
         () if address.is_multicast() => Some("it is a multicast address"),
         () if is_tunnel(address) => Some("it is a tunnel address, which can lead to any other address"),
-        () => embedded_v4(address).and_then(|inner| blocked_v4(inner).map(|why| if why == LOOPBACK { EMBEDDED } else { why })),
+        () => embedded_v4(address)
+            .and_then(|inner| blocked_v4(inner).map(|reason| if reason == LOOPBACK { EMBEDDED } else { reason })),
     }
 }
 

@@ -56,7 +56,7 @@ impl HttpDeliverer {
     }
 
     async fn send(&self, attempt: &DeliveryAttempt) -> Result<Response, String> {
-        let client = self.client.as_ref().map_err(|why| format!("this control node cannot send: {why}"))?;
+        let client = self.client.as_ref().map_err(|reason| format!("this control node cannot send: {reason}"))?;
         // The address was checked when the webhook was created, but perhaps with other settings.
         let url = check_url(&attempt.webhook.url, self.options.allow_local)?;
         let payload = payload(attempt);
@@ -86,7 +86,7 @@ impl HttpDeliverer {
 impl Deliverer for HttpDeliverer {
     async fn deliver(&self, attempt: DeliveryAttempt) -> Result<(), DeliveryError> {
         let sent = self.send(&attempt).await;
-        let mut response = sent.map_err(|why| why.chars().take(MAX_ERROR).collect::<String>())?;
+        let mut response = sent.map_err(|reason| reason.chars().take(MAX_ERROR).collect::<String>())?;
         let status = response.status();
         let mut read = 0;
         while read < MAX_ANSWER {

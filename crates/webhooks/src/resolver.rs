@@ -45,19 +45,19 @@ impl Resolve for GuardedResolver {
         let (names, allow_local) = (self.resolver.clone(), self.allow_local);
         Box::pin(async move {
             let found = names.lookup(name.as_str()).await?;
-            let mut why = "the name has no address".to_owned();
-            let mut good = Vec::new();
+            let mut reason = "the name has no address".to_owned();
+            let mut allowed = Vec::new();
             for address in found {
                 match check_address(address, allow_local) {
                     // The HTTP client sets the port from the URL.
-                    Ok(()) => good.push(SocketAddr::new(address, 0)),
-                    Err(refused) => why = refused,
+                    Ok(()) => allowed.push(SocketAddr::new(address, 0)),
+                    Err(refused) => reason = refused,
                 }
             }
-            if good.is_empty() {
-                return Err(BlockedName { name: name.as_str().to_owned(), why }.into());
+            if allowed.is_empty() {
+                return Err(BlockedName { name: name.as_str().to_owned(), why: reason }.into());
             }
-            Ok(Box::new(good.into_iter()) as Addrs)
+            Ok(Box::new(allowed.into_iter()) as Addrs)
         })
     }
 }

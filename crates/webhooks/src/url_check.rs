@@ -46,9 +46,9 @@ pub fn check_url(text: &str, allow_local: bool) -> Result<Url, String> {
 const HINT: &str = "; `[server.webhooks] allow_local = true` of the control nodes allows loopback";
 
 pub(super) fn check_address(address: IpAddr, allow_local: bool) -> Result<(), String> {
-    let Some(why) = blocked_reason(address, allow_local) else { return Ok(()) };
+    let Some(reason) = blocked_reason(address, allow_local) else { return Ok(()) };
     let hint = if blocked_reason(address, true).is_none() { HINT } else { "" };
-    Err(format!("the address {address} may not be reached: {why}{hint}"))
+    Err(format!("the address {address} may not be reached: {reason}{hint}"))
 }
 
 #[cfg(test)]

@@ -84,12 +84,12 @@ impl Checks {
     }
 
     /// Records the result of a probe that ran from `begun` to `now`.
-    pub(crate) fn record_probe(&mut self, place: usize, (begun, now): (Age, Age), seen: &CheckResult) {
+    pub(crate) fn record_probe(&mut self, place: usize, (started_at, now): (Age, Age), seen: &CheckResult) {
         let Some(check) = self.checks.get_mut(place) else { return };
         if seen.healthy {
             check.record_success(now);
         } else {
-            check.record_failure(begun, &seen.message);
+            check.record_failure(started_at, &seen.message);
         }
     }
 
@@ -101,9 +101,9 @@ impl Checks {
     }
 
     /// Records the end of the probe that began at `begun`, and schedules the next one.
-    pub(crate) fn finish_probe(&mut self, place: usize, begun: Age, now: Age) {
+    pub(crate) fn finish_probe(&mut self, place: usize, started_at: Age, now: Age) {
         if let Some(check) = self.checks.get_mut(place) {
-            check.next = Some(Span((begun.0 + interval(&check.spec).0).max(now.0)));
+            check.next = Some(Span((started_at.0 + interval(&check.spec).0).max(now.0)));
         }
     }
 
@@ -127,10 +127,10 @@ impl Check {
         self.healthy_since.get_or_insert(now);
     }
 
-    fn record_failure(&mut self, begun: Age, message: &str) {
+    fn record_failure(&mut self, started_at: Age, message: &str) {
         self.healthy_since = None;
         self.failures.0 = self.failures.0.saturating_add(1);
-        self.failures.1 = self.failures.1.saturating_add(u32::from(begun >= self.spec.start_period));
+        self.failures.1 = self.failures.1.saturating_add(u32::from(started_at >= self.spec.start_period));
         self.update_status(message);
     }
 

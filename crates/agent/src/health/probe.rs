@@ -53,8 +53,8 @@ impl ProbeOutcome {
         Self { result: CheckResult { healthy, message }, output: String::new(), timed_out: false, conclusive: true }
     }
 
-    fn after_timeout(patience: Span) -> Self {
-        Self { timed_out: true, ..Self::from_result(Err(format!("no answer within {patience}"))) }
+    fn after_timeout(timeout: Span) -> Self {
+        Self { timed_out: true, ..Self::from_result(Err(format!("no answer within {timeout}"))) }
     }
 
     /// The runtime could not run the probe. This does not count as a failure of the instance.
@@ -63,8 +63,8 @@ impl ProbeOutcome {
     }
 
     /// The runtime did not respond.
-    pub(super) fn runtime_timeout(subject: &ProbeTarget, patience: Span) -> Self {
-        let message = format!("the {} runtime did not answer within {patience}", subject.runtime.kind());
+    pub(super) fn runtime_timeout(subject: &ProbeTarget, timeout: Span) -> Self {
+        let message = format!("the {} runtime did not answer within {timeout}", subject.runtime.kind());
         Self { timed_out: true, ..Self::inconclusive(message) }
     }
 
@@ -86,20 +86,20 @@ impl ProbeOutcome {
 
 /// Runs one probe with the timeout of the check.
 pub(super) async fn probe(subject: &ProbeTarget, check: &HealthCheck) -> ProbeOutcome {
-    let patience = check.timeout;
+    let timeout = check.timeout;
     match &check.kind {
         CheckKind::Tcp { port } => {
-            with_timeout(patience, async { connect(subject, *port).await.map(|_| "connected".to_owned()) }).await
+            with_timeout(timeout, async { connect(subject, *port).await.map(|_| "connected".to_owned()) }).await
         }
-        CheckKind::Http { url } => with_timeout(patience, http::get(subject, url)).await,
-        CheckKind::Command { command } => command::run(subject, command, patience).await,
+        CheckKind::Http { url } => with_timeout(timeout, http::get(subject, url)).await,
+        CheckKind::Command { command } => command::run(subject, command, timeout).await,
     }
 }
 
-async fn with_timeout(patience: Span, probing: impl Future<Output = Result<String, String>>) -> ProbeOutcome {
-    match timeout(patience.duration(), probing).await {
+async fn with_timeout(time_limit: Span, probing: impl Future<Output = Result<String, String>>) -> ProbeOutcome {
+    match timeout(time_limit.duration(), probing).await {
         Ok(result) => ProbeOutcome::from_result(result),
-        Err(_) => ProbeOutcome::after_timeout(patience),
+        Err(_) => ProbeOutcome::after_timeout(time_limit),
     }
 }
 

@@ -27,15 +27,15 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Background task that probes one instance. Dropping it stops the probes.
 pub(crate) struct Prober {
-    hurry: Arc<Notify>,
+    probe_now: Arc<Notify>,
     _task: AbortOnDropHandle<()>,
 }
 
 impl Prober {
     /// Starts the probes. `held` is the last reported health. Changes go to `mailbox`.
     pub(crate) fn start(subject: ProbeTarget, held: Option<Health>, history: Arc<History>, mailbox: Arc<Mailbox>) -> Self {
-        let hurry = Arc::<Notify>::default();
-        let probing = ProbeLoop { subject: Arc::new(subject), history, mailbox, hurry: Arc::clone(&hurry) };
+        let probe_now = Arc::<Notify>::default();
+        let probing = ProbeLoop { subject: Arc::new(subject), history, mailbox, probe_now: Arc::clone(&probe_now) };
         let task = tokio::spawn(async move {
             let mut held = held;
             while AssertUnwindSafe(probing.run(&mut held)).catch_unwind().await.is_err() {
@@ -46,12 +46,12 @@ impl Prober {
                 tokio::time::sleep(RESTART_DELAY).await;
             }
         });
-        Self { hurry, _task: AbortOnDropHandle::new(task) }
+        Self { probe_now, _task: AbortOnDropHandle::new(task) }
     }
 
     /// Requests new results, because the runtime has some.
     pub(crate) fn probe_now(&self) {
-        self.hurry.notify_one();
+        self.probe_now.notify_one();
     }
 }
 
@@ -59,13 +59,13 @@ struct ProbeLoop {
     subject: Arc<ProbeTarget>,
     history: Arc<History>,
     mailbox: Arc<Mailbox>,
-    hurry: Arc<Notify>,
+    probe_now: Arc<Notify>,
 }
 
 /// The result of one run of a check.
 struct CheckRun {
     place: usize,
-    begun: Timestamp,
+    started_at: Timestamp,
     found: CheckRunResult,
 }
 
@@ -76,50 +76,50 @@ enum CheckRunResult {
 
 impl ProbeLoop {
     /// Probes until the task is dropped. Never returns.
-    async fn run(&self, told: &mut Option<Health>) {
+    async fn run(&self, published: &mut Option<Health>) {
         let specs = &self.subject.spec.health_checks;
         let clock = AgeClock::of(&self.subject);
-        let mut checks = Checks::new(specs, clock.age(), told.as_ref());
-        let (mut heard, mut quiet) = (None, Instant::now());
-        let mut turns: FuturesUnordered<BoxFuture<'_, CheckRun>> = FuturesUnordered::new();
+        let mut checks = Checks::new(specs, clock.age(), published.as_ref());
+        let (mut last_probe_at, mut quiet) = (None, Instant::now());
+        let mut runs: FuturesUnordered<BoxFuture<'_, CheckRun>> = FuturesUnordered::new();
         let native = self.subject.spec.native_check().map(|(place, _)| place);
-        if told.is_none() {
+        if published.is_none() {
             // The default of an instance without reported health.
-            *told = Some(checks.health(clock.age()));
+            *published = Some(checks.health(clock.age()));
         }
         loop {
             for place in checks.due(clock.age()) {
-                turns.push(self.run_check(place, &specs[place], heard).boxed());
+                runs.push(self.run_check(place, &specs[place], last_probe_at).boxed());
             }
-            let later = self.publish_change(checks.health(clock.age()), told, &mut quiet);
+            let later = self.publish_change(checks.health(clock.age()), published, &mut quiet);
             let wake = checks.next_wakeup().map(|age| clock.at(age)).into_iter().chain(later).min();
             tokio::select! {
-                Some(turn) = turns.next() => {
-                    heard = self.apply_run(&mut checks, turn, clock.age()).or(heard);
+                Some(turn) = runs.next() => {
+                    last_probe_at = self.apply_run(&mut checks, turn, clock.age()).or(last_probe_at);
                 }
                 () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
-                () = self.hurry.notified() => if let Some(place) = native {
+                () = self.probe_now.notified() => if let Some(place) = native {
                     checks.probe_now(place, clock.age());
                 },
             }
         }
     }
 
-    async fn run_check(&self, place: usize, check: &HealthCheck, heard: Option<Timestamp>) -> CheckRun {
-        let (begun, from) = (now(), Instant::now());
+    async fn run_check(&self, place: usize, check: &HealthCheck, last_probe_at: Option<Timestamp>) -> CheckRun {
+        let (started_at, from) = (now(), Instant::now());
         if self.subject.spec.native_check().is_some_and(|(native, _)| native == place)
-            && let Some(native) = self.native(check, heard).await
+            && let Some(native) = self.native(check, last_probe_at).await
         {
-            return CheckRun { place, begun, found: native };
+            return CheckRun { place, started_at, found: native };
         }
         let found = probe(&self.subject, check).await;
         let took = Span(from.elapsed().as_millis() as u64);
-        CheckRun { place, begun, found: CheckRunResult::Probed(took, found) }
+        CheckRun { place, started_at, found: CheckRunResult::Probed(took, found) }
     }
 
     /// Results from the runtime. None when the runtime does not check this instance.
-    async fn native(&self, check: &HealthCheck, heard: Option<Timestamp>) -> Option<CheckRunResult> {
-        match timeout(check.timeout.duration(), NativeResults::fetch(&self.subject, heard)).await {
+    async fn native(&self, check: &HealthCheck, last_probe_at: Option<Timestamp>) -> Option<CheckRunResult> {
+        match timeout(check.timeout.duration(), NativeResults::fetch(&self.subject, last_probe_at)).await {
             Ok(Ok(native)) => native.map(CheckRunResult::Native),
             Ok(Err(error)) => Some(CheckRunResult::Probed(Span::ZERO, ProbeOutcome::runtime_error(error))),
             Err(_) => Some(CheckRunResult::Probed(check.timeout, ProbeOutcome::runtime_timeout(&self.subject, check.timeout))),
@@ -127,23 +127,23 @@ impl ProbeLoop {
     }
 
     /// Applies the results of one run. Returns the start time of the newest probe that the runtime reported.
-    fn apply_run(&self, checks: &mut Checks, turn: CheckRun, age: Age) -> Option<Timestamp> {
-        let CheckRun { place, begun, found } = turn;
-        let mut heard = None;
+    fn apply_run(&self, checks: &mut Checks, run: CheckRun, age: Age) -> Option<Timestamp> {
+        let CheckRun { place, started_at, found } = run;
+        let mut last_probe_at = None;
         match found {
             CheckRunResult::Probed(took, found) => {
-                let began = Span(age.0.saturating_sub(took.0));
+                let start_age = Span(age.0.saturating_sub(took.0));
                 if found.conclusive {
-                    checks.record_probe(place, (began, age), &found.result);
+                    checks.record_probe(place, (start_age, age), &found.result);
                 }
-                self.record(place, begun, took, &found);
-                checks.finish_probe(place, began, age);
+                self.record(place, started_at, took, &found);
+                checks.finish_probe(place, start_age, age);
             }
             CheckRunResult::Native(native) => {
                 for (at, until, found) in native.probes {
                     checks.record_probe(place, (self.subject.age(at), self.subject.age(until)), &found.result);
                     self.record(place, at, until.since(at), &found);
-                    heard = heard.max(Some(at));
+                    last_probe_at = last_probe_at.max(Some(at));
                 }
                 if let Some(message) = native.unhealthy {
                     checks.mark_failing(place, &message);
@@ -151,7 +151,7 @@ impl ProbeLoop {
                 checks.finish_probe(place, age, age);
             }
         }
-        heard
+        last_probe_at
     }
 
     fn record(&self, place: usize, at: Timestamp, took: Span, found: &ProbeOutcome) {
@@ -160,8 +160,8 @@ impl ProbeLoop {
     }
 
     /// Sends a change to the mailbox. Within the quiet time it sends nothing and returns the end of that time.
-    fn publish_change(&self, health: Health, told: &mut Option<Health>, quiet: &mut Instant) -> Option<Instant> {
-        if told.as_ref() == Some(&health) {
+    fn publish_change(&self, health: Health, published: &mut Option<Health>, quiet: &mut Instant) -> Option<Instant> {
+        if published.as_ref() == Some(&health) {
             return None;
         }
         let now = Instant::now();
@@ -171,28 +171,28 @@ impl ProbeLoop {
         *quiet = now + REPORT_INTERVAL;
         let failing: Vec<_> = health.failing.iter().map(|failing| failing.message.as_str()).collect();
         tracing::info!(instance = short_id(self.subject.instance), ready = health.ready, ?failing, "health changed");
-        self.mailbox.put(|news| news.health = Some(health.clone()));
-        *told = Some(health);
+        self.mailbox.put(|update| update.health = Some(health.clone()));
+        *published = Some(health);
         None
     }
 }
 
 /// Ages of the instance, by a clock that only moves forward.
 struct AgeClock {
-    begun: Instant,
+    started_at: Instant,
     age: Age,
 }
 
 impl AgeClock {
     fn of(subject: &ProbeTarget) -> Self {
-        Self { begun: Instant::now(), age: subject.age(now()) }
+        Self { started_at: Instant::now(), age: subject.age(now()) }
     }
 
     fn age(&self) -> Age {
-        Span(self.age.0 + self.begun.elapsed().as_millis() as u64)
+        Span(self.age.0 + self.started_at.elapsed().as_millis() as u64)
     }
 
     fn at(&self, age: Age) -> Instant {
-        self.begun + Duration::from_millis(age.0.saturating_sub(self.age.0))
+        self.started_at + Duration::from_millis(age.0.saturating_sub(self.age.0))
     }
 }

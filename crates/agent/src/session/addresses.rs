@@ -10,7 +10,7 @@ pub(super) struct Addresses {
     path: PathBuf,
     /// Addresses from the configuration. They are always tried too.
     configured: Vec<String>,
-    learnt: Vec<String>,
+    discovered: Vec<String>,
     /// Remaining addresses of the current round.
     round: Vec<String>,
 }
@@ -19,8 +19,8 @@ impl Addresses {
     /// Loads the stored addresses and adds the configured ones.
     pub(super) fn load(dir: &Path, configured: &[String]) -> Self {
         let path = dir.join("control-nodes.json");
-        let learnt = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-        let mut addresses = Self { path, configured: configured.to_vec(), learnt, round: Vec::new() };
+        let discovered = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        let mut addresses = Self { path, configured: configured.to_vec(), discovered, round: Vec::new() };
         // The first attempt uses the first configured address, which is usually the control node on the same host.
         addresses.round = addresses.all();
         addresses.round.reverse();
@@ -39,10 +39,10 @@ impl Addresses {
     /// Stores the addresses from a control node. The next round uses them.
     pub(super) fn learn(&mut self, addresses: &[String]) {
         self.round.clear();
-        if addresses.is_empty() || self.learnt == addresses {
+        if addresses.is_empty() || self.discovered == addresses {
             return;
         }
-        self.learnt = addresses.to_vec();
+        self.discovered = addresses.to_vec();
         if let Err(error) = self.save() {
             tracing::warn!(path = %self.path.display(), %error, "cannot store the addresses of the control nodes");
         }
@@ -50,13 +50,13 @@ impl Addresses {
 
     fn all(&self) -> Vec<String> {
         let mut all = self.configured.clone();
-        all.extend(self.learnt.iter().filter(|address| !self.configured.contains(address)).cloned());
+        all.extend(self.discovered.iter().filter(|address| !self.configured.contains(address)).cloned());
         all
     }
 
     fn save(&self) -> io::Result<()> {
         let new = self.path.with_extension("new");
-        fs::write(&new, serde_json::to_vec(&self.learnt)?)?;
+        fs::write(&new, serde_json::to_vec(&self.discovered)?)?;
         fs::rename(new, &self.path)
     }
 }

@@ -47,7 +47,7 @@ pub(super) struct SessionLoop {
     outgoing: mpsc::Sender<AgentMessage>,
     logs: Streams,
     execs: ExecSessions,
-    questions: AgentRequests,
+    requests: AgentRequests,
     epoch: u64,
     heartbeat_interval: Duration,
     /// Number of sent heartbeats, and of answered ones.
@@ -74,8 +74,8 @@ impl<T> InFlight<T> {
         self.request.is_none() && self.not_before.is_none_or(|at| at <= Instant::now())
     }
 
-    fn begin(&mut self, sequence: u64, what: T, patience: Duration) {
-        (self.request, self.not_before) = (Some((sequence, what, Instant::now() + patience)), None);
+    fn begin(&mut self, sequence: u64, what: T, timeout: Duration) {
+        (self.request, self.not_before) = (Some((sequence, what, Instant::now() + timeout)), None);
     }
 
     /// Completes the request with this sequence number. None when no such request is in flight.
@@ -105,8 +105,9 @@ impl SessionLoop {
         open: &OpenSession,
         info: watch::Receiver<NodeInfo>,
     ) -> Self {
-        let beat = Duration::from_millis(open.welcome.heartbeat_interval_ms).clamp(HEARTBEAT_LIMITS.0, HEARTBEAT_LIMITS.1);
-        let questions = AgentRequests::new(Arc::clone(&context), Arc::clone(&instances), open.logs.clone());
+        let heartbeat_interval =
+            Duration::from_millis(open.welcome.heartbeat_interval_ms).clamp(HEARTBEAT_LIMITS.0, HEARTBEAT_LIMITS.1);
+        let requests = AgentRequests::new(Arc::clone(&context), Arc::clone(&instances), open.logs.clone());
         Self {
             context,
             instances,
@@ -115,9 +116,9 @@ impl SessionLoop {
             outgoing: open.outgoing.clone(),
             logs: logs::streams(open.logs.clone()),
             execs: ExecSessions::new(open.logs.clone()),
-            questions,
+            requests,
             epoch: open.welcome.epoch,
-            heartbeat_interval: beat,
+            heartbeat_interval,
             heartbeats: (0, 0),
             sent: VecDeque::new(),
             sequence: 0,
@@ -190,14 +191,14 @@ impl SessionLoop {
 
     /// Sends waiting claims and reports, unless a message of the same type is in flight.
     fn send_waiting(&mut self) -> Result<(), SessionEnd> {
-        let patience = self.context.timing.reply_timeout;
+        let timeout = self.context.timing.reply_timeout;
         if self.claim.is_free() {
             let claims = self.context.outbox.claims();
             if !claims.is_empty() {
                 self.sequence += 1;
                 let instance_ids = claims.iter().map(ToString::to_string).collect();
                 self.send(Ours::Claim(ClaimRequest { sequence: self.sequence, epoch: self.epoch, instance_ids }))?;
-                self.claim.begin(self.sequence, claims, patience);
+                self.claim.begin(self.sequence, claims, timeout);
             }
         }
         if self.report.is_free() {
@@ -207,7 +208,7 @@ impl SessionLoop {
                 let level = self.context.cluster_version();
                 let reports = batch.reports.iter().map(|report| wire::report(report, level)).collect();
                 self.send(Ours::Report(ReportRequest { sequence: self.sequence, reports }))?;
-                self.report.begin(self.sequence, batch, patience);
+                self.report.begin(self.sequence, batch, timeout);
             }
         }
         Ok(())
@@ -227,7 +228,7 @@ impl SessionLoop {
             Some(Theirs::Heartbeat(reply)) => self.heartbeat_answered(reply.sequence),
             Some(Theirs::Assignments(message)) => {
                 let assigned = wire::read_assignments(message)
-                    .map_err(|why| SessionEnd::Disconnected(format!("unreadable assignments: {why}")))?;
+                    .map_err(|reason| SessionEnd::Disconnected(format!("unreadable assignments: {reason}")))?;
                 tracing::debug!(revision = %assigned.revision, complete = assigned.complete, named = assigned.listed.len(), "assignments");
                 self.instances.assign(assigned);
             }
@@ -248,8 +249,8 @@ impl SessionLoop {
                 let answer = self.execs.input(input);
                 self.answer(answer)?;
             }
-            Some(Theirs::Question(question)) => {
-                if let Some(answer) = self.questions.start(question) {
+            Some(Theirs::Question(request)) => {
+                if let Some(answer) = self.requests.start(request) {
                     self.send(answer)?;
                 }
             }
@@ -262,7 +263,7 @@ impl SessionLoop {
             Some(Theirs::StreamCancel(cancel)) => {
                 self.logs.cancel(cancel.stream);
                 self.execs.cancel(cancel.stream);
-                self.questions.cancel(cancel.stream);
+                self.requests.cancel(cancel.stream);
             }
             Some(Theirs::Goodbye(goodbye)) if goodbye.fatal => return Err(SessionEnd::NodeRemoved(goodbye.reason)),
             Some(Theirs::Goodbye(goodbye)) => return Err(SessionEnd::Disconnected(format!("goodbye: {}", goodbye.reason))),
@@ -287,7 +288,7 @@ impl SessionLoop {
     }
 
     fn claim_answered(&mut self, reply: ClaimReply) {
-        let Some(mut asked) = self.claim.answered(reply.sequence) else { return };
+        let Some(mut claimed) = self.claim.answered(reply.sequence) else { return };
         if !reply.error.is_empty() {
             tracing::warn!(error = reply.error, "claim not decided, retrying");
             self.claim.retry_later();
@@ -295,11 +296,11 @@ impl SessionLoop {
         }
         for result in reply.results {
             let Ok(instance) = wire::instance(&result.instance_id) else { continue };
-            asked.retain(|waiting| *waiting != instance);
+            claimed.retain(|waiting| *waiting != instance);
             self.context.outbox.drop_claim(instance);
             self.instances.claim_answered(instance, wire::claim_answer(result));
         }
-        if !asked.is_empty() {
+        if !claimed.is_empty() {
             self.claim.retry_later();
         }
     }

@@ -72,7 +72,7 @@ impl ExecSessions {
         let (size, sizes) = watch::channel(terminal);
         let receiver = InputReceiver { events: waiting, size: sizes };
         self.inputs.insert(start.stream, InputSender { events, size });
-        self.streams.begin(start.stream, start.window, |way| run(way, runtime, instance, request, receiver))
+        self.streams.begin(start.stream, start.window, |sender| run(sender, runtime, instance, request, receiver))
     }
 
     /// Forwards input to a command. Input for a finished command is dropped. Returns the end of a command that got too much
@@ -123,24 +123,24 @@ fn size(size: wire::TerminalSize) -> TerminalSize {
 
 /// Runs a command until it exits. Aborting the task drops the session of the command, which ends the command.
 async fn run(
-    way: StreamSender,
+    sender: StreamSender,
     runtime: Arc<dyn Runtime>,
     instance: InstanceId,
     request: ExecRequest,
     receiver: InputReceiver,
 ) -> Result<(), StreamError> {
-    let begun = timeout(START_TIMEOUT, runtime.exec(instance, request)).await;
-    let silent = |_| StreamError::new(format!("the {} runtime does not answer", runtime.kind()));
-    let ExecSession { events, input } = begun.map_err(silent)??;
-    send_event(&way, Ours::Started(ExecStarted { input_window: INPUT_WINDOW })).await?;
+    let started = timeout(START_TIMEOUT, runtime.exec(instance, request)).await;
+    let timeout_error = |_| StreamError::new(format!("the {} runtime does not answer", runtime.kind()));
+    let ExecSession { events, input } = started.map_err(timeout_error)??;
+    send_event(&sender, Ours::Started(ExecStarted { input_window: INPUT_WINDOW })).await?;
     tokio::select! {
-        result = forward_output(events, &way) => result,
-        never = forward_input(input, receiver, &way) => match never {},
+        result = forward_output(events, &sender) => result,
+        never = forward_input(input, receiver, &sender) => match never {},
     }
 }
 
-async fn send_event(way: &StreamSender, event: Ours) -> Result<(), StreamError> {
-    way.send(output(way.stream, event)).await
+async fn send_event(sender: &StreamSender, event: Ours) -> Result<(), StreamError> {
+    sender.send(output(sender.stream, event)).await
 }
 
 fn output(stream: u64, event: Ours) -> Message {
@@ -150,16 +150,16 @@ fn output(stream: u64, event: Ours) -> Message {
 /// Sends the output and the exit code of a command.
 async fn forward_output(
     mut events: BoxStream<'static, Result<ExecEvent, RuntimeError>>,
-    way: &StreamSender,
+    sender: &StreamSender,
 ) -> Result<(), StreamError> {
     while let Some(event) = events.next().await {
         let (bytes, of): (Bytes, fn(Vec<u8>) -> Ours) = match event? {
             ExecEvent::Stdout(bytes) => (bytes, Ours::Stdout),
             ExecEvent::Stderr(bytes) => (bytes, Ours::Stderr),
-            ExecEvent::Exited(code) => return send_event(way, Ours::ExitCode(code)).await,
+            ExecEvent::Exited(code) => return send_event(sender, Ours::ExitCode(code)).await,
         };
         for piece in bytes.chunks(MAX_CHUNK) {
-            way.send_with_credit(output(way.stream, of(piece.to_vec()))).await?;
+            sender.send_with_credit(output(sender.stream, of(piece.to_vec()))).await?;
         }
     }
     Err(StreamError::new("the runtime did not report the exit code of the command"))
@@ -169,7 +169,7 @@ async fn forward_output(
 async fn forward_input(
     mut input: Box<dyn ring_runtime::ExecInput>,
     mut receiver: InputReceiver,
-    way: &StreamSender,
+    sender: &StreamSender,
 ) -> Infallible {
     let mut open = true;
     loop {
@@ -178,7 +178,7 @@ async fn forward_input(
                 Input::Data(bytes) => {
                     open = open && input.write(bytes.into()).await.is_ok();
                     // This fails only when the session is closed, which also ends this task.
-                    let _ = send_event(way, Ours::InputTaken(1)).await;
+                    let _ = send_event(sender, Ours::InputTaken(1)).await;
                 }
                 Input::Close => {
                     open = false;

@@ -28,15 +28,20 @@ pub(super) fn start(streams: &mut Streams, runtime: Option<Arc<dyn Runtime>>, re
         Ok(found) => found,
         Err(answer) => return Some(answer),
     };
-    let wanted = LogRequest { tail: request.tail, since: request.since_ms.map(Timestamp), follow: request.follow };
-    streams.begin(request.stream, request.window, |way| copy(way, runtime, instance, wanted))
+    let log_request = LogRequest { tail: request.tail, since: request.since_ms.map(Timestamp), follow: request.follow };
+    streams.begin(request.stream, request.window, |sender| copy(sender, runtime, instance, log_request))
 }
 
-async fn copy(way: StreamSender, runtime: Arc<dyn Runtime>, instance: InstanceId, wanted: LogRequest) -> Result<(), StreamError> {
-    let mut output = runtime.logs(instance, wanted).await?.fuse();
+async fn copy(
+    sender: StreamSender,
+    runtime: Arc<dyn Runtime>,
+    instance: InstanceId,
+    log_request: LogRequest,
+) -> Result<(), StreamError> {
+    let mut output = runtime.logs(instance, log_request).await?.fuse();
     while let Some(first) = output.next().await {
         let (lines, error) = available_lines(first, &mut output);
-        way.send_with_credit(Message::LogOutput(LogOutput { stream: way.stream, lines })).await?;
+        sender.send_with_credit(Message::LogOutput(LogOutput { stream: sender.stream, lines })).await?;
         error.map_or(Ok(()), Err)?;
     }
     Ok(())

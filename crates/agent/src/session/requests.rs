@@ -45,16 +45,16 @@ impl AgentRequests {
     }
 
     /// Starts a request. Returns an answer only when the limit is reached.
-    pub(super) fn start(&mut self, question: Question) -> Option<Message> {
+    pub(super) fn start(&mut self, agent_request: Question) -> Option<Message> {
         self.open.retain(|_, task| !task.is_finished());
-        let stream = question.stream;
+        let stream = agent_request.stream;
         if self.open.len() >= MAX_REQUESTS {
             let error = format!("limit reached: this node already answers {MAX_REQUESTS} requests");
             return Some(reply(stream, Err(RequestError { error, not_found: false })));
         }
         let (context, instances, out) = (Arc::clone(&self.context), Arc::clone(&self.instances), self.out.clone());
         let task = tokio::spawn(async move {
-            let answering = AssertUnwindSafe(answer(&context, &instances, &question)).catch_unwind().await;
+            let answering = AssertUnwindSafe(answer(&context, &instances, &agent_request)).catch_unwind().await;
             let failed = || Err(RequestError { error: "internal error of the agent".into(), not_found: false });
             let message = Some(reply(stream, answering.unwrap_or_else(|_| failed())));
             // This fails only when the session is closed.
@@ -87,20 +87,21 @@ fn reply(stream: u64, answer: Result<answer::About, RequestError>) -> Message {
     })
 }
 
-async fn answer(context: &Context, instances: &Instances, question: &Question) -> Result<answer::About, RequestError> {
-    if let Some(About::DeleteVolume(wanted)) = &question.about {
-        return delete_volume(context, wanted).await.map_err(|error| RequestError { error, not_found: false });
+async fn answer(context: &Context, instances: &Instances, agent_request: &Question) -> Result<answer::About, RequestError> {
+    if let Some(About::DeleteVolume(request)) = &agent_request.about {
+        return delete_volume(context, request).await.map_err(|error| RequestError { error, not_found: false });
     }
-    let not_here = || RequestError { error: format!("instance {} is not on this node", question.instance_id), not_found: true };
-    let instance = super::wire::instance(&question.instance_id).map_err(|_| not_here())?;
-    match &question.about {
-        Some(About::HealthHistory(wanted)) => {
-            let history = instances.history_of(instance).ok_or_else(not_here)?;
-            let results = history.last(wanted.limit as usize).into_iter().map(probe).collect();
+    let not_found =
+        || RequestError { error: format!("instance {} is not on this node", agent_request.instance_id), not_found: true };
+    let instance = super::wire::instance(&agent_request.instance_id).map_err(|_| not_found())?;
+    match &agent_request.about {
+        Some(About::HealthHistory(request)) => {
+            let history = instances.history_of(instance).ok_or_else(not_found)?;
+            let results = history.last(request.limit as usize).into_iter().map(probe).collect();
             Ok(answer::About::Probes(wire::ProbeResults { results }))
         }
         Some(About::Stats(_)) => {
-            let runtime = instances.runtime_of(instance).ok_or_else(not_here)?;
+            let runtime = instances.runtime_of(instance).ok_or_else(not_found)?;
             Ok(answer::About::Stats(stats(measure(context, &*runtime, instance).await?)))
         }
         Some(About::DeleteVolume(_)) | None => {
@@ -110,11 +111,11 @@ async fn answer(context: &Context, instances: &Instances, question: &Question) -
 }
 
 /// Deletes the data of a volume in all runtimes, because each of them can have some.
-async fn delete_volume(context: &Context, wanted: &wire::question::DeleteVolume) -> Result<answer::About, String> {
-    let id = Some(wanted.volume_id.as_str()).filter(|id| !id.is_empty());
+async fn delete_volume(context: &Context, request: &wire::question::DeleteVolume) -> Result<answer::About, String> {
+    let id = Some(request.volume_id.as_str()).filter(|id| !id.is_empty());
     let id = id.map(|id| id.parse().map_err(|_| format!("'{id}' is not a volume id"))).transpose()?;
     let name = |text: &str| ring_types::Name::new(text).map_err(|error| format!("volume name '{text}' {error}"));
-    let volume = StoredVolume { id, namespace: name(&wanted.namespace)?, name: name(&wanted.name)? };
+    let volume = StoredVolume { id, namespace: name(&request.namespace)?, name: name(&request.name)? };
     for runtime in context.runtimes.values() {
         let kind = runtime.kind();
         let deleted = timeout(RUNTIME_TIMEOUT, runtime.delete_volume(&volume)).await;
@@ -126,8 +127,8 @@ async fn delete_volume(context: &Context, wanted: &wire::question::DeleteVolume)
 }
 
 async fn measure(context: &Context, runtime: &dyn Runtime, instance: InstanceId) -> Result<Usage, RequestError> {
-    let silent = |_| RequestError { error: format!("the {} runtime does not answer", runtime.kind()), not_found: false };
-    let measured = timeout(RUNTIME_TIMEOUT, context.stats.measure(runtime, instance)).await.map_err(silent)?;
+    let timeout_error = |_| RequestError { error: format!("the {} runtime does not answer", runtime.kind()), not_found: false };
+    let measured = timeout(RUNTIME_TIMEOUT, context.stats.measure(runtime, instance)).await.map_err(timeout_error)?;
     measured.map_err(|error| RequestError { not_found: error.kind == RuntimeErrorKind::NotFound, error: error.message })
 }
 

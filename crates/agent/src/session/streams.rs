@@ -71,8 +71,8 @@ impl StreamSender {
 
 impl Streams {
     /// Creates a set of at most `most` streams that send to `out`. `full` is the error message beyond that limit.
-    pub(super) fn new(out: mpsc::Sender<AgentMessage>, most: usize, full: &'static str) -> Self {
-        Self { out, limit: (most, full), open: BTreeMap::new() }
+    pub(super) fn new(out: mpsc::Sender<AgentMessage>, limit: usize, full: &'static str) -> Self {
+        Self { out, limit: (limit, full), open: BTreeMap::new() }
     }
 
     /// Starts a stream. Its reader accepts `window` messages, or any number when it is 0. Returns an answer only on failure.
@@ -81,8 +81,8 @@ impl Streams {
         F: Future<Output = Result<(), StreamError>> + Send + 'static,
     {
         self.open.retain(|_, open| !open.task.is_finished());
-        let (most, full) = self.limit;
-        if self.open.len() >= most {
+        let (limit, full) = self.limit;
+        if self.open.len() >= limit {
             return Some(rejection(stream, StreamError::new(full)));
         }
         let credit = (window > 0).then(|| Arc::new(Semaphore::new(window as usize)));
@@ -129,16 +129,16 @@ pub(super) fn find_instance(
     instance_id: &str,
     runtime: Option<Arc<dyn Runtime>>,
 ) -> Result<(InstanceId, Arc<dyn Runtime>), AgentMessage> {
-    let not_here = || {
+    let not_found = || {
         let error = format!("instance {instance_id} is not on this node");
         rejection(stream, StreamError { error, not_found: true })
     };
-    super::wire::instance(instance_id).ok().zip(runtime).ok_or_else(not_here)
+    super::wire::instance(instance_id).ok().zip(runtime).ok_or_else(not_found)
 }
 
 /// The end message of a stream that could not start or was aborted.
-pub(super) fn rejection(stream: u64, why: StreamError) -> AgentMessage {
-    end(stream, Err(why))
+pub(super) fn rejection(stream: u64, reason: StreamError) -> AgentMessage {
+    end(stream, Err(reason))
 }
 
 fn end(stream: u64, result: Result<(), StreamError>) -> AgentMessage {

@@ -26,7 +26,7 @@ pub(super) fn read_assignments(message: wire::Assignments) -> Result<AssignmentU
         named.insert(instance);
         match assignment(instance, revision, one) {
             Ok(assignment) => assignments.push(assignment),
-            Err(why) => tracing::error!(instance = short_id(instance), why, "cannot read an assignment"),
+            Err(reason) => tracing::error!(instance = short_id(instance), why = reason, "cannot read an assignment"),
         }
     }
     let removed = message.removed.iter().map(|id| instance(id)).collect::<Result<_, _>>()?;

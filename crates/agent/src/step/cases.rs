@@ -81,7 +81,7 @@ fn words(step: &Step) -> String {
                 ExitOutcome::Code(code) => format!(" code {code}"),
                 ExitOutcome::Signal { signal, .. } => format!(" signal {signal}"),
                 ExitOutcome::NotStarted { cause, .. } => format!(" not started: {cause}"),
-                ExitOutcome::Unknown(why) => format!(" unknown: {}", why.as_str()),
+                ExitOutcome::Unknown(reason) => format!(" unknown: {}", reason.as_str()),
                 ExitOutcome::CommandError { code, .. } => format!(" command error {code}"),
             });
             let lazily = if *durability == Durability::Lazy { " lazily" } else { "" };
@@ -99,9 +99,9 @@ struct Case {
     desired: Desired,
     record: Option<Record>,
     observed: Option<Observed>,
-    volatile: RunState,
+    run_state: RunState,
     boot: &'static str,
-    silence: Span,
+    heartbeat_age: Span,
 }
 
 impl Case {
@@ -113,10 +113,10 @@ impl Case {
             desired: &self.desired,
             record: self.record.as_ref(),
             observed: self.observed.as_ref(),
-            run_state: &self.volatile,
+            run_state: &self.run_state,
             now: NOW,
             since_boot: SINCE_BOOT,
-            heartbeat_age: self.silence,
+            heartbeat_age: self.heartbeat_age,
         };
         let step = next_step(&facts);
         assert_eq!(words(&step), expected, "desired {:?}, observed {:?}", self.desired, self.observed);
@@ -133,7 +133,7 @@ impl Case {
     }
 
     fn with(mut self, change: impl FnOnce(&mut RunState)) -> Self {
-        change(&mut self.volatile);
+        change(&mut self.run_state);
         self
     }
 
@@ -143,7 +143,7 @@ impl Case {
 }
 
 fn desired(desired: Desired) -> Case {
-    Case { desired, record: None, observed: None, volatile: RunState::default(), boot: BOOT, silence: Span::ZERO }
+    Case { desired, record: None, observed: None, run_state: RunState::default(), boot: BOOT, heartbeat_age: Span::ZERO }
 }
 
 fn run(state: InstanceState) -> Case {
@@ -296,10 +296,10 @@ fn what_is_to_linger_serves_on_for_that_long() {
 
 #[test]
 fn what_may_not_run_without_contact_is_stopped_and_not_started() {
-    let cut = |mut case: Case, silence: u64, cut_off: bool| {
+    let cut = |mut case: Case, heartbeat_age: u64, cut_off: bool| {
         let record = case.record.as_mut().unwrap();
         (record.stop_on_disconnect, record.cut_off) = (Some(Span(20_000)), cut_off);
-        case.silence = Span(silence);
+        case.heartbeat_age = Span(heartbeat_age);
         case
     };
     let runs = || run(Running).phase(Phase::Started).sees(running());
@@ -318,7 +318,7 @@ fn what_may_not_run_without_contact_is_stopped_and_not_started() {
     cut(run(Claimed).phase(Phase::Claimed).granted().with(prepared), 19_999, false).is("write Starting");
     cut(run(Claimed).phase(Phase::Starting).granted().sees(Observed::Created), 20_000, false).is("wait");
     let mut without = runs();
-    without.silence = Span(u64::MAX);
+    without.heartbeat_age = Span(u64::MAX);
     without.is("wait");
 }
 
@@ -353,7 +353,7 @@ fn a_newer_generation_is_remembered_first() {
 /// Prepared with an image of a registry with this digest.
 fn found(digest: &str) -> impl FnOnce(&mut RunState) {
     let prepared = Prepared { image_digest: Some(digest.to_owned()), from_registry: true };
-    |volatile| (volatile.prepared, volatile.pins_images) = (Some(prepared), true)
+    |run_state| (run_state.prepared, run_state.pins_images) = (Some(prepared), true)
 }
 
 /// An instance that may start, with this digest in its assignment.

@@ -116,7 +116,7 @@ impl InstanceFacts<'_> {
         let found = prepared.image_digest.as_ref().filter(|_| prepared.from_registry);
         match (&assignment.image_digest, found) {
             // The tag referred to another image here. Prepare again by digest, but only once, to prevent an endless loop.
-            (Some(wanted), Some(found)) if wanted != found && !self.run_state.recreated => return Some(Step::Remove),
+            (Some(required), Some(found)) if required != found && !self.run_state.recreated => return Some(Step::Remove),
             (None, Some(_)) if self.run_state.pins_images && !assignment.spec.image.contains('@') => {
                 return Some(self.report_prepared(found, false));
             }
@@ -127,7 +127,12 @@ impl InstanceFacts<'_> {
 
     /// Reports a prepared instance, and afterwards waits for a new assignment.
     fn report_prepared(&self, digest: Option<&String>, prepared: bool) -> Step {
-        if self.run_state.queued_preparation.as_ref().is_some_and(|(said, whole)| said.as_ref() == digest && *whole == prepared) {
+        if self
+            .run_state
+            .queued_preparation
+            .as_ref()
+            .is_some_and(|(queued_digest, whole)| queued_digest.as_ref() == digest && *whole == prepared)
+        {
             return Step::Wait;
         }
         let report = InstanceReport::new(self.instance, InstanceState::Preparing);
@@ -139,7 +144,7 @@ impl InstanceFacts<'_> {
     pub(super) fn wait_until_stable(&self, record: &Record) -> Option<Step> {
         let ready = record.health.as_ref().is_some_and(|health| health.ready);
         let waits = self.goal() == Goal::Run && !ready && self.report(record).is_some();
-        self.run_state.stable_at.filter(|_| waits).and_then(|settled| self.time_until(settled)).map(Step::WaitFor)
+        self.run_state.stable_at.filter(|_| waits).and_then(|stable_at| self.time_until(stable_at)).map(Step::WaitFor)
     }
 
     /// The step for a running instance that has to run. The instance has to stop when the loss of contact exceeds the limit. A
@@ -155,11 +160,14 @@ impl InstanceFacts<'_> {
 
     /// Stops the instance after the shutdown delay, so that clients can leave first.
     pub(super) fn stop_after_delay(&self, grace: Span) -> Step {
-        let linger = match self.desired {
+        let delay = match self.desired {
             Desired::Assigned(assignment) => assignment.shutdown_delay,
             Desired::Unknown | Desired::Unassigned => Span::ZERO,
         };
-        let left = self.run_state.stop_requested_at.and_then(|told| self.time_until(Span(told.0.saturating_add(linger.0))));
+        let left = self
+            .run_state
+            .stop_requested_at
+            .and_then(|requested_at| self.time_until(Span(requested_at.0.saturating_add(delay.0))));
         left.map_or(Step::Stop(grace), Step::WaitFor)
     }
 
@@ -228,8 +236,8 @@ impl InstanceFacts<'_> {
         self.record_exit(record.clone(), outcome, self.now)
     }
 
-    pub(super) fn record_unknown_exit(&self, record: &Record, why: UnknownExit) -> Step {
-        self.record_exit(record.clone(), ExitOutcome::Unknown(why), self.now)
+    pub(super) fn record_unknown_exit(&self, record: &Record, reason: UnknownExit) -> Step {
+        self.record_exit(record.clone(), ExitOutcome::Unknown(reason), self.now)
     }
 
     /// Records the exit of an instance that may have run and is missing in the runtime.
@@ -255,15 +263,15 @@ impl InstanceFacts<'_> {
             Desired::Assigned(assignment) => Some(assignment.state),
             Desired::Unknown | Desired::Unassigned => None,
         };
-        let told = record.reported.max(self.run_state.queued_state).max(known);
-        (told < Some(state)).then(|| self.build_report(record, state))
+        let reported = record.reported.max(self.run_state.queued_state).max(known);
+        (reported < Some(state)).then(|| self.build_report(record, state))
     }
 
     /// The report of the health. None when this run has already queued it. The previous run may not have sent the health in the
     /// ledger, so each run reports it once. A repeated report has no effect.
     pub(super) fn health_report(&self, record: &Record) -> Option<Step> {
-        let news = record.health.is_some() && record.health != self.run_state.queued_health;
-        news.then(|| self.build_report(record, InstanceState::Running))
+        let has_changed = record.health.is_some() && record.health != self.run_state.queued_health;
+        has_changed.then(|| self.build_report(record, InstanceState::Running))
     }
 
     pub(super) fn build_report(&self, record: &Record, state: InstanceState) -> Step {

@@ -115,10 +115,10 @@ impl Client {
     async fn start_exec(&self, http: &reqwest::Client, request: &Request<'_>, index: usize) -> Result<ExecSession, AttemptError> {
         let (host, url) = self.host_and_url(index, request.path)?;
         let key = generate_key();
-        let asked = self.request_builder_on(http, request, url).version(Version::HTTP_11);
-        let asked = asked.header(header::CONNECTION, "upgrade").header(header::UPGRADE, "websocket");
-        let asked = asked.header(header::SEC_WEBSOCKET_VERSION, "13").header(header::SEC_WEBSOCKET_KEY, &key);
-        let sent = timeout(self.timeouts.attempt, asked.header(header::SEC_WEBSOCKET_PROTOCOL, PROTOCOL).send()).await;
+        let builder = self.request_builder_on(http, request, url).version(Version::HTTP_11);
+        let builder = builder.header(header::CONNECTION, "upgrade").header(header::UPGRADE, "websocket");
+        let builder = builder.header(header::SEC_WEBSOCKET_VERSION, "13").header(header::SEC_WEBSOCKET_KEY, &key);
+        let sent = timeout(self.timeouts.attempt, builder.header(header::SEC_WEBSOCKET_PROTOCOL, PROTOCOL).send()).await;
         let broken = |reason: String| AttemptError::Final(ClientError::Broken { host: host.clone(), reason });
         let response = match sent {
             Ok(Ok(response)) => prevent_retry(check_status(&host, response).await)?,

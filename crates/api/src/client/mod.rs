@@ -122,9 +122,9 @@ fn is_header_value(token: &str) -> bool {
 }
 
 /// The HTTP settings of all requests.
-fn http_builder(patience: ClientTimeouts) -> reqwest::ClientBuilder {
+fn http_builder(timeout: ClientTimeouts) -> reqwest::ClientBuilder {
     reqwest::Client::builder()
-        .connect_timeout(patience.connect)
+        .connect_timeout(timeout.connect)
         .redirect(reqwest::redirect::Policy::none())
         .proxy(reqwest::Proxy::custom(|url| proxy::Proxy::for_url(url).map(proxy::Proxy::into_url)))
         .user_agent(concat!("ring/", env!("CARGO_PKG_VERSION")))

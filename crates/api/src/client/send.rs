@@ -72,12 +72,12 @@ impl Client {
                 Ok(result) => return result,
                 Err(missed) => missed,
             };
-            let patience = match error {
+            let timeout = match error {
                 ClientError::Unreachable(_) => self.timeouts.unreachable,
                 _ => self.timeouts.unavailable,
             };
             let wait = wait.unwrap_or(pause);
-            if start.elapsed() + wait > patience {
+            if start.elapsed() + wait > timeout {
                 return Err(error);
             }
             tokio::time::sleep(wait).await;

@@ -123,8 +123,8 @@ impl Parser {
     fn push(&mut self, bytes: &[u8]) {
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
             let text = piece.strip_suffix(b"\n").unwrap_or(piece);
-            let room = MAX_LINE.saturating_sub(self.buffer.len());
-            self.buffer.extend_from_slice(&text[..text.len().min(room)]);
+            let remaining = MAX_LINE.saturating_sub(self.buffer.len());
+            self.buffer.extend_from_slice(&text[..text.len().min(remaining)]);
             if text.len() < piece.len() {
                 let line = std::mem::take(&mut self.buffer);
                 let line = String::from_utf8_lossy(&line);

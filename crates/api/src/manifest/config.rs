@@ -186,10 +186,10 @@ fn inline_files(
     let Some(files) = reader.map(&files, &at) else { return };
     let mut data = entries_of(reader, config, "data", &at);
     let mut binary = entries_of(reader, config, "binary", &at);
-    let taken: BTreeSet<String> = data.iter().chain(&binary).map(|entry| entry.key.clone()).collect();
+    let used_keys: BTreeSet<String> = data.iter().chain(&binary).map(|entry| entry.key.clone()).collect();
     for file in files {
         let at = at.key(&file.key);
-        if taken.contains(&file.key) {
+        if used_keys.contains(&file.key) {
             let message = format!("the key '{}' is in data and in files: remove one of them", file.key);
             reader.fail(&at, file.line, Rule::Duplicate, message);
             continue;

@@ -100,18 +100,18 @@ fn apply_rules(reader: &mut Reader, spec: &DeploymentSpec, at: &FieldPath, node:
 
 /// The line of a path such as `ports[1].published`. If the path does not exist, the line of its nearest parent.
 fn line_of(node: &Node, path: &str) -> u32 {
-    let mut here = node;
+    let mut current = node;
     for part in path.split(['.', '[']) {
-        let next = match (&here.value, part.strip_suffix(']').map(str::parse::<usize>)) {
+        let next = match (&current.value, part.strip_suffix(']').map(str::parse::<usize>)) {
             (Value::List(items), Some(Ok(index))) => items.get(index),
-            _ => here.get(part),
+            _ => current.get(part),
         };
         match next {
-            Some(next) => here = next,
+            Some(next) => current = next,
             None => break,
         }
     }
-    here.line
+    current.line
 }
 
 /// The labels of deployments in a dependency cycle. Empty if there is none.

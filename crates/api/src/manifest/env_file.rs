@@ -56,9 +56,9 @@ pub(super) fn assignments(text: &str) -> impl Iterator<Item = Result<Assignment,
         while at < text.len() {
             let (start, rest) = (line, &text[at..]);
             let found = Assignment::read(rest, start);
-            let taken = found.as_ref().map_or(rest.len(), |(_, taken)| *taken);
-            at += taken;
-            line += rest[..taken].matches('\n').count();
+            let consumed = found.as_ref().map_or(rest.len(), |(_, consumed)| *consumed);
+            at += consumed;
+            line += rest[..consumed].matches('\n').count();
             match found {
                 Ok((None, _)) => {}
                 Ok((Some(assignment), _)) => return Some(Ok(assignment)),
@@ -88,9 +88,10 @@ impl Assignment {
         if name.is_empty() || name.contains(char::is_whitespace) {
             return Err(invalid_line());
         }
-        let made = |written: &str, quote| Self { name: name.to_owned(), line: line_number, raw_value: written.to_owned(), quote };
+        let build =
+            |written: &str, quote| Self { name: name.to_owned(), line: line_number, raw_value: written.to_owned(), quote };
         let Some(quote) = value.trim_start().chars().next().filter(|c| matches!(c, '"' | '\'')) else {
-            return Ok((Some(made(strip_comment(value), None)), end));
+            return Ok((Some(build(strip_comment(value), None)), end));
         };
         let inside = end - value.trim_start().len() + 1;
         let length = find_closing_quote(&text[inside..], quote)
@@ -104,7 +105,7 @@ impl Assignment {
                 truncate(name)
             ));
         }
-        Ok((Some(made(&text[inside..inside + length], Some(quote))), end))
+        Ok((Some(build(&text[inside..inside + length], Some(quote))), end))
     }
 }
 

@@ -156,19 +156,19 @@ pub(super) struct Expander<'a> {
 }
 
 impl<'a> Expander<'a> {
-    pub(super) const fn new(variables: &'a Variables, room: usize) -> Self {
+    pub(super) const fn new(variables: &'a Variables, budget: usize) -> Self {
         Self {
             variables,
             syntax: VariableSyntax::Shell,
-            remaining_bytes: room,
+            remaining_bytes: budget,
             unresolved: Vec::new(),
             reported: BTreeSet::new(),
         }
     }
 
     /// Uses the syntax of env files, where values such as `$2a$10$x` contain no variables.
-    pub(super) fn for_env_file(variables: &'a Variables, room: usize) -> Self {
-        Self { syntax: VariableSyntax::BracesOnly, ..Self::new(variables, room) }
+    pub(super) fn for_env_file(variables: &'a Variables, budget: usize) -> Self {
+        Self { syntax: VariableSyntax::BracesOnly, ..Self::new(variables, budget) }
     }
 
     pub(super) fn replace(&mut self, text: &str) -> Result<String, TooLong> {
@@ -257,15 +257,15 @@ impl<'a> Expander<'a> {
         }
     }
 
-    fn leave_unchanged(&mut self, out: &mut String, why: UnresolvedReason, name: &str, written: &str) -> Result<(), TooLong> {
-        let detail = if why == UnresolvedReason::Unset { self.variables.unset_reason(name) } else { "" };
-        self.add_unresolved(why, name, detail.to_owned());
+    fn leave_unchanged(&mut self, out: &mut String, reason: UnresolvedReason, name: &str, written: &str) -> Result<(), TooLong> {
+        let detail = if reason == UnresolvedReason::Unset { self.variables.unset_reason(name) } else { "" };
+        self.add_unresolved(reason, name, detail.to_owned());
         self.put(out, written)
     }
 
-    fn add_unresolved(&mut self, why: UnresolvedReason, name: &str, detail: String) {
-        if self.reported.insert((why, name.to_owned())) {
-            self.unresolved.push(Unresolved { reason: why, name: name.to_owned(), detail });
+    fn add_unresolved(&mut self, reason: UnresolvedReason, name: &str, detail: String) {
+        if self.reported.insert((reason, name.to_owned())) {
+            self.unresolved.push(Unresolved { reason, name: name.to_owned(), detail });
         }
     }
 }

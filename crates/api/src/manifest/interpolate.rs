@@ -123,8 +123,8 @@ impl Interpolator<'_> {
             let message = format!("{}{verbatim}", problem.message());
             self.fail(path, line, "manifest.variable", Rule::Unset, &message);
         } else if self.result.warnings.len() < MAX_WARNINGS {
-            let kept = if is_password(path) { "the password".to_owned() } else { format!("'{}'", truncate(text)) };
-            self.result.warnings.push(format!("{}, {kept} stays as it is written (line {line})", problem.summary()));
+            let subject = if is_password(path) { "the password".to_owned() } else { format!("'{}'", truncate(text)) };
+            self.result.warnings.push(format!("{}, {subject} stays as it is written (line {line})", problem.summary()));
         } else {
             self.unreported += 1;
         }

@@ -124,7 +124,7 @@ impl Reader {
     }
 
     /// Adds a violation for a value of the wrong type, unless its short form is already reported.
-    pub(super) fn wrong_type(&mut self, node: &Node, at: &FieldPath, wanted: &str) {
+    pub(super) fn wrong_type(&mut self, node: &Node, at: &FieldPath, expected: &str) {
         if self.violations.iter().any(|violation| violation.property_path == at.path) {
             return;
         }
@@ -134,7 +134,7 @@ impl Reader {
         };
         // With such a space after a key, YAML reads the key and its value as one text.
         let hint = space.map(|space| format!("; the text contains {space}: use a plain space")).unwrap_or_default();
-        self.fail(at, node.line, Rule::Type, format_args!("expected {wanted}, but found {}{hint}", node.kind()));
+        self.fail(at, node.line, Rule::Type, format_args!("expected {expected}, but found {}{hint}", node.kind()));
     }
 
     /// Reads a map with a fixed set of fields. Unknown fields are violations.
@@ -225,8 +225,8 @@ impl Reader {
         };
         let number = text.parse::<u64>().ok().filter(|n| *n <= max).and_then(|n| T::try_from(n).ok());
         if number.is_none() {
-            let shown = if text.is_empty() { node.kind().to_owned() } else { format!("'{}'", truncate(text)) };
-            self.fail(at, node.line, Rule::Invalid, format_args!("{shown} is not a whole number from 0 to {max}"));
+            let excerpt = if text.is_empty() { node.kind().to_owned() } else { format!("'{}'", truncate(text)) };
+            self.fail(at, node.line, Rule::Invalid, format_args!("{excerpt} is not a whole number from 0 to {max}"));
         }
         number
     }

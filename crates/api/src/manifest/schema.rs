@@ -134,13 +134,13 @@ fn noun_schema(noun: &str) -> Option<Value> {
 
 /// The schema of a range such as `1 to 65535`.
 fn range_schema(noun: &str) -> Option<Value> {
-    let (least, most) = noun.split_once(" to ")?;
-    Some(number_schema(least.parse().ok()?, most.parse().ok()?))
+    let (least, limit) = noun.split_once(" to ")?;
+    Some(number_schema(least.parse().ok()?, limit.parse().ok()?))
 }
 
 /// A number can also be a text, because it can come from a variable.
-fn number_schema(least: u32, most: u32) -> Value {
-    json!({ "type": ["integer", "string"], "minimum": least, "maximum": most, "pattern": "^[0-9]+$|\\$" })
+fn number_schema(least: u32, limit: u32) -> Value {
+    json!({ "type": ["integer", "string"], "minimum": least, "maximum": limit, "pattern": "^[0-9]+$|\\$" })
 }
 
 fn or_variable(schema: Value) -> Value {

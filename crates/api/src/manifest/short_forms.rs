@@ -48,15 +48,15 @@ fn scalar(text: String) -> Value {
 /// `PUBLISHED:TARGET`, with an optional address before it and an optional protocol after it.
 fn port(text: &str) -> Result<LongForm, String> {
     let (addresses, protocol) = text.split_once('/').map_or((text, None), |(rest, protocol)| (rest, Some(protocol)));
-    let shown = truncate(text);
+    let excerpt = truncate(text);
     let Some((before, target)) = addresses.rsplit_once(':').filter(|(before, _)| !before.is_empty() && !before.ends_with(':'))
     else {
         let target = addresses.trim_start_matches(|c: char| c != ':').trim_matches(':');
         let target = if target.is_empty() { addresses } else { target };
-        return Err(format!("'{shown}' has no port of the node: write {0}:{0}", truncate(target)));
+        return Err(format!("'{excerpt}' has no port of the node: write {0}:{0}", truncate(target)));
     };
     if addresses.contains('-') {
-        return Err(format!("'{shown}' is a range: write one entry for each port"));
+        return Err(format!("'{excerpt}' is a range: write one entry for each port"));
     }
     let (host_ip, published) = before.rsplit_once(':').map_or((None, before), |(host, port)| (Some(host), port));
     let mut fields = vec![("published", published.to_owned()), ("target", target.to_owned())];
@@ -74,8 +74,8 @@ fn mount(text: &str) -> Result<LongForm, String> {
         [source, destination] if !source.is_empty() => (*source, *destination, None),
         [source, destination, permission] if !source.is_empty() => (*source, *destination, Some(*permission)),
         _ => {
-            let shown = truncate(text);
-            return Err(format!("'{shown}' is not a mount: write SOURCE:DESTINATION or SOURCE:DESTINATION:ro"));
+            let excerpt = truncate(text);
+            return Err(format!("'{excerpt}' is not a mount: write SOURCE:DESTINATION or SOURCE:DESTINATION:ro"));
         }
     };
     let kind = if is_path(source) { "bind" } else { "volume" };

@@ -180,8 +180,8 @@ impl Deployment {
     /// True if this is the current version of its name. It is not deleted, not a failed update, and not being replaced.
     pub fn stands(&self) -> bool {
         let rolling = self.rollout == Some(RolloutPhase::Progressing);
-        let gives_way = self.conditions.contains(&Condition::RollingOut) && !rolling;
-        self.status != DeploymentStatus::Deleted && self.rollout != Some(RolloutPhase::Failed) && !gives_way
+        let is_being_replaced = self.conditions.contains(&Condition::RollingOut) && !rolling;
+        self.status != DeploymentStatus::Deleted && self.rollout != Some(RolloutPhase::Failed) && !is_being_replaced
     }
 
     /// True for a worker with all its requested instances ready and no update in progress.

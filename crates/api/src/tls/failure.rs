@@ -86,7 +86,7 @@ fn to_failure(error: &Error) -> TlsFailure {
         }
         Error::InvalidCertificate(CertificateError::NotValidForName) => TlsFailure::Name("another".to_owned()),
         Error::InvalidCertificate(CertificateError::Other(other)) => match other.0.downcast_ref::<CertificateRejected>() {
-            Some(distrust) => distrust.0.clone(),
+            Some(rejection) => rejection.0.clone(),
             None => TlsFailure::Failed(other.to_string()),
         },
         Error::InvalidMessage(_) => TlsFailure::Plain,

@@ -43,7 +43,7 @@ pub enum PkiError {
 
 impl PkiError {
     /// Creates the error for an unreadable object. `what` names the object.
-    pub fn malformed(what: &'static str, why: impl std::fmt::Display) -> Self {
-        Self::Malformed { what, why: why.to_string() }
+    pub fn malformed(what: &'static str, reason: impl std::fmt::Display) -> Self {
+        Self::Malformed { what, why: reason.to_string() }
     }
 }

@@ -88,8 +88,8 @@ impl HostFiles {
     /// When a directory cannot be created.
     pub fn create_dirs(&self) -> Result<(), PkiError> {
         let dir = self.data_dir.join("identity");
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
-        made.map_err(|source| PkiError::File { action: "create", path: dir, source })
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
+        created.map_err(|source| PkiError::File { action: "create", path: dir, source })
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -30,8 +30,8 @@ pub struct Validity {
 impl Validity {
     /// The time of the renewal, after two thirds of the lifetime.
     pub fn renew_at(&self) -> Timestamp {
-        let life = self.not_after.0 - self.not_before.0;
-        Timestamp(self.not_before.0 + life / 3 * 2)
+        let lifetime = self.not_after.0 - self.not_before.0;
+        Timestamp(self.not_before.0 + lifetime / 3 * 2)
     }
 }
 

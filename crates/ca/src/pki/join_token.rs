@@ -77,8 +77,8 @@ impl JoinTokenText {
     ///
     /// # Errors
     /// [`JoinTokenError::WrongRole`].
-    pub fn check_role(&self, wanted: JoinRole) -> Result<(), JoinTokenError> {
-        if self.role == wanted { Ok(()) } else { Err(JoinTokenError::WrongRole { has: self.role, wanted }) }
+    pub fn check_role(&self, required: JoinRole) -> Result<(), JoinTokenError> {
+        if self.role == required { Ok(()) } else { Err(JoinTokenError::WrongRole { has: self.role, wanted: required }) }
     }
 
     /// Returns the record for the state, which contains no secret. Without `uses`, the number of hosts is not limited.

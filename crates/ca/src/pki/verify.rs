@@ -38,8 +38,8 @@ enum CertificateMismatch {
 }
 
 impl From<CertificateMismatch> for Error {
-    fn from(mistake: CertificateMismatch) -> Self {
-        Self::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(mistake))))
+    fn from(mismatch: CertificateMismatch) -> Self {
+        Self::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(mismatch))))
     }
 }
 
@@ -99,22 +99,22 @@ fn member_of(certificate: &CertificateDer<'_>, cluster: Option<ClusterId>) -> Re
 }
 
 impl CertificatePolicy for ServerTrust {
-    fn judge(&self, shown: &PresentedChain<'_>) -> Result<(), Error> {
+    fn judge(&self, presented: &PresentedChain<'_>) -> Result<(), Error> {
         match self {
             Self::Cluster { cluster, roots, expect } => {
-                shown.signed_by(roots, shown.others)?;
-                let (member, found) = member_of(shown.end, Some(*cluster))?;
-                if let ExpectedMember::Member(wanted) = *expect
-                    && wanted != member
+                presented.signed_by(roots, presented.others)?;
+                let (member, found) = member_of(presented.end, Some(*cluster))?;
+                if let ExpectedMember::Member(expected) = *expect
+                    && expected != member
                 {
-                    return Err(CertificateMismatch::WrongMember { wanted, found }.into());
+                    return Err(CertificateMismatch::WrongMember { wanted: expected, found }.into());
                 }
             }
             Self::Pinned(pin) => {
                 let authority =
-                    shown.others.iter().find(|c| Fingerprint::of(c) == *pin).ok_or(CertificateMismatch::UnknownAuthority)?;
-                shown.signed_by(&roots(authority)?, &[])?;
-                member_of(shown.end, None)?;
+                    presented.others.iter().find(|c| Fingerprint::of(c) == *pin).ok_or(CertificateMismatch::UnknownAuthority)?;
+                presented.signed_by(&roots(authority)?, &[])?;
+                member_of(presented.end, None)?;
             }
         }
         Ok(())

@@ -129,10 +129,10 @@ async fn handshake(mut tcp: TcpStream, address: SocketAddr, tls: &Arc<HostTls>) 
         return Ok(None);
     }
     let stream = TlsAcceptor::from(tls.server()).accept(tcp).await?;
-    let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let identity = shown.map(Identity::from_certificate).transpose().map_err(io::Error::other)?;
-    let issuer = shown.and_then(|shown| tls.issuer_of(shown));
-    if shown.is_some() && issuer.is_none() {
+    let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let identity = presented.map(Identity::from_certificate).transpose().map_err(io::Error::other)?;
+    let issuer = presented.and_then(|presented| tls.issuer_of(presented));
+    if presented.is_some() && issuer.is_none() {
         return Err(io::Error::other("the authority of its certificate is no longer trusted"));
     }
     Ok(Some(PeerStream { stream, peer: Peer { address, identity, issuer }, tls: tls.clone() }))

@@ -145,9 +145,9 @@ impl AsyncRead for TrustedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.inner).poll_read(cx, buf);
         read.map_err(|e| match explain_rejection(&e) {
-            Some(why) => {
-                tracing::warn!(address = %self.address, "{}: {why}", self.address);
-                io::Error::new(io::ErrorKind::PermissionDenied, format!("{}: {why}", self.address))
+            Some(reason) => {
+                tracing::warn!(address = %self.address, "{}: {reason}", self.address);
+                io::Error::new(io::ErrorKind::PermissionDenied, format!("{}: {reason}", self.address))
             }
             None => e,
         })

@@ -122,12 +122,12 @@ impl HostTls {
     }
 
     /// Returns true if exactly these authorities are trusted and the first one signed the certificate.
-    pub fn is_current(&self, wanted: &[Fingerprint]) -> bool {
+    pub fn is_current(&self, expected: &[Fingerprint]) -> bool {
         let material = self.current.load();
         let trusted = material.trust.fingerprints();
-        trusted.len() == wanted.len()
-            && wanted.iter().all(|one| material.trust.contains(*one))
-            && material.issuer == wanted.first().copied()
+        trusted.len() == expected.len()
+            && expected.iter().all(|one| material.trust.contains(*one))
+            && material.issuer == expected.first().copied()
     }
 
     /// Returns true if the authority is trusted now.

@@ -32,8 +32,8 @@ pub async fn run_renewal(tls: Arc<HostTls>, files: HostFiles, source: Arc<dyn Ce
                     tracing::info!("renewed the certificate of this host");
                     continue;
                 }
-                Err(why) => {
-                    tracing::warn!("could not renew the certificate of this host; retrying: {why}");
+                Err(reason) => {
+                    tracing::warn!("could not renew the certificate of this host; retrying: {reason}");
                     retry_pause(&tls)
                 }
             },

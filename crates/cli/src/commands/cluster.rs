@@ -125,12 +125,12 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
             let name = status.members.iter().find(|m| m.id == status.member).map(|m| m.name.clone()).unwrap_or_default();
             remove(&client, status.member, &name).await
         }
-        ClusterCommand::Audit(which) => {
-            Ok(Reply::view(ListView(client.cluster_audit(&which.query()).await?), which.output.format))
+        ClusterCommand::Audit(audit_args) => {
+            Ok(Reply::view(ListView(client.cluster_audit(&audit_args.query()).await?), audit_args.output.format))
         }
         ClusterCommand::TransferLeader(args) => {
             let to = match args.to {
-                Some(wanted) => Some(find(&client, &wanted).await?.id),
+                Some(reference) => Some(find(&client, &reference).await?.id),
                 None => None,
             };
             client.transfer_leader(to).await?;
@@ -143,9 +143,9 @@ pub(super) async fn status(client: &Client, output: OutputArgs) -> Result<Reply,
     Ok(Reply::view(StatusView(client.cluster().await?), output.format))
 }
 
-async fn find(client: &Client, wanted: &str) -> Result<Member, CliError> {
+async fn find(client: &Client, reference: &str) -> Result<Member, CliError> {
     let members = client.members().await?;
-    resolve(&members, wanted).cloned()
+    resolve(&members, reference).cloned()
 }
 
 async fn remove(client: &Client, id: MemberId, name: &str) -> Result<Reply, CliError> {
@@ -176,12 +176,12 @@ async fn token(client: &Client, command: TokenCommand) -> Result<Reply, CliError
                 JoinAs::Agent => JoinRole::Agent,
                 JoinAs::Control => JoinRole::Control,
             };
-            let wanted = CreateJoinToken { role, expires_in: Some(args.expires), uses: args.uses };
-            let made = client.create_join_token(&wanted).await?.object;
-            let until = made.expires_at.map(|time| format!(", valid until {}", format_time(time))).unwrap_or_default();
-            let reply = Reply::line(made.token.unwrap_or_default())
-                .note(format!("join token created (id {}, role {}{until}); it is not shown again", made.id, made.role));
-            let Some(command) = made.join_command else { return Ok(reply) };
+            let request = CreateJoinToken { role, expires_in: Some(args.expires), uses: args.uses };
+            let created = client.create_join_token(&request).await?.object;
+            let until = created.expires_at.map(|time| format!(", valid until {}", format_time(time))).unwrap_or_default();
+            let reply = Reply::line(created.token.unwrap_or_default())
+                .note(format!("join token created (id {}, role {}{until}); it is not shown again", created.id, created.role));
+            let Some(command) = created.join_command else { return Ok(reply) };
             let reply = reply.note(format!("run on the new host: {command}"));
             Ok(match install_command(&command) {
                 Some(command) => reply.note(format!("or install ring there and join with one command: {command}")),
@@ -223,10 +223,10 @@ pub(crate) fn status_view(status: ClusterStatus) -> impl View {
 struct StatusView(ClusterStatus);
 
 impl View for StatusView {
-    fn render(&self, format: Format, screen: TerminalInfo) -> Result<String, CliError> {
+    fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
         let status = &self.0;
         if matches!(format, Format::Json | Format::Yaml) {
-            return ObjectView(status).render(format, screen);
+            return ObjectView(status).render(format, terminal);
         }
         let name = |id: MemberId| status.members.iter().find(|m| m.id == id).map_or("?", |m| m.name.as_str());
         let leader = status.leader.map_or_else(|| "none".to_owned(), |id| format!("{} ({id})", name(id)));
@@ -251,7 +251,7 @@ impl View for StatusView {
         lines.extend(level.map(|level| format!("{:<12}  {level}", "level")));
         lines.extend(voter_warning(&status.members).map(|advice| format!("{:<12}  {advice}", "votes")));
         lines.push(String::new());
-        lines.push(ListView(status.members.clone()).render(format, screen)?);
+        lines.push(ListView(status.members.clone()).render(format, terminal)?);
         Ok(lines.join("\n"))
     }
 }

@@ -71,7 +71,7 @@ pub(crate) fn run(context: &Context, args: ContextArgs) -> Result<Reply, CliErro
 }
 
 fn entries(context: &Context) -> Result<Vec<Entry>, CliError> {
-    let kept = Credentials::load(&context.paths.credentials())?;
+    let credentials = Credentials::load(&context.paths.credentials())?;
     let current = context.target().map(|target| target.context).unwrap_or_default();
     let entry = |(name, section): (&String, &crate::config::ContextSection)| Entry {
         name: name.clone(),
@@ -79,7 +79,7 @@ fn entries(context: &Context) -> Result<Vec<Entry>, CliError> {
         host: section.host.clone(),
         scheme: section.api.scheme.clone(),
         port: section.api.port,
-        user: kept.get(name).map(|c| c.username.clone()).unwrap_or_default(),
+        user: credentials.get(name).map(|c| c.username.clone()).unwrap_or_default(),
     };
     Ok(context.file.contexts.iter().map(entry).collect())
 }

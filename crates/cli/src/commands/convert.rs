@@ -25,13 +25,13 @@ pub(crate) struct ConvertArgs {
 /// Returns the manifest as data, and the keys without an equivalent as warnings.
 pub(crate) fn run(args: &ConvertArgs) -> Result<Reply, CliError> {
     let stdin = args.file.as_os_str() == "-";
-    let shown = if stdin { "standard input".to_owned() } else { args.file.display().to_string() };
+    let source_name = if stdin { "standard input".to_owned() } else { args.file.display().to_string() };
     let bytes = if stdin {
         read_limited(std::io::stdin().lock()).map_err(|error| CliError::Input("standard input", error))?
     } else {
         read_file(&args.file).map_err(|source| CliError::Read { path: args.file.clone(), source })?
     };
-    let syntax = |message| CliError::Syntax { file: shown.clone(), message };
+    let syntax = |message| CliError::Syntax { file: source_name.clone(), message };
     let text = text::decode(bytes).map_err(syntax)?;
     let folder = args.file.parent().filter(|folder| !stdin && !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let folder = std::path::absolute(folder).map_err(|source| CliError::Read { path: folder.to_owned(), source })?;

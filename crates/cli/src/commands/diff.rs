@@ -31,11 +31,11 @@ pub(crate) async fn run(context: &Context, args: DiffArgs) -> Result<Reply, CliE
         print_warning(line);
     }
     let mut plan = context.client()?.plan(&loaded.json, args.force).await?;
-    let (changes, told) = (plan.changes_anything(), warnings(&plan));
-    let for_people = matches!(args.output.format, Format::Table | Format::Wide);
-    if for_people {
+    let (changes, warning_lines) = (plan.changes_anything(), warnings(&plan));
+    let is_table = matches!(args.output.format, Format::Table | Format::Wide);
+    if is_table {
         plan.drop_unchanged();
     }
-    let reply = Reply::view(PlanView(plan), args.output.format).warn(told).exit(u8::from(args.exit_code && changes));
-    Ok(if for_people && !changes { reply.note("no changes") } else { reply })
+    let reply = Reply::view(PlanView(plan), args.output.format).warn(warning_lines).exit(u8::from(args.exit_code && changes));
+    Ok(if is_table && !changes { reply.note("no changes") } else { reply })
 }

@@ -76,8 +76,8 @@ impl Check {
     }
 
     /// A missing requirement. It is only a failure if the configuration needs it.
-    fn missing(check: impl Into<String>, wanted: bool, detail: impl Into<String>) -> Self {
-        let result = if wanted { CheckResult::Failed } else { CheckResult::Absent };
+    fn missing(check: impl Into<String>, required: bool, detail: impl Into<String>) -> Self {
+        let result = if required { CheckResult::Failed } else { CheckResult::Absent };
         Self { check: check.into(), result, detail: detail.into() }
     }
 }
@@ -165,11 +165,11 @@ fn secret_key(key: &KeyLocation) -> Check {
         }
     };
     let open = std::fs::metadata(path).is_ok_and(|meta| meta.permissions().mode() & 0o077 != 0);
-    let path_shown = path.display();
+    let display_path = path.display();
     match read_secret_key(path) {
-        Ok(Some(_)) if open => Check::failed(NAME, format!("other users can read {path_shown}; run: chmod 600 {path_shown}")),
-        Ok(Some(_)) if of_node => Check::ok(NAME, format!("{path_shown}, used by the control node on this host; keep a copy")),
-        Ok(Some(_)) => Check::ok(NAME, format!("{path_shown}; keep a copy")),
+        Ok(Some(_)) if open => Check::failed(NAME, format!("other users can read {display_path}; run: chmod 600 {display_path}")),
+        Ok(Some(_)) if of_node => Check::ok(NAME, format!("{display_path}, used by the control node on this host; keep a copy")),
+        Ok(Some(_)) => Check::ok(NAME, format!("{display_path}; keep a copy")),
         Ok(None) => Check::missing(NAME, false, "missing; ring init or the first start creates it"),
         Err(error) => Check::failed(NAME, error.to_string()),
     }
@@ -211,26 +211,26 @@ const CLOCK_FLOOR: i64 = 1_735_689_600_000;
 
 fn clock() -> Check {
     let now = crate::time::now();
-    let shown = crate::time::format_time(now);
+    let formatted = crate::time::format_time(now);
     if now.0 < CLOCK_FLOOR {
-        return Check::failed("clock", format!("the time is {shown}: set the clock, preferably with NTP"));
+        return Check::failed("clock", format!("the time is {formatted}: set the clock, preferably with NTP"));
     }
     let synchronised = Path::new("/run/systemd/timesync/synchronized").exists();
-    Check::ok("clock", format!("{shown}{}", if synchronised { ", synchronised" } else { "" }))
+    Check::ok("clock", format!("{formatted}{}", if synchronised { ", synchronised" } else { "" }))
 }
 
 /// Missing requirements are only failures if the configuration enables micro-VMs.
 async fn micro_vms(host: Option<&dyn HostChecks>, runtime: &RuntimeSection, data_dir: &Path) -> Vec<Check> {
-    let wanted = runtime.cloud_hypervisor.enabled == Some(true);
+    let required = runtime.cloud_hypervisor.enabled == Some(true);
     let Some(host) = host else {
-        return vec![Check::missing("micro-VMs", wanted, "not checked: this build of ring contains only the client")];
+        return vec![Check::missing("micro-VMs", required, "not checked: this build of ring contains only the client")];
     };
     let findings = host.micro_vms(runtime, data_dir).await;
     let to_check = |finding: Finding| {
         let name = format!("vm {}", finding.name);
         match finding.result {
             Ok(detail) => Check::ok(name, detail),
-            Err(lack) => Check::missing(name, wanted && finding.required, lack),
+            Err(lack) => Check::missing(name, required && finding.required, lack),
         }
     };
     findings.into_iter().map(to_check).collect()

@@ -63,12 +63,12 @@ pub(crate) async fn login(context: &Context, args: LoginArgs) -> Result<Reply, C
         edit::put_context(&context.paths.config_file, &target.context, &context_section(&target)?)?;
     }
     let path = context.paths.credentials();
-    let mut kept = Credentials::load(&path)?;
+    let mut credentials = Credentials::load(&path)?;
     let username = reply.user.username;
     // The login also succeeds without the list of other control nodes.
     let control_nodes = control_nodes::fetch(&target.client(Some(reply.token.clone()))?, &target).await.ok();
-    kept.set(&target.context, Credential { token: reply.token, username: username.clone(), control_nodes });
-    kept.save(&path)?;
+    credentials.set(&target.context, Credential { token: reply.token, username: username.clone(), control_nodes });
+    credentials.save(&path)?;
     let until = reply.expires_at.map(|time| format!(" until {}", crate::time::format_time(time))).unwrap_or_default();
     Ok(Reply::default().note(format!("logged in as '{username}' ({}) at {}{until}", reply.user.role, target.hosts)))
 }
@@ -95,9 +95,9 @@ fn context_section(target: &Target) -> Result<ContextSection, CliError> {
     let hosts = target.parse_hosts()?;
     let form = |url: &Url| (url.scheme().to_owned(), url.port_or_known_default().unwrap_or(target.api.port));
     let (scheme, port) = hosts.urls().first().map_or((BY_HOST.to_owned(), target.api.port), form);
-    let alike = hosts.urls().iter().all(|url| form(url) == (scheme.clone(), port) && url.path() == "/");
+    let is_uniform = hosts.urls().iter().all(|url| form(url) == (scheme.clone(), port) && url.path() == "/");
     let written = |url: &Url| match url.host_str() {
-        Some(host) if alike => host.to_owned(),
+        Some(host) if is_uniform => host.to_owned(),
         _ => url.as_str().trim_end_matches('/').to_owned(),
     };
     let host = hosts.urls().iter().map(written).collect::<Vec<_>>().join(",");
@@ -108,13 +108,13 @@ fn context_section(target: &Target) -> Result<ContextSection, CliError> {
 pub(crate) async fn logout(context: &Context) -> Result<Reply, CliError> {
     let target = context.target()?;
     let path = context.paths.credentials();
-    let mut kept = Credentials::load(&path)?;
-    if kept.get(&target.context).is_none() {
+    let mut credentials = Credentials::load(&path)?;
+    if credentials.get(&target.context).is_none() {
         return Ok(Reply::default().note(format!("not logged in at {}", target.hosts)));
     }
     let result = context.client()?.logout().await;
-    kept.remove(&target.context);
-    kept.save(&path)?;
+    credentials.remove(&target.context);
+    credentials.save(&path)?;
     let reply = Reply::default().note(format!("logged out at {}", target.hosts));
     Ok(match result {
         Ok(_) => reply,

@@ -104,8 +104,8 @@ pub(crate) async fn run(context: &Context, command: NamespaceCommand) -> Result<
     let client = context.client()?;
     match command {
         NamespaceCommand::Create(args) => {
-            let made = client.create_namespace(&args.name).await?.object;
-            Ok(Reply::line(format!("namespace {} created", made.name)))
+            let created = client.create_namespace(&args.name).await?.object;
+            Ok(Reply::line(format!("namespace {} created", created.name)))
         }
         NamespaceCommand::List(args) => show_list(args, async || client.namespaces().await).await,
         NamespaceCommand::Delete(args) => {
@@ -174,11 +174,11 @@ fn pruned_lines(namespace: &str, pruned: &PruneReply, what: &str) -> Vec<String>
 }
 
 /// Converts the error for a missing namespace, and adds the closest name that the caller can see.
-async fn with_suggestion<T>(client: &Client, wanted: &str, done: Result<T, ClientError>) -> Result<T, CliError> {
+async fn with_suggestion<T>(client: &Client, requested: &str, done: Result<T, ClientError>) -> Result<T, CliError> {
     match done {
         Err(error) if error.status() == Some(404) => {
             let names = client.namespaces().await.unwrap_or_default().into_iter().map(|namespace| namespace.name);
-            Err(CliError::NotFound { kind: "namespace", wanted: wanted.to_owned(), near: closest_name(wanted, names) })
+            Err(CliError::NotFound { kind: "namespace", wanted: requested.to_owned(), near: closest_name(requested, names) })
         }
         other => Ok(other?),
     }

@@ -53,20 +53,20 @@ impl List {
 
 /// Returns a warning for each of these namespaces that does not exist. Not every user can list namespaces: then there are no
 /// warnings.
-pub(super) async fn namespace_warnings<'a>(client: &Client, wanted: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    let wanted: Vec<_> = wanted.into_iter().collect();
-    if wanted.is_empty() {
+pub(super) async fn namespace_warnings<'a>(client: &Client, requested: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let requested: Vec<_> = requested.into_iter().collect();
+    if requested.is_empty() {
         return Vec::new();
     }
     let Ok(known) = client.namespaces().await else { return Vec::new() };
     let known: Vec<_> = known.iter().map(|namespace| namespace.name.as_str()).collect();
-    let unknown = wanted.into_iter().filter(|wanted| !known.contains(wanted));
-    unknown.map(|wanted| not_found_message("namespace", wanted, known.iter().copied())).collect()
+    let unknown = requested.into_iter().filter(|requested| !known.contains(requested));
+    unknown.map(|requested| not_found_message("namespace", requested, known.iter().copied())).collect()
 }
 
 /// The message for an object that does not exist, with the closest existing name.
-pub(super) fn not_found_message<'a>(kind: &str, wanted: &str, known: impl IntoIterator<Item = &'a str>) -> String {
-    format!("{kind} '{wanted}' does not exist{}", did_you_mean(closest_name(wanted, known).as_deref()))
+pub(super) fn not_found_message<'a>(kind: &str, requested: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+    format!("{kind} '{requested}' does not exist{}", did_you_mean(closest_name(requested, known).as_deref()))
 }
 
 /// Runs an action for each id and prints its result. A failure does not stop the other actions.

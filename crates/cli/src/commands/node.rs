@@ -130,7 +130,7 @@ pub(crate) async fn run(context: &Context, command: NodeCommandArgs) -> Result<R
 /// Checks all nodes and asks for confirmation before it changes any of them.
 async fn lost(client: &Client, args: Lost) -> Result<Reply, CliError> {
     let known = client.nodes().await?;
-    let nodes: Vec<&Node> = args.nodes.iter().map(|wanted| resolve(&known, wanted)).collect::<Result<_, _>>()?;
+    let nodes: Vec<&Node> = args.nodes.iter().map(|reference| resolve(&known, reference)).collect::<Result<_, _>>()?;
     if let Some(node) = nodes.iter().find(|node| matches!(node.status, NodeStatus::Ready | NodeStatus::Joining)) {
         let message = format!("node '{}' is not unreachable", node.name);
         let hint = Some(format!("drain it with: ring node drain {0}, or remove it with: ring node remove {0}", node.name));
@@ -148,13 +148,13 @@ async fn lost(client: &Client, args: Lost) -> Result<Reply, CliError> {
     Ok(Reply::line(format!("{names} declared lost")))
 }
 
-pub(super) async fn find(client: &Client, wanted: &str) -> Result<Node, CliError> {
+pub(super) async fn find(client: &Client, reference: &str) -> Result<Node, CliError> {
     let nodes = client.nodes().await?;
-    resolve(&nodes, wanted).cloned()
+    resolve(&nodes, reference).cloned()
 }
 
-async fn patch_node(client: &Client, wanted: &str, patch: &NodePatch, done: &str) -> Result<Reply, CliError> {
-    let node = find(client, wanted).await?;
+async fn patch_node(client: &Client, reference: &str, patch: &NodePatch, done: &str) -> Result<Reply, CliError> {
+    let node = find(client, reference).await?;
     client.patch_node(node.id, patch).await?;
     Ok(Reply::line(format!("node {} {done}", node.name)))
 }

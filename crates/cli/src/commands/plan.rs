@@ -16,10 +16,10 @@ use crate::output::{ObjectView, TerminalInfo, View};
 pub(crate) struct PlanView(pub(crate) PlanReply);
 
 impl View for PlanView {
-    fn render(&self, format: Format, screen: TerminalInfo) -> Result<String, CliError> {
+    fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
         match format {
-            Format::Json | Format::Yaml => ObjectView(&self.0).render(format, screen),
-            Format::Table | Format::Wide => Ok(plan_lines(&self.0, DiffStyle(screen.colour)).join("\n")),
+            Format::Json | Format::Yaml => ObjectView(&self.0).render(format, terminal),
+            Format::Table | Format::Wide => Ok(plan_lines(&self.0, DiffStyle(terminal.colour)).join("\n")),
             Format::Name => {
                 let name = |one: &PlannedDeployment| format!("{}/{}", one.namespace, one.name);
                 Ok(self.0.deployments.iter().map(name).collect::<Vec<_>>().join("\n"))
@@ -31,16 +31,16 @@ impl View for PlanView {
 /// The number of deployments for each outcome, in one line.
 pub(crate) fn outcome_summary(plan: &PlanReply) -> String {
     let of = |outcome: ApplyOutcome| plan.deployments.iter().filter(|deployment| deployment.outcome == outcome).count();
-    let told = ApplyOutcome::ALL.iter().map(|outcome| (of(*outcome), outcome)).filter(|(count, _)| *count > 0);
-    let told: Vec<_> = told.map(|(count, outcome)| format!("{count} {outcome}")).collect();
-    if told.is_empty() { "no deployments".to_owned() } else { format!("deployments: {}", told.join(", ")) }
+    let counts = ApplyOutcome::ALL.iter().map(|outcome| (of(*outcome), outcome)).filter(|(count, _)| *count > 0);
+    let counts: Vec<_> = counts.map(|(count, outcome)| format!("{count} {outcome}")).collect();
+    if counts.is_empty() { "no deployments".to_owned() } else { format!("deployments: {}", counts.join(", ")) }
 }
 
 /// The warnings for the author of the manifest.
 pub(crate) fn warnings(plan: &PlanReply) -> Vec<String> {
-    let told =
+    let prefixed =
         |one: &PlannedDeployment| one.warnings.iter().map(|warning| format!("{}: {warning}", one.label)).collect::<Vec<_>>();
-    plan.deployments.iter().flat_map(told).collect()
+    plan.deployments.iter().flat_map(prefixed).collect()
 }
 
 /// Colours the lines of a plan, if colours are allowed.
@@ -88,16 +88,16 @@ fn config_lines(config: &PlannedConfig, style: DiffStyle, lines: &mut Vec<String
 }
 
 fn deployment_lines(one: &PlannedDeployment, style: DiffStyle, lines: &mut Vec<String>) {
-    let how = one.how.map(describe_strategy).unwrap_or_default();
-    let title = format!("{} {}/{} {}{how}", one.kind, one.namespace, one.name, one.outcome);
+    let strategy = one.how.map(describe_strategy).unwrap_or_default();
+    let title = format!("{} {}/{} {}{strategy}", one.kind, one.namespace, one.name, one.outcome);
     lines.push(style.title(one.outcome, &title));
     one.changes.iter().for_each(|change| field_lines(change, style, lines));
     lines.extend(placement(&one.placement).into_iter().map(|line| format!("    {line}")));
     lines.extend(one.waits_for.iter().map(|message| format!("    before it starts: {message}")));
 }
 
-const fn describe_strategy(manner: Manner) -> &'static str {
-    match manner {
+const fn describe_strategy(strategy: Manner) -> &'static str {
+    match strategy {
         Manner::Create => "",
         Manner::Scale => ": only the number of replicas changes",
         Manner::Rolling => ": one instance at a time",

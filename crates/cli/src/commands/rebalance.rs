@@ -51,10 +51,10 @@ pub(crate) async fn run(client: &Client, args: Rebalance) -> Result<Reply, CliEr
         return Ok(list(started.under_way, format, "instances are spread evenly: nothing moves"));
     }
     // The command also waits for the remaining migrations of an earlier rebalance.
-    let why: BTreeMap<_, _> = started.moves.iter().map(|one| (one.instance, one.why.clone())).collect();
+    let reason: BTreeMap<_, _> = started.moves.iter().map(|one| (one.instance, one.why.clone())).collect();
     let mut moves = started.under_way;
     for one in &mut moves {
-        one.why = why.get(&one.instance).cloned().flatten();
+        one.why = reason.get(&one.instance).cloned().flatten();
     }
     match wait(client, args.timeout, moves.len()).await {
         Ok(Some(())) => Ok(result_reply(determine_results(client, moves).await?, format)),
@@ -102,8 +102,8 @@ async fn determine_results(client: &Client, mut moves: Vec<Move>) -> Result<Vec<
                 Err(error) => return Err(error.into()),
             }),
         };
-        let there = instances.iter().any(|i| i.id == one.instance && i.status.is_live());
-        one.state = if there { MoveState::Stayed } else { MoveState::Moved };
+        let is_live = instances.iter().any(|i| i.id == one.instance && i.status.is_live());
+        one.state = if is_live { MoveState::Stayed } else { MoveState::Moved };
     }
     Ok(moves)
 }

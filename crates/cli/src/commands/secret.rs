@@ -68,9 +68,9 @@ pub(crate) async fn run(context: &Context, command: SecretCommand) -> Result<Rep
                 }
                 (None, _) => stdin_bytes()?,
             };
-            let made = client.put_secret(&PutSecret::new(args.namespace, args.name, value)).await?.object;
-            let done = if made.created_at == made.updated_at { "created" } else { "changed" };
-            Ok(Reply::line(format!("secret {}/{} {done} (id {})", made.namespace, made.name, made.id)))
+            let created = client.put_secret(&PutSecret::new(args.namespace, args.name, value)).await?.object;
+            let done = if created.created_at == created.updated_at { "created" } else { "changed" };
+            Ok(Reply::line(format!("secret {}/{} {done} (id {})", created.namespace, created.name, created.id)))
         }
         SecretCommand::List(args) => args.show(&client, async |namespace| client.secrets(namespace).await).await,
         SecretCommand::Delete(args) => {

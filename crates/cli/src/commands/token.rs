@@ -77,9 +77,9 @@ pub(crate) async fn run(context: &Context, command: TokenCommand) -> Result<Repl
         TokenCommand::Create(args) => {
             let token =
                 CreateToken { name: args.name, scopes: args.scopes, namespaces: args.namespaces, expires_in: args.expires };
-            let made = client.create_token(&token).await?.object;
-            let warning = check_host_access(&client, &made).await;
-            Ok(token_reply(made, "created").warn(warning))
+            let created = client.create_token(&token).await?.object;
+            let warning = check_host_access(&client, &created).await;
+            Ok(token_reply(created, "created").warn(warning))
         }
         TokenCommand::List(args) => show_list(args, async || client.tokens().await).await,
         TokenCommand::Inspect(args) => {
@@ -114,10 +114,10 @@ async fn check_host_access(client: &Client, token: &Token) -> Option<String> {
 }
 
 /// A new namespace gets the default level. Any existing namespace without its own level shows this default.
-fn host_access_warning(wanted: &[String], known: &[Namespace]) -> Option<String> {
+fn host_access_warning(scopes: &[String], known: &[Namespace]) -> Option<String> {
     let default = known.iter().find(|one| one.security.is_none()).and_then(|one| one.effective_security);
     let level = |name: &str| known.iter().find(|one| one.name == name).map_or(default, |one| one.effective_security);
-    let open: Vec<_> = wanted.iter().filter(|name| level(name) == Some(SecurityLevel::Privileged)).map(String::as_str).collect();
+    let open: Vec<_> = scopes.iter().filter(|name| level(name) == Some(SecurityLevel::Privileged)).map(String::as_str).collect();
     (!open.is_empty()).then(|| {
         format!(
             "this token gives root access to hosts, through instances in {}; to prevent this: ring namespace security {} baseline",
@@ -130,8 +130,8 @@ fn host_access_warning(wanted: &[String], known: &[Namespace]) -> Option<String>
 /// Returns the token as the only data, with its properties in a message.
 fn token_reply(token: Token, done: &str) -> Reply {
     let until = token.expires_at.map(|time| format!(", valid until {}", crate::time::format_time(time))).unwrap_or_default();
-    let told = format!("token '{}' {done} (id {}{until}); it is not shown again", token.name, token.id);
-    Reply::line(token.token.unwrap_or_default()).note(told)
+    let message = format!("token '{}' {done} (id {}{until}); it is not shown again", token.name, token.id);
+    Reply::line(token.token.unwrap_or_default()).note(message)
 }
 
 /// Asks for confirmation on a terminal. Without a terminal, the command line must contain `--yes`.

@@ -93,8 +93,8 @@ pub(crate) async fn run(context: &Context, command: UserCommand) -> Result<Reply
                 None => read_password(&args.username)?,
             };
             let user = CreateUser { username: args.username, password, role: args.role };
-            let made = client.create_user(&user).await?.object;
-            Ok(Reply::line(format!("user {} created (id {}, role {})", made.username, made.id, made.role)))
+            let created = client.create_user(&user).await?.object;
+            Ok(Reply::line(format!("user {} created (id {}, role {})", created.username, created.id, created.role)))
         }
         UserCommand::List(args) => show_list(args, async || client.users().await).await,
         UserCommand::Update(args) => {
@@ -138,22 +138,22 @@ async fn change_password(context: &Context, client: &Client, args: &ChangePasswo
     })
 }
 
-fn read_or_prompt(file: Option<&Path>, which: &str, username: &str) -> Result<String, CliError> {
+fn read_or_prompt(file: Option<&Path>, label: &str, username: &str) -> Result<String, CliError> {
     if let Some(path) = file {
         return password_file(path);
     }
-    print_note(&format!("enter the {which} password"));
+    print_note(&format!("enter the {label} password"));
     read_password(username)
 }
 
 /// Replaces the stored login session, which the new password has ended. Returns false if no session of this user was stored.
 async fn log_in_again(context: &Context, username: &str, password: String) -> Result<bool, CliError> {
     let (target, path) = (context.target()?, context.paths.credentials());
-    let mut kept = Credentials::load(&path)?;
-    let Some(before) = kept.get(&target.context).filter(|one| one.username == username).cloned() else { return Ok(false) };
+    let mut credentials = Credentials::load(&path)?;
+    let Some(before) = credentials.get(&target.context).filter(|one| one.username == username).cloned() else { return Ok(false) };
     let login = LoginRequest { username: username.to_owned(), password };
     let token = target.client(None)?.login(&login).await?.token;
-    kept.set(&target.context, Credential { token, ..before });
-    kept.save(&path)?;
+    credentials.set(&target.context, Credential { token, ..before });
+    credentials.save(&path)?;
     Ok(true)
 }

@@ -87,9 +87,9 @@ pub(crate) async fn run(context: &Context, command: VolumeCommand) -> Result<Rep
         VolumeCommand::Create(args) => {
             let Create { name, namespace, driver, source, node, labels } = args;
             let labels = labels.into_iter().collect();
-            let wanted = CreateVolume { namespace, name, driver, source, labels, node };
-            let made = client.create_volume(&wanted).await?.object;
-            Ok(Reply::line(format!("volume {} created (id {})", made.full_name(), made.id)))
+            let request = CreateVolume { namespace, name, driver, source, labels, node };
+            let created = client.create_volume(&request).await?.object;
+            Ok(Reply::line(format!("volume {} created (id {})", created.full_name(), created.id)))
         }
         VolumeCommand::Delete(args) => {
             let volumes = client.volumes(args.scope.as_deref()).await?;

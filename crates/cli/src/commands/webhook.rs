@@ -143,11 +143,11 @@ async fn create(client: &Client, args: Create) -> Result<Reply, CliError> {
         (None, None) => None,
     };
     let events = args.events.iter().map(ToString::to_string).collect();
-    let made = client.create_webhook(&CreateWebhook { url: args.url, events, secret }).await?.object;
-    let told = format!("webhook {} created (id {})", made.url, made.id);
-    Ok(match made.secret {
-        Some(secret) => Reply::line(secret).note(format!("{told}; its secret is not shown again")),
-        None => Reply::line(told),
+    let created = client.create_webhook(&CreateWebhook { url: args.url, events, secret }).await?.object;
+    let message = format!("webhook {} created (id {})", created.url, created.id);
+    Ok(match created.secret {
+        Some(secret) => Reply::line(secret).note(format!("{message}; its secret is not shown again")),
+        None => Reply::line(message),
     })
 }
 

@@ -15,14 +15,14 @@ pub(super) fn unknown_keys(file: &Table) -> Vec<String> {
 }
 
 /// `shown` is the path in the file, and `known` the same path in the reference, where each context is called `NAME`.
-fn visit(table: &Table, shown: &str, known: &str, found: &mut Vec<String>) {
+fn visit(table: &Table, display_path: &str, known: &str, found: &mut Vec<String>) {
     let join = |path: &str, key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
     for (key, value) in table {
-        let (shown, known) = (join(shown, key), join(known, if known == "contexts" { "NAME" } else { key }));
+        let (display_path, known) = (join(display_path, key), join(known, if known == "contexts" { "NAME" } else { key }));
         match value {
             _ if is_key(&known) || WITHOUT_EFFECT.contains(&known.as_str()) => {}
-            Value::Table(section) if is_section(&known) => visit(section, &shown, &known, found),
-            _ => found.push(shown),
+            Value::Table(section) if is_section(&known) => visit(section, &display_path, &known, found),
+            _ => found.push(display_path),
         }
     }
 }

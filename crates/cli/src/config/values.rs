@@ -40,11 +40,11 @@ pub(super) fn port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D:
         Number(i64),
         Text(String),
     }
-    let wanted = "write a number from 1 to 65535";
-    let written = match Written::deserialize(deserializer).map_err(|_| Error::custom(format!("not a port: {wanted}")))? {
+    let expected = "write a number from 1 to 65535";
+    let written = match Written::deserialize(deserializer).map_err(|_| Error::custom(format!("not a port: {expected}")))? {
         Written::Number(port) => port.to_string(),
         Written::Text(text) => text,
     };
     let port = written.trim().parse().ok().filter(|port| *port > 0);
-    port.ok_or_else(|| Error::custom(format!("'{written}' is not a port: {wanted}")))
+    port.ok_or_else(|| Error::custom(format!("'{written}' is not a port: {expected}")))
 }

@@ -15,7 +15,7 @@ pub(crate) struct LiveOutput {
     /// The line between two versions in a file or pipe.
     separator: Option<&'static str>,
     /// The last version and the last problem.
-    shown: Option<(String, Option<String>)>,
+    last_printed: Option<(String, Option<String>)>,
     /// Number of characters of each line on the terminal.
     drawn: Vec<usize>,
 }
@@ -29,7 +29,7 @@ impl LiveOutput {
             Format::Json => None,
         };
         let in_place = io::stdout().is_terminal() && !is_simple && !format.is_for_programs();
-        Self { in_place, separator, shown: None, drawn: Vec::new() }
+        Self { in_place, separator, last_printed: None, drawn: Vec::new() }
     }
 
     /// Whether the list should be redrawn regularly, because it contains ages.
@@ -39,7 +39,7 @@ impl LiveOutput {
 
     /// Shows a version of the list, and a problem of the connection. Nothing happens if both are unchanged.
     pub(crate) fn show(&mut self, text: &str, problem: Option<&str>) -> Result<(), CliError> {
-        let (is_new, is_new_problem) = match &self.shown {
+        let (is_new, is_new_problem) = match &self.last_printed {
             Some((old, old_problem)) => (old != text, old_problem.as_deref() != problem),
             None => (true, problem.is_some()),
         };
@@ -53,11 +53,11 @@ impl LiveOutput {
                 print_warning(problem);
             }
             if is_new {
-                self.separator.filter(|_| self.shown.is_some()).map_or(Ok(()), print_data)?;
+                self.separator.filter(|_| self.last_printed.is_some()).map_or(Ok(()), print_data)?;
                 print_data(text)?;
             }
         }
-        self.shown = Some((text.to_owned(), problem.map(str::to_owned)));
+        self.last_printed = Some((text.to_owned(), problem.map(str::to_owned)));
         Ok(())
     }
 
@@ -79,11 +79,11 @@ impl LiveOutput {
 /// The lines that fit on the terminal. The last row stays free for the cursor.
 fn fit_height(text: &str, problem: Option<&str>, height: usize) -> Vec<String> {
     let problem = problem.map(|problem| format!("no connection: {}", problem.replace('\n', " ")));
-    let room = height.saturating_sub(1 + usize::from(problem.is_some())).max(2);
+    let max_rows = height.saturating_sub(1 + usize::from(problem.is_some())).max(2);
     let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
-    if lines.len() > room {
-        let hidden = lines.len() - (room - 1);
-        lines.truncate(room - 1);
+    if lines.len() > max_rows {
+        let hidden = lines.len() - (max_rows - 1);
+        lines.truncate(max_rows - 1);
         lines.push(format!("and {hidden} more"));
     }
     lines.into_iter().chain(problem).collect()

@@ -78,8 +78,8 @@ impl ProgressDisplay {
     }
 
     /// Prints a permanent result above the rows.
-    pub(crate) fn print_result(&self, text: &str, good: bool) {
-        let line = if self.terminal { format!("{} {text}", result_mark(good)) } else { text.to_owned() };
+    pub(crate) fn print_result(&self, text: &str, success: bool) {
+        let line = if self.terminal { format!("{} {text}", result_mark(success)) } else { text.to_owned() };
         self.suspend(|| print_note(&line));
     }
 
@@ -110,18 +110,18 @@ impl Drop for ProgressDisplay {
 
 /// Joins the rows and truncates each to the width of the terminal. If there are too many, the last row counts the others.
 fn layout(rows: &[String], foot: Option<&str>, (height, width): (usize, usize)) -> String {
-    let room = height.saturating_sub(FREE_ROWS).max(1);
-    let hidden = rows.len().saturating_sub(room);
+    let max_rows = height.saturating_sub(FREE_ROWS).max(1);
+    let hidden = rows.len().saturating_sub(max_rows);
     let more = (hidden > 0).then(|| format!("and {hidden} more"));
-    let all = rows.iter().take(room).map(String::as_str).chain(more.as_deref()).chain(foot);
+    let all = rows.iter().take(max_rows).map(String::as_str).chain(more.as_deref()).chain(foot);
     // One column stays free, because some terminals wrap after the last one.
     let columns = width.saturating_sub(MARGIN + 1);
     let cut = |row: &str| row.replace('\n', " ").chars().take(columns).collect::<String>();
     all.map(cut).collect::<Vec<_>>().join(&format!("\n{}", " ".repeat(MARGIN)))
 }
 
-fn result_mark(good: bool) -> String {
-    match (stderr_has_colour(), good) {
+fn result_mark(success: bool) -> String {
+    match (stderr_has_colour(), success) {
         (true, true) => "✓".green().to_string(),
         (true, false) => "✗".red().to_string(),
         (false, true) => "✓".to_owned(),

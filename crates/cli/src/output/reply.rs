@@ -59,11 +59,11 @@ impl Reply {
     }
 
     /// Formats the data for standard output.
-    pub(crate) fn text(&self, screen: TerminalInfo) -> Result<String, CliError> {
+    pub(crate) fn text(&self, terminal: TerminalInfo) -> Result<String, CliError> {
         match &self.body {
             Body::Nothing => Ok(String::new()),
             Body::Lines(lines) => Ok(lines.join("\n")),
-            Body::View(view, format) => view.render(*format, screen),
+            Body::View(view, format) => view.render(*format, terminal),
         }
     }
 }

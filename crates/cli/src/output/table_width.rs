@@ -76,13 +76,13 @@ impl Grid {
     }
 
     fn is_truncatable(&self, column: usize) -> bool {
-        self.rows.iter().any(|row| matches!(row[column].shrink, Truncate::KeepStart | Truncate::KeepEnd))
+        self.rows.iter().any(|row| matches!(row[column].truncate, Truncate::KeepStart | Truncate::KeepEnd))
     }
 
     /// The width if all long texts are truncated.
     fn min_width(&self) -> usize {
-        let spared = |column: &usize| self.column_width(*column).saturating_sub(self.min_column_width(*column));
-        self.width() - self.columns().filter(|column| self.is_truncatable(*column)).map(|column| spared(&column)).sum::<usize>()
+        let savings = |column: &usize| self.column_width(*column).saturating_sub(self.min_column_width(*column));
+        self.width() - self.columns().filter(|column| self.is_truncatable(*column)).map(|column| savings(&column)).sum::<usize>()
     }
 
     fn min_column_width(&self, column: usize) -> usize {
@@ -91,12 +91,16 @@ impl Grid {
 
     fn shorten_ids(&mut self) {
         for column in self.columns() {
-            let ids: BTreeSet<&str> =
-                self.rows.iter().filter(|row| row[column].shrink == Truncate::Id).map(|row| row[column].text.as_str()).collect();
+            let ids: BTreeSet<&str> = self
+                .rows
+                .iter()
+                .filter(|row| row[column].truncate == Truncate::Id)
+                .map(|row| row[column].text.as_str())
+                .collect();
             let is_unique = |length: &usize| ids.iter().map(|id| id.get(..*length)).collect::<BTreeSet<_>>().len() == ids.len();
             let longest = ids.iter().map(|id| id.len()).max().unwrap_or(0);
             let length = (MIN_ID_WIDTH..longest).find(is_unique).unwrap_or(longest);
-            for row in self.rows.iter_mut().filter(|row| row[column].shrink == Truncate::Id) {
+            for row in self.rows.iter_mut().filter(|row| row[column].truncate == Truncate::Id) {
                 row[column].text.truncate(length);
             }
         }
@@ -104,7 +108,7 @@ impl Grid {
 
     fn show_ages(&mut self, now: Timestamp) {
         for cell in self.rows.iter_mut().flatten() {
-            if let Truncate::Age(time) = cell.shrink {
+            if let Truncate::Age(time) = cell.truncate {
                 cell.text = format_age(now, time);
             }
         }
@@ -120,10 +124,10 @@ impl Grid {
 
     /// Truncates the widest long text until the table fits.
     fn truncate_texts(&mut self, width: usize) {
-        while let Some(over) = self.width().checked_sub(width).filter(|over| *over > 0) {
+        while let Some(excess) = self.width().checked_sub(width).filter(|excess| *excess > 0) {
             let long = self.columns().filter(|column| self.is_truncatable(*column));
             let Some(widest) = long.max_by_key(|column| self.column_width(*column)) else { return };
-            let target = self.column_width(widest).saturating_sub(over).max(self.min_column_width(widest));
+            let target = self.column_width(widest).saturating_sub(excess).max(self.min_column_width(widest));
             if target >= self.column_width(widest) {
                 return;
             }

@@ -32,7 +32,7 @@ pub(crate) struct TerminalInfo {
 pub(crate) struct Cell {
     pub(super) text: String,
     style: CellStyle,
-    pub(super) shrink: Truncate,
+    pub(super) truncate: Truncate,
 }
 
 /// How a cell gets shorter if the terminal is too narrow.
@@ -62,14 +62,14 @@ enum CellStyle {
 impl Cell {
     /// A status. Its meaning determines the colour.
     pub(crate) fn status(text: &str) -> Self {
-        let mood = match text {
+        let style = match text {
             "running" | "completed" | "ready" | "yes" | "leader" | "success" => CellStyle::Good,
             "pending" | "creating" | "joining" | "deleted" | "unreachable" | "learner" | "draining" | "assigned" | "claimed"
             | "preparing" | "starting" | "not ready" => CellStyle::Pending,
             "no" | "voter" | "drained" | "exit 0" => CellStyle::Plain,
             _ => CellStyle::Bad,
         };
-        Self { style: mood, ..Self::from(text) }
+        Self { style, ..Self::from(text) }
     }
 
     /// A positive status.
@@ -78,24 +78,24 @@ impl Cell {
     }
 
     pub(crate) fn id(id: impl ToString) -> Self {
-        Self { shrink: Truncate::Id, ..Self::from(id.to_string()) }
+        Self { truncate: Truncate::Id, ..Self::from(id.to_string()) }
     }
 
     /// A time in the local time zone.
     pub(crate) fn time(time: impl Into<Option<Timestamp>>) -> Self {
         let time = time.into();
-        let shrink = time.map_or(Truncate::Never, Truncate::Age);
-        Self { shrink, ..Self::from(time.map(format_time).unwrap_or_default()) }
+        let truncate = time.map_or(Truncate::Never, Truncate::Age);
+        Self { truncate, ..Self::from(time.map(format_time).unwrap_or_default()) }
     }
 
     /// A text whose beginning is most important.
     pub(crate) fn keep_start(text: impl Into<String>) -> Self {
-        Self { shrink: Truncate::KeepStart, ..Self::from(text) }
+        Self { truncate: Truncate::KeepStart, ..Self::from(text) }
     }
 
     /// A text whose end is most important.
     pub(crate) fn keep_end(text: impl Into<String>) -> Self {
-        Self { shrink: Truncate::KeepEnd, ..Self::from(text) }
+        Self { truncate: Truncate::KeepEnd, ..Self::from(text) }
     }
 
     /// The text of the cell.
@@ -107,13 +107,13 @@ impl Cell {
     /// Truncates the text to `width` characters, if the cell allows it.
     pub(super) fn truncate_to(&mut self, width: usize) {
         let length = self.text.chars().count();
-        let kept = width.saturating_sub(1);
+        let prefix_width = width.saturating_sub(1);
         if length <= width {
             return;
         }
-        match self.shrink {
-            Truncate::KeepStart => self.text = self.text.chars().take(kept).chain(['…']).collect(),
-            Truncate::KeepEnd => self.text = ['…'].into_iter().chain(self.text.chars().skip(length - kept)).collect(),
+        match self.truncate {
+            Truncate::KeepStart => self.text = self.text.chars().take(prefix_width).chain(['…']).collect(),
+            Truncate::KeepEnd => self.text = ['…'].into_iter().chain(self.text.chars().skip(length - prefix_width)).collect(),
             Truncate::Never | Truncate::Id | Truncate::Age(_) => {}
         }
     }
@@ -123,7 +123,7 @@ impl<T: Into<String>> From<T> for Cell {
     fn from(text: T) -> Self {
         // A line break in a message would break the table.
         let text = text.into().split_whitespace().collect::<Vec<_>>().join(" ");
-        Self { text, style: CellStyle::Plain, shrink: Truncate::Never }
+        Self { text, style: CellStyle::Plain, truncate: Truncate::Never }
     }
 }
 
@@ -156,11 +156,11 @@ pub(crate) trait Row: Serialize {
 pub(crate) struct ListView<T>(pub(crate) Vec<T>);
 
 impl<T: Row> View for ListView<T> {
-    fn render(&self, format: Format, screen: TerminalInfo) -> Result<String, CliError> {
+    fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
         match format {
             Format::Json => json(&self.0),
             Format::Yaml => yaml(&self.0),
-            Format::Table | Format::Wide => Ok(self.table(format == Format::Wide, screen)),
+            Format::Table | Format::Wide => Ok(self.table(format == Format::Wide, terminal)),
             Format::Name => Ok(self.names()),
         }
     }
@@ -174,21 +174,21 @@ impl<T: Row> ListView<T> {
         names.join("\n")
     }
 
-    fn table(&self, wide: bool, screen: TerminalInfo) -> String {
-        let shown: Vec<bool> = T::COLUMNS.iter().map(|(_, only_wide)| wide || !only_wide).collect();
-        let keep = |i: usize| shown.get(i).copied().unwrap_or(false);
+    fn table(&self, wide: bool, terminal: TerminalInfo) -> String {
+        let visible: Vec<bool> = T::COLUMNS.iter().map(|(_, only_wide)| wide || !only_wide).collect();
+        let keep = |i: usize| visible.get(i).copied().unwrap_or(false);
         let headers = T::COLUMNS.iter().enumerate().filter(|(i, _)| keep(*i)).map(|(_, (name, _))| *name).collect();
         let cells = |item: &T| item.cells().into_iter().enumerate().filter(|(i, _)| keep(*i)).map(|(_, cell)| cell).collect();
         let mut grid = Grid { headers, rows: self.0.iter().map(cells).collect() };
         if !wide {
             grid.drop_empty_columns(T::OMIT_EMPTY);
         }
-        match screen.width {
+        match terminal.width {
             Some(width) if wide => grid.fit_all_columns(width, now()),
             Some(width) => grid.fit_width(width, now(), T::OPTIONAL),
             None => {}
         }
-        draw(grid, screen.colour)
+        draw(grid, terminal.colour)
     }
 }
 
@@ -208,12 +208,12 @@ fn draw(grid: Grid, colour: bool) -> String {
 }
 
 fn draw_cell(cell: Cell, colour: bool) -> comfy_table::Cell {
-    let shown = comfy_table::Cell::new(if cell.text.is_empty() { "-".to_owned() } else { cell.text });
+    let table_cell = comfy_table::Cell::new(if cell.text.is_empty() { "-".to_owned() } else { cell.text });
     match cell.style {
-        CellStyle::Good if colour => shown.fg(Color::Green),
-        CellStyle::Pending if colour => shown.fg(Color::Yellow),
-        CellStyle::Bad if colour => shown.fg(Color::Red),
-        _ => shown,
+        CellStyle::Good if colour => table_cell.fg(Color::Green),
+        CellStyle::Pending if colour => table_cell.fg(Color::Yellow),
+        CellStyle::Bad if colour => table_cell.fg(Color::Red),
+        _ => table_cell,
     }
 }
 

@@ -37,8 +37,8 @@ impl DeliveryOptions {
     }
 
     /// Limits the pause that a receiver asked for to the longest backoff.
-    pub(super) fn limit_pause(&self, asked: Span) -> Span {
-        asked.min(self.max_backoff)
+    pub(super) fn limit_pause(&self, retry_after: Span) -> Span {
+        retry_after.min(self.max_backoff)
     }
 
     fn full_backoff(&self, failed: u32) -> Span {

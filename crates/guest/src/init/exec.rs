@@ -99,30 +99,30 @@ impl ExecHandle {
 pub(super) fn start(guest: &Arc<Guest>, session: u64, id: u32, exec: Exec) {
     let handle = ExecHandle { guest: Arc::clone(guest), session, id };
     let refuse = |message: String| handle.send(ToHost::ExecRefused { id, message });
-    let begun = guest.change(|inner| {
-        let Phase::Running(surroundings) = &inner.phase else { return Err("the instance is not running".to_owned()) };
+    let started = guest.change(|inner| {
+        let Phase::Running(environment) = &inner.phase else { return Err("the instance is not running".to_owned()) };
         if inner.session.execs.0.contains_key(&id) {
             return Err(format!("command {id} is already running"));
         }
         if inner.session.execs.0.len() >= MAX_EXECS {
             return Err(format!("the instance already runs {MAX_EXECS} commands, which is the limit"));
         }
-        let begun = spawn(guest, surroundings, &exec).map_err(|error| format!("cannot start the command: {error}"))?;
+        let started = spawn(guest, environment, &exec).map_err(|error| format!("cannot start the command: {error}"))?;
         let state = ExecState {
-            leader: begun.spawned.pid(),
+            leader: started.spawned.pid(),
             credit: EXEC_WINDOW,
             input: VecDeque::new(),
             closing: false,
-            terminal: begun.terminal.as_ref().and_then(|terminal| terminal.try_clone().ok()),
+            terminal: started.terminal.as_ref().and_then(|terminal| terminal.try_clone().ok()),
         };
         inner.session.execs.0.insert(id, state);
-        Ok(begun)
+        Ok(started)
     });
-    match begun {
-        Ok(begun) => {
-            let leader = begun.spawned.pid();
+    match started {
+        Ok(started) => {
+            let leader = started.spawned.pid();
             let own = handle.clone();
-            if let Err(error) = Builder::new().name("command".to_owned()).spawn(move || supervise(&own, begun)) {
+            if let Err(error) = Builder::new().name("command".to_owned()).spawn(move || supervise(&own, started)) {
                 proc::kill_session_and_wait(leader);
                 guest.change(|inner| inner.session.execs.0.remove(&id));
                 refuse(format!("cannot create a thread for the command: {error}"));
@@ -139,15 +139,15 @@ struct StartedCommand {
     terminal: Option<OwnedFd>,
 }
 
-fn spawn(guest: &Guest, surroundings: &ExecEnvironment, exec: &Exec) -> io::Result<StartedCommand> {
+fn spawn(guest: &Guest, environment: &ExecEnvironment, exec: &Exec) -> io::Result<StartedCommand> {
     match exec.terminal {
-        Some(size) => spawn_with_terminal(guest, surroundings, exec, size),
-        None => spawn_with_pipes(guest, surroundings, exec),
+        Some(size) => spawn_with_terminal(guest, environment, exec, size),
+        None => spawn_with_pipes(guest, environment, exec),
     }
 }
 
-fn spawn_with_pipes(guest: &Guest, surroundings: &ExecEnvironment, exec: &Exec) -> io::Result<StartedCommand> {
-    let mut command = command(&exec.argv, surroundings, Input::Pipe);
+fn spawn_with_pipes(guest: &Guest, environment: &ExecEnvironment, exec: &Exec) -> io::Result<StartedCommand> {
+    let mut command = command(&exec.argv, environment, Input::Pipe);
     command.stdin(if exec.stdin { Stdio::piped() } else { Stdio::null() }).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut spawned = guest.reaper.spawn(&mut command)?;
     let (out, err) = (spawned.child.stdout.take().map(OwnedFd::from), spawned.child.stderr.take().map(OwnedFd::from));
@@ -163,13 +163,13 @@ fn spawn_with_pipes(guest: &Guest, surroundings: &ExecEnvironment, exec: &Exec) 
 
 fn spawn_with_terminal(
     guest: &Guest,
-    surroundings: &ExecEnvironment,
+    environment: &ExecEnvironment,
     exec: &Exec,
     size: TerminalSize,
 ) -> io::Result<StartedCommand> {
-    let (master, slave) = terminal::open(size, surroundings.ids.as_ref())?;
-    let mut command = command(&exec.argv, surroundings, Input::Terminal);
-    if !surroundings.env.iter().any(|(name, _)| name == "TERM") {
+    let (master, slave) = terminal::open(size, environment.ids.as_ref())?;
+    let mut command = command(&exec.argv, environment, Input::Terminal);
+    if !environment.env.iter().any(|(name, _)| name == "TERM") {
         command.env("TERM", "xterm");
     }
     command.stdin(slave.try_clone()?).stdout(slave.try_clone()?).stderr(slave);
@@ -179,20 +179,20 @@ fn spawn_with_terminal(
 }
 
 /// Waits for the exit of the command, kills the rest of its session, and sends the remaining output.
-fn supervise(handle: &ExecHandle, begun: StartedCommand) {
-    let leader = begun.spawned.pid();
+fn supervise(handle: &ExecHandle, started: StartedCommand) {
+    let leader = started.spawned.pid();
     let helpers = pipe().and_then(|(reader, writers)| {
-        begun.input.set_nonblocking()?;
-        let (own, outputs) = (handle.clone(), OutputReader::new(begun.outputs, reader));
+        started.input.set_nonblocking()?;
+        let (own, outputs) = (handle.clone(), OutputReader::new(started.outputs, reader));
         let reading = Builder::new().name("command output".to_owned()).spawn(move || send_output(&own, outputs))?;
-        let (own, keys) = (handle.clone(), begun.input);
+        let (own, keys) = (handle.clone(), started.input);
         let typing = Builder::new().name("command input".to_owned()).spawn(move || write_input(&own, keys))?;
         Ok((writers, reading, typing))
     });
     if helpers.is_err() {
         proc::kill_session(leader);
     }
-    let status = begun.spawned.exit_status.recv().ok();
+    let status = started.spawned.exit_status.recv().ok();
     proc::kill_session_and_wait(leader);
     if let Ok((writers, reading, typing)) = helpers {
         drop(writers);
@@ -247,7 +247,7 @@ fn write_input(handle: &ExecHandle, mut keys: InputSink) {
     let leader_gone = || handle.state(&mut handle.guest.lock()).is_none_or(|state| proc::has_exited(state.leader));
     let mut closed = false;
     loop {
-        let turn = handle.guest.wait_for(|inner| match handle.state(inner) {
+        let next_input = handle.guest.wait_for(|inner| match handle.state(inner) {
             None => Some(InputAction::Stop),
             Some(state) => match state.input.pop_front() {
                 Some(bytes) => Some(InputAction::Write(bytes)),
@@ -255,7 +255,7 @@ fn write_input(handle: &ExecHandle, mut keys: InputSink) {
                 None => None,
             },
         });
-        match turn {
+        match next_input {
             InputAction::Write(bytes) => {
                 keys.write(&bytes, leader_gone);
                 handle.send(ToHost::ExecTaken { id: handle.id, bytes: bytes.len() as u32 });

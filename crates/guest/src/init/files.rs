@@ -16,12 +16,12 @@ pub(super) fn apply(files: &[SecretFile]) -> Result<(), String> {
         return Ok(());
     }
     let mut named = Ok(());
-    let all = with_hidden_dir(|aside| {
+    let all = with_hidden_dir(|hidden_dir| {
         let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
-        mount("ring-files", aside, "tmpfs", flags, Some(c"mode=0700"))?;
+        mount("ring-files", hidden_dir, "tmpfs", flags, Some(c"mode=0700"))?;
         named = files.iter().enumerate().try_for_each(|(number, file)| {
             let at = check_destination(&file.destination)?;
-            write_file(&aside.join(number.to_string()), file, at)
+            write_file(&hidden_dir.join(number.to_string()), file, at)
                 .map_err(|error| format!("cannot write file '{}': {error}", at.display()))
         });
         Ok(())

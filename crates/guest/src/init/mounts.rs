@@ -34,13 +34,13 @@ impl MountRequest<'_> {
 pub(super) fn apply(world: &InitContext, start: &WorkloadSpec) -> Result<(), String> {
     let shares = start.mounts.iter().map(MountRequest::Share);
     let mut all: Vec<MountRequest<'_>> = shares.chain(start.tmpfs.iter().map(MountRequest::Memory)).collect();
-    all.sort_by_key(|wanted| Path::new(wanted.destination()).components().count());
-    all.iter().try_for_each(|wanted| {
-        let at = check_destination(wanted.destination())?;
-        match wanted {
+    all.sort_by_key(|request| Path::new(request.destination()).components().count());
+    all.iter().try_for_each(|request| {
+        let at = check_destination(request.destination())?;
+        match request {
             MountRequest::Share(mount) => {
-                let shown = mount_share(world, mount, at);
-                shown.map_err(|error| format!("cannot mount share '{}' at '{}': {error}", mount.tag, at.display()))
+                let mounted = mount_share(world, mount, at);
+                mounted.map_err(|error| format!("cannot mount share '{}' at '{}': {error}", mount.tag, at.display()))
             }
             MountRequest::Memory(tmpfs) => {
                 mount_tmpfs(tmpfs, at).map_err(|error| format!("cannot mount a tmpfs at '{}': {error}", at.display()))
@@ -64,19 +64,19 @@ fn mount_share(world: &InitContext, request: &Mount, at: &Path) -> io::Result<()
         let flags = if request.read_only { MountFlags::RDONLY } else { MountFlags::empty() };
         return Ok(mount(request.tag.as_str(), at, "virtiofs", flags, None)?);
     }
-    with_hidden_dir(|aside| {
-        mount(request.tag.as_str(), aside, "virtiofs", MountFlags::empty(), None)?;
-        bind_mount(&join(aside.to_owned(), path), at, request.read_only)
+    with_hidden_dir(|hidden_dir| {
+        mount(request.tag.as_str(), hidden_dir, "virtiofs", MountFlags::empty(), None)?;
+        bind_mount(&join(hidden_dir.to_owned(), path), at, request.read_only)
     })
 }
 
 /// Runs a function with a hidden directory. A file system that is mounted there survives only through its bind mounts.
 pub(super) fn with_hidden_dir<T>(work: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
-    let aside = Path::new(HIDDEN_DIR);
-    fs::create_dir_all(aside)?;
-    let done = work(aside);
-    let _ = unmount(aside, UnmountFlags::DETACH);
-    let _ = fs::remove_dir(aside);
+    let hidden_dir = Path::new(HIDDEN_DIR);
+    fs::create_dir_all(hidden_dir)?;
+    let done = work(hidden_dir);
+    let _ = unmount(hidden_dir, UnmountFlags::DETACH);
+    let _ = fs::remove_dir(hidden_dir);
     done
 }
 
@@ -92,13 +92,13 @@ pub(super) fn bind_mount(source: &Path, at: &Path, read_only: bool) -> io::Resul
     if read_only {
         // A remount replaces all flags, so the existing restrictions are added again.
         let found = statvfs(at)?.f_flag;
-        let kept = [
+        let preserved = [
             (StatVfsMountFlags::NOSUID, MountFlags::NOSUID),
             (StatVfsMountFlags::NODEV, MountFlags::NODEV),
             (StatVfsMountFlags::NOEXEC, MountFlags::NOEXEC),
         ];
-        let kept = kept.into_iter().filter(|(flag, _)| found.contains(*flag)).map(|(_, flag)| flag);
-        let flags = kept.fold(MountFlags::BIND | MountFlags::RDONLY, |all, flag| all | flag);
+        let preserved = preserved.into_iter().filter(|(flag, _)| found.contains(*flag)).map(|(_, flag)| flag);
+        let flags = preserved.fold(MountFlags::BIND | MountFlags::RDONLY, |all, flag| all | flag);
         mount_remount(at, flags, c"")?;
     }
     Ok(())

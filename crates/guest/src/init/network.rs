@@ -53,15 +53,15 @@ fn format_mac(mac: [u8; 6]) -> String {
 
 /// Returns the index of the device with this hardware address.
 fn find_device(mac: [u8; 6]) -> Option<u32> {
-    let (wanted, begun) = (format_mac(mac), Instant::now());
+    let (expected, started_at) = (format_mac(mac), Instant::now());
     loop {
         let all = fs::read_dir(DEVICES).into_iter().flatten().flatten();
         let read = |path: &Path, name| fs::read_to_string(path.join(name)).unwrap_or_default().trim().to_owned();
-        let found = all.map(|entry| entry.path()).find(|path| read(path, "address").eq_ignore_ascii_case(&wanted));
+        let found = all.map(|entry| entry.path()).find(|path| read(path, "address").eq_ignore_ascii_case(&expected));
         if let Some(index) = found.and_then(|path| read(&path, "ifindex").parse().ok()) {
             return Some(index);
         }
-        if begun.elapsed() > DEVICE_TIMEOUT {
+        if started_at.elapsed() > DEVICE_TIMEOUT {
             return None;
         }
         std::thread::sleep(Duration::from_millis(20));

@@ -104,8 +104,8 @@ fn session_members(leader: i32) -> Vec<Process> {
 }
 
 fn kill_and_wait(list: impl Fn() -> Vec<Process>) {
-    let begun = Instant::now();
-    while begun.elapsed() < KILL_TIMEOUT {
+    let started_at = Instant::now();
+    while started_at.elapsed() < KILL_TIMEOUT {
         let left = list();
         if left.iter().all(|process| process.zombie) {
             return;

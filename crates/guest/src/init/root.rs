@@ -135,9 +135,9 @@ fn load_by_dependency(mut left: Vec<PathBuf>, mut load: impl FnMut(&Path) -> io:
 }
 
 fn wait_for_disk() -> StepResult<()> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while !Path::new(DISK).exists() {
-        if begun.elapsed() > DISK_TIMEOUT {
+        if started_at.elapsed() > DISK_TIMEOUT {
             return Err((format!("root disk {DISK}"), io::ErrorKind::NotFound.into()));
         }
         std::thread::sleep(Duration::from_millis(10));

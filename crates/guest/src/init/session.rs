@@ -23,14 +23,14 @@ const VSOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Connects to the host until the exit status is acknowledged, or until vsock is unavailable.
 pub(super) fn serve(guest: &Arc<Guest>) {
-    let (mut pause, begun) = (MIN_RETRY_DELAY, Instant::now());
+    let (mut pause, started_at) = (MIN_RETRY_DELAY, Instant::now());
     while !guest.lock().exit_acknowledged {
         let result = connect(&guest.context).and_then(|connection| run_session(guest, &connection));
         match result {
             Ok(()) => pause = MIN_RETRY_DELAY,
             Err(error) if error.kind() == io::ErrorKind::InvalidData => log(&format!("invalid message from the host: {error}")),
             // The machine then powers off, so that the host does not wait for a connection. The console contains the reason.
-            Err(error) if is_vsock_missing(&error) && begun.elapsed() > VSOCK_TIMEOUT => {
+            Err(error) if is_vsock_missing(&error) && started_at.elapsed() > VSOCK_TIMEOUT => {
                 log(&format!("cannot connect to the host: vsock is unavailable: {error}"));
                 return;
             }

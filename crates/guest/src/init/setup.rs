@@ -44,8 +44,8 @@ fn create_work_dir(path: &str) -> Result<(), String> {
     if Path::new(path).is_dir() {
         return Ok(());
     }
-    let made = DirBuilder::new().mode(0o755).recursive(true).create(path);
-    made.map_err(|error| format!("cannot create working directory '{path}': {error}"))
+    let created = DirBuilder::new().mode(0o755).recursive(true).create(path);
+    created.map_err(|error| format!("cannot create working directory '{path}': {error}"))
 }
 
 /// Creates a missing mount point.

@@ -20,10 +20,10 @@ pub(super) struct User {
 }
 
 /// Resolves `name`, `uid` or `user:group`. An empty string is root.
-pub(super) fn resolve(wanted: &str) -> Result<User, String> {
+pub(super) fn resolve(requested: &str) -> Result<User, String> {
     // If an image has no such files, only numbers can be resolved.
     let read = |path| fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
-    find(wanted, &read("/etc/passwd"), &read("/etc/group"))
+    find(requested, &read("/etc/passwd"), &read("/etc/group"))
 }
 
 struct Entry<'a> {
@@ -55,8 +55,8 @@ fn groups(group: &str) -> impl Iterator<Item = Group<'_>> {
     })
 }
 
-fn find(wanted: &str, passwd: &str, group: &str) -> Result<User, String> {
-    let (user, group_name) = wanted.split_once(':').map_or((wanted, None), |(user, of)| (user, Some(of)));
+fn find(requested: &str, passwd: &str, group: &str) -> Result<User, String> {
+    let (user, group_name) = requested.split_once(':').map_or((requested, None), |(user, of)| (user, Some(of)));
     let user = if user.is_empty() { "0" } else { user };
     let number = user.parse::<u32>().ok();
     let by_name = users(passwd).find(|entry| entry.name == user);
@@ -78,9 +78,9 @@ fn default_home(uid: u32) -> &'static str {
     if uid == 0 { "/root" } else { "/" }
 }
 
-fn group_id(wanted: &str, group: &str) -> Result<u32, String> {
-    let found = groups(group).find(|group| group.name == wanted).map(|group| group.gid);
-    found.or_else(|| wanted.parse().ok()).ok_or_else(|| format!("group '{wanted}' is not in the image's /etc/group"))
+fn group_id(requested: &str, group: &str) -> Result<u32, String> {
+    let found = groups(group).find(|group| group.name == requested).map(|group| group.gid);
+    found.or_else(|| requested.parse().ok()).ok_or_else(|| format!("group '{requested}' is not in the image's /etc/group"))
 }
 
 fn memberships(user: &str, group: &str) -> Vec<u32> {

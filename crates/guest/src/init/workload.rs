@@ -28,8 +28,8 @@ pub(super) fn start(guest: &Arc<Guest>, start: Box<WorkloadSpec>) {
         return;
     }
     let own = Arc::clone(guest);
-    let begun = Builder::new().name("workload".to_owned()).spawn(move || supervise(&own, &start));
-    if let Err(error) = begun {
+    let started = Builder::new().name("workload".to_owned()).spawn(move || supervise(&own, &start));
+    if let Err(error) = started {
         set_failed(
             guest,
             StartError { step: StartStep::Execute, message: format!("cannot create a thread for the workload: {error}") },
@@ -73,9 +73,9 @@ fn launch(guest: &Arc<Guest>, start: &WorkloadSpec) -> Result<RunningWorkload, S
             message: "no command: set one in the image or in the deployment".to_owned(),
         });
     }
-    let surroundings = Arc::new(setup::apply(&guest.context, start)?);
+    let environment = Arc::new(setup::apply(&guest.context, start)?);
     let (reader, writers) = pipe().map_err(|error| failure("pipe", &error))?;
-    let mut spawned = execute(guest, start, &surroundings)?;
+    let mut spawned = execute(guest, start, &environment)?;
     let outputs = [
         (Source::Stdout, spawned.child.stdout.take().map(OwnedFd::from)),
         (Source::Stderr, spawned.child.stderr.take().map(OwnedFd::from)),

@@ -56,10 +56,10 @@ fn check_dependency(state: &State, namespace: &Name, dependency: &Dependency) ->
         return Some(UnmetDependency::Failed(messages::never_completes(name)));
     }
     let too_large = found.status == DeploymentStatus::InsufficientResources;
-    let over = too_large || (found.status.is_final() && found.status != DeploymentStatus::Completed);
+    let is_finished = too_large || (found.status.is_final() && found.status != DeploymentStatus::Completed);
     let stuck = found.status == DeploymentStatus::Pending && matches!(found.reason.as_str(), FAILED | MISSING);
     Some(match dependency.condition {
-        _ if over => UnmetDependency::Failed(messages::dependency_failed(found, dependency.condition)),
+        _ if is_finished => UnmetDependency::Failed(messages::dependency_failed(found, dependency.condition)),
         _ if stuck => UnmetDependency::Failed(messages::dependency_blocked(found)),
         condition => UnmetDependency::Waiting(messages::waits_for(name, condition)),
     })

@@ -84,7 +84,7 @@ pub(crate) fn reconcile<'a>(
     out: &mut PlanBuilder,
 ) {
     let views = view::instances(state, deployment.id);
-    let wanted = deployment.desired_replicas();
+    let desired = deployment.desired_replicas();
     let PlanTime { now, leading_since } = when;
     let mut planner = DeploymentPlanner {
         state,
@@ -95,7 +95,7 @@ pub(crate) fn reconcile<'a>(
         placer,
         ids,
         out,
-        desired: wanted,
+        desired,
         max_new: None,
         placement: PlacementMode::BestNode,
         stopped_for_update: false,
@@ -141,8 +141,8 @@ impl DeploymentPlanner<'_, '_> {
         let mut any = false;
         for view in self.views.iter_mut().filter(|view| view.is_live()) {
             let removed = self.state.node(view.node).is_none();
-            let let_go = removed || !waits || view.state == InstanceState::Assigned;
-            if let_go && view::node_is_gone(self.state, view.node) {
+            let can_release = removed || !waits || view.state == InstanceState::Assigned;
+            if can_release && view::node_is_gone(self.state, view.node) {
                 any |= view::mark_lost(self.state, view, (self.leading_since, self.now), self.out);
             }
         }
@@ -209,8 +209,8 @@ impl DeploymentPlanner<'_, '_> {
     pub(crate) fn has_given_up(&self) -> bool {
         let status = self.deployment.status;
         let too_large = status == DeploymentStatus::InsufficientResources && self.state.is_final(self.deployment);
-        let given_up = status == DeploymentStatus::Failed || too_large;
-        given_up && !self.views.iter().any(InstanceView::is_live)
+        let has_failed = status == DeploymentStatus::Failed || too_large;
+        has_failed && !self.views.iter().any(InstanceView::is_live)
     }
 
     /// Records why instances are missing, unless only numbers changed. Returns the recorded failure.

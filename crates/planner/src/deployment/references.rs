@@ -66,9 +66,9 @@ fn missing_secret(state: &State, spec: &DeploymentSpec) -> Option<(Fault, String
     let mounts = spec.volumes.iter().enumerate().filter(|(_, volume)| volume.kind == VolumeKind::Secret);
     let mounts = mounts.map(|(i, volume)| (&volume.source, format!("volumes[{i}].source")));
     let pull = spec.config.image_pull_secret.iter().map(|name| (name, "config.image_pull_secret".to_owned()));
-    let there = |name: &str| Name::new(name).is_ok_and(|name| state.secret_named(&spec.namespace, &name).is_some());
+    let exists = |name: &str| Name::new(name).is_ok_and(|name| state.secret_named(&spec.namespace, &name).is_some());
     let mut all = environment.chain(mounts).chain(pull);
-    all.find(|(name, _)| !there(name)).map(|(name, field)| (Fault::Secret(name.clone()), field))
+    all.find(|(name, _)| !exists(name)).map(|(name, field)| (Fault::Secret(name.clone()), field))
 }
 
 fn missing_config(state: &State, spec: &DeploymentSpec) -> Option<(Fault, String)> {

@@ -72,11 +72,11 @@ impl<'a> InstanceView<'a> {
 
     /// Returns why the instance never started, with the message of the runtime.
     pub(crate) fn start_failure_detail(&self) -> Option<(StartFailure, &'a str)> {
-        let said = match self.exit().map(|exit| &exit.outcome) {
+        let detail = match self.exit().map(|exit| &exit.outcome) {
             Some(ExitOutcome::NotStarted { message, .. }) => message.as_str(),
             _ => "",
         };
-        self.start_failure().map(|cause| (cause, said))
+        self.start_failure().map(|cause| (cause, detail))
     }
 
     /// Returns true if the instance was withdrawn before it started. It has no logs, and it does not count as a failure.
@@ -106,7 +106,7 @@ impl<'a> InstanceView<'a> {
     /// Returns why the exit status is unknown.
     pub(crate) fn unknown_exit(&self) -> Option<UnknownExit> {
         match self.exit().map(|exit| &exit.outcome) {
-            Some(ExitOutcome::Unknown(why)) => Some(*why),
+            Some(ExitOutcome::Unknown(reason)) => Some(*reason),
             _ => None,
         }
     }
@@ -179,9 +179,9 @@ pub(crate) fn mark_lost(
 /// instances without an assignment.
 pub(crate) fn forget(state: &State, views: &mut [InstanceView<'_>], all: bool, out: &mut PlanBuilder) {
     for view in views.iter_mut().filter(|view| !view.forgotten) {
-        let gone = view.goal == Goal::Remove && !view.is_live() && node_is_gone(state, view.node);
+        let is_removed = view.goal == Goal::Remove && !view.is_live() && node_is_gone(state, view.node);
         let nothing_left = all || view.was_withdrawn() || state.node(view.node).is_none();
-        if view.state == InstanceState::Removed || (gone && nothing_left) {
+        if view.state == InstanceState::Removed || (is_removed && nothing_left) {
             view.forgotten = out.push(Action::ForgetInstance { instance: view.id });
         }
     }

@@ -70,8 +70,9 @@ fn blocked_status(
 
 fn start_failure(views: &[InstanceView<'_>]) -> Option<DerivedStatus> {
     let failed = views.iter().rev().filter(|view| !view.forgotten && !view.was_withdrawn());
-    let (cause, said) = failed.filter(|view| view.goal == ring_types::Goal::Run).find_map(InstanceView::start_failure_detail)?;
-    Some(status::from_start_failure(cause, said))
+    let (cause, message) =
+        failed.filter(|view| view.goal == ring_types::Goal::Run).find_map(InstanceView::start_failure_detail)?;
+    Some(status::from_start_failure(cause, message))
 }
 
 /// Returns the newest attempt before this one.
@@ -101,23 +102,23 @@ fn retrying_status(
     stop: Option<&NotCreated>,
     noted: Option<&PlacementFailure>,
 ) -> DerivedStatus {
-    let hindered = blocked_status(planner, stop, noted).or_else(|| start_failure(&planner.views)).or_else(|| {
+    let blocked = blocked_status(planner, stop, noted).or_else(|| start_failure(&planner.views)).or_else(|| {
         noted.map(|failure| DerivedStatus::with_reason(DeploymentStatus::Running, "not_placed", messages::not_placed(failure)))
     });
-    if let Some(DerivedStatus { status: DeploymentStatus::InsufficientResources, .. }) = hindered {
+    if let Some(DerivedStatus { status: DeploymentStatus::InsufficientResources, .. }) = blocked {
         return DerivedStatus {
             exit: main.exit().cloned(),
-            ..hindered.unwrap_or_else(|| DerivedStatus::recorded(planner.deployment))
+            ..blocked.unwrap_or_else(|| DerivedStatus::recorded(planner.deployment))
         };
     }
-    let (reason, how) = describe_end(planner, main);
+    let (reason, description) = describe_end(planner, main);
     let next = messages::attempt(next_attempt(planner).unwrap_or(main.attempt), &planner.deployment.spec);
-    if let Some(hindered) = hindered {
-        let message = format!("{next} waits: {}; {how}", hindered.message);
-        return DerivedStatus { message, status: DeploymentStatus::Running, ..hindered };
+    if let Some(blocked) = blocked {
+        let message = format!("{next} waits: {}; {description}", blocked.message);
+        return DerivedStatus { message, status: DeploymentStatus::Running, ..blocked };
     }
     let pause = planner.deployment.spec.restart.pause(main.attempt);
-    DerivedStatus::with_reason(DeploymentStatus::Running, reason, format!("{next} follows after {pause}; {how}"))
+    DerivedStatus::with_reason(DeploymentStatus::Running, reason, format!("{next} follows after {pause}; {description}"))
 }
 
 /// Returns the final status.
@@ -136,7 +137,7 @@ fn final_status(planner: &DeploymentPlanner<'_, '_>) -> DerivedStatus {
 /// Returns the reason and the message for the end of an attempt.
 fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) -> (&'static str, String) {
     let spec = &planner.deployment.spec;
-    let (reason, how) = match (view.exit(), attempt_outcome(planner, view)) {
+    let (reason, description) = match (view.exit(), attempt_outcome(planner, view)) {
         (None, _) => ("unknown", "its node removed it without reporting an exit status".to_owned()),
         (Some(exit), Some(AttemptOutcome::TimedOut)) => {
             ("timeout", spec.timeout.map(|timeout| messages::timed_out(timeout, &exit.outcome)).unwrap_or_default())
@@ -150,6 +151,7 @@ fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) ->
         }
         (Some(exit), _) => (status::exit_reason(&exit.outcome), messages::describe_exit(&exit.outcome)),
     };
-    let how = if spec.retries == 0 { how } else { format!("{}: {how}", messages::attempt(view.attempt, spec)) };
-    (reason, how)
+    let description =
+        if spec.retries == 0 { description } else { format!("{}: {description}", messages::attempt(view.attempt, spec)) };
+    (reason, description)
 }

@@ -129,7 +129,7 @@ fn next_attempt(planner: &DeploymentPlanner<'_, '_>) -> Option<u32> {
     }
     let Some(last) = deciding_attempt(&planner.views) else { return Some(planner.views.last().map_or(1, |view| view.attempt)) };
     let spec = &planner.deployment.spec;
-    let allowed = last.record.is_some_and(|r| r.attempt_outcome(spec).is_some_and(|verdict| verdict.allows_another(r, spec)));
+    let allowed = last.record.is_some_and(|r| r.attempt_outcome(spec).is_some_and(|outcome| outcome.allows_another(r, spec)));
     (allowed && last.attempt < spec.attempts()).then(|| last.attempt + 1)
 }
 
@@ -138,8 +138,8 @@ fn create_next(planner: &mut DeploymentPlanner<'_, '_>) -> Option<NotCreated> {
         return Some(NotCreated::Running);
     }
     let Some(attempt) = next_attempt(planner) else { return Some(NotCreated::Finished) };
-    if let Some(hindrance) = planner.blocker() {
-        return Some(NotCreated::Blocked(hindrance));
+    if let Some(blocker) = planner.blocker() {
+        return Some(NotCreated::Blocked(blocker));
     }
     if is_backing_off(planner, attempt) {
         return Some(NotCreated::Backoff);

@@ -42,28 +42,28 @@ impl Placer<'_> {
 
     /// Rejects a node with the highest number of instances of the deployment.
     fn limit_reached(&self, node: NodeId, deployment: &Deployment, counts: &InstanceCounts) -> Option<RejectionReason> {
-        let most = instance_limit(&deployment.spec)?;
-        let there = counts.on_node(node) + self.other_versions_on(node, deployment);
-        (there >= most).then_some(RejectionReason::Full)
+        let limit = instance_limit(&deployment.spec)?;
+        let count = counts.on_node(node) + self.other_versions_on(node, deployment);
+        (count >= limit).then_some(RejectionReason::Full)
     }
 
     /// Rejects a node if the data of a local volume is on another node.
     fn volume_elsewhere(&self, node: NodeId, spec: &DeploymentSpec) -> Option<RejectionReason> {
         let local = self.state.mounted_volumes(spec).filter_map(|(_, volume)| volume).filter(|v| v.driver == VolumeDriver::Local);
-        let mut tied = local.filter_map(|v| Some((v, v.node.or_else(|| self.volumes.get(&v.id).copied())?)));
-        let (volume, holder) = tied.find(|(_, holder)| *holder != node)?;
+        let mut bound = local.filter_map(|v| Some((v, v.node.or_else(|| self.volumes.get(&v.id).copied())?)));
+        let (volume, holder) = bound.find(|(_, holder)| *holder != node)?;
         let holder = self.state.node(holder).map(|node| node.name.to_string());
         Some(RejectionReason::Volume { volume: volume.name.to_string(), node: holder })
     }
 
     fn port_taken(&self, node: NodeId, spec: &DeploymentSpec) -> Option<RejectionReason> {
-        let taken = |port: &&Port| {
+        let is_used = |port: &&Port| {
             let planned = self.ports.get(&node).into_iter().flatten().copied();
             let holders = self.state.instances_publishing(node, port.published).filter(|i| !self.released.contains(&i.id));
             let running = holders.filter_map(|i| self.state.deployment(i.deployment)).map(|d| &*d.spec);
-            planned.chain(running).any(|other| other.ports.iter().any(|theirs| port.conflicts_with(theirs)))
+            planned.chain(running).any(|other| other.ports.iter().any(|other_port| port.conflicts_with(other_port)))
         };
-        spec.ports.iter().find(taken).map(|port| RejectionReason::Port(port.published))
+        spec.ports.iter().find(is_used).map(|port| RejectionReason::Port(port.published))
     }
 }
 
@@ -106,7 +106,7 @@ fn violated_constraint<'s>(node: &Node, spec: &'s DeploymentSpec) -> Option<&'s 
 /// The state machine uses the same calculation when it checks the placement.
 fn insufficient_capacity(node: &Node, usage: Usage, spec: &DeploymentSpec) -> Option<RejectionReason> {
     let (cpu, memory) = spec.resources.reserved();
-    let gap = |used: u64, wanted: u64, capacity: u64| used.saturating_add(wanted).saturating_sub(capacity.max(used));
+    let gap = |used: u64, requested: u64, capacity: u64| used.saturating_add(requested).saturating_sub(capacity.max(used));
     let cpu_gap = gap(usage.cpu.0, cpu.0, node.info.capacity.cpu.0);
     let memory_gap = gap(usage.memory.0, memory.0, node.info.capacity.memory.0);
     if cpu_gap > 0 {

@@ -45,15 +45,15 @@ impl<'a> Placer<'a> {
         deployment: &'a Deployment,
         counts: &mut InstanceCounts,
     ) -> Result<NodeId, NoFeasibleNode> {
-        let mut tally = RejectionCounts::default();
+        let mut rejections = RejectionCounts::default();
         if let Some(node) = self.state.node(node) {
             let Some(reason) = self.rejection(node, self.usage(node.id), deployment, counts) else {
                 self.reserve(node, deployment, counts);
                 return Ok(node.id);
             };
-            tally.add(node, reason, &deployment.spec);
+            rejections.add(node, reason, &deployment.spec);
         }
-        Err(tally.into_error())
+        Err(rejections.into_error())
     }
 
     /// Returns the best node for an instance on `from`, if it is better than `from`.
@@ -76,7 +76,7 @@ impl<'a> Placer<'a> {
             }
         }
         let (_, to) = best?;
-        self.improvement(deployment, counts, from, to).map(|gain| (to, gain))
+        self.improvement(deployment, counts, from, to).map(|improvement| (to, improvement))
     }
 
     /// Returns the improvement if an instance of the deployment moves from `from` to `to`.
@@ -94,23 +94,25 @@ impl<'a> Placer<'a> {
         let spec = &*deployment.spec;
         let rest = counts.without_one(from, spec);
         let stay = score::score(from, remove_usage(self.usage(from.id), deployment), spec, &rest);
-        let go = score::score(to, self.usage(to.id), spec, &rest);
-        if stay.group != go.group {
+        let target_score = score::score(to, self.usage(to.id), spec, &rest);
+        if stay.group != target_score.group {
             let Spread::Label(key) = &spec.placement.spread else { return None };
             let value = |node: &Node| label(node, key).unwrap_or_default().to_owned();
-            let (from, to) = ((value(from), stay.group + 1), (value(to), go.group));
-            return (go.group < stay.group).then(|| Improvement::Label { key: key.clone(), from, to });
+            let (from, to) = ((value(from), stay.group + 1), (value(to), target_score.group));
+            return (target_score.group < stay.group).then(|| Improvement::Label { key: key.clone(), from, to });
         }
-        if stay.on_node != go.on_node {
-            return (go.on_node < stay.on_node).then_some(Improvement::Node { from: stay.on_node + 1, to: go.on_node });
+        if stay.on_node != target_score.on_node {
+            return (target_score.on_node < stay.on_node)
+                .then_some(Improvement::Node { from: stay.on_node + 1, to: target_score.on_node });
         }
         let (cpu, memory) = spec.resources.reserved();
         if cpu.0 == 0 && memory.0 == 0 {
             // The instance reserves no resources, so only the counts can improve.
-            let better = go.load <= stay.load && go.instances < stay.instances;
-            return better.then_some(Improvement::Instances { from: stay.instances + 1, to: go.instances });
+            let better = target_score.load <= stay.load && target_score.instances < stay.instances;
+            return better.then_some(Improvement::Instances { from: stay.instances + 1, to: target_score.instances });
         }
-        (stay.load >= go.load + MIN_LOAD_DIFFERENCE).then_some(Improvement::Load { from: stay.load, to: go.load })
+        (stay.load >= target_score.load + MIN_LOAD_DIFFERENCE)
+            .then_some(Improvement::Load { from: stay.load, to: target_score.load })
     }
 
     /// Returns true if the migration would spread the deployment less evenly. The load of the nodes does not count, because it
@@ -132,8 +134,8 @@ impl<'a> Placer<'a> {
         counts: &mut InstanceCounts,
         (from, to): (&Node, &Node),
     ) {
-        if let Some(there) = self.state.instance(instance).filter(|_| !self.released.contains(&instance)) {
-            self.release(there);
+        if let Some(existing) = self.state.instance(instance).filter(|_| !self.released.contains(&instance)) {
+            self.release(existing);
         } else {
             // An earlier simulated migration moved the instance to this node.
             self.used.insert(from.id, remove_usage(self.usage(from.id), deployment));

@@ -83,19 +83,19 @@ impl<'a> Placer<'a> {
     }
 
     /// Calls `ask` as if these instances had ended, and counts them again afterwards.
-    pub(crate) fn without_instances<T>(&mut self, others: &[&Instance], ask: impl FnOnce(&mut Self) -> T) -> T {
+    pub(crate) fn without_instances<T>(&mut self, others: &[&Instance], query: impl FnOnce(&mut Self) -> T) -> T {
         let others: Vec<_> = others.iter().filter(|i| i.uses_resources() && !self.released.contains(&i.id)).collect();
         for other in &others {
             self.release(other);
         }
-        let answer = ask(self);
+        let answer = query(self);
         // The cached failures are valid only with or only without these instances.
         self.failures.clear();
         for other in others {
             if self.released.remove(&other.id)
-                && let Some(theirs) = self.state.deployment(other.deployment)
+                && let Some(other_deployment) = self.state.deployment(other.deployment)
             {
-                self.used.insert(other.node, add_usage(self.usage(other.node), theirs));
+                self.used.insert(other.node, add_usage(self.usage(other.node), other_deployment));
             }
         }
         answer
@@ -121,16 +121,18 @@ impl<'a> Placer<'a> {
     }
 
     /// Returns true if the node of `gone` would accept another instance after `gone` has ended.
-    pub(crate) fn fits_without(&mut self, deployment: &Deployment, counts: &InstanceCounts, gone: &Instance) -> bool {
-        let Some(node) = self.state.node(gone.node) else { return false };
+    pub(crate) fn fits_without(&mut self, deployment: &Deployment, counts: &InstanceCounts, stopping: &Instance) -> bool {
+        let Some(node) = self.state.node(stopping.node) else { return false };
         let usage = self.usage(node.id);
-        let theirs =
-            self.state.deployment(gone.deployment).filter(|_| gone.uses_resources() && !self.released.contains(&gone.id));
-        let usage = theirs.map_or(usage, |theirs| remove_usage(usage, theirs));
-        let first = self.released.insert(gone.id);
+        let other_deployment = self
+            .state
+            .deployment(stopping.deployment)
+            .filter(|_| stopping.uses_resources() && !self.released.contains(&stopping.id));
+        let usage = other_deployment.map_or(usage, |other_deployment| remove_usage(usage, other_deployment));
+        let first = self.released.insert(stopping.id);
         let fits = self.rejection(node, usage, deployment, counts).is_none();
         if first {
-            self.released.remove(&gone.id);
+            self.released.remove(&stopping.id);
         }
         fits
     }
@@ -180,7 +182,7 @@ impl<'a> Placer<'a> {
         let sampled = count > SAMPLE_SIZE;
         // The reasons are needed only if no node is suitable. One placement can exclude most nodes of a large cluster.
         let mut excluded: Vec<&Node> = Vec::new();
-        let mut tally = RejectionCounts::default();
+        let mut rejections = RejectionCounts::default();
         let mut best: Option<(score::Score, &'a Node)> = None;
         let (mut seen, mut fitting) = (0, 0);
         let start = if sampled { self.first_node() } else { NodeId(uuid::Uuid::nil()) };
@@ -197,7 +199,7 @@ impl<'a> Placer<'a> {
             }
             let usage = self.usage(node.id);
             if let Some(reason) = self.rejection(node, usage, deployment, counts) {
-                tally.add(node, reason, &deployment.spec);
+                rejections.add(node, reason, &deployment.spec);
                 continue;
             }
             fitting += 1;
@@ -211,10 +213,10 @@ impl<'a> Placer<'a> {
         }
         for node in excluded {
             if let Some(reason) = self.rejection(node, self.usage(node.id), deployment, counts) {
-                tally.add(node, reason, &deployment.spec);
+                rejections.add(node, reason, &deployment.spec);
             }
         }
-        Err(tally.into_error())
+        Err(rejections.into_error())
     }
 
     /// Returns the first node of a search. The search continues after the previous one of this plan. The first search starts at a
@@ -248,8 +250,8 @@ impl<'a> Placer<'a> {
         }
         let named = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
         let others = named.filter(|other| other.id != deployment.id).map(|other| {
-            let here = |i: &&Arc<Instance>| i.node == node && may_run(i) && !self.released.contains(&i.id);
-            let running = self.state.instances_of(other.id).filter(here).count() as u32;
+            let is_on_node = |i: &&Arc<Instance>| i.node == node && may_run(i) && !self.released.contains(&i.id);
+            let running = self.state.instances_of(other.id).filter(is_on_node).count() as u32;
             running + self.created.get(&(other.id, node)).copied().unwrap_or(0)
         });
         others.sum()

@@ -100,9 +100,9 @@ impl<'a> DeploymentPlanner<'a, '_> {
         // If the agent can prepare the new instance first, the old one stops later.
         if let CapacityNeed::Stop(instance) = need
             && !self.state.node(instance.node).is_some_and(|node| node.supports_hold())
-            && let Some(mine) = self.views.iter_mut().find(|view| view.id == instance.id)
+            && let Some(own_view) = self.views.iter_mut().find(|view| view.id == instance.id)
         {
-            view::set_goal(mine, Goal::Remove, StopCause::MakesRoom, self.out);
+            view::set_goal(own_view, Goal::Remove, StopCause::MakesRoom, self.out);
         }
     }
 
@@ -113,10 +113,10 @@ impl<'a> DeploymentPlanner<'a, '_> {
             return;
         }
         let others = replaceable_instances(self.state, child).unwrap_or_default();
-        let mut here = others.into_iter().filter(|other| other.node == held.node);
-        let first = here.find(|other| hold::has_capacity(self.state, self.placer, held, &[*other]));
-        if let Some(mine) = first.and_then(|first| self.views.iter_mut().find(|view| view.id == first.id)) {
-            view::set_goal(mine, Goal::Remove, StopCause::MakesRoom, self.out);
+        let mut on_node = others.into_iter().filter(|other| other.node == held.node);
+        let first = on_node.find(|other| hold::has_capacity(self.state, self.placer, held, &[*other]));
+        if let Some(own_view) = first.and_then(|first| self.views.iter_mut().find(|view| view.id == first.id)) {
+            view::set_goal(own_view, Goal::Remove, StopCause::MakesRoom, self.out);
         }
     }
 

@@ -17,12 +17,12 @@ pub(crate) fn held_instance<'a>(state: &'a State, child: &Deployment) -> Option<
 }
 
 /// Returns true if an instance on hold has enough capacity without the instances in `gone`.
-pub(crate) fn has_capacity<'a>(state: &'a State, placer: &mut Placer<'a>, held: &Instance, gone: &[&Instance]) -> bool {
+pub(crate) fn has_capacity<'a>(state: &'a State, placer: &mut Placer<'a>, held: &Instance, stopping: &[&Instance]) -> bool {
     let Some(deployment) = state.deployment(held.deployment) else { return false };
     let views: Vec<InstanceView<'_>> =
         view::instances(state, deployment.id).into_iter().filter(|view| view.id != held.id).collect();
     let counts = InstanceCounts::from_views(state, &deployment.spec, &views);
-    let all: Vec<&Instance> = gone.iter().copied().chain([held]).collect();
+    let all: Vec<&Instance> = stopping.iter().copied().chain([held]).collect();
     placer.without_instances(&all, |placer| placer.accepts(held.node, deployment, &counts))
 }
 

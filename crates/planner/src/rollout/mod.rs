@@ -67,9 +67,9 @@ pub(crate) enum Readiness {
 
 fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times: &EventTimes, now: Timestamp) -> Readiness {
     let spec = &deployment.spec;
-    let told = instance.goal > Goal::Run || instance.state != InstanceState::Running;
+    let is_inactive = instance.goal > Goal::Run || instance.state != InstanceState::Running;
     // The health of an instance on an unreachable node is unknown.
-    if told || !view::node_is_ready(state, instance.node) {
+    if is_inactive || !view::node_is_ready(state, instance.node) {
         return Readiness::NotReady;
     }
     let failing = instance.health.as_deref().map_or(&[][..], |health| &health.failing);
@@ -86,8 +86,8 @@ fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times:
     }
     let unchecked = if deployment.replaces_at_once() { READY_AFTER_REPLACE } else { READY_AFTER };
     let window = spec.health_checks.iter().map(|check| check.min_healthy_time).max().unwrap_or(unchecked);
-    let heard = state.node(instance.node).map_or(now, |node| node.status_since);
-    let until = times.healthy_since(instance).max(heard) + window;
+    let status_since = state.node(instance.node).map_or(now, |node| node.status_since);
+    let until = times.healthy_since(instance).max(status_since) + window;
     if until <= now { Readiness::Ready } else { Readiness::ReadyAt(until) }
 }
 
@@ -166,11 +166,11 @@ impl<'a> DeploymentPlanner<'a, '_> {
 
     /// Returns true if the leader is too new to continue a rollout. Requests a new plan for the end of this time.
     pub(crate) fn is_new_leader(&mut self) -> bool {
-        let settled = self.leading_since + NEW_LEADER_WAIT;
-        if self.now < settled {
-            self.out.wake_at(settled);
+        let wait_until = self.leading_since + NEW_LEADER_WAIT;
+        if self.now < wait_until {
+            self.out.wake_at(wait_until);
         }
-        self.now < settled
+        self.now < wait_until
     }
 
     /// Returns true if no further instance became ready before the deadline. Otherwise requests a new plan for the deadline.
@@ -237,11 +237,11 @@ impl<'a> DeploymentPlanner<'a, '_> {
         let others = named.filter(|d| d.parent == Some(parent.id) && (d.is_rolling_out() || holds(d)));
         let others: u32 = others.map(|other| self.state.serving_count(other)).sum();
         // Instances that the old version is going to stop for the current update do not count.
-        let kept = self.state.child_of(parent).map_or(u32::MAX, |child| {
+        let retained = self.state.child_of(parent).map_or(u32::MAX, |child| {
             let ready = progress(self.state, child, self.now).ready;
             parent_replicas(parent.desired_replicas(), child.desired_replicas(), ready)
         });
-        let short = parent.desired_replicas().saturating_sub(self.state.serving_count(parent).min(kept) + others) as usize;
+        let short = parent.desired_replicas().saturating_sub(self.state.serving_count(parent).min(retained) + others) as usize;
         let serves = |view: &&InstanceView<'_>| {
             view.goal == Goal::Run && view.record.is_some_and(|record| self.state.serves(record, self.deployment))
         };
@@ -304,17 +304,17 @@ impl RolloutEnd {
         let deadline = deployment.rollout.map_or(Span::ZERO, |rollout| rollout.deadline);
         let active =
             matches!(deployment.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
-        let said = Some(deployment.message.as_str()).filter(|_| !active || deployment.reason != "rolling_out");
+        let detail = Some(deployment.message.as_str()).filter(|_| !active || deployment.reason != "rolling_out");
         let message =
-            messages::rollout_overdue(progress.ready, deployment.desired_replicas(), deadline, said.unwrap_or_default());
+            messages::rollout_overdue(progress.ready, deployment.desired_replicas(), deadline, detail.unwrap_or_default());
         Self::Failed { reason: "rollout_deadline".to_owned(), message }
     }
 
     /// Returns the failure of a new version that more time cannot correct.
     pub(crate) fn from_status(derived: &DerivedStatus, stopped: bool) -> Option<Self> {
-        let hopeless =
+        let has_failed =
             matches!(derived.status, DeploymentStatus::CrashLoopBackOff | DeploymentStatus::InsufficientResources) || stopped;
-        hopeless.then(|| {
+        has_failed.then(|| {
             let reason = if stopped { derived.reason.clone() } else { derived.status.to_string() };
             Self::Failed { reason, message: messages::rollout_failed(&derived.message) }
         })

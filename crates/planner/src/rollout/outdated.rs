@@ -30,6 +30,6 @@ fn last_change(state: &State, deployment: &Deployment) -> Option<Timestamp> {
 /// Returns true if a new version was created after the change. If this version failed, another restart would fail too.
 fn was_restarted(state: &State, deployment: &Deployment, since: Timestamp) -> bool {
     let mut named = state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
-    let began = |kind: EventKind| kind == EventKind::RolloutStarted;
-    named.any(|other| other.created_at >= since) || state.events(deployment.id).any(|e| began(e.kind) && e.at >= since)
+    let is_start = |kind: EventKind| kind == EventKind::RolloutStarted;
+    named.any(|other| other.created_at >= since) || state.events(deployment.id).any(|e| is_start(e.kind) && e.at >= since)
 }

@@ -72,8 +72,8 @@ fn base_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, noted: 
     if planner.has_given_up() {
         return DerivedStatus::recorded(planner.deployment);
     }
-    if let Some(given_up) = findings.stopped_slots.as_ref().filter(|_| findings.crash_loop) {
-        return DerivedStatus::with_reason(DeploymentStatus::CrashLoopBackOff, given_up.crash.reason(), given_up.message());
+    if let Some(stopped) = findings.stopped_slots.as_ref().filter(|_| findings.crash_loop) {
+        return DerivedStatus::with_reason(DeploymentStatus::CrashLoopBackOff, stopped.crash.reason(), stopped.message());
     }
     let slots = slots::slots(&planner.views);
     let live = slots.iter().any(|slot| slot.live().is_some());
@@ -99,8 +99,8 @@ fn stopped_by_check(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, sl
         _ => None,
     });
     let stopped: Vec<_> = stopped.collect();
-    let said = health::failure_message(planner, stopped.first()?);
-    let message = messages::stopped_by_check(stopped.len() as u32, planner.deployment.desired_replicas(), &said);
+    let detail = health::failure_message(planner, stopped.first()?);
+    let message = messages::stopped_by_check(stopped.len() as u32, planner.deployment.desired_replicas(), &detail);
     let others = slots.iter().any(|slot| slot.live().is_some() || slot.state == SlotState::Ended);
     let status = if others { current_status(planner, findings, slots) } else { DeploymentStatus::Error };
     Some(DerivedStatus::with_reason(status, StopCause::StoppedByCheck.as_str(), message))
@@ -151,8 +151,8 @@ fn progress_status(
 fn start_failure(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot]) -> Option<DerivedStatus> {
     let not_running = |slot: &&Slot| slot.live().is_none_or(|index| planner.views[index].state != InstanceState::Running);
     let ended = slots.iter().filter(not_running).filter_map(|slot| slot.ended).map(|index| &planner.views[index]);
-    let (cause, said) = ended.filter(|view| crash(planner, view).is_none()).find_map(InstanceView::start_failure_detail)?;
-    Some(status::from_start_failure(cause, said))
+    let (cause, message) = ended.filter(|view| crash(planner, view).is_none()).find_map(InstanceView::start_failure_detail)?;
+    Some(status::from_start_failure(cause, message))
 }
 
 /// Returns the status of a worker with `on_node_loss: fail` after a node loss. A recorded failure stays. Only the reason changes
@@ -165,6 +165,6 @@ fn failed(planner: &DeploymentPlanner<'_, '_>) -> DerivedStatus {
         return DerivedStatus::recorded(deployment);
     }
     let can_return = lost.iter().any(|view| planner.state.node(view.node).is_some());
-    let why = if can_return { UnknownExit::NodeLost } else { UnknownExit::NodeRemoved };
-    DerivedStatus::with_reason(DeploymentStatus::Failed, why.as_str(), messages::unknown_exit(why).to_owned())
+    let reason = if can_return { UnknownExit::NodeLost } else { UnknownExit::NodeRemoved };
+    DerivedStatus::with_reason(DeploymentStatus::Failed, reason.as_str(), messages::unknown_exit(reason).to_owned())
 }

@@ -162,15 +162,15 @@ fn has_failed(planner: &DeploymentPlanner<'_, '_>) -> bool {
 
 /// Returns true if the node of the instance was lost or removed while the instance was running.
 fn is_lost(view: &InstanceView<'_>) -> bool {
-    let gone = matches!(view.unknown_exit(), Some(UnknownExit::NodeLost | UnknownExit::NodeRemoved));
-    view.goal == Goal::Run && (view.state == InstanceState::Lost || (view.has_ended() && gone))
+    let node_lost = matches!(view.unknown_exit(), Some(UnknownExit::NodeLost | UnknownExit::NodeRemoved));
+    view.goal == Goal::Run && (view.state == InstanceState::Lost || (view.has_ended() && node_lost))
 }
 
 /// Keeps the newest ended instance of each slot, because users need its logs.
 fn keep_newest_ended(planner: &mut DeploymentPlanner<'_, '_>) {
-    let kept: BTreeSet<_> = slots::slots(&planner.views).into_iter().filter_map(|slot| slot.kept()).collect();
+    let retained: BTreeSet<_> = slots::slots(&planner.views).into_iter().filter_map(|slot| slot.kept()).collect();
     for (index, view) in planner.views.iter_mut().enumerate() {
-        if view.has_ended() && !kept.contains(&index) {
+        if view.has_ended() && !retained.contains(&index) {
             view::set_goal(view, Goal::Remove, StopCause::Cleared, planner.out);
         }
     }
@@ -180,8 +180,8 @@ fn keep_newest_ended(planner: &mut DeploymentPlanner<'_, '_>) {
 fn create_missing(planner: &mut DeploymentPlanner<'_, '_>, findings: &mut Findings) {
     let slots = slots::slots(&planner.views);
     findings.stopped_slots = restarts::stopped_slots(planner, &slots);
-    let given_up = |slot: &&Slot| findings.stopped_slots.as_ref().is_some_and(|all| all.slots.contains(&slot.number));
-    let open: Vec<Slot> = slots.iter().filter(|slot| !given_up(slot)).copied().collect();
+    let is_stopped = |slot: &&Slot| findings.stopped_slots.as_ref().is_some_and(|all| all.slots.contains(&slot.number));
+    let open: Vec<Slot> = slots.iter().filter(|slot| !is_stopped(slot)).copied().collect();
     let mut missing: Vec<NewInstance> = open.iter().filter_map(|slot| restarts::next_instance(planner, slot, findings)).collect();
     missing.extend(slots::free_slots(&planner.views, planner.desired));
     let nothing_left = missing.is_empty() && !findings.backing_off && !slots.iter().any(|slot| slot.live().is_some());
@@ -189,7 +189,7 @@ fn create_missing(planner: &mut DeploymentPlanner<'_, '_>, findings: &mut Findin
     if findings.crash_loop {
         return;
     }
-    missing.truncate(planner.max_new.map_or(usize::MAX, |room| room as usize));
+    missing.truncate(planner.max_new.map_or(usize::MAX, |limit| limit as usize));
     if missing.is_empty() {
         return;
     }
@@ -223,7 +223,7 @@ fn create_all(planner: &mut DeploymentPlanner<'_, '_>, missing: Vec<NewInstance>
 fn create(planner: &mut DeploymentPlanner<'_, '_>, instance: NewInstance) -> Result<bool, Option<NoFeasibleNode>> {
     let refused = match planner.create(instance) {
         Err(refused) => refused,
-        Ok(made) => return Ok(made),
+        Ok(created) => return Ok(created),
     };
     let contended = |one: &RejectedNodes| matches!(one.reason, RejectionReason::Port(_) | RejectionReason::Full);
     let contended = refused.reasons.iter().any(contended);

@@ -61,8 +61,8 @@ fn next_migration(planner: &DeploymentPlanner<'_, '_>) -> Option<(usize, Migrati
 fn next_step(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutRole<'_>, index: usize, pending: Migration) -> MigrationStep {
     let open = |node: &ring_state::Node| node.status == NodeStatus::Ready && node.schedulable;
     let is_open = planner.state.node(pending.to).is_some_and(|node| open(node));
-    let over = pending.until <= planner.now || planner.deployment.status.is_final();
-    if over || !is_open || !matches!(role, RolloutRole::Alone) {
+    let has_expired = pending.until <= planner.now || planner.deployment.status.is_final();
+    if has_expired || !is_open || !matches!(role, RolloutRole::Alone) {
         return MigrationStep::Cancel;
     }
     planner.out.wake_at(pending.until);
@@ -74,8 +74,8 @@ fn next_step(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutRole<'_>, ind
         return MigrationStep::Cancel;
     }
     let others_serve = drain::others_ready(planner, &[index]);
-    let settled = !planner.is_new_leader() && others_serve;
-    match (pending.begun, settled) {
+    let can_proceed = !planner.is_new_leader() && others_serve;
+    match (pending.begun, can_proceed) {
         (true, true) => MigrationStep::StopOriginal,
         (true, false) => MigrationStep::AwaitReplacement,
         (false, true) if used == planner.desired => try_begin(planner, index, pending),

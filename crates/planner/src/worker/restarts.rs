@@ -52,8 +52,8 @@ pub(super) struct StoppedSlots {
 impl StoppedSlots {
     /// Returns the message for a worker without any other slot.
     pub(super) fn message(&self) -> String {
-        let hopeless = self.crash.permanent_failure().filter(|_| self.restarts == 0);
-        hopeless.unwrap_or_else(|| messages::crash_loop(&self.crash.text(), self.restarts))
+        let permanent_failure = self.crash.permanent_failure().filter(|_| self.restarts == 0);
+        permanent_failure.unwrap_or_else(|| messages::crash_loop(&self.crash.text(), self.restarts))
     }
 }
 
@@ -67,7 +67,7 @@ pub(super) fn crash(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>
     match view.exit().map(|exit| &exit.outcome) {
         Some(ExitOutcome::NotStarted { .. }) | None => None,
         // The host caused these ends, not the program.
-        Some(ExitOutcome::Unknown(why)) if !matches!(why, UnknownExit::InstanceVanished | UnknownExit::VmLost) => None,
+        Some(ExitOutcome::Unknown(reason)) if !matches!(reason, UnknownExit::InstanceVanished | UnknownExit::VmLost) => None,
         Some(outcome) => Some(Crash { outcome: outcome.clone(), check }),
     }
 }
@@ -85,7 +85,7 @@ fn restarts(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) -> u32
 /// Returns the ended slots that are not restarted.
 pub(super) fn stopped_slots(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot]) -> Option<StoppedSlots> {
     let policy = planner.deployment.spec.restart;
-    let most = if planner.deployment.is_rolling_out() { policy.max.min(MAX_UPDATE_RESTARTS) } else { policy.max };
+    let limit = if planner.deployment.is_rolling_out() { policy.max.min(MAX_UPDATE_RESTARTS) } else { policy.max };
     let runs = |slot: &Slot| slot.live().is_some_and(|index| planner.views[index].state == ring_types::InstanceState::Running);
     let others_run = slots.iter().any(runs);
     let mut found: Option<StoppedSlots> = None;
@@ -94,8 +94,8 @@ pub(super) fn stopped_slots(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot])
             continue;
         };
         let restarts = restarts(planner, view);
-        let never_began = crash.permanent_failure().is_some() && restarts == 0 && !others_run && ended_at_once(view);
-        if restarts < most && !never_began {
+        let never_started = crash.permanent_failure().is_some() && restarts == 0 && !others_run && ended_at_once(view);
+        if restarts < limit && !never_started {
             continue;
         }
         found.get_or_insert_with(|| StoppedSlots { slots: BTreeSet::new(), crash, restarts }).slots.insert(slot.number);
@@ -123,7 +123,7 @@ pub(super) fn next_instance(
     }
     planner.out.wake_at(due);
     findings.backing_off = true;
-    if let Some(crash) = crash.filter(|_| findings.next_restart.as_ref().is_none_or(|(_, most)| *most < count)) {
+    if let Some(crash) = crash.filter(|_| findings.next_restart.as_ref().is_none_or(|(_, limit)| *limit < count)) {
         findings.next_restart = Some((crash, count));
     }
     None
@@ -149,19 +149,19 @@ pub(super) fn reset_restarts(planner: &mut DeploymentPlanner<'_, '_>) {
     let total = planner.deployment.restart_count > 0;
     let counts = |index: &usize| total || planner.views[*index].record.is_some_and(|record| record.restarts > 0);
     let live: Vec<_> = slots.iter().filter_map(Slot::live).filter(counts).collect();
-    let mut over = slots.iter().all(|slot| is_slot_healthy(planner, slot));
+    let mut all_healthy = slots.iter().all(|slot| is_slot_healthy(planner, slot));
     for index in &live {
         let view = planner.views[*index].clone();
         let Some(record) = view.record.filter(|_| is_healthy(planner, &view)) else { continue };
         let until = planner.event_times().healthy_since(record) + backoff::healthy_time(planner.deployment);
         if until > planner.now {
             planner.out.wake_at(until);
-            over = false;
+            all_healthy = false;
         } else if record.restarts > 0 && !planner.out.push(Action::ForgiveInstance { instance: record.id }) {
             return;
         }
     }
-    if over && total && !live.is_empty() {
+    if all_healthy && total && !live.is_empty() {
         planner.out.push_reserved(Action::ForgiveRestarts { deployment: planner.deployment.id });
     }
 }

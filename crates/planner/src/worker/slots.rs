@@ -63,12 +63,12 @@ pub(super) fn slots(views: &[InstanceView<'_>]) -> Vec<Slot> {
             position
         });
         let slot = &mut slots[position];
-        let wanted = view.goal == Goal::Run;
+        let should_run = view.goal == Goal::Run;
         if view.was_stopped_by_check() {
             slot.state = SlotState::Stopped(index);
         } else if view.has_ended() {
-            slot.ended = if wanted || view.was_unhealthy() { Some(index) } else { slot.ended };
-        } else if wanted {
+            slot.ended = if should_run || view.was_unhealthy() { Some(index) } else { slot.ended };
+        } else if should_run {
             slot.state = SlotState::Live(index);
         } else {
             slot.stopping |= view.is_live();
@@ -85,17 +85,17 @@ pub(super) fn slots(views: &[InstanceView<'_>]) -> Vec<Slot> {
 /// Removes surplus slots: first ended ones, then those that do not run, then those that are not ready. Among equal slots, the
 /// highest number is removed first. An ended slot above the wanted number is always removed, because it cannot restart there.
 pub(super) fn remove_surplus(planner: &mut DeploymentPlanner<'_, '_>, cause: StopCause) {
-    let wanted = planner.desired;
+    let desired = planner.desired;
     let slots = slots(&planner.views);
     let mut used: Vec<_> = slots.iter().filter(|slot| slot.in_use()).collect();
     used.sort_by_key(|slot| (removal_rank(planner, slot), Reverse(slot.number)));
-    let surplus = used.len().saturating_sub(wanted as usize);
-    let dead_beyond = |slot: &&&Slot| slot.state == SlotState::Ended && slot.number >= wanted;
-    let mut going: BTreeSet<u32> = used[..surplus].iter().map(|slot| slot.number).collect();
-    going.extend(used[surplus..].iter().filter(dead_beyond).map(|slot| slot.number));
-    let idle_beyond = |slot: &&Slot| !slot.in_use() && slot.number >= wanted;
-    going.extend(slots.iter().filter(idle_beyond).map(|slot| slot.number));
-    for view in planner.views.iter_mut().filter(|view| going.contains(&view.slot)) {
+    let surplus = used.len().saturating_sub(desired as usize);
+    let dead_beyond = |slot: &&&Slot| slot.state == SlotState::Ended && slot.number >= desired;
+    let mut surplus_slots: BTreeSet<u32> = used[..surplus].iter().map(|slot| slot.number).collect();
+    surplus_slots.extend(used[surplus..].iter().filter(dead_beyond).map(|slot| slot.number));
+    let idle_beyond = |slot: &&Slot| !slot.in_use() && slot.number >= desired;
+    surplus_slots.extend(slots.iter().filter(idle_beyond).map(|slot| slot.number));
+    for view in planner.views.iter_mut().filter(|view| surplus_slots.contains(&view.slot)) {
         view::set_goal(view, Goal::Remove, cause, planner.out);
     }
 }
@@ -114,13 +114,13 @@ fn removal_rank(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> u8 {
 }
 
 /// Returns instances for free slots below `wanted`. A slot with a stopping instance becomes free when this instance has ended.
-pub(super) fn free_slots(views: &[InstanceView<'_>], wanted: u32) -> Vec<NewInstance> {
+pub(super) fn free_slots(views: &[InstanceView<'_>], desired: u32) -> Vec<NewInstance> {
     let slots = slots(views);
     let used = slots.iter().filter(|slot| slot.in_use()).count() as u32;
-    let taken: BTreeSet<u32> = slots.iter().filter(|slot| slot.in_use()).map(|slot| slot.number).collect();
-    let short = wanted.saturating_sub(used) as usize;
+    let occupied: BTreeSet<u32> = slots.iter().filter(|slot| slot.in_use()).map(|slot| slot.number).collect();
+    let short = desired.saturating_sub(used) as usize;
     let stopping: BTreeSet<u32> = slots.iter().filter(|slot| slot.stopping).map(|slot| slot.number).collect();
-    let free = (0..wanted).filter(|number| !taken.contains(number)).take(short).filter(|number| !stopping.contains(number));
+    let free = (0..desired).filter(|number| !occupied.contains(number)).take(short).filter(|number| !stopping.contains(number));
     free.map(|slot| NewInstance { slot, attempt: next_attempt(views, slot), restart: false }).collect()
 }
 

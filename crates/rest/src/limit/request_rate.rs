@@ -42,6 +42,6 @@ fn token_of(app: &App, request: &Request) -> Option<TokenId> {
     Caller::from_token_hash(&app.store.local_state(), &hash, clock::now()).map(|caller| caller.token.id)
 }
 
-fn too_many(limit: Limit, who: &str, after: u64) -> ApiError {
-    ApiError::too_many(limit, format!("{who} sends too many requests; try again in {after} seconds"), after)
+fn too_many(limit: Limit, subject: &str, after: u64) -> ApiError {
+    ApiError::too_many(limit, format!("{subject} sends too many requests; try again in {after} seconds"), after)
 }

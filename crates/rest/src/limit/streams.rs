@@ -13,7 +13,7 @@ use crate::rejection_metrics::Limit;
 
 /// Counts the streams of each token.
 pub(crate) struct StreamLimiter {
-    most: usize,
+    limit: usize,
     open: Arc<Mutex<HashMap<TokenId, usize>>>,
 }
 
@@ -26,9 +26,9 @@ pub(crate) struct StreamPermit {
 
 impl StreamLimiter {
     /// Creates a limiter for `most` streams of each token. 0 disables the limit.
-    pub(super) fn new(most: u32) -> Self {
-        let most = if most == 0 { usize::MAX } else { most as usize };
-        Self { most, open: Arc::default() }
+    pub(super) fn new(limit: u32) -> Self {
+        let limit = if limit == 0 { usize::MAX } else { limit as usize };
+        Self { limit, open: Arc::default() }
     }
 
     /// Counts a new stream of a token.
@@ -38,11 +38,11 @@ impl StreamLimiter {
     pub(crate) fn acquire(&self, token: TokenId) -> Result<StreamPermit> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let count = open.entry(token).or_default();
-        if *count >= self.most {
+        if *count >= self.limit {
             let detail = format!(
                 "this token has {} streams on this control node (followed logs and events, exec sessions), the highest allowed \
                  number; end one, or use another token",
-                self.most
+                self.limit
             );
             return Err(ApiError::too_many(Limit::Streams, detail, RETRY_AFTER_SECONDS));
         }

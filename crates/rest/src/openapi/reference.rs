@@ -88,12 +88,12 @@ fn operation(method: &str, path: &str, operation: &Value) -> String {
 
 fn replies(responses: &Value) -> String {
     let content = |response: &Value| object(&response["content"]).next().map(|(_, content)| kind(&content["schema"]));
-    let good =
+    let successes =
         object(responses).filter(|(status, _)| status.as_str() < "400").map(|(status, response)| match content(response) {
             Some(kind) => format!("{status} {kind}"),
             None => status.clone(),
         });
-    format!("Reply: {}.", good.collect::<Vec<_>>().join(", "))
+    format!("Reply: {}.", successes.collect::<Vec<_>>().join(", "))
 }
 
 /// A short name of a type, with a link if the page describes it.

@@ -35,8 +35,8 @@ async fn get_namespace_audit(
     Query(query): Query,
 ) -> Result<Json<Vec<model::AuditEntry>>> {
     caller.require_namespace(&name)?;
-    let of_it = |entry: &AuditEntry| entry.record.namespace.as_ref() == Some(&name);
-    let found = newest(&view.state, &AuditQuery::parse(&query)?, of_it);
+    let in_namespace = |entry: &AuditEntry| entry.record.namespace.as_ref() == Some(&name);
+    let found = newest(&view.state, &AuditQuery::parse(&query)?, in_namespace);
     // The audit log can contain records of a deleted namespace.
     if found.is_empty() && view.state.namespace(&name).is_none() {
         return Err(ApiError::not_found(ErrorCode::NamespaceNotFound, &name));
@@ -50,19 +50,19 @@ async fn get_namespace_audit(
         ("action" = Option<String>, Query), ("outcome" = Option<String>, Query)),
     responses((status = 200, body = Vec<model::AuditEntry>)))]
 async fn get_cluster_audit(caller: Caller, view: StateView, Query(query): Query) -> Result<Json<Vec<model::AuditEntry>>> {
-    let shown = |entry: &AuditEntry| match &entry.record.namespace {
+    let is_visible = |entry: &AuditEntry| match &entry.record.namespace {
         Some(namespace) => caller.may_access_namespace(namespace),
         None => caller.token.namespaces.is_empty(),
     };
-    Ok(Json(newest(&view.state, &AuditQuery::parse(&query)?, shown)))
+    Ok(Json(newest(&view.state, &AuditQuery::parse(&query)?, is_visible)))
 }
 
 /// The newest matching records, oldest first.
 fn newest(state: &State, query: &AuditQuery, of: impl Fn(&AuditEntry) -> bool) -> Vec<model::AuditEntry> {
     let recent = state.audit().rev().take_while(|entry| query.since.is_none_or(|since| entry.at >= since));
-    let wanted = recent.filter(|entry| of(entry) && matches_query(entry, query));
+    let selected = recent.filter(|entry| of(entry) && matches_query(entry, query));
     let limit = query.limit.unwrap_or(DEFAULT) as usize;
-    let mut found: Vec<_> = wanted.take(limit).map(|entry| view::audit(entry)).collect();
+    let mut found: Vec<_> = selected.take(limit).map(|entry| view::audit(entry)).collect();
     found.reverse();
     found
 }
@@ -71,14 +71,14 @@ fn matches_query(entry: &AuditEntry, query: &AuditQuery) -> bool {
     let record = &entry.record;
     let refused = if record.refused.is_some() { AuditOutcome::Refused } else { AuditOutcome::Allowed };
     query.user.as_ref().is_none_or(|user| *user == record.note.user)
-        && query.action.as_ref().is_none_or(|wanted| matches(&record.note.action, wanted))
+        && query.action.as_ref().is_none_or(|pattern| matches(&record.note.action, pattern))
         && query.outcome.is_none_or(|outcome| outcome == refused)
 }
 
 /// `secret.delete` matches only this action. `secret` and `secret.*` match all actions for secrets.
-fn matches(action: &str, wanted: &str) -> bool {
-    let family = wanted.strip_suffix(".*").unwrap_or(wanted);
-    action == wanted || action.strip_prefix(family).is_some_and(|rest| rest.starts_with('.'))
+fn matches(action: &str, pattern: &str) -> bool {
+    let family = pattern.strip_suffix(".*").unwrap_or(pattern);
+    action == pattern || action.strip_prefix(family).is_some_and(|rest| rest.starts_with('.'))
 }
 
 #[cfg(test)]

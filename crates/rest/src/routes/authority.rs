@@ -59,7 +59,7 @@ pub(super) fn rotation_status(state: &State) -> Result<(String, Option<Authority
     let members = members.iter().filter_map(|id| state.member(*id)).map(|member| member.name.to_string());
     let nodes = nodes.iter().filter_map(|id| state.node(*id)).map(|node| node.name.to_string());
     let missing: Vec<_> = members.chain(nodes).collect();
-    let shown = AuthorityRotation {
+    let rotation_view = AuthorityRotation {
         phase: match rotation.phase {
             CaPhase::Trust => AuthorityPhase::Trust,
             CaPhase::Renew => AuthorityPhase::Renew,
@@ -69,5 +69,5 @@ pub(super) fn rotation_status(state: &State) -> Result<(String, Option<Authority
         missing_count: missing.len() as u64,
         missing: missing.into_iter().take(NAMED).collect(),
     };
-    Ok((signing, Some(shown)))
+    Ok((signing, Some(rotation_view)))
 }

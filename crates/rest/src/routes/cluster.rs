@@ -38,8 +38,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 #[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = ClusterStatus)))]
 async fn get_cluster_status(Shared(app): Shared<App>, view: StateView) -> Result<Json<ClusterStatus>> {
     let status = app.store.status();
-    let count = |wanted: fn(NodeStatus) -> bool| {
-        u32::try_from(view.state.nodes().filter(|n| wanted(n.status)).count()).unwrap_or(u32::MAX)
+    let count = |predicate: fn(NodeStatus) -> bool| {
+        u32::try_from(view.state.nodes().filter(|n| predicate(n.status)).count()).unwrap_or(u32::MAX)
     };
     let state = view.state.clone();
     let digest = tokio::task::spawn_blocking(move || ring_proto::rows::digest(&state)).await.map_err(ApiError::internal)?;

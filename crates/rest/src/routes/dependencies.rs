@@ -7,10 +7,10 @@ use ring_types::{Dependency, DependencyCondition, Kind, Name, Rule, Violation};
 /// Cycles that include existing deployments, and dependencies that can never be fulfilled.
 pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
     let mut found: Vec<_> = manifest.deployments.iter().flat_map(|entry| never_completed(manifest, entry, state)).collect();
-    let circle = dependency_cycle(state, manifest.deployments.iter().map(|entry| &entry.spec));
-    let in_circle = |entry: &&DeploymentEntry| circle.iter().any(|name| *name == entry.spec.name.as_str());
-    if let Some(entry) = manifest.deployments.iter().filter(|e| !e.spec.depends_on.is_empty()).find(in_circle) {
-        let message = format!("these deployments depend on each other: {}", circle.join(", "));
+    let cycle = dependency_cycle(state, manifest.deployments.iter().map(|entry| &entry.spec));
+    let in_cycle = |entry: &&DeploymentEntry| cycle.iter().any(|name| *name == entry.spec.name.as_str());
+    if let Some(entry) = manifest.deployments.iter().filter(|e| !e.spec.depends_on.is_empty()).find(in_cycle) {
+        let message = format!("these deployments depend on each other: {}", cycle.join(", "));
         let path = format!("deployments.{}.depends_on", entry.label);
         found.push(Violation::new(path, "deployment.depends_on", Rule::Cycle, message));
     }
@@ -21,13 +21,13 @@ pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
 fn never_completed(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
     let waits = entry.spec.depends_on.iter().enumerate().filter(|(_, d)| d.condition == DependencyCondition::Completed);
     let endless = waits.filter(|(_, dependency)| kind(manifest, entry, dependency, state) == Some(Kind::Worker));
-    let told = endless.map(|(i, dependency)| {
+    let warnings = endless.map(|(i, dependency)| {
         let name = &dependency.deployment;
         let message = format!("'{name}' is a worker, which never completes: set condition to running");
         let path = format!("deployments.{}.depends_on[{i}].condition", entry.label);
         Violation::new(path, "deployment.depends_on.condition", Rule::Worker, message)
     });
-    told.collect()
+    warnings.collect()
 }
 
 /// The kind of a dependency after the manifest is applied, or `None` if it does not exist.

@@ -52,9 +52,9 @@ async fn get_deployment_events(
     let changes = app.notifier.subscribe([Topic::Deployment(id)]);
     let state = app.store.local_state();
     let first = newest(&state, id, level, after, query.limit.filter(|_| after.is_none()));
-    let gone = state.deployment(id).is_none();
-    let feed = EventFollower { store: app.store.clone(), id, level, after, changes, ready: first.into(), gone };
-    Ok(sse::respond(feed, StreamAuthorization::new(&app, &caller, Verb::Read)?, app.stop.clone()))
+    let deleted = state.deployment(id).is_none();
+    let follower = EventFollower { store: app.store.clone(), id, level, after, changes, ready: first.into(), deleted };
+    Ok(sse::respond(follower, StreamAuthorization::new(&app, &caller, Verb::Read)?, app.stop.clone()))
 }
 
 /// Events after the id `after`, oldest first. `limit` keeps only the newest events.
@@ -65,9 +65,9 @@ fn newest(
     after: Option<u64>,
     limit: Option<u32>,
 ) -> Vec<model::DeploymentEvent> {
-    let wanted = state.events(id).rev().take_while(|e| after.is_none_or(|after| e.id > after));
-    let shown = wanted.map(|e| view::event(state, e)).filter(|e| e.level >= level);
-    let mut found: Vec<_> = shown.take(limit.map_or(usize::MAX, |n| n as usize)).collect();
+    let selected = state.events(id).rev().take_while(|e| after.is_none_or(|after| e.id > after));
+    let events = selected.map(|e| view::event(state, e)).filter(|e| e.level >= level);
+    let mut found: Vec<_> = events.take(limit.map_or(usize::MAX, |n| n as usize)).collect();
     found.reverse();
     found
 }
@@ -79,7 +79,7 @@ struct EventFollower {
     after: Option<u64>,
     changes: Subscription,
     ready: VecDeque<model::DeploymentEvent>,
-    gone: bool,
+    deleted: bool,
 }
 
 impl EventSource for EventFollower {
@@ -89,14 +89,14 @@ impl EventSource for EventFollower {
                 self.after = self.after.max(Some(event.id));
                 return StreamItem::data(event.id.to_string(), &event);
             }
-            if self.gone {
+            if self.deleted {
                 return StreamItem::End;
             }
             if self.changes.next().await.is_none() {
                 return StreamItem::Stop;
             }
             let state = self.store.local_state();
-            self.gone = state.deployment(self.id).is_none();
+            self.deleted = state.deployment(self.id).is_none();
             self.ready = newest(&state, self.id, self.level, self.after, None).into();
         }
     }

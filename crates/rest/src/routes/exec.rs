@@ -142,8 +142,8 @@ fn refused(node: &str, error: AgentRequestError) -> ApiError {
             at_node(ErrorCode::NodeUnreachable, "it is not connected to an available control node")
         }
         AgentRequestError::NotFound => at_node(ErrorCode::InstanceNotRunning, "the instance no longer runs"),
-        AgentRequestError::Refused(why) => at_node(ErrorCode::ExecRefused, &why),
-        AgentRequestError::Interrupted(why) => at_node(ErrorCode::ExecInterrupted, &why),
+        AgentRequestError::Refused(reason) => at_node(ErrorCode::ExecRefused, &reason),
+        AgentRequestError::Interrupted(reason) => at_node(ErrorCode::ExecInterrupted, &reason),
         AgentRequestError::TimedOut => at_node(ErrorCode::ExecInterrupted, "it did not confirm the start of the command in time"),
     }
 }

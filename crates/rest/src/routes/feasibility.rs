@@ -6,11 +6,11 @@ use ring_types::{DeploymentSpec, Kind, NodeStatus, Rule, Violation};
 
 /// Each replica that publishes a port needs its own node.
 pub(super) fn infeasible_ports(manifest: &Manifest, state: &State) -> Vec<Violation> {
-    let crowded = |entry: &&DeploymentEntry| {
+    let exceeds_nodes = |entry: &&DeploymentEntry| {
         let spec = &entry.spec;
         spec.kind == Kind::Worker && !spec.ports.is_empty() && spec.wanted() > 1
     };
-    manifest.deployments.iter().filter(crowded).filter_map(|entry| too_few(entry, state)).collect()
+    manifest.deployments.iter().filter(exceeds_nodes).filter_map(|entry| too_few(entry, state)).collect()
 }
 
 fn too_few(entry: &DeploymentEntry, state: &State) -> Option<Violation> {

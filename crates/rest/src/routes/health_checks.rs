@@ -48,16 +48,16 @@ async fn get_health_checks(
     let query = HealthCheckQuery::parse(&query)?;
     let deployment = find(&view.state, &caller, id)?;
     let limit = query.limit.unwrap_or(LIMIT).min(MAX_LIMIT);
-    let asked = stream::iter(probed(&view.state, &deployment, query.latest)).map(|instance| {
+    let requests = stream::iter(probed(&view.state, &deployment, query.latest)).map(|instance| {
         let (app, state, deployment) = (&app, &view.state, &deployment);
         async move {
             // A limit could exclude the last result of a check, so `latest` requests all results.
-            let wanted = if query.latest { 0 } else { limit };
-            let probes = app.agents.health_history(instance.node, instance.id, wanted).await;
+            let history_limit = if query.latest { 0 } else { limit };
+            let probes = app.agents.health_history(instance.node, instance.id, history_limit).await;
             check_results(state, deployment, &instance, probes, query.latest)
         }
     });
-    let mut found = asked.buffer_unordered(MAX_CONCURRENT).concat().await;
+    let mut found = requests.buffer_unordered(MAX_CONCURRENT).concat().await;
     // Unreachable instances come first, so that the limit never hides them.
     found.sort_by_key(|r| (r.status != HealthCheckStatus::Unreachable, std::cmp::Reverse(r.started_at), r.instance, r.check));
     let unreachable = found.iter().take_while(|r| r.status == HealthCheckStatus::Unreachable).count();
@@ -71,8 +71,8 @@ fn probed(state: &State, deployment: &Deployment, latest: bool) -> Vec<Arc<Insta
         return Vec::new();
     }
     let until = if latest { InstanceState::Exited } else { InstanceState::Removed };
-    let wanted = |i: &&Arc<Instance>| (InstanceState::Running..until).contains(&i.state);
-    state.instances_of(deployment.id).filter(wanted).cloned().collect()
+    let is_selected = |i: &&Arc<Instance>| (InstanceState::Running..until).contains(&i.state);
+    state.instances_of(deployment.id).filter(is_selected).cloned().collect()
 }
 
 fn check_results(
@@ -99,8 +99,8 @@ fn check_results(
         Ok(probes) => {
             let newest = probes.iter().rev();
             let mut seen = BTreeSet::new();
-            let wanted = newest.filter(|probe| !latest || seen.insert(probe.check));
-            wanted.map(|probe| check_result(deployment, blank.clone(), probe)).collect()
+            let selected = newest.filter(|probe| !latest || seen.insert(probe.check));
+            selected.map(|probe| check_result(deployment, blank.clone(), probe)).collect()
         }
         // The instance has ended, and its node has deleted the results.
         Err(AgentRequestError::NotFound) => Vec::new(),

@@ -27,8 +27,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 #[utoipa::path(get, path = "/cluster/tokens", tag = "cluster", responses((status = 200, body = Vec<model::JoinToken>)))]
 async fn list_join_tokens(view: StateView) -> Json<Vec<model::JoinToken>> {
     let now = clock::now();
-    let good = view.state.join_tokens().filter(|t| !t.revoked && t.expires_at > now && t.uses_left > 0);
-    let mut tokens: Vec<_> = good.map(|t| view::join_token(t)).collect();
+    let valid = view.state.join_tokens().filter(|t| !t.revoked && t.expires_at > now && t.uses_left > 0);
+    let mut tokens: Vec<_> = valid.map(|t| view::join_token(t)).collect();
     tokens.sort_by_key(|t| (t.created_at, t.id));
     Json(tokens)
 }
@@ -53,11 +53,11 @@ async fn create_join_token(
     let text = app.certificate_issuer.create_join_token(&view.state, view::join_role_of(body.role), request.0)?;
     let command = Command::CreateJoinToken(text.record(body.uses, body.expires_in));
     let (done, state) = app.commit_and_read(&request, command).await?;
-    let made = state.join_token(text.id).ok_or_else(|| ApiError::not_found(ErrorCode::JoinTokenNotFound, text.id))?;
+    let created = state.join_token(text.id).ok_or_else(|| ApiError::not_found(ErrorCode::JoinTokenNotFound, text.id))?;
     let object = model::JoinToken {
         join_command: Some(text.join_command(&control_addresses(&state))),
         token: Some(text.to_string()),
-        ..view::join_token(made)
+        ..view::join_token(created)
     };
     Ok(Json(ObjectReply { object, revision: done.revision.0 }))
 }

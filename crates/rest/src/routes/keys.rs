@@ -49,7 +49,7 @@ async fn rotate_data_key(
 /// Checks all encrypted values. Many values take long, so the check must not block an async thread.
 async fn rotation(app: &App, state: State) -> Result<KeyRotation> {
     let secret = app.secret.clone();
-    let looking = tokio::task::spawn_blocking(move || {
+    let task = tokio::task::spawn_blocking(move || {
         let current = state.current_data_key();
         let left: Vec<_> = state.values_with_old_keys().collect();
         KeyRotation {
@@ -60,5 +60,5 @@ async fn rotation(app: &App, state: State) -> Result<KeyRotation> {
             unreadable: left.iter().take(NAMED).filter_map(|value| rekey::unreadable(&secret, &state, value)).collect(),
         }
     });
-    looking.await.map_err(|error| ApiError::new(ErrorCode::ServerInternal, error.to_string()))
+    task.await.map_err(|error| ApiError::new(ErrorCode::ServerInternal, error.to_string()))
 }

@@ -73,18 +73,18 @@ async fn get_deployment_logs(
     let events = accepts_events(&headers);
     let seen = sse::last_id(&headers).map(cursor::Cursors::parse);
     if query.follow {
-        let still = StreamAuthorization::new(&app, &caller, Verb::Read)?;
-        return Ok(sse::respond(follower::LogFollower::begin(&app, id, query, seen), still, app.stop.clone()));
+        let authorization = StreamAuthorization::new(&app, &caller, Verb::Read)?;
+        return Ok(sse::respond(follower::LogFollower::begin(&app, id, query, seen), authorization, app.stop.clone()));
     }
     if !events {
         return reply::reply(&app, &view.state, id, &query).await;
     }
-    let still = StreamAuthorization::new(&app, &caller, Verb::Read)?;
+    let authorization = StreamAuthorization::new(&app, &caller, Verb::Read)?;
     let (history, gaps) = history::History::begin(&app, &view.state, id, &query, seen.as_ref()).await;
     if history.instances() == 0 && !gaps.is_empty() {
         return Err(reply::unreachable(&gaps));
     }
-    Ok(sse::respond(history::HistoryEvents::new(history, gaps, seen), still, app.stop.clone()))
+    Ok(sse::respond(history::HistoryEvents::new(history, gaps, seen), authorization, app.stop.clone()))
 }
 
 /// Only clients that accept `text/event-stream` explicitly get a stream.

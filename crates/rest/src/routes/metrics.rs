@@ -39,8 +39,8 @@ async fn get_deployment_metrics(
     running.sort_by_key(|instance| (instance.slot, instance.id));
     let mut instances = Vec::with_capacity(running.len());
     for part in running.chunks(MAX_CONCURRENT) {
-        let asked = part.iter().map(|instance| measure(&app, &view.state, instance));
-        instances.extend(futures::future::join_all(asked).await);
+        let requests = part.iter().map(|instance| measure(&app, &view.state, instance));
+        instances.extend(futures::future::join_all(requests).await);
     }
     let sum = |of: fn(&Usage) -> u64| instances.iter().filter_map(|i| i.usage.as_ref()).map(of).sum();
     let (cpu_millis, memory_bytes) = (sum(|usage| usage.cpu_millis), sum(|usage| usage.memory_bytes));

@@ -52,8 +52,8 @@ pub(super) fn missing(entry: &DeploymentEntry, manifest: &Manifest, state: &Stat
 fn config(spec: &DeploymentSpec, mount: &Volume, manifest: &Manifest, state: &State) -> Option<String> {
     let (namespace, name) = (&spec.namespace, Name::new(&mount.source).ok()?);
     let key = mount.key.as_deref().unwrap_or_default();
-    let brought = manifest.configs.iter().find(|config| config.namespace == *namespace && config.name == name);
-    let has_key = match brought {
+    let in_manifest = manifest.configs.iter().find(|config| config.namespace == *namespace && config.name == name);
+    let has_key = match in_manifest {
         Some(config) => Some(config.data.contains_key(key) || config.binary.contains_key(key)),
         None => {
             state.config_named(namespace, &name).map(|config| config.data.contains_key(key) || config.binary.contains_key(key))

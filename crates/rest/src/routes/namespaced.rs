@@ -47,12 +47,12 @@ impl Namespaced for Volume {
 /// The visible objects, sorted by namespace and name. The query can select namespaces.
 pub(super) fn list<'a, T: Namespaced>(all: impl Iterator<Item = &'a Arc<T>>, caller: &Caller, query: &str) -> Vec<&'a T> {
     let only = query::namespaces(query);
-    let wanted = |namespace: &Name| only.is_empty() || only.iter().any(|only| only == namespace.as_str());
-    let shown = |object: &&'a T| {
+    let is_selected = |namespace: &Name| only.is_empty() || only.iter().any(|only| only == namespace.as_str());
+    let is_visible = |object: &&'a T| {
         let (namespace, _) = object.full_name();
-        caller.may_access_namespace(namespace) && wanted(namespace)
+        caller.may_access_namespace(namespace) && is_selected(namespace)
     };
-    let mut found: Vec<&'a T> = all.map(AsRef::as_ref).filter(shown).collect();
+    let mut found: Vec<&'a T> = all.map(AsRef::as_ref).filter(is_visible).collect();
     found.sort_by_key(|object| object.full_name());
     found
 }

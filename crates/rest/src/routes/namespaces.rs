@@ -69,8 +69,11 @@ async fn create_namespace(
     let name = commit::parse_name("name", &body.name)?;
     caller.require_namespace(&name)?;
     let (done, state) = app.commit_and_read(&request, Command::CreateNamespace { name: name.clone() }).await?;
-    let made = state.namespace(&name).ok_or_else(|| ApiError::not_found(ErrorCode::NamespaceNotFound, &name))?;
-    Ok(Json(ObjectReply { object: namespace_view(&app, &view::NamespaceCounts::new(&state), made), revision: done.revision.0 }))
+    let created = state.namespace(&name).ok_or_else(|| ApiError::not_found(ErrorCode::NamespaceNotFound, &name))?;
+    Ok(Json(ObjectReply {
+        object: namespace_view(&app, &view::NamespaceCounts::new(&state), created),
+        revision: done.revision.0,
+    }))
 }
 
 /// Deletes an empty namespace. Only an administrator can delete a namespace with its own security level.

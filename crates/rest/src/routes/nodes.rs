@@ -83,8 +83,8 @@ async fn update_node(
 fn deadline(drain: DrainRequest) -> Result<Span> {
     let deadline = drain.deadline.unwrap_or(DRAIN_DEADLINE);
     if deadline > MAX_DRAIN_DEADLINE {
-        let said = format!("drain.deadline must be at most {MAX_DRAIN_DEADLINE}, not {deadline}");
-        return Err(ApiError::violation("drain.deadline", "node.drain.deadline", Rule::Invalid, said));
+        let message = format!("drain.deadline must be at most {MAX_DRAIN_DEADLINE}, not {deadline}");
+        return Err(ApiError::violation("drain.deadline", "node.drain.deadline", Rule::Invalid, message));
     }
     Ok(deadline)
 }

@@ -55,8 +55,8 @@ async fn start_rebalance(
 fn deadline(body: RebalanceRequest) -> Result<Span> {
     let deadline = body.deadline.unwrap_or(DEADLINE);
     if deadline > MAX_DEADLINE {
-        let said = format!("deadline must be at most {MAX_DEADLINE}, not {deadline}");
-        return Err(ApiError::violation("deadline", "node.rebalance.deadline", Rule::Invalid, said));
+        let message = format!("deadline must be at most {MAX_DEADLINE}, not {deadline}");
+        return Err(ApiError::violation("deadline", "node.rebalance.deadline", Rule::Invalid, message));
     }
     Ok(deadline)
 }
@@ -76,10 +76,10 @@ fn rebalance_view(state: &State, caller: &Caller, planned: &[PlannedMove]) -> Re
             ..migration_view(state, caller, instance, planned.to, MoveState::Planned)?
         })
     };
-    let mut under_way: Vec<_> =
+    let mut migrations: Vec<_> =
         state.migrating_instances().filter_map(|instance| Some((instance.moving.as_deref()?, instance))).collect();
-    under_way.sort_by_key(|(pending, _)| pending.order);
-    let under_way = under_way.into_iter().filter_map(|(pending, instance)| {
+    migrations.sort_by_key(|(pending, _)| pending.order);
+    let migrations = migrations.into_iter().filter_map(|(pending, instance)| {
         let phase = match (instance.goal, pending.begun) {
             (Goal::Run, false) => MoveState::Waiting,
             (Goal::Run, true) => MoveState::Starting,
@@ -87,7 +87,7 @@ fn rebalance_view(state: &State, caller: &Caller, planned: &[PlannedMove]) -> Re
         };
         migration_view(state, caller, instance, pending.to, phase)
     });
-    Rebalance { moves: planned.iter().filter_map(one).collect(), under_way: under_way.collect(), revision: state.revision().0 }
+    Rebalance { moves: planned.iter().filter_map(one).collect(), under_way: migrations.collect(), revision: state.revision().0 }
 }
 
 /// Returns `None` if the caller may not access the deployment.

@@ -37,9 +37,9 @@ impl StreamAuthorization {
     /// If the token has reached its stream limit.
     pub(super) fn new(app: &App, caller: &Caller, verb: Verb) -> Result<Self> {
         let slot = app.caller_limiter().streams().acquire(caller.token.id)?;
-        let ground = StreamGrant { caller: caller.clone(), verb, deployment: None, _slot: slot };
+        let grant = StreamGrant { caller: caller.clone(), verb, deployment: None, _slot: slot };
         let changes = app.notifier.subscribe([Topic::Token(caller.token.id), Topic::User(caller.user.id)]);
-        Ok(Self { grant: ground, store: app.store.clone(), changes })
+        Ok(Self { grant, store: app.store.clone(), changes })
     }
 
     /// Also requires that this deployment exists.
@@ -51,10 +51,10 @@ impl StreamAuthorization {
 
     /// Waits until the authorization ends, and returns the reason.
     pub(super) async fn wait_revoked(self) -> ApiError {
-        let Self { grant: ground, store, changes } = self;
-        let expiry = ground.caller.token.expires_at;
+        let Self { grant, store, changes } = self;
+        let expiry = grant.caller.token.expires_at;
         tokio::select! {
-            error = ground.wait_denied(&store, changes) => error,
+            error = grant.wait_denied(&store, changes) => error,
             () = wait_until(expiry) => ApiError::unauthenticated("the token has expired"),
         }
     }
@@ -77,8 +77,8 @@ impl StreamGrant {
         let caller = known.ok_or_else(|| ApiError::unauthenticated("the token was revoked or has expired"))?;
         caller.require(self.verb, Resource::Deployments)?;
         let Some(id) = self.deployment else { return Ok(()) };
-        let gone = || ApiError::new(ErrorCode::DeploymentNotFound, format!("deployment '{id}' was deleted"));
-        state.deployment(id).filter(|found| !found.deleting).map(drop).ok_or_else(gone)
+        let not_found = || ApiError::new(ErrorCode::DeploymentNotFound, format!("deployment '{id}' was deleted"));
+        state.deployment(id).filter(|found| !found.deleting).map(drop).ok_or_else(not_found)
     }
 }
 

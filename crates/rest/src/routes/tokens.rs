@@ -68,7 +68,7 @@ async fn create_token(
         scopes: body.scopes,
         namespaces: namespaces?,
         created_at: Timestamp(0),
-        expires_at: body.expires_in.map(|life| clock::now() + life),
+        expires_at: body.expires_in.map(|lifetime| clock::now() + lifetime),
         last_used_at: None,
         version: Revision(0),
     };
@@ -101,8 +101,8 @@ async fn commit_secret(
     command: Command,
 ) -> Result<Json<ObjectReply<model::Token>>> {
     let (done, state) = app.commit_and_read(request, command).await?;
-    let made = state.token(id).ok_or_else(|| ApiError::not_found(ErrorCode::TokenNotFound, id))?;
-    let object = model::Token { token: Some(clear), ..view::token(&state, made) };
+    let created = state.token(id).ok_or_else(|| ApiError::not_found(ErrorCode::TokenNotFound, id))?;
+    let object = model::Token { token: Some(clear), ..view::token(&state, created) };
     Ok(Json(ObjectReply { object, revision: done.revision.0 }))
 }
 
@@ -117,9 +117,9 @@ async fn check_exists(app: &App, state: &State, request: &RequestContext, id: To
 
 /// Fails for unknown scopes and for an empty list. A stored token without scopes has all permissions, so `admin` must be
 /// explicit.
-fn check_scopes(wanted: &[String]) -> Result<()> {
+fn check_scopes(requested: &[String]) -> Result<()> {
     let known = scopes();
-    let mut violations: Vec<_> = wanted
+    let mut violations: Vec<_> = requested
         .iter()
         .enumerate()
         .filter(|(_, scope)| !known.contains(scope))
@@ -128,7 +128,7 @@ fn check_scopes(wanted: &[String]) -> Result<()> {
             Violation::new(format!("scopes[{i}]"), "token.scopes", Rule::Unknown, message)
         })
         .collect();
-    if wanted.is_empty() {
+    if requested.is_empty() {
         violations.push(Violation::new("scopes", "token.scopes", Rule::Required, "a token needs at least one scope"));
     }
     if violations.is_empty() { Ok(()) } else { Err(ApiError::invalid(violations)) }

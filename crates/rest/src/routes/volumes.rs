@@ -62,11 +62,11 @@ async fn create_volume(
         // The node can still have data of a deleted namespace with the same name.
         caller.require_all_namespaces()?;
     }
-    let node = body.node.as_deref().map(|wanted| node(&view.state, wanted)).transpose()?;
+    let node = body.node.as_deref().map(|requested| node(&view.state, requested)).transpose()?;
     let id = VolumeId(ids::derive(request.0, "volume"));
     let (driver, source, labels) = (body.driver, body.source, body.labels);
-    let wanted = ring_state::CreateVolume { id, namespace, name, driver, source, labels, node };
-    let (done, state) = app.commit_and_read(&request, Command::CreateVolume(wanted)).await?;
+    let requested = ring_state::CreateVolume { id, namespace, name, driver, source, labels, node };
+    let (done, state) = app.commit_and_read(&request, Command::CreateVolume(requested)).await?;
     let volume = state.volume(id).ok_or_else(|| ApiError::not_found(ErrorCode::VolumeNotFound, id))?;
     Ok(Json(ObjectReply { object: view::volume(&state, volume), revision: done.revision.0 }))
 }
@@ -95,9 +95,9 @@ fn violations(body: &CreateVolume) -> Vec<Violation> {
     found
 }
 
-fn node(state: &State, wanted: &str) -> Result<NodeId> {
-    let found = state.nodes().find(|node| node.name.as_str() == wanted || node.id.to_string() == wanted);
-    let message = || format!("node '{wanted}' does not exist; `ring node list` shows all nodes");
+fn node(state: &State, reference: &str) -> Result<NodeId> {
+    let found = state.nodes().find(|node| node.name.as_str() == reference || node.id.to_string() == reference);
+    let message = || format!("node '{reference}' does not exist; `ring node list` shows all nodes");
     found.map(|node| node.id).ok_or_else(|| ApiError::violation("node", "volume.node", Rule::Unknown, message()))
 }
 
@@ -140,8 +140,8 @@ async fn delete_data(app: &App, state: &State, volume: &Volume) -> Result<()> {
         return Err(ApiError::new(ErrorCode::ObjectConflict, message));
     }
     let Some(node) = volume.node else { return Ok(()) };
-    let asked = app.agents.delete_volume(node, volume).await;
-    asked.map_err(|error| {
+    let response = app.agents.delete_volume(node, volume).await;
+    response.map_err(|error| {
         let code =
             if matches!(error, AgentRequestError::Refused(_)) { ErrorCode::ObjectConflict } else { ErrorCode::NodeUnreachable };
         let node = state.node(node).map_or_else(|| node.to_string(), |node| node.name.to_string());

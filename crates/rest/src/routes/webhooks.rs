@@ -65,8 +65,8 @@ async fn create_webhook(
 ) -> Result<Json<ObjectReply<model::Webhook>>> {
     let (url, events) = validate(&app, &body)?;
     let id = WebhookId(ids::derive(request.0, "webhook"));
-    let made = body.secret.is_none().then(|| webhook_secrets::generate(&app.secret, request.0));
-    let secret = body.secret.as_ref().or(made.as_ref()).map_or("", String::as_str);
+    let generated = body.secret.is_none().then(|| webhook_secrets::generate(&app.secret, request.0));
+    let secret = body.secret.as_ref().or(generated.as_ref()).map_or("", String::as_str);
     let build = |state: &State| {
         let (key, sealed) = webhook_secrets::seal(&app.secret, state, id, secret)?;
         let (url, events, created_by) = (url.clone(), events.clone(), caller.user.username.to_string());
@@ -74,7 +74,7 @@ async fn create_webhook(
     };
     let done = app.commit_sealed(&request, &app.store.read().await?, build).await?;
     let state = app.wait_applied(&done).await?;
-    let object = model::Webhook { secret: made, ..view::webhook(&state, find_webhook(&state, id)?) };
+    let object = model::Webhook { secret: generated, ..view::webhook(&state, find_webhook(&state, id)?) };
     Ok(Json(ObjectReply { object, revision: done.revision.0 }))
 }
 
@@ -82,14 +82,14 @@ async fn create_webhook(
 fn validate(app: &App, body: &CreateWebhook) -> Result<(String, Vec<EventFilter>)> {
     let mut violations = Vec::new();
     let url = check_url(&body.url, app.webhooks.allow_local).map(|url| url.to_string());
-    if let Err(why) = &url {
-        violations.push(Violation::new("url", "webhook.url", Rule::Invalid, why.clone()));
+    if let Err(reason) = &url {
+        violations.push(Violation::new("url", "webhook.url", Rule::Invalid, reason.clone()));
     }
     let mut events = Vec::new();
     for (i, text) in body.events.iter().enumerate() {
         match text.parse::<EventFilter>() {
             Ok(filter) => events.push(filter),
-            Err(why) => violations.push(Violation::new(format!("events[{i}]"), "webhook.events", Rule::Unknown, why)),
+            Err(reason) => violations.push(Violation::new(format!("events[{i}]"), "webhook.events", Rule::Unknown, reason)),
         }
     }
     if body.secret.as_ref().is_some_and(|secret| secret.is_empty() || secret.len() > MAX_SECRET) {
@@ -137,10 +137,10 @@ async fn test_webhook(
     responses((status = 200, body = Vec<model::Delivery>)))]
 async fn list_deliveries(view: StateView, Id(id): Id<WebhookId>, Query(query): Query) -> Result<Json<Vec<model::Delivery>>> {
     find_webhook(&view.state, id)?;
-    let wanted: Option<DeliveryState> = query::parse_query_value(&query, "state")?;
+    let requested: Option<DeliveryState> = query::parse_query_value(&query, "state")?;
     let limit: Option<u32> = query::parse_query_value(&query, "limit")?;
     let found = view.state.deliveries_of(id).map(|delivery| view::delivery(delivery));
-    let found = found.filter(|delivery| wanted.is_none_or(|wanted| wanted == delivery.state));
+    let found = found.filter(|delivery| requested.is_none_or(|requested| requested == delivery.state));
     Ok(Json(found.take(limit.map_or(usize::MAX, |limit| limit as usize)).collect()))
 }
 
@@ -156,11 +156,11 @@ async fn redeliver(
     let Path((id, delivery)) = path.map_err(|error| ApiError::new(ErrorCode::RequestPath, error.body_text()))?;
     let unknown = |text: &str| ApiError::new(ErrorCode::ObjectNotFound, format!("'{text}' is not a valid id"));
     let webhook: WebhookId = id.parse().map_err(|_| unknown(&id))?;
-    let wanted: DeliveryId = delivery.parse().map_err(|_| unknown(&delivery))?;
+    let delivery_id: DeliveryId = delivery.parse().map_err(|_| unknown(&delivery))?;
     let state = app.store.read().await?;
     find_webhook(&state, webhook)?;
-    let number = state.deliveries_of(webhook).find(|delivery| delivery.id() == wanted).map(|delivery| delivery.number);
-    let number = number.ok_or_else(|| ApiError::not_found(ErrorCode::DeliveryNotFound, wanted))?;
+    let number = state.deliveries_of(webhook).find(|delivery| delivery.id() == delivery_id).map(|delivery| delivery.number);
+    let number = number.ok_or_else(|| ApiError::not_found(ErrorCode::DeliveryNotFound, delivery_id))?;
     let done = app.commit(&request, Command::Hook(HookCommand::Redeliver { webhook, number: Some(number) })).await?;
     Ok(Json(Redelivered { redelivered: 1, revision: done.revision.0 }))
 }

@@ -35,7 +35,7 @@ pub(crate) fn node(state: &State, node: &Node) -> model::Node {
 
 /// The next step for an unreachable or lost node.
 fn contact_message(node: &Node) -> Option<String> {
-    let said = match (node.status, node.held) {
+    let message = match (node.status, node.held) {
         (NodeStatus::Unreachable, true) => format!(
             "no heartbeats for the grace period, but the node is not lost yet, because many nodes are unreachable; check the \
              network. If the node does not return, `ring node lost {}` replaces its instances",
@@ -45,7 +45,7 @@ fn contact_message(node: &Node) -> Option<String> {
         (NodeStatus::Lost, _) => "its instances count as lost; the node becomes ready again when its agent connects".to_owned(),
         (NodeStatus::Joining | NodeStatus::Ready, _) => return None,
     };
-    Some(said)
+    Some(message)
 }
 
 fn drain_of(state: &State, node: &Node, Drain { since, deadline, until_return }: Drain) -> model::Drain {

@@ -41,9 +41,9 @@ pub(super) async fn join(settings: &NodeSettings, args: ClusterJoin) -> anyhow::
 /// Prints the name of a host that has joined. It differs from the requested name if another host has that name.
 pub(super) fn print_joined(options: &JoinOptions, record: &HostRecord) {
     let what = if options.role == JoinRole::Control { "control node" } else { "agent" };
-    let (wanted, name) = (options.name.clone().unwrap_or_else(host_name), &record.name);
-    let taken = if wanted == *name { String::new() } else { format!(": another host has the name '{wanted}'") };
-    print_note(&format!("This host joined the cluster as {what} '{name}'{taken}."));
+    let (requested, name) = (options.name.clone().unwrap_or_else(host_name), &record.name);
+    let conflict_note = if requested == *name { String::new() } else { format!(": another host has the name '{requested}'") };
+    print_note(&format!("This host joined the cluster as {what} '{name}'{conflict_note}."));
     tracing::info!(cluster = %record.cluster, "joined the cluster as {what} '{name}'");
 }
 

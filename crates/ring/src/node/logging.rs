@@ -15,12 +15,12 @@ const SERVER_PARTS: [&str; 4] = ["ring_ca", "ring_dispatcher", "ring_rest", "rin
 
 /// Starts logging.
 pub(super) fn start() {
-    let wanted = std::env::var(EnvFilter::DEFAULT_ENV).ok().filter(|filter| !filter.is_empty());
-    let filter = wanted.and_then(|filter| EnvFilter::try_new(with_server_parts(&filter)).ok());
+    let directives = std::env::var(EnvFilter::DEFAULT_ENV).ok().filter(|filter| !filter.is_empty());
+    let filter = directives.and_then(|filter| EnvFilter::try_new(with_server_parts(&filter)).ok());
     let filter = filter.unwrap_or_else(|| EnvFilter::new(DEFAULT_FILTER));
     let lines = tracing_subscriber::fmt::layer().with_writer(stderr).with_ansi(stderr().is_terminal());
-    let kept = tracing_subscriber::registry().with(filter).with(filter_fn(|line| !has_connection_content(line)));
-    if is_json() { kept.with(lines.json()).init() } else { kept.with(lines).init() }
+    let subscriber = tracing_subscriber::registry().with(filter).with(filter_fn(|line| !has_connection_content(line)));
+    if is_json() { subscriber.with(lines.json()).init() } else { subscriber.with(lines).init() }
 }
 
 /// Repeats each directive for `ring_server` for the other parts of a control node. Own directives of a part have priority.

@@ -53,8 +53,8 @@ pub(super) fn settings(settings: &NodeSettings) -> anyhow::Result<Settings> {
     if let Some(deadline) = variable("RING_ROLLOUT_DEADLINE") {
         found.rollout_deadline = span_or_seconds(&deadline).context("RING_ROLLOUT_DEADLINE")?;
     }
-    if let Some(life) = variable("RING_CERTIFICATE_LIFETIME") {
-        found.certificate_lifetime = life.parse::<Span>().context("RING_CERTIFICATE_LIFETIME")?.duration();
+    if let Some(lifetime) = variable("RING_CERTIFICATE_LIFETIME") {
+        found.certificate_lifetime = lifetime.parse::<Span>().context("RING_CERTIFICATE_LIFETIME")?.duration();
     }
     if let Some(entries) = variable("RING_SNAPSHOT_EVERY") {
         let every =
@@ -88,7 +88,7 @@ fn security(section: &SecuritySection) -> anyhow::Result<SecurityPolicy> {
 /// The allowed host paths. `None` if the configuration has no list.
 pub(super) fn host_paths(section: &SecuritySection) -> anyhow::Result<Option<HostPaths>> {
     let checked = section.allowed_host_paths.clone().map(HostPaths::new).transpose();
-    checked.map_err(|why| anyhow::anyhow!("server.security.allowed_host_paths: {why}"))
+    checked.map_err(|reason| anyhow::anyhow!("server.security.allowed_host_paths: {reason}"))
 }
 
 /// The settings of webhooks. An invalid file of authorities is an error, because deliveries would fail later.

@@ -40,8 +40,8 @@ fn failure(error: &NodeError) -> Failure {
 
 /// Checks a snapshot and shows its properties.
 pub(super) fn inspect(args: &SnapshotInspect) -> ExitCode {
-    let shown = inspect_backup(&args.file).map_err(|error| failure(&error.into()));
-    exit_code(shown.and_then(|summary| args.show(&report(&summary)).map_err(|error| (error.to_string(), None))))
+    let backup_info = inspect_backup(&args.file).map_err(|error| failure(&error.into()));
+    exit_code(backup_info.and_then(|summary| args.show(&report(&summary)).map_err(|error| (error.to_string(), None))))
 }
 
 fn report(summary: &BackupSummary) -> SnapshotReport {

@@ -24,7 +24,7 @@ pub(super) fn run(settings: &NodeSettings, args: &ResetPassword) -> ExitCode {
         Err(error) => return print_error_message(&format!("cannot start the async runtime: {error}"), None, Exit::General),
     };
     match runtime.block_on(reset_password(&settings.paths.data_dir, &args.username, password)) {
-        Ok(made_up) => print_result(&args.username, made_up.as_ref().map(|password| password.as_str())),
+        Ok(generated) => print_result(&args.username, generated.as_ref().map(|password| password.as_str())),
         Err(error) => {
             let (hint, exit) = advice(&error);
             print_error_message(&with_source(&error), hint, exit)
@@ -32,11 +32,11 @@ pub(super) fn run(settings: &NodeSettings, args: &ResetPassword) -> ExitCode {
     }
 }
 
-fn print_result(username: &str, made_up: Option<&str>) -> ExitCode {
+fn print_result(username: &str, generated: Option<&str>) -> ExitCode {
     print_note(&format!(
         "The password of '{username}' is reset. The login sessions of the user have ended. The API tokens remain valid: revoke them with `ring token revoke`."
     ));
-    let Some(password) = made_up else { return ExitCode::SUCCESS };
+    let Some(password) = generated else { return ExitCode::SUCCESS };
     print_note("The new password, which is not shown again:");
     match print_data(password) {
         Ok(()) => ExitCode::SUCCESS,

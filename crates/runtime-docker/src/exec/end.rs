@@ -57,14 +57,14 @@ async fn end(containers: &Containers, exec: &str) {
     let deadline = Instant::now() + END_TIMEOUT;
     let mut killed = BTreeSet::new();
     while Instant::now() < deadline {
-        let asked = containers.client.request(|docker| async move { docker.inspect_exec(exec).await }).await;
-        let Ok(Ok(told)) = asked else { return };
-        let started = told.pid.is_some_and(|pid| pid > 0);
-        if started && told.running != Some(true) {
+        let response = containers.client.request(|docker| async move { docker.inspect_exec(exec).await }).await;
+        let Ok(Ok(inspected)) = response else { return };
+        let started = inspected.pid.is_some_and(|pid| pid > 0);
+        if started && inspected.running != Some(true) {
             return;
         }
         if started {
-            killed.extend(kill(&told));
+            killed.extend(kill(&inspected));
         }
         sleep(CHECK_INTERVAL).await;
     }
@@ -72,9 +72,9 @@ async fn end(containers: &Containers, exec: &str) {
 }
 
 /// Kills the processes of a command and returns their ids.
-fn kill(told: &ExecInspectResponse) -> Vec<i32> {
-    let leader = told.pid.and_then(|pid| i32::try_from(pid).ok()).filter(|pid| *pid > 0);
-    let (Some(leader), Some(container)) = (leader, told.container_id.as_deref()) else { return Vec::new() };
+fn kill(inspected: &ExecInspectResponse) -> Vec<i32> {
+    let leader = inspected.pid.and_then(|pid| i32::try_from(pid).ok()).filter(|pid| *pid > 0);
+    let (Some(leader), Some(container)) = (leader, inspected.container_id.as_deref()) else { return Vec::new() };
     let all = fs::read_dir("/proc").into_iter().flatten().flatten();
     let pids = all.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     let ours = pids.filter(|pid| session(*pid) == Some(leader) && is_in_container(*pid, container));

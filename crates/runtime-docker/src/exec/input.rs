@@ -32,8 +32,8 @@ impl Input {
     }
 }
 
-fn ended(why: &str) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Other, format!("the command accepts no input: {why}"))
+fn ended(reason: &str) -> RuntimeError {
+    RuntimeError::new(RuntimeErrorKind::Other, format!("the command accepts no input: {reason}"))
 }
 
 #[async_trait]
@@ -59,6 +59,6 @@ impl ExecInput for Input {
 
 pub(super) async fn resize(client: &Client, exec: &str, size: TerminalSize) -> Result<(), RuntimeError> {
     let options = ResizeExecOptions { h: size.rows.into(), w: size.columns.into() };
-    let asked = client.request(|docker| async move { docker.resize_exec(exec, options).await }).await?;
-    asked.map_err(|error| client.error(RuntimeErrorKind::Other, "cannot set the terminal size", &error))
+    let response = client.request(|docker| async move { docker.resize_exec(exec, options).await }).await?;
+    response.map_err(|error| client.error(RuntimeErrorKind::Other, "cannot set the terminal size", &error))
 }

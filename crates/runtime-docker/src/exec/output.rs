@@ -39,14 +39,14 @@ struct Reader {
     held: Option<Bytes>,
     /// Events to return next.
     ready: VecDeque<ExecEvent>,
-    begun: bool,
+    has_output: bool,
     finished: bool,
 }
 
 /// The output of a command and its exit code.
 pub(super) fn events(containers: Arc<Containers>, exec: String, output: Output, ending: EndOnDrop) -> Events {
     let (held, ready) = (None, VecDeque::new());
-    let reader = Reader { containers, exec, output, ending, held, ready, begun: false, finished: false };
+    let reader = Reader { containers, exec, output, ending, held, ready, has_output: false, finished: false };
     stream::unfold(reader, |mut reader| async move { reader.next().await.map(|event| (event, reader)) }).boxed()
 }
 
@@ -89,7 +89,7 @@ impl Reader {
     /// Queues an event. Output that may be a message of the engine is held until more output or the exit arrives.
     fn queue_event(&mut self, event: ExecEvent) {
         match event {
-            ExecEvent::Stdout(bytes) if !self.begun && REFUSAL.iter().any(|words| bytes.starts_with(words)) => {
+            ExecEvent::Stdout(bytes) if !self.has_output && REFUSAL.iter().any(|words| bytes.starts_with(words)) => {
                 self.held = Some(bytes);
             }
             event => {
@@ -97,7 +97,7 @@ impl Reader {
                 self.ready.push_back(event);
             }
         }
-        self.begun = true;
+        self.has_output = true;
     }
 
     fn finish(&mut self, number: i32) {
@@ -118,9 +118,9 @@ impl Reader {
         let [mut pause, longest] = CHECK_DELAYS;
         loop {
             let (exec, client) = (&self.exec, &self.containers.client);
-            let asked = client.request(|docker| async move { docker.inspect_exec(exec).await }).await?;
-            let told = asked.map_err(|error| self.containers.failed("cannot read the exit code of a command", &error))?;
-            if let Some(code) = told.exit_code.filter(|_| told.running != Some(true)) {
+            let response = client.request(|docker| async move { docker.inspect_exec(exec).await }).await?;
+            let inspected = response.map_err(|error| self.containers.failed("cannot read the exit code of a command", &error))?;
+            if let Some(code) = inspected.exit_code.filter(|_| inspected.running != Some(true)) {
                 return Ok(i32::try_from(code).unwrap_or(255));
             }
             sleep(pause).await;

@@ -37,20 +37,20 @@ const REFUSED_BY_DOCKER: &str = "pull access denied";
 /// Classifies an error of the engine for `image`.
 pub(super) fn answer(image: &str, logged_in: bool, error: &Error) -> RegistryAnswer {
     let message = error_message(error).to_ascii_lowercase();
-    let says = |words: &[&str]| words.iter().any(|word| message.contains(word));
-    if says(&NOT_FOUND) {
+    let contains_any = |words: &[&str]| words.iter().any(|word| message.contains(word));
+    if contains_any(&NOT_FOUND) {
         RegistryAnswer::NotFound
-    } else if says(&UNAVAILABLE) {
+    } else if contains_any(&UNAVAILABLE) {
         RegistryAnswer::Unavailable
     } else if let Some(status) = http_status(&message) {
         RegistryAnswer::from_status(status)
-    } else if says(&[REFUSED_BY_DOCKER]) {
+    } else if contains_any(&[REFUSED_BY_DOCKER]) {
         // The public registry returns the same message for a missing repository.
         let is_public = registry_of(image) == PUBLIC_REGISTRY;
         if is_public && !logged_in { RegistryAnswer::NotFound } else { RegistryAnswer::Denied }
-    } else if says(&DENIED) {
+    } else if contains_any(&DENIED) {
         RegistryAnswer::Denied
-    } else if status(error) == Some(404) || says(&["not found"]) {
+    } else if status(error) == Some(404) || contains_any(&["not found"]) {
         RegistryAnswer::NotFound
     } else {
         RegistryAnswer::Other

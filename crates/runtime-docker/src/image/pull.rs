@@ -33,44 +33,44 @@ const DIGEST: &str = "Digest: ";
 pub(super) async fn fetch(
     client: &Arc<Client>,
     pulls: &Pulls,
-    wanted: ImageRequest,
-    patience: Duration,
+    request: ImageRequest,
+    timeout: Duration,
 ) -> Result<Option<String>, PullError> {
     // Requests with different credentials do not share a pull, because the registry has to check each of them.
-    let key = format!("{} {:?} {}", wanted.image, credentials(wanted.login.as_ref()), patience.as_secs());
+    let key = format!("{} {:?} {}", request.image, credentials(request.login.as_ref()), timeout.as_secs());
     let client = Arc::clone(client);
-    pulls.join(key, move |slot| async move { pull(&client, &wanted, patience, slot).await }).await
+    pulls.join(key, move |slot| async move { pull(&client, &request, timeout, slot).await }).await
 }
 
 /// `patience` is the timeout for the first message of the registry. Later, the pull continues as long as it makes progress.
 async fn pull(
     client: &Client,
-    wanted: &ImageRequest,
-    patience: Duration,
+    request: &ImageRequest,
+    time_limit: Duration,
     mut slot: PullSlot,
 ) -> Result<Option<String>, PullError> {
     let unreached = |error| PullError { error, by_registry: false };
-    let (name, tag) = split(&wanted.image);
+    let (name, tag) = split(&request.image);
     let options =
         CreateImageOptions { from_image: Some(name.to_owned()), tag: Some(tag.to_owned()), ..CreateImageOptions::default() };
     let docker = client.docker().await.map_err(unreached)?;
-    let mut progress = docker.create_image(Some(options), None, credentials(wanted.login.as_ref())).boxed();
-    let (mut patience, mut last, mut digest) = (patience, Instant::now(), None);
+    let mut progress = docker.create_image(Some(options), None, credentials(request.login.as_ref())).boxed();
+    let (mut time_limit, mut last, mut digest) = (time_limit, Instant::now(), None);
     loop {
-        let look = if slot.is_held() { SLOT_TIMEOUT } else { PING_INTERVAL };
-        match timeout(look.min(patience), progress.next()).await {
+        let poll_interval = if slot.is_held() { SLOT_TIMEOUT } else { PING_INTERVAL };
+        match timeout(poll_interval.min(time_limit), progress.next()).await {
             // Another pull can use the slot.
-            Err(_) if slot.is_held() && last.elapsed() < patience => slot.release(),
-            Ok(Some(Ok(news))) => {
-                digest = news.status.and_then(|status| status.strip_prefix(DIGEST).map(str::to_owned)).or(digest);
-                (patience, last) = (PROGRESS_TIMEOUT, Instant::now());
+            Err(_) if slot.is_held() && last.elapsed() < time_limit => slot.release(),
+            Ok(Some(Ok(pull_event))) => {
+                digest = pull_event.status.and_then(|status| status.strip_prefix(DIGEST).map(str::to_owned)).or(digest);
+                (time_limit, last) = (PROGRESS_TIMEOUT, Instant::now());
             }
             Ok(Some(Err(error))) if digest.is_some() && is_incomplete_end(&error) => return Ok(digest),
-            Ok(Some(Err(error))) => return Err(refused(client, wanted, &error)),
+            Ok(Some(Err(error))) => return Err(refused(client, request, &error)),
             Ok(None) => return Ok(digest),
-            Err(_) if last.elapsed() >= patience => {
-                let said = format!("no answer for {} seconds", patience.as_secs());
-                return Err(PullError::new(&wanted.image, RegistryAnswer::Unavailable, wanted.login.as_ref(), &said));
+            Err(_) if last.elapsed() >= time_limit => {
+                let message = format!("no answer for {} seconds", time_limit.as_secs());
+                return Err(PullError::new(&request.image, RegistryAnswer::Unavailable, request.login.as_ref(), &message));
             }
             // Checks whether the registry is slow or the engine hangs.
             Err(_) => {
@@ -87,13 +87,13 @@ fn is_incomplete_end(error: &Error) -> bool {
     matches!(error, Error::IOError { err } if err.to_string() == "bytes remaining on stream")
 }
 
-fn refused(client: &Client, wanted: &ImageRequest, error: &Error) -> PullError {
-    let broken = client.error(RuntimeErrorKind::Other, &wanted.image, error);
+fn refused(client: &Client, request: &ImageRequest, error: &Error) -> PullError {
+    let broken = client.error(RuntimeErrorKind::Other, &request.image, error);
     if broken.kind == RuntimeErrorKind::Unavailable {
         return PullError { error: broken, by_registry: false };
     }
-    let login = wanted.login.as_ref();
-    PullError::new(&wanted.image, answer(&wanted.image, login.is_some(), error), login, &error_message(error))
+    let login = request.login.as_ref();
+    PullError::new(&request.image, answer(&request.image, login.is_some(), error), login, &error_message(error))
 }
 
 /// Converts a login to the format of the engine.

@@ -96,8 +96,8 @@ impl Follower {
             if let Some(error) = self.error.take() {
                 return Err(error);
             }
-            let patience = if self.ended { REQUEST_TIMEOUT } else { IDLE_TIMEOUT };
-            match timeout(patience, self.output.next()).await {
+            let time_limit = if self.ended { REQUEST_TIMEOUT } else { IDLE_TIMEOUT };
+            match timeout(time_limit, self.output.next()).await {
                 Ok(Some(received)) => self.receive(received).await?,
                 Ok(None) if self.ended => return Ok(None),
                 Ok(None) => self.handle_close().await?,

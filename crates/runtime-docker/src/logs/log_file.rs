@@ -53,8 +53,8 @@ async fn file_id(path: PathBuf) -> Option<FileId> {
 fn path(container: &ContainerInspectResponse) -> Option<PathBuf> {
     let named = container.log_path.as_deref().filter(|path| !path.is_empty());
     let driver = container.host_config.as_ref()?.log_config.as_ref()?.typ.as_deref();
-    let beside = || Some(Path::new(container.hostname_path.as_deref()?).parent()?.join("local-logs/container.log"));
-    named.map(PathBuf::from).or_else(|| if driver == Some("local") { beside() } else { None })
+    let default_path = || Some(Path::new(container.hostname_path.as_deref()?).parent()?.join("local-logs/container.log"));
+    named.map(PathBuf::from).or_else(|| if driver == Some("local") { default_path() } else { None })
 }
 
 #[cfg(test)]

@@ -21,10 +21,10 @@ pub(super) async fn tail_request(
     instance: InstanceId,
     request: LogRequest,
 ) -> Result<(LogRequest, u64), RuntimeError> {
-    let Some(wanted) = request.tail.filter(|wanted| *wanted > 0) else { return Ok((request, 0)) };
-    let mut asked = wanted.saturating_add(1);
+    let Some(requested) = request.tail.filter(|requested| *requested > 0) else { return Ok((request, 0)) };
+    let mut fetch_count = requested.saturating_add(1);
     loop {
-        let request = LogRequest { tail: Some(asked), ..request };
+        let request = LogRequest { tail: Some(fetch_count), ..request };
         let mut output = existing_lines(Arc::clone(containers), instance, LogRequest { follow: false, ..request }).await?;
         let (mut count, mut parts) = (LineCounter::default(), 0);
         while let Some(line) = output.next().await {
@@ -33,9 +33,9 @@ pub(super) async fn tail_request(
             parts += 1;
         }
         // The engine returned fewer parts than requested, so this is the complete log.
-        if count.lines() > wanted || parts < asked || asked > MAX_LINES {
-            return Ok((request, count.lines().saturating_sub(wanted)));
+        if count.lines() > requested || parts < fetch_count || fetch_count > MAX_LINES {
+            return Ok((request, count.lines().saturating_sub(requested)));
         }
-        asked = asked.saturating_mul(GROWTH);
+        fetch_count = fetch_count.saturating_mul(GROWTH);
     }
 }

@@ -17,7 +17,7 @@ pub(super) async fn is_truncated(containers: &Containers, instance: InstanceId, 
     let started = container.state.and_then(|state| state.started_at).and_then(|at| at.parse::<Timestamp>().ok());
     let (Some(path), Some(started)) = (container.log_path.filter(|path| !path.is_empty()), started) else { return false };
     let oldest = tokio::task::spawn_blocking(move || oldest(Path::new(&path))).await;
-    oldest.ok().flatten().is_some_and(|made| made > started.max(since.unwrap_or(started)))
+    oldest.ok().flatten().is_some_and(|created_at| created_at > started.max(since.unwrap_or(started)))
 }
 
 /// Creation time of the oldest log file. Older files have a number as suffix. None for compressed files, which are new files.

@@ -102,7 +102,7 @@ pub struct LineSplitter {
     ends: LineEnding,
     rest: Vec<u8>,
     /// A part of the current line was already returned.
-    begun: bool,
+    within_line: bool,
 }
 
 /// Line ending of the output.
@@ -117,7 +117,7 @@ pub enum LineEnding {
 impl LineSplitter {
     /// Creates a splitter for one output.
     pub fn new(source: LogSource, ends: LineEnding) -> Self {
-        Self { source, ends, rest: Vec::new(), begun: false }
+        Self { source, ends, rest: Vec::new(), within_line: false }
     }
 
     /// Adds output and returns the completed lines in the format of the log file.
@@ -144,7 +144,7 @@ impl LineSplitter {
     fn write_part(&mut self, out: &mut Vec<u8>, at: Timestamp, partial: bool) {
         write_line(out, at, (self.source, partial), &self.rest);
         self.rest.clear();
-        self.begun = partial;
+        self.within_line = partial;
     }
 
     /// Number of bytes in the incomplete line.
@@ -164,7 +164,7 @@ impl LineSplitter {
     /// Returns the rest after the end of the output.
     pub fn finish(&mut self, at: Timestamp) -> Vec<u8> {
         let mut out = Vec::new();
-        if self.begun || !self.rest.is_empty() {
+        if self.within_line || !self.rest.is_empty() {
             self.write_part(&mut out, at, false);
         }
         out

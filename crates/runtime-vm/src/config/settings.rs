@@ -93,7 +93,7 @@ impl Settings {
     /// Checks the additional kernel parameters: one line with printable characters. They follow the parameters of ring.
     fn cmdline(&self) -> Result<String, SettingError> {
         let words = self.kernel_cmdline.trim();
-        let refuse = |why: String| Err(setting_error("kernel_cmdline", why));
+        let refuse = |reason: String| Err(setting_error("kernel_cmdline", reason));
         if !words.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic()) {
             return refuse("only printable ASCII characters are allowed".to_owned());
         }
@@ -105,8 +105,8 @@ impl Settings {
 
     fn network(&self, config: &mut VmConfig) -> Result<(), SettingError> {
         let range = self.address_range.as_ref().map(|text| {
-            let wanted = "must be a private IPv4 network from /8 to /30, such as 10.99.0.0/16";
-            parse_range(text).ok_or_else(|| setting_error("network.address_range", format!("'{text}' {wanted}")))
+            let expected = "must be a private IPv4 network from /8 to /30, such as 10.99.0.0/16";
+            parse_range(text).ok_or_else(|| setting_error("network.address_range", format!("'{text}' {expected}")))
         });
         let (range, dns) = (range.transpose()?, self.servers()?);
         if let Some(network) = &mut config.network {
@@ -142,8 +142,8 @@ impl Settings {
             Some("none") => EngineAddress::None,
             Some(address) if is_engine_address(address) => EngineAddress::Address(address.to_owned()),
             Some(other) => {
-                let wanted = "must be 'none', unix:///path, /path, tcp://host:port or http://host:port";
-                return Err(setting_error("images.engine", format!("'{other}' {wanted}")));
+                let expected = "must be 'none', unix:///path, /path, tcp://host:port or http://host:port";
+                return Err(setting_error("images.engine", format!("'{other}' {expected}")));
             }
         };
         for registry in &self.plain_http {
@@ -179,8 +179,8 @@ fn absolute(key: &'static str, path: &Path) -> Result<PathBuf, SettingError> {
     }
 }
 
-fn setting_error(key: &'static str, why: String) -> SettingError {
-    SettingError { key, why }
+fn setting_error(key: &'static str, reason: String) -> SettingError {
+    SettingError { key, why: reason }
 }
 
 #[cfg(test)]

@@ -64,7 +64,7 @@ impl GuestConnection {
     pub(crate) async fn next_event(&mut self) -> GuestEvent {
         let Self { listener, connection } = self;
         loop {
-            let heard = async {
+            let receive = async {
                 match connection {
                     Some(connection) => connection.incoming.recv().await,
                     None => std::future::pending().await,
@@ -73,7 +73,7 @@ impl GuestConnection {
             tokio::select! {
                 // The remaining messages of a connection come before a new connection.
                 biased;
-                message = heard => {
+                message = receive => {
                     if let Some(message) = message {
                         return GuestEvent::Message(message);
                     }
@@ -114,16 +114,16 @@ impl GuestConnection {
 impl Connection {
     fn new(stream: UnixStream) -> Self {
         let (reader, writer) = stream.into_split();
-        let (heard, incoming) = mpsc::channel(INCOMING_QUEUE);
-        let (outgoing, said) = mpsc::channel(OUTGOING_QUEUE);
+        let (incoming_sender, incoming) = mpsc::channel(INCOMING_QUEUE);
+        let (outgoing, outgoing_receiver) = mpsc::channel(OUTGOING_QUEUE);
         let mut tasks = JoinSet::new();
-        tasks.spawn(read(reader, heard));
-        tasks.spawn(write(writer, said));
+        tasks.spawn(read(reader, incoming_sender));
+        tasks.spawn(write(writer, outgoing_receiver));
         Self { incoming, outgoing, tasks }
     }
 }
 
-async fn read(mut from: OwnedReadHalf, heard: mpsc::Sender<ToHost>) {
+async fn read(mut from: OwnedReadHalf, incoming_sender: mpsc::Sender<ToHost>) {
     let mut decoder = Decoder::default();
     let mut piece = vec![0; READ_SIZE];
     while let Ok(read) = from.read(&mut piece).await {
@@ -134,7 +134,7 @@ async fn read(mut from: OwnedReadHalf, heard: mpsc::Sender<ToHost>) {
         loop {
             match decoder.next() {
                 Ok(Some(message)) => {
-                    if heard.send(message).await.is_err() {
+                    if incoming_sender.send(message).await.is_err() {
                         return;
                     }
                 }
@@ -148,8 +148,8 @@ async fn read(mut from: OwnedReadHalf, heard: mpsc::Sender<ToHost>) {
     }
 }
 
-async fn write(mut to: OwnedWriteHalf, mut said: mpsc::Receiver<Vec<u8>>) {
-    while let Some(bytes) = said.recv().await {
+async fn write(mut to: OwnedWriteHalf, mut outgoing_receiver: mpsc::Receiver<Vec<u8>>) {
+    while let Some(bytes) = outgoing_receiver.recv().await {
         if to.write_all(&bytes).await.is_err() {
             return;
         }

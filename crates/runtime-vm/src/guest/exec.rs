@@ -27,14 +27,14 @@ pub(crate) struct ExecSessions {
 struct ExecChannel {
     events: mpsc::UnboundedSender<Result<ExecEvent, RuntimeError>>,
     /// Number of input bytes that the guest accepts.
-    room: Arc<Semaphore>,
+    input_credit: Arc<Semaphore>,
 }
 
 /// The session side of a command.
 pub(crate) struct OpenedExec {
     id: u32,
     events: mpsc::UnboundedReceiver<Result<ExecEvent, RuntimeError>>,
-    room: Arc<Semaphore>,
+    input_credit: Arc<Semaphore>,
 }
 
 impl OpenedExec {
@@ -50,9 +50,9 @@ impl ExecSessions {
         self.next = self.next.wrapping_add(1);
         // The channel needs no limit, because the window limits its content.
         let (sender, events) = mpsc::unbounded_channel();
-        let room = Arc::new(Semaphore::new(EXEC_WINDOW));
-        self.all.insert(id, ExecChannel { events: sender, room: Arc::clone(&room) });
-        OpenedExec { id, events, room }
+        let input_credit = Arc::new(Semaphore::new(EXEC_WINDOW));
+        self.all.insert(id, ExecChannel { events: sender, input_credit: Arc::clone(&input_credit) });
+        OpenedExec { id, events, input_credit }
     }
 
     /// Handles a message about a command. Returns false for other messages.
@@ -64,8 +64,8 @@ impl ExecSessions {
             }
             ToHost::ExecTaken { id, bytes } => {
                 if let Some(side) = self.all.get(id) {
-                    let room = EXEC_WINDOW.saturating_sub(side.room.available_permits());
-                    side.room.add_permits(room.min(*bytes as usize));
+                    let outstanding = EXEC_WINDOW.saturating_sub(side.input_credit.available_permits());
+                    side.input_credit.add_permits(outstanding.min(*bytes as usize));
                 }
             }
             ToHost::ExecExited { id, code } => {
@@ -99,7 +99,7 @@ impl ExecSessions {
 
     fn close(&mut self, id: u32) {
         if let Some(side) = self.all.remove(&id) {
-            side.room.close();
+            side.input_credit.close();
         }
     }
 }
@@ -118,21 +118,21 @@ fn exec_error(what: &str) -> RuntimeError {
 }
 
 /// Creates the session of a requested command. `asks` sends requests to its machine.
-pub(crate) fn session(opened: OpenedExec, asks: mpsc::Sender<MachineRequest>, stdin: bool, terminal: bool) -> ExecSession {
-    let OpenedExec { id, events, room } = opened;
-    let listening = EventReceiver { id, events, asks: asks.clone(), ended: false };
+pub(crate) fn session(opened: OpenedExec, requests: mpsc::Sender<MachineRequest>, stdin: bool, terminal: bool) -> ExecSession {
+    let OpenedExec { id, events, input_credit } = opened;
+    let listening = EventReceiver { id, events, requests: requests.clone(), ended: false };
     let events = stream::unfold(listening, |mut listening| async move {
         let event = listening.next().await?;
         Some((event, listening))
     });
-    ExecSession { events: events.boxed(), input: Box::new(InputSender { id, asks, room, open: stdin, terminal }) }
+    ExecSession { events: events.boxed(), input: Box::new(InputSender { id, requests, input_credit, open: stdin, terminal }) }
 }
 
 /// Receives the events of a command. Dropping it ends the command.
 struct EventReceiver {
     id: u32,
     events: mpsc::UnboundedReceiver<Result<ExecEvent, RuntimeError>>,
-    asks: mpsc::Sender<MachineRequest>,
+    requests: mpsc::Sender<MachineRequest>,
     ended: bool,
 }
 
@@ -146,7 +146,7 @@ impl EventReceiver {
             Ok(ExecEvent::Stdout(bytes) | ExecEvent::Stderr(bytes)) => {
                 let bytes = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
                 // Without a machine, no guest waits for this message.
-                let _ = self.asks.send(MachineRequest::Send(ToGuest::ExecTaken { id: self.id, bytes })).await;
+                let _ = self.requests.send(MachineRequest::Send(ToGuest::ExecTaken { id: self.id, bytes })).await;
             }
             Ok(ExecEvent::Exited(_)) | Err(_) => self.ended = true,
         }
@@ -159,11 +159,11 @@ impl Drop for EventReceiver {
         if self.ended {
             return;
         }
-        let (id, asks) = (self.id, self.asks.clone());
+        let (id, requests) = (self.id, self.requests.clone());
         // Without a runtime, the agent is exiting, and the connection ends with it.
         if let Ok(handle) = tokio::runtime::Handle::try_current() {
             handle.spawn(async move {
-                let _ = asks.send(MachineRequest::Send(ToGuest::ExecKill { id })).await;
+                let _ = requests.send(MachineRequest::Send(ToGuest::ExecKill { id })).await;
             });
         }
     }
@@ -172,15 +172,15 @@ impl Drop for EventReceiver {
 /// Sends the input of a command.
 struct InputSender {
     id: u32,
-    asks: mpsc::Sender<MachineRequest>,
-    room: Arc<Semaphore>,
+    requests: mpsc::Sender<MachineRequest>,
+    input_credit: Arc<Semaphore>,
     open: bool,
     terminal: bool,
 }
 
 impl InputSender {
     async fn send(&self, message: ToGuest) -> Result<(), RuntimeError> {
-        self.asks.send(MachineRequest::Send(message)).await.map_err(|_| exec_error("the guest is no longer supervised"))
+        self.requests.send(MachineRequest::Send(message)).await.map_err(|_| exec_error("the guest is no longer supervised"))
     }
 }
 
@@ -191,10 +191,10 @@ impl ExecInput for InputSender {
             return Err(exec_error("the input is closed, or the command was started without input"));
         }
         for piece in bytes.chunks(MAX_CHUNK) {
-            let wanted = u32::try_from(piece.len()).unwrap_or(u32::MAX);
-            let room = self.room.acquire_many(wanted).await.map_err(|_| exec_error("the command has exited"))?;
+            let length = u32::try_from(piece.len()).unwrap_or(u32::MAX);
+            let permits = self.input_credit.acquire_many(length).await.map_err(|_| exec_error("the command has exited"))?;
             // The guest acknowledges these bytes later.
-            room.forget();
+            permits.forget();
             self.send(ToGuest::ExecInput { id: self.id, bytes: piece.to_vec() }).await?;
         }
         Ok(())

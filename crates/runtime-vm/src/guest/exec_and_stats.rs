@@ -47,8 +47,8 @@ pub(crate) async fn exec(
     let deadline = Instant::now() + GUEST_TIMEOUT;
     let opened = loop {
         let (reply, answer) = oneshot::channel();
-        let asked = machine.requests.send(MachineRequest::Exec(exec_message(&request), reply)).await;
-        asked.map_err(|_| not_running(instance))?;
+        let sent = machine.requests.send(MachineRequest::Exec(exec_message(&request), reply)).await;
+        sent.map_err(|_| not_running(instance))?;
         match answer.await.map_err(|_| not_running(instance))? {
             Err(error) if error.retryable() && Instant::now() < deadline => tokio::time::sleep(RETRY_INTERVAL).await,
             answer => break answer?,

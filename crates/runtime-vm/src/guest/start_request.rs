@@ -31,7 +31,7 @@ pub(crate) fn workload_spec(
         let message = "disk images have no workload specification";
         return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
     };
-    let kept = secrets.ok_or_else(secrets_lost)?;
+    let contents = secrets.ok_or_else(secrets_lost)?;
     let argv = argv(image, &record.spec.command);
     if argv.is_empty() {
         let message = format!("image '{}' has no command: set `command` in the deployment", record.spec.image);
@@ -39,13 +39,13 @@ pub(crate) fn workload_spec(
     }
     Ok(WorkloadSpec {
         argv,
-        env: environment(image, kept.environment),
+        env: environment(image, contents.environment),
         cwd: image.working_dir.clone().unwrap_or_default(),
         user: user(record.spec.config.user, image.user.as_deref().unwrap_or_default()),
         hostname: hostname(instance, record),
         mounts: devices.mounts.clone(),
         tmpfs: Vec::new(),
-        files: kept.files.into_iter().map(file).collect(),
+        files: contents.files.into_iter().map(file).collect(),
         network: devices.network.clone(),
     })
 }

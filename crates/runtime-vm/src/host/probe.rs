@@ -42,12 +42,12 @@ impl HostProbe {
 
     pub(crate) async fn probe(&self) -> RuntimeReport {
         let report = |version, problem| RuntimeReport { kind: RuntimeKind::CloudHypervisor, version, problem };
-        let wanted = RequirementPaths::from(&*self.config);
-        let asked = async { tokio::join!(requirements::requirements(&wanted), self.version()) };
-        let Ok((all, version)) = timeout(REPORT_TIMEOUT, asked).await else {
-            let why =
+        let paths = RequirementPaths::from(&*self.config);
+        let checks = async { tokio::join!(requirements::requirements(&paths), self.version()) };
+        let Ok((all, version)) = timeout(REPORT_TIMEOUT, checks).await else {
+            let reason =
                 format!("cannot check the requirements of micro-VMs: no result within {} seconds", REPORT_TIMEOUT.as_secs());
-            return report(String::new(), Some(why));
+            return report(String::new(), Some(reason));
         };
         let missing = requirements::missing(&all);
         let note = if missing.is_empty() { String::new() } else { format!("; {missing}") };
@@ -67,21 +67,21 @@ impl HostProbe {
 
     async fn program(&self, program: &Path) -> Result<ProgramInfo, String> {
         let changed = std::fs::metadata(program).and_then(|found| found.modified()).ok();
-        let asked = (program.to_owned(), changed);
-        if let Some(found) = self.cached(&asked) {
+        let cache_key = (program.to_owned(), changed);
+        if let Some(found) = self.cached(&cache_key) {
             return Ok(found);
         }
         let version = run_program(program, "--version").await?;
         let version = version.split_whitespace().last().unwrap_or_default().trim_start_matches('v').to_owned();
         let stays = run_program(program, "--help").await?.contains("--no-shutdown");
         let found = ProgramInfo { version, supports_no_shutdown: stays };
-        *self.cache.lock().unwrap_or_else(PoisonError::into_inner) = Some((asked, found.clone()));
+        *self.cache.lock().unwrap_or_else(PoisonError::into_inner) = Some((cache_key, found.clone()));
         Ok(found)
     }
 
-    fn cached(&self, asked: &FileVersion) -> Option<ProgramInfo> {
+    fn cached(&self, cache_key: &FileVersion) -> Option<ProgramInfo> {
         let known = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-        known.as_ref().filter(|(of, _)| of == asked).map(|(_, found)| found.clone())
+        known.as_ref().filter(|(of, _)| of == cache_key).map(|(_, found)| found.clone())
     }
 }
 

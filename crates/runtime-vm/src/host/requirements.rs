@@ -84,8 +84,8 @@ pub struct Requirement {
 }
 
 impl Requirement {
-    fn new(name: &'static str, found: Result<String, String>, weight: Severity, without: &'static str, remedy: &str) -> Self {
-        Self { name, found, severity: weight, effect: without, solution: remedy.to_owned(), configured: false }
+    fn new(name: &'static str, found: Result<String, String>, severity: Severity, without: &'static str, remedy: &str) -> Self {
+        Self { name, found, severity, effect: without, solution: remedy.to_owned(), configured: false }
     }
 
     fn configured(self, configured: bool) -> Self {
@@ -105,17 +105,17 @@ impl Requirement {
 }
 
 /// Checks all requirements in the order in which users should solve them. Takes at most a few seconds, and changes nothing.
-pub async fn requirements(wanted: &RequirementPaths) -> Vec<Requirement> {
-    let asked = async { tokio::join!(vmm(&wanted.binary), virtiofsd(&wanted.shares), directories::directories(wanted)) };
-    let (binary, virtiofsd, places) = asked.await;
-    let mut all = vec![binary, kvm(&wanted.kvm), kernel::capabilities(wanted.network)];
-    if wanted.network {
+pub async fn requirements(paths: &RequirementPaths) -> Vec<Requirement> {
+    let checks = async { tokio::join!(vmm(&paths.binary), virtiofsd(&paths.shares), directories::directories(paths)) };
+    let (binary, virtiofsd, places) = checks.await;
+    let mut all = vec![binary, kvm(&paths.kvm), kernel::capabilities(paths.network)];
+    if paths.network {
         all.extend([tun(), packet_filter(), forwarding()]);
     }
     all.push(places);
-    all.push(kernel::kernel(wanted));
-    all.extend(kernel::modules(wanted));
-    all.extend([kernel::firmware(wanted), virtiofsd, mke2fs()]);
+    all.push(kernel::kernel(paths));
+    all.extend(kernel::modules(paths));
+    all.extend([kernel::firmware(paths), virtiofsd, mke2fs()]);
     all
 }
 
@@ -138,7 +138,7 @@ async fn vmm(binary: &Path) -> Requirement {
         None if binary.is_absolute() => Err(format!("program '{name}' not found or not executable")),
         None => Err(format!("'{name}' not found in $PATH")),
         Some(path) => match first_line(&path, "--version").await {
-            Err(why) => Err(why),
+            Err(reason) => Err(reason),
             Ok(text) => match vmm_version(&text) {
                 None => Err(format!("'{}' is not Cloud Hypervisor: its version is '{text}'", path.display())),
                 Some(version) => Ok(version),
@@ -216,7 +216,7 @@ fn forwarding() -> Requirement {
 async fn virtiofsd(config: &SharesConfig) -> Requirement {
     let found = match shares::find_virtiofsd(config) {
         Ok(path) => config.versions.get(&path).await.map(|version| format!("{version}, {}", path.display())),
-        Err(why) => Err(why),
+        Err(reason) => Err(reason),
     };
     let without = "micro-VMs have no volumes or bind mounts";
     let remedy = "apt install virtiofsd (Debian 13), or cargo install virtiofsd; for another path, set \
@@ -232,11 +232,11 @@ fn mke2fs() -> Requirement {
 /// Returns the first line of the output of a program.
 async fn first_line(program: &Path, argument: &str) -> Result<String, String> {
     let mut command = Command::new(program);
-    let asked = command.arg(argument).env_clear().stdin(Stdio::null()).kill_on_drop(true).output();
-    let shown = program.display();
-    match timeout(VERSION_TIMEOUT, asked).await {
-        Err(_) => Err(format!("no reply from '{shown}'")),
-        Ok(Err(error)) => Err(format!("cannot execute '{shown}': {error}")),
+    let output_future = command.arg(argument).env_clear().stdin(Stdio::null()).kill_on_drop(true).output();
+    let display_path = program.display();
+    match timeout(VERSION_TIMEOUT, output_future).await {
+        Err(_) => Err(format!("no reply from '{display_path}'")),
+        Ok(Err(error)) => Err(format!("cannot execute '{display_path}': {error}")),
         Ok(Ok(output)) => Ok(String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().trim().to_owned()),
     }
 }

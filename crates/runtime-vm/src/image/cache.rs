@@ -134,15 +134,15 @@ impl Cache {
     }
 
     /// Returns the path for the new file system in a temporary directory.
-    pub(super) fn disk_path(workshop: &Path) -> io::Result<PathBuf> {
-        let dir = workshop.join("finished");
+    pub(super) fn disk_path(work_dir: &Path) -> io::Result<PathBuf> {
+        let dir = work_dir.join("finished");
         fs::create_dir_all(&dir)?;
         Ok(dir.join(DISK))
     }
 
     /// Syncs a new file system to disk and moves it to its final path.
-    pub(super) fn publish(&self, workshop: &Path, image: &str, root: &RootImage) -> io::Result<()> {
-        let dir = workshop.join("finished");
+    pub(super) fn publish(&self, work_dir: &Path, image: &str, root: &RootImage) -> io::Result<()> {
+        let dir = work_dir.join("finished");
         File::open(dir.join(DISK))?.sync_all()?;
         let mut about = File::create_new(dir.join(CONFIG))?;
         about.write_all(&serde_json::to_vec(root)?)?;
@@ -159,7 +159,7 @@ impl Cache {
     /// images.
     pub(super) fn clean(&self, in_use: &HashSet<PathBuf>, unused: Duration) -> io::Result<usize> {
         let Ok(all) = fs::read_dir(self.images()) else { return Ok(0) };
-        let mut gone = 0;
+        let mut removed = 0;
         for dir in all {
             let dir = dir?.path();
             let used = fs::metadata(dir.join(CONFIG)).and_then(|about| about.modified());
@@ -170,7 +170,7 @@ impl Cache {
             // The directory is renamed first, so that a partly deleted image is never found.
             let away = tempfile::Builder::new().prefix("gone-").tempdir_in(self.temp_dir())?;
             fs::rename(&dir, away.path().join("image"))?;
-            gone += 1;
+            removed += 1;
         }
         for name in fs::read_dir(self.names())? {
             let path = name?.path();
@@ -178,7 +178,7 @@ impl Cache {
                 fs::remove_file(path)?;
             }
         }
-        Ok(gone)
+        Ok(removed)
     }
 }
 

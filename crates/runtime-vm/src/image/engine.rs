@@ -95,22 +95,22 @@ impl Engine {
     /// provide the image.
     pub(super) async fn find(&self, image: &str) -> Option<EngineImage> {
         let docker = self.connect()?;
-        let asking = async {
+        let request_future = async {
             let docker = docker.negotiate_version().await.ok()?;
             docker.inspect_image(image).await.ok()
         };
-        let found = timeout(REQUEST_TIMEOUT, asking).await.ok()??;
+        let found = timeout(REQUEST_TIMEOUT, request_future).await.ok()??;
         let id = found.id?;
         let digests = found.repo_digests.unwrap_or_default();
-        let told = digests.iter().find_map(|digest| Some(digest.split_once('@')?.1.to_owned()));
-        Some(EngineImage { digest: told.unwrap_or_else(|| id.clone()), id })
+        let display_digest = digests.iter().find_map(|digest| Some(digest.split_once('@')?.1.to_owned()));
+        Some(EngineImage { digest: display_digest.unwrap_or_else(|| id.clone()), id })
     }
 
     /// Saves an image to a file. Returns its configuration and the positions of its layers in the file.
     pub(super) async fn save(&self, image: &EngineImage, file: PathBuf) -> Result<(Vec<u8>, Vec<Layer>), String> {
-        let gone = || format!("no reply from the container engine at {}", self.address.as_deref().unwrap_or("no address"));
-        let docker = timeout(REQUEST_TIMEOUT, self.connect().ok_or_else(gone)?.negotiate_version()).await;
-        let docker = docker.map_err(|_| gone())?.map_err(|error| error.to_string())?;
+        let no_reply = || format!("no reply from the container engine at {}", self.address.as_deref().unwrap_or("no address"));
+        let docker = timeout(REQUEST_TIMEOUT, self.connect().ok_or_else(no_reply)?.negotiate_version()).await;
+        let docker = docker.map_err(|_| no_reply())?.map_err(|error| error.to_string())?;
         let mut stream = docker.export_image(&image.id).boxed();
         let mut written = tokio::fs::File::create_new(&file).await.map_err(|error| error.to_string())?;
         while let Some(bytes) =

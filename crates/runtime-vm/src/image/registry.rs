@@ -62,8 +62,9 @@ impl RemoteImage {
                 RegistryAuth::Basic(username.clone(), password.clone())
             }
             Some(Login { secret: LoginSecret::Token(_), server }) => {
-                let instead = "which micro-VMs do not support; log in with a user name and a password";
-                let message = format!("image '{image}': use_host_auth: the login for '{server}' is an identity token, {instead}");
+                let alternative = "which micro-VMs do not support; log in with a user name and a password";
+                let message =
+                    format!("image '{image}': use_host_auth: the login for '{server}' is an identity token, {alternative}");
                 return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message));
             }
         };
@@ -80,9 +81,9 @@ impl RemoteImage {
             ..ClientConfig::default()
         };
         let client = Client::try_from(config).map_err(|error| {
-            let told = error_chain(&error);
+            let text = error_chain(&error);
             let message = format!(
-                "image '{image}': cannot connect to registries: {told}; install the public certificate authorities \
+                "image '{image}': cannot connect to registries: {text}; install the public certificate authorities \
                  (Debian package ca-certificates)"
             );
             RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message)
@@ -92,17 +93,17 @@ impl RemoteImage {
 
     /// Fetches the manifest and the configuration for this platform. `limit` applies to the whole request.
     pub(super) async fn fetch_manifest(&self, limit: Duration) -> Result<RemoteManifest, PullError> {
-        let asking = async {
+        let request_future = async {
             self.authorize().await?;
-            let asked = self.client.pull_image_manifest_and_list_digest(&self.reference, &self.auth).await;
-            let (manifest, own, list) = asked.map_err(|error| self.registry_error(&error))?;
+            let response = self.client.pull_image_manifest_and_list_digest(&self.reference, &self.auth).await;
+            let (manifest, own, list) = response.map_err(|error| self.registry_error(&error))?;
             if manifest.config.size > MAX_CONFIG {
                 return Err(self.invalid_image("the image configuration is too large"));
             }
             let config = self.fetch_config(&manifest.config).await?;
             Ok(RemoteManifest { digest: list.unwrap_or(own), config, layers: manifest.layers })
         };
-        timeout(limit, asking).await.unwrap_or_else(|_| {
+        timeout(limit, request_future).await.unwrap_or_else(|_| {
             let message = format!("image '{}': no reply from its registry for {} seconds", self.image, limit.as_secs());
             Err(PullError {
                 error: RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message),
@@ -130,20 +131,20 @@ impl RemoteImage {
     }
 
     /// Opens a blob. If a registry rejects it after it sent the manifest, a new token is needed.
-    async fn open_blob(&self, wanted: &OciDescriptor) -> Result<SizedStream, PullError> {
-        let opened = self.client.pull_blob_stream(&self.reference, wanted).await;
+    async fn open_blob(&self, descriptor: &OciDescriptor) -> Result<SizedStream, PullError> {
+        let opened = self.client.pull_blob_stream(&self.reference, descriptor).await;
         if opened.as_ref().is_err_and(|error| classify(error) == ReplyKind::Denied) {
             self.authorize().await?;
         }
         opened.map_err(|error| self.registry_error(&error))
     }
 
-    async fn fetch_config(&self, wanted: &OciDescriptor) -> Result<Vec<u8>, PullError> {
-        let mut stream = self.open_blob(wanted).await?;
+    async fn fetch_config(&self, descriptor: &OciDescriptor) -> Result<Vec<u8>, PullError> {
+        let mut stream = self.open_blob(descriptor).await?;
         let mut bytes = Vec::new();
         while let Some(piece) = stream.next().await {
             bytes.extend_from_slice(&piece.map_err(|error| self.io_error(&error))?);
-            if bytes.len() as u64 > wanted.size.unsigned_abs() {
+            if bytes.len() as u64 > descriptor.size.unsigned_abs() {
                 return Err(self.invalid_image("the image configuration is larger than its manifest states"));
             }
         }
@@ -161,10 +162,10 @@ impl RemoteImage {
         fetched.into_iter().collect()
     }
 
-    async fn fetch_layer(&self, wanted: &OciDescriptor, path: PathBuf) -> Result<Layer, PullError> {
-        let mut stream = self.open_blob(wanted).await?;
+    async fn fetch_layer(&self, descriptor: &OciDescriptor, path: PathBuf) -> Result<Layer, PullError> {
+        let mut stream = self.open_blob(descriptor).await?;
         let mut file = File::create_new(&path).await.map_err(|error| self.io_error(&error))?;
-        let mut left = wanted.size.unsigned_abs();
+        let mut left = descriptor.size.unsigned_abs();
         while let Some(piece) = stream.next().await {
             let piece = piece.map_err(|error| self.io_error(&error))?;
             left = left
@@ -181,8 +182,8 @@ impl RemoteImage {
         PullError { error: RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message), by_registry: false }
     }
 
-    fn invalid_image(&self, why: &str) -> PullError {
-        let message = format!("image '{}': {why}", self.image);
+    fn invalid_image(&self, reason: &str) -> PullError {
+        let message = format!("image '{}': {reason}", self.image);
         PullError { error: RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message), by_registry: true }
     }
 
@@ -209,9 +210,9 @@ impl RemoteImage {
 fn error_chain(error: &dyn std::error::Error) -> String {
     let (mut text, mut cause) = (error.to_string(), error.source());
     while let Some(next) = cause {
-        let told = next.to_string();
-        if !text.contains(&told) {
-            text = format!("{text}: {told}");
+        let message = next.to_string();
+        if !text.contains(&message) {
+            text = format!("{text}: {message}");
         }
         cause = next.source();
     }
@@ -248,7 +249,7 @@ fn classify(error: &OciDistributionError) -> ReplyKind {
         }
         OciDistributionError::RegistryError { envelope, .. } => {
             let codes: Vec<&OciErrorCode> = envelope.errors.iter().map(|error| &error.code).collect();
-            let has = |wanted: &[OciErrorCode]| codes.iter().any(|code| wanted.contains(code));
+            let has = |expected: &[OciErrorCode]| codes.iter().any(|code| expected.contains(code));
             if has(&[OciErrorCode::ManifestUnknown, OciErrorCode::NameUnknown, OciErrorCode::NameInvalid, OciErrorCode::NotFound])
             {
                 ReplyKind::NotFound

@@ -220,15 +220,15 @@ impl Unpacker {
     fn dir(&self, path: &Path, make: bool) -> io::Result<OwnedFd> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
-        let wanted = if path.as_os_str().is_empty() { Path::new(".") } else { path };
-        match openat2(&self.root, wanted, flags, Mode::empty(), resolve) {
+        let target = if path.as_os_str().is_empty() { Path::new(".") } else { path };
+        match openat2(&self.root, target, flags, Mode::empty(), resolve) {
             Err(Errno::NOENT) if make => {
                 let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
                 let above = self.dir(path.parent().unwrap_or(Path::new("")), true)?;
                 let mode = Mode::from_raw_mode(0o755);
                 mkdirat(&above, name, mode)?;
                 chmodat(&above, name, mode, AtFlags::empty())?;
-                Ok(openat2(&self.root, wanted, flags, Mode::empty(), resolve)?)
+                Ok(openat2(&self.root, target, flags, Mode::empty(), resolve)?)
             }
             other => Ok(other?),
         }

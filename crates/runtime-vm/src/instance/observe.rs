@@ -47,6 +47,6 @@ pub(crate) fn observe(dir: &InstanceDir) -> io::Result<InstanceState> {
     if record::read::<StartRecord>(&dir.starting())?.is_some() {
         return Ok(InstanceState::Starting);
     }
-    let made = record::read::<InstanceRecord>(&dir.record())?.is_some();
-    Ok(if made { InstanceState::Created } else { InstanceState::Absent })
+    let has_record = record::read::<InstanceRecord>(&dir.record())?.is_some();
+    Ok(if has_record { InstanceState::Created } else { InstanceState::Absent })
 }

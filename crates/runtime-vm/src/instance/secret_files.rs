@@ -36,12 +36,12 @@ impl From<StoredFile> for MountedFile {
 
 impl SecretContents {
     pub(crate) fn of(workload: &Workload) -> Self {
-        let kept = |file: &MountedFile| StoredFile {
+        let to_stored = |file: &MountedFile| StoredFile {
             destination: file.destination.clone(),
             content: Content(file.content.to_vec()),
             secret: file.secret,
         };
-        let files = workload.files.iter().map(kept).collect();
+        let files = workload.files.iter().map(to_stored).collect();
         Self { environment: workload.environment.clone(), files }
     }
 }

@@ -119,15 +119,15 @@ impl Adopter {
             return self.starter.record_exit(instance, lost(UnknownExit::HostRestarted), None).await;
         }
         let Some(vmm) = vmm else {
-            let why = "the record of its VMM is missing".to_owned();
-            return self.starter.record_exit(instance, lost(UnknownExit::VmLost), Some(why)).await;
+            let cause = "the record of its VMM is missing".to_owned();
+            return self.starter.record_exit(instance, lost(UnknownExit::VmLost), Some(cause)).await;
         };
         self.starter.resources.memory.adopt(instance, record.memory);
         self.starter.resources.devices.reattach(instance).await;
         if vmm.process.alive() {
             self.starter.start_log_trimmer(instance, vmm.process).await;
         }
-        let book = self.starter.open_log(instance, &record.boot).await?;
+        let log_file = self.starter.open_log(instance, &record.boot).await?;
         let image = starting.guest.is_some();
         let started = match started {
             None if !image => match self.confirm_boot(instance, &vmm, &starting).await? {
@@ -136,7 +136,7 @@ impl Adopter {
             },
             started => started,
         };
-        let machine = self.machines.create(instance, (record, vmm), (Some(starting), started), book)?;
+        let machine = self.machines.create(instance, (record, vmm), (Some(starting), started), log_file)?;
         self.machines.supervise(instance, machine);
         Ok(())
     }
@@ -166,8 +166,8 @@ impl Adopter {
 
     /// Takes an instance over in the background, unless this is already in progress.
     pub(crate) fn adopt_in_background(self: &Arc<Self>, instance: InstanceId) {
-        let begun = self.adopting.lock().unwrap_or_else(PoisonError::into_inner).insert(instance);
-        if !begun {
+        let inserted = self.adopting.lock().unwrap_or_else(PoisonError::into_inner).insert(instance);
+        if !inserted {
             return;
         }
         let adopter = Arc::clone(self);

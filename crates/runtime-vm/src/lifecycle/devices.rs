@@ -72,17 +72,17 @@ impl DeviceManager {
         instance: InstanceId,
         record: &InstanceRecord,
     ) -> Result<(GuestDevices, Devices), RuntimeError> {
-        let (mut wiring, mut devices) = (GuestDevices::default(), Devices::default());
+        let (mut guest_devices, mut devices) = (GuestDevices::default(), Devices::default());
         let dir = self.instances.dir(instance);
         let served = shares::start(&self.shares, share_dirs(&dir), instance, (&record.spec, &record.volume_ids)).await?;
-        wiring.mounts = served.iter().map(Into::into).collect();
+        guest_devices.mounts = served.iter().map(Into::into).collect();
         devices.shares = served.into_iter().map(|share| (share.tag, share.socket)).collect();
         let attached = self.attach_network(instance, record).await?;
         if let Some(attached) = &attached {
             devices.nets.push((attached.tap.clone(), attached.mac.clone()));
-            wiring.address = Some(attached.guest.addr().to_string());
-            wiring.network = Some(guest_network(attached));
-            wiring.tap = Some(attached.tap.clone());
+            guest_devices.address = Some(attached.guest.addr().to_string());
+            guest_devices.network = Some(guest_network(attached));
+            guest_devices.tap = Some(attached.tap.clone());
         }
         match &record.boot {
             BootSource::Image(image) => {
@@ -91,10 +91,10 @@ impl DeviceManager {
             }
             BootSource::Disk(_) => {
                 devices.disks.push((dir.disk(), false));
-                devices.disks.push((self.write_config_disk(instance, record, &wiring, attached).await?, true));
+                devices.disks.push((self.write_config_disk(instance, record, &guest_devices, attached).await?, true));
             }
         }
-        Ok((wiring, devices))
+        Ok((guest_devices, devices))
     }
 
     async fn attach_network(
@@ -114,14 +114,17 @@ impl DeviceManager {
         &self,
         instance: InstanceId,
         record: &InstanceRecord,
-        wiring: &GuestDevices,
+        guest_devices: &GuestDevices,
         network: Option<NetworkAttachment>,
     ) -> Result<PathBuf, RuntimeError> {
         let instances = Arc::clone(&self.instances);
-        let kept = blocking(move || Ok(instances.secret_files.get(instance))).await?.ok_or_else(start_request::secrets_lost)?;
-        let files = kept.files.into_iter().map(Into::into).collect();
-        let (hostname, mounts) = (start_request::hostname(instance, record), wiring.mounts.clone());
-        self.config_disks.write(GuestConfig { instance, hostname, environment: kept.environment, files, mounts, network }).await
+        let contents =
+            blocking(move || Ok(instances.secret_files.get(instance))).await?.ok_or_else(start_request::secrets_lost)?;
+        let files = contents.files.into_iter().map(Into::into).collect();
+        let (hostname, mounts) = (start_request::hostname(instance, record), guest_devices.mounts.clone());
+        self.config_disks
+            .write(GuestConfig { instance, hostname, environment: contents.environment, files, mounts, network })
+            .await
     }
 
     /// Restores the network of a running guest after a restart of the agent. Errors are only logged, because the guest continues.

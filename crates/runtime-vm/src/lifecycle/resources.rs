@@ -37,8 +37,8 @@ impl VmResources {
     /// reserved.
     pub(crate) async fn remove_vm(&self, instance: InstanceId) -> Result<(), RuntimeError> {
         let dir = self.instances.dir(instance);
-        let (looked, found) = (dir.clone(), dir.clone());
-        let vmm = blocking(move || record::read::<VmmRecord>(&looked.vmm())).await?;
+        let (observed_dir, found) = (dir.clone(), dir.clone());
+        let vmm = blocking(move || record::read::<VmmRecord>(&observed_dir.vmm())).await?;
         if let Some(vmm) = vmm.filter(|vmm| vmm.boot == proc::boot_id())
             && !vmm::terminate(vmm.process, &self.api(instance)).await
         {

@@ -76,20 +76,26 @@ impl Starter {
         let refuse = |message: String| start_error(instance, StartFailure::Create, &message);
         let program = self.config.program().ok_or_else(|| refuse(no_program(&self.config)))?;
         let dir = self.instances.dir(instance);
-        let made = dir.clone();
+        let new_dir = dir.clone();
         blocking(move || {
             // An earlier start may have been cancelled.
-            remove_file(&made.killed())?;
-            make_dir(made.sockets())
+            remove_file(&new_dir.killed())?;
+            make_dir(new_dir.sockets())
         })
         .await?;
-        let (wiring, devices) = self.resources.devices.attach(instance, &record).await?;
+        let (guest_devices, devices) = self.resources.devices.attach(instance, &record).await?;
         let payload = machine_config::payload(&self.config, &record.boot, &devices).map_err(refuse)?;
-        let afterwards = self.exit_behaviour(&record, &program).await;
-        let process = vmm::start(&self.config, &program, &dir, afterwards)
+        let exit_behaviour = self.exit_behaviour(&record, &program).await;
+        let process = vmm::start(&self.config, &program, &dir, exit_behaviour)
             .map_err(|error| refuse(format!("cannot execute '{}': {error}", program.display())))?;
         self.start_log_trimmer(instance, process).await;
-        let vmm = VmmRecord { boot: proc::boot_id(), process, at: ring_runtime::now(), afterwards, wiring };
+        let vmm = VmmRecord {
+            boot: proc::boot_id(),
+            process,
+            at: ring_runtime::now(),
+            afterwards: exit_behaviour,
+            wiring: guest_devices,
+        };
         let (path, written) = (dir.vmm(), vmm.clone());
         blocking(move || record::write(&path, &written)).await?;
         let api = self.resources.api(instance);
@@ -99,16 +105,16 @@ impl Starter {
             () = proc::wait_exit(process) => return Err(refuse(format!("the VMM exited during its start{}", vmm::log_tail(&dir)))),
         }
         api.create(&machine_config::vm_config(payload, &record, &devices, &dir)).await.map_err(failed)?;
-        let book = self.open_log(instance, &record.boot).await?;
+        let log_file = self.open_log(instance, &record.boot).await?;
         match &record.boot {
             BootSource::Image(_) => {
                 // The machine must listen before the guest can connect.
-                let machine = self.machines.create(instance, (record, vmm), (None, None), book)?;
+                let machine = self.machines.create(instance, (record, vmm), (None, None), log_file)?;
                 api.boot().await.map_err(failed)?;
                 self.machines.supervise(instance, machine);
                 Ok(())
             }
-            BootSource::Disk(_) => self.boot_disk(instance, (record, vmm), book, &api).await,
+            BootSource::Disk(_) => self.boot_disk(instance, (record, vmm), log_file, &api).await,
         }
     }
 
@@ -124,8 +130,8 @@ impl Starter {
     async fn boot_disk(
         &self,
         instance: InstanceId,
-        made: (InstanceRecord, VmmRecord),
-        book: LogFile,
+        records: (InstanceRecord, VmmRecord),
+        log_file: LogFile,
         api: &VmmApi,
     ) -> Result<(), RuntimeError> {
         let dir = self.instances.dir(instance);
@@ -134,9 +140,9 @@ impl Starter {
         if !blocking(move || record::write_new(&path, &written)).await? {
             return Ok(());
         }
-        let started = self.boot_once(instance, &made.1, &starting, api).await?;
+        let started = self.boot_once(instance, &records.1, &starting, api).await?;
         if started.is_some() {
-            let machine = self.machines.create(instance, made, (Some(starting), started), book)?;
+            let machine = self.machines.create(instance, records, (Some(starting), started), log_file)?;
             self.machines.supervise(instance, machine);
         }
         Ok(())
@@ -210,8 +216,8 @@ pub(crate) fn start_error(instance: InstanceId, cause: StartFailure, message: &s
 }
 
 /// A rejected request would fail again. After a timeout, a retry can succeed.
-fn api_error(instance: InstanceId, error: &VmmApiError, said: &str) -> RuntimeError {
-    let message = format!("instance {instance}: {error}{said}");
+fn api_error(instance: InstanceId, error: &VmmApiError, detail: &str) -> RuntimeError {
+    let message = format!("instance {instance}: {error}{detail}");
     match error {
         VmmApiError::Refused { .. } | VmmApiError::InvalidReply { .. } => {
             RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Create), message)

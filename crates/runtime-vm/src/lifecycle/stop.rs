@@ -34,13 +34,13 @@ pub(crate) async fn stop(
     (dir, api): (&InstanceDir, &VmmApi),
     grace: Span,
 ) -> Result<(), RuntimeError> {
-    let begun = machine.stage.borrow().clone();
-    if matches!(begun, Stage::Starting) {
+    let current_stage = machine.stage.borrow().clone();
+    if matches!(current_stage, Stage::Starting) {
         // A signal during the start would be lost.
         let _ = timeout(START_TIMEOUT, machine.wait_stage(Stage::is_start_confirmed)).await;
     }
     // Without a workload, the guest cannot be stopped gracefully.
-    if !matches!(begun, Stage::Booting) && !machine.stage.borrow().is_over() {
+    if !matches!(current_stage, Stage::Booting) && !machine.stage.borrow().is_over() {
         stop_gracefully(machine, (dir, api), grace.duration()).await?;
     }
     if !machine.stage.borrow().is_over() {
@@ -66,11 +66,11 @@ async fn stop_gracefully(
         let _ = timeout(grace, machine.wait_stage(Stage::is_over)).await;
         return Ok(());
     }
-    let polite = MachineRequest::Send(ToGuest::Stop { signal: start_request::stop_signal(&record) });
-    for (ask, patience) in [(polite, grace), (MachineRequest::Send(ToGuest::Kill), KILL_TIMEOUT)] {
+    let stop_request = MachineRequest::Send(ToGuest::Stop { signal: start_request::stop_signal(&record) });
+    for (request, time_limit) in [(stop_request, grace), (MachineRequest::Send(ToGuest::Kill), KILL_TIMEOUT)] {
         // If the machine is missing, it has ended.
-        let _ = machine.requests.send(ask).await;
-        if timeout(patience, machine.wait_stage(Stage::is_over)).await.is_ok() {
+        let _ = machine.requests.send(request).await;
+        if timeout(time_limit, machine.wait_stage(Stage::is_over)).await.is_ok() {
             break;
         }
     }

@@ -81,11 +81,11 @@ pub(crate) fn tail(path: &Path) -> Option<String> {
     let text = String::from_utf8_lossy(&bytes);
     let printable = |c: char| if c.is_control() && c != '\n' { ' ' } else { c };
     let lines: Vec<String> = text.lines().map(|line| line.trim_end().replace(|c| printable(c) != c, " ")).collect();
-    let gave_up = |line: &String| line.contains(PANIC) && !line.contains(PANIC_END);
-    let end = lines.iter().rposition(gave_up).map_or(lines.len(), |line| line + 1);
+    let is_panic = |line: &String| line.contains(PANIC) && !line.contains(PANIC_END);
+    let end = lines.iter().rposition(is_panic).map_or(lines.len(), |line| line + 1);
     let last: Vec<_> = lines[..end].iter().rev().filter(|line| !line.is_empty()).take(TAIL_LINES).cloned().collect();
-    let told = last.into_iter().rev().collect::<Vec<_>>().join(" | ");
-    (!told.is_empty()).then_some(told)
+    let message = last.into_iter().rev().collect::<Vec<_>>().join(" | ");
+    (!message.is_empty()).then_some(message)
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ impl Journal {
     /// Opens or creates a log, and continues at its end.
     pub(crate) fn open(dir: &Path, ends: LineEnding) -> io::Result<Self> {
         let writer = MarkedLog::open(dir)?;
-        let LogOffsets { stdout, stderr } = writer.marks();
+        let LogOffsets { stdout, stderr } = writer.offsets();
         Ok(Self {
             writer,
             stdout: Stream::new(LogSource::Stdout, ends, stdout),
@@ -108,8 +108,8 @@ impl Journal {
 
     /// Returns the offset before which all output is in the log.
     pub(crate) fn written(&self) -> u64 {
-        let marks = self.marks();
-        marks.stdout.min(marks.stderr)
+        let offsets = self.offsets();
+        offsets.stdout.min(offsets.stderr)
     }
 
     fn flush_long_lines(&mut self, now: Timestamp) {
@@ -123,14 +123,14 @@ impl Journal {
         self.write(now, &text);
     }
 
-    fn marks(&self) -> LogOffsets {
+    fn offsets(&self) -> LogOffsets {
         let of = |stream: &Stream| stream.pending_start.unwrap_or(self.next).max(stream.logged);
         LogOffsets { stdout: of(&self.stdout), stderr: of(&self.stderr) }
     }
 
     fn write(&mut self, now: Timestamp, text: &[u8]) {
-        let marks = self.marks();
-        self.writer.write(now, text, marks);
+        let offsets = self.offsets();
+        self.writer.write(now, text, offsets);
     }
 
     fn stream(&mut self, source: LogSource) -> &mut Stream {

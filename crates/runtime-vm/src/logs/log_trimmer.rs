@@ -37,8 +37,8 @@ pub(crate) fn ensure(command: &[OsString], dir: &InstanceDir, vmm: ProcessId) ->
     let Some((program, first)) = command.split_first() else { return Ok(()) };
     let (run, of) = (dir.run(), format_process(vmm));
     // Log trimmers of earlier VMMs are about to exit.
-    let of_this = proc::with_argument(&of);
-    if proc::with_argument(run.as_os_str()).iter().any(|keeper| of_this.contains(keeper)) {
+    let instance_pids = proc::with_argument(&of);
+    if proc::with_argument(run.as_os_str()).iter().any(|trimmer| instance_pids.contains(trimmer)) {
         return Ok(());
     }
     let mut command = Command::new(program);
@@ -70,28 +70,28 @@ fn parse_process(argument: &OsStr) -> Option<ProcessId> {
 async fn trim_until_exit(run: &Path, vmm: ProcessId) {
     let notice = DirWatch::new([run]);
     let files = [InstanceDir::console_in(run), InstanceDir::vmm_log_in(run), InstanceDir::events_in(run)];
-    let gone = proc::wait_exit(vmm);
-    tokio::pin!(gone);
+    let exited = proc::wait_exit(vmm);
+    tokio::pin!(exited);
     loop {
         for file in &files {
             // The next check retries after errors, such as a missing file.
             let _ = trim(file, RETAINED_BYTES);
         }
-        let looked = async {
+        let changed = async {
             tokio::time::sleep(CHECK_INTERVAL).await;
             notice.changed().await;
         };
         tokio::select! {
-            () = looked => {}
-            () = &mut gone => return,
+            () = changed => {}
+            () = &mut exited => return,
         }
     }
 }
 
 /// Frees all complete blocks before the last `kept` bytes.
-fn trim(path: &Path, kept: u64) -> io::Result<()> {
+fn trim(path: &Path, keep_bytes: u64) -> io::Result<()> {
     let file = File::options().write(true).open(path)?;
-    let until = file.metadata()?.len().saturating_sub(kept) / HOLE_SIZE * HOLE_SIZE;
+    let until = file.metadata()?.len().saturating_sub(keep_bytes) / HOLE_SIZE * HOLE_SIZE;
     if until == 0 {
         return Ok(());
     }

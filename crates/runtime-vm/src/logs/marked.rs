@@ -10,7 +10,7 @@ use ring_types::Timestamp;
 /// A log with its last mark.
 pub(crate) struct MarkedLog {
     log: LogWriter,
-    marks: LogOffsets,
+    offsets: LogOffsets,
 }
 
 /// Offset up to which the log contains each output.
@@ -23,41 +23,41 @@ pub(crate) struct LogOffsets {
 impl MarkedLog {
     pub(crate) fn open(dir: &Path) -> io::Result<Self> {
         let numbers = numbers(dir);
-        let (marks, whole) = marks(dir, &numbers)?;
+        let (offsets, whole) = read_offsets(dir, &numbers)?;
         if let (Some(newest), Some(whole)) = (numbers.last(), whole) {
             // An interrupted write can leave bytes after the last mark. The guest sends this output again.
             OpenOptions::new().write(true).open(path(dir, *newest))?.set_len(whole)?;
         }
-        Ok(Self { log: LogWriter::open(dir)?, marks })
+        Ok(Self { log: LogWriter::open(dir)?, offsets })
     }
 
-    pub(crate) fn marks(&self) -> LogOffsets {
-        self.marks
+    pub(crate) fn offsets(&self) -> LogOffsets {
+        self.offsets
     }
 
     /// Writes complete lines and their mark.
-    pub(crate) fn write(&mut self, at: Timestamp, lines: &[u8], marks: LogOffsets) {
-        self.marks = marks;
-        let mark = format!("{} m {} {}\n", at.0, marks.stdout, marks.stderr);
+    pub(crate) fn write(&mut self, at: Timestamp, lines: &[u8], offsets: LogOffsets) {
+        self.offsets = offsets;
+        let mark = format!("{} m {} {}\n", at.0, offsets.stdout, offsets.stderr);
         self.log.write_marked(at, lines, mark.as_bytes());
     }
 }
 
 /// Returns the last mark, and the offset after the last complete write in the newest file. This offset is None if the file has no
 /// mark.
-fn marks(dir: &Path, numbers: &[u64]) -> io::Result<(LogOffsets, Option<u64>)> {
+fn read_offsets(dir: &Path, numbers: &[u64]) -> io::Result<(LogOffsets, Option<u64>)> {
     for number in numbers.iter().rev() {
         let text = fs::read(path(dir, *number))?;
         let mut end = 0;
         let mut last = None;
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             end += line.len() as u64;
-            if let Some(marks) = line.strip_suffix(b"\n").and_then(parse_mark) {
-                last = Some((marks, end));
+            if let Some(offsets) = line.strip_suffix(b"\n").and_then(parse_mark) {
+                last = Some((offsets, end));
             }
         }
-        if let Some((marks, end)) = last {
-            return Ok((marks, (Some(number) == numbers.last()).then_some(end)));
+        if let Some((offsets, end)) = last {
+            return Ok((offsets, (Some(number) == numbers.last()).then_some(end)));
         }
     }
     // Without a mark, the guest sends all output again.
@@ -88,7 +88,7 @@ mod tests {
         let mut file = OpenOptions::new().append(true).open(path(dir.path(), 1)).unwrap();
         file.write_all(b"7 e cut off in the mid").unwrap();
         let mut writer = MarkedLog::open(dir.path()).unwrap();
-        assert_eq!(writer.marks(), first);
+        assert_eq!(writer.offsets(), first);
         writer.write(AT, b"7 e again\n", LogOffsets { stderr: 6, ..first });
         let text = fs::read_to_string(path(dir.path(), 1)).unwrap();
         assert_eq!(text, "7 o hello\n7 m 6 0\n7 e again\n7 m 6 6\n");
@@ -99,7 +99,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(path(dir.path(), 3), "7 o a\n7 m 2 0\n").unwrap();
         fs::write(path(dir.path(), 4), "").unwrap();
-        assert_eq!(MarkedLog::open(dir.path()).unwrap().marks(), LogOffsets { stdout: 2, stderr: 0 });
+        assert_eq!(MarkedLog::open(dir.path()).unwrap().offsets(), LogOffsets { stdout: 2, stderr: 0 });
         assert_eq!(fs::read_to_string(path(dir.path(), 3)).unwrap(), "7 o a\n7 m 2 0\n");
     }
 }

@@ -14,17 +14,17 @@ use crate::instance::record::{self, StartRecord, StartedRecord};
 use ring_runtime_host::proc;
 
 impl Machine {
-    pub(super) async fn handle_event(&mut self, heard: GuestEvent) -> Option<MachineEnd> {
-        match heard {
+    pub(super) async fn handle_event(&mut self, event: GuestEvent) -> Option<MachineEnd> {
+        match event {
             GuestEvent::Connected | GuestEvent::Disconnected => {
-                self.greeted = false;
+                self.hello_received = false;
                 self.execs.connection_lost();
                 self.stats_requests.clear();
                 None
             }
             GuestEvent::Message(ToHost::Hello(hello)) => self.handle_hello(hello).await,
             // The first message must be `Hello`.
-            GuestEvent::Message(_) if !self.greeted => {
+            GuestEvent::Message(_) if !self.hello_received => {
                 self.disconnect("it sent a message before Hello");
                 None
             }
@@ -40,13 +40,13 @@ impl Machine {
             ToHost::Started { at, .. } => self.record_started(at).await,
             ToHost::Output { source, offset, bytes } => {
                 let source = if source == Source::Stdout { LogSource::Stdout } else { LogSource::Stderr };
-                let offset = self.book.append(Self::now(), source, offset, bytes).await;
+                let offset = self.log_file.append(Self::now(), source, offset, bytes).await;
                 self.send(&ToGuest::OutputAck { offset });
             }
             ToHost::Heartbeat(measured) => {
-                for asked in self.stats_requests.drain(..) {
+                for reply in self.stats_requests.drain(..) {
                     // The requester may have stopped waiting.
-                    let _ = asked.send(measured);
+                    let _ = reply.send(measured);
                 }
             }
             ToHost::Ended(end) => return Some(MachineEnd::Exited(end)),
@@ -83,8 +83,8 @@ impl Machine {
         if self.starting.is_none() {
             self.record_start(hello.boot).await?;
         }
-        self.greeted = true;
-        self.send(&ToGuest::Welcome(Welcome { version: VERSION, offset: self.book.written() }));
+        self.hello_received = true;
+        self.send(&ToGuest::Welcome(Welcome { version: VERSION, offset: self.log_file.written() }));
         if let Some(start) = start {
             self.send(&ToGuest::Start(Box::new(start)));
         }
@@ -132,9 +132,9 @@ impl Machine {
     /// Converts a time of the guest clock, limited to the time between the start request and now.
     pub(super) fn clamp_time(&self, at: u64) -> Timestamp {
         let now = ring_runtime::now();
-        let begun = self.started.as_ref().map(|started| started.at);
-        let begun = begun.or_else(|| self.starting.as_ref().map(|starting| starting.at)).unwrap_or(now).min(now);
-        Timestamp(i64::try_from(at).unwrap_or(i64::MAX)).clamp(begun, now)
+        let started_at = self.started.as_ref().map(|started| started.at);
+        let started_at = started_at.or_else(|| self.starting.as_ref().map(|starting| starting.at)).unwrap_or(now).min(now);
+        Timestamp(i64::try_from(at).unwrap_or(i64::MAX)).clamp(started_at, now)
     }
 
     pub(super) fn send(&mut self, message: &ToGuest) {
@@ -143,8 +143,8 @@ impl Machine {
         }
     }
 
-    fn disconnect(&mut self, why: &str) {
-        tracing::warn!(instance = %self.instance, "disconnecting the guest: {why}");
+    fn disconnect(&mut self, reason: &str) {
+        tracing::warn!(instance = %self.instance, "disconnecting the guest: {reason}");
         if let Some(link) = &mut self.link {
             link.disconnect();
         }

@@ -47,11 +47,11 @@ impl Machines {
     pub(crate) fn create(
         self: &Arc<Self>,
         instance: InstanceId,
-        made: (InstanceRecord, VmmRecord),
-        begun: (Option<StartRecord>, Option<StartedRecord>),
-        book: LogFile,
+        records: (InstanceRecord, VmmRecord),
+        start_records: (Option<StartRecord>, Option<StartedRecord>),
+        log_file: LogFile,
     ) -> Result<(Machine, MachineHandle), RuntimeError> {
-        Machine::new(self, instance, made, begun, book).map_err(|error| {
+        Machine::new(self, instance, records, start_records, log_file).map_err(|error| {
             let message = format!("cannot listen for the guest of instance {instance}: {error}");
             RuntimeError::new(RuntimeErrorKind::Other, message)
         })

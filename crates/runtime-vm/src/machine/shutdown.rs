@@ -28,7 +28,7 @@ impl Machine {
         let ending = self.read_final_status(ending).await;
         self.execs.connection_lost();
         let refused = match ending {
-            MachineEnd::NeverStarted(why) => Some(self.start_error(StartFailure::Create, &why)),
+            MachineEnd::NeverStarted(reason) => Some(self.start_error(StartFailure::Create, &reason)),
             MachineEnd::Killed if self.starting.is_none() => {
                 Some(self.start_error(StartFailure::Cancelled, "stopped before the workload was sent to the guest"))
             }
@@ -68,15 +68,15 @@ impl Machine {
         let deadline = Instant::now() + FINAL_READ_TIMEOUT;
         while self.link.as_ref().is_some_and(crate::guest::connection::GuestConnection::is_connected) {
             let Some(link) = self.link.as_mut() else { break };
-            let Ok(heard) = timeout_at(deadline, link.next_event()).await else { break };
+            let Ok(event) = timeout_at(deadline, link.next_event()).await else { break };
             // After a reset, the guest does not know the earlier exit status.
-            if matches!(heard, GuestEvent::Connected | GuestEvent::Message(ToHost::Hello(_))) {
+            if matches!(event, GuestEvent::Connected | GuestEvent::Message(ToHost::Hello(_))) {
                 break;
             }
-            if let Some(told @ (MachineEnd::Exited(_) | MachineEnd::StartFailed(..) | MachineEnd::CommandFailed(..))) =
-                self.handle_event(heard).await
+            if let Some(reported @ (MachineEnd::Exited(_) | MachineEnd::StartFailed(..) | MachineEnd::CommandFailed(..))) =
+                self.handle_event(event).await
             {
-                return told;
+                return reported;
             }
         }
         ending
@@ -84,18 +84,18 @@ impl Machine {
 
     /// Stores the exit status, and then reports it, first to the guest.
     async fn record_exit(&mut self, ending: MachineEnd) {
-        self.book.finish(Self::now()).await;
+        self.log_file.finish(Self::now()).await;
         let killed = self.was_killed().await;
-        let told = matches!(ending, MachineEnd::Exited(_) | MachineEnd::StartFailed(..) | MachineEnd::CommandFailed(..));
+        let is_reported = matches!(ending, MachineEnd::Exited(_) | MachineEnd::StartFailed(..) | MachineEnd::CommandFailed(..));
         let (outcome, at, detail) = Self::outcome(ending, killed);
         if let Some(detail) = &detail {
-            self.book.add_note(Self::now(), detail.clone()).await;
+            self.log_file.add_note(Self::now(), detail.clone()).await;
         }
         let started_at = self.started.as_ref().map(|started| started.at);
         let finished_at = at.map_or_else(ring_runtime::now, |at| self.clamp_time(at));
         self.persist(self.dir.exit(), ExitRecord { outcome, started_at, finished_at, detail }).await;
         self.set_stage(Stage::Ended);
-        if told {
+        if is_reported {
             self.send(&ToGuest::ExitAck);
             // If the guest does not power off, the next step kills it.
             let _ = timeout(POWER_OFF_TIMEOUT, proc::wait_exit(self.vmm.process)).await;
@@ -128,8 +128,8 @@ impl Machine {
             MachineEnd::Killed => (killed_by_us, None, None),
             MachineEnd::PoweredOff | MachineEnd::Lost(_) if killed => (killed_by_us, None, None),
             MachineEnd::PoweredOff => (ExitOutcome::Code(0), None, None),
-            MachineEnd::Lost(why) | MachineEnd::NeverStarted(why) => {
-                (lost, None, Some(format!("the micro-VM was lost: {why}; the exit status of the workload is unknown")))
+            MachineEnd::Lost(reason) | MachineEnd::NeverStarted(reason) => {
+                (lost, None, Some(format!("the micro-VM was lost: {reason}; the exit status of the workload is unknown")))
             }
         }
     }

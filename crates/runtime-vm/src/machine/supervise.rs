@@ -47,39 +47,39 @@ impl Machine {
         let mut served: FuturesUnordered<_> = self.share_daemons().await.into_iter().map(ShareDaemon::wait_exit).collect();
         let deadline = Instant::now() + self.machines.guest_timeout;
         // Earlier writes cause no notification, so the files are read first.
-        let mut happened = MachineEvent::FilesChanged;
+        let mut event = MachineEvent::FilesChanged;
         loop {
-            let ending = match happened {
-                MachineEvent::Guest(heard) => self.handle_event(heard).await,
-                MachineEvent::Request(ask) => self.handle_request(ask),
+            let ending = match event {
+                MachineEvent::Guest(guest_event) => self.handle_event(guest_event).await,
+                MachineEvent::Request(request) => self.handle_request(request),
                 MachineEvent::FilesChanged => self.read_vmm_files().await,
                 MachineEvent::VmmExited => Some(self.handle_vmm_exit().await),
-                MachineEvent::ShareExited(told) => Some(self.handle_share_exit(&told).await),
+                MachineEvent::ShareExited(message) => Some(self.handle_share_exit(&message).await),
                 MachineEvent::GuestTimeout => self.handle_timeout().await,
             };
             if let Some(ending) = ending {
                 return ending;
             }
             let waits = self.is_image() && !self.stage.borrow().is_start_confirmed();
-            happened = tokio::select! {
-                heard = next_event(self.link.as_mut()) => MachineEvent::Guest(heard),
-                Some(ask) = self.requests.recv() => MachineEvent::Request(ask),
+            event = tokio::select! {
+                guest_event = next_event(self.link.as_mut()) => MachineEvent::Guest(guest_event),
+                Some(request) = self.requests.recv() => MachineEvent::Request(request),
                 () = notice.changed() => MachineEvent::FilesChanged,
                 () = &mut vmm => MachineEvent::VmmExited,
-                Some(told) = served.next() => MachineEvent::ShareExited(told),
+                Some(message) = served.next() => MachineEvent::ShareExited(message),
                 () = tokio::time::sleep_until(deadline), if waits => MachineEvent::GuestTimeout,
             };
         }
     }
 
-    fn handle_request(&mut self, ask: MachineRequest) -> Option<MachineEnd> {
-        match (ask, self.link.as_mut()) {
+    fn handle_request(&mut self, request: MachineRequest) -> Option<MachineEnd> {
+        match (request, self.link.as_mut()) {
             (MachineRequest::Kill, _) => return Some(MachineEnd::Killed),
-            (MachineRequest::Send(message @ (ToGuest::Stop { .. } | ToGuest::Kill)), Some(_)) if !self.greeted => {
+            (MachineRequest::Send(message @ (ToGuest::Stop { .. } | ToGuest::Kill)), Some(_)) if !self.hello_received => {
                 self.pending_signal = Some(message);
             }
             (MachineRequest::Send(message), Some(link)) => link.send(&message),
-            (MachineRequest::Exec(exec, reply), Some(link)) if self.greeted => {
+            (MachineRequest::Exec(exec, reply), Some(link)) if self.hello_received => {
                 let opened = self.execs.open();
                 link.send(&ToGuest::Exec { id: opened.id(), exec });
                 // If the requester stopped waiting, the dropped value ends the command.
@@ -111,7 +111,7 @@ impl Machine {
             }
         };
         self.events = events;
-        let has = |sign| signs.contains(&sign);
+        let has = |event| signs.contains(&event);
         if has(VmmEvent::Panicked) {
             return Some(self.lost_or_not_started("the kernel of the guest panicked"));
         }
@@ -142,7 +142,7 @@ impl Machine {
                 return;
             }
             if !self.is_image() {
-                self.book.append(Self::now(), LogSource::Stdout, offset, piece).await;
+                self.log_file.append(Self::now(), LogSource::Stdout, offset, piece).await;
             }
         }
     }
@@ -160,13 +160,13 @@ impl Machine {
     }
 
     /// Ends the machine. The guest would block when it uses the directory, and virtiofsd cannot be restarted.
-    async fn handle_share_exit(&mut self, told: &str) -> MachineEnd {
+    async fn handle_share_exit(&mut self, message: &str) -> MachineEnd {
         if timeout(VMM_EXIT_TIMEOUT, proc::wait_exit(self.vmm.process)).await.is_ok() {
             return self.handle_vmm_exit().await;
         }
         match self.read_vmm_files().await {
             Some(ending) => ending,
-            None => self.lost_or_not_started(told),
+            None => self.lost_or_not_started(message),
         }
     }
 
@@ -182,10 +182,10 @@ impl Machine {
     /// Returns the end of a machine without a reported exit status.
     pub(super) fn lost_or_not_started(&self, what: &str) -> MachineEnd {
         let console = console::tail(&self.dir.console()).map(|tail| format!("; last console output: {tail}"));
-        let told = format!("{what}{}", console.unwrap_or_default());
+        let message = format!("{what}{}", console.unwrap_or_default());
         match *self.stage.borrow() {
-            Stage::Booting => MachineEnd::NeverStarted(told),
-            _ => MachineEnd::Lost(told),
+            Stage::Booting => MachineEnd::NeverStarted(message),
+            _ => MachineEnd::Lost(message),
         }
     }
 }

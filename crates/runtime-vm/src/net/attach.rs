@@ -32,8 +32,8 @@ impl Network {
         self.files.save_instance(instance, &record)?;
         state.records.insert(instance, record.clone());
         let (name, addresses) = (self.tap(&record), state.addresses(&record)?);
-        let there = host.interface(&name).await?;
-        let complete = there.is_some_and(|tap| used.contains(&tap_network(tap.index, addresses)));
+        let existing = host.interface(&name).await?;
+        let complete = existing.is_some_and(|tap| used.contains(&tap_network(tap.index, addresses)));
         if !complete {
             // The tap can be incomplete after a crash, or belong to an earlier instance with the same slot.
             host.remove(&name).await?;
@@ -55,7 +55,7 @@ impl Network {
         if HostNetwork::open()?.interface(&name).await?.is_none() {
             return Err(io::Error::other(format!("tap {name} not found")));
         }
-        if state.network.as_ref().is_some_and(|settled| settled.switched_on.is_some()) && !forwarding::is_enabled()? {
+        if state.network.as_ref().is_some_and(|network| network.switched_on.is_some()) && !forwarding::is_enabled()? {
             forwarding::set_enabled(true)?;
         }
         self.apply_rules(state).await?;
@@ -83,15 +83,15 @@ impl Network {
     pub(super) async fn clean_locked(&self, state: &mut State) -> io::Result<usize> {
         let host = HostNetwork::open()?;
         let known: BTreeSet<String> = state.records.values().map(|record| self.tap(record)).collect();
-        let mut gone = 0;
+        let mut removed = 0;
         for tap in host.interfaces().await?.into_iter().filter(|one| self.is_ours(&one.name) && !known.contains(&one.name)) {
             host.remove(&tap.name).await?;
-            gone += 1;
+            removed += 1;
         }
         if state.records.is_empty() {
             self.restore_host(state).await?;
         }
-        Ok(gone)
+        Ok(removed)
     }
 
     fn is_ours(&self, name: &str) -> bool {
@@ -123,21 +123,21 @@ impl Network {
     async fn prepare_host(&self, state: &mut State, host: &HostNetwork, used: &[UsedNetwork]) -> io::Result<()> {
         let ours = self.interfaces(host).await?;
         if state.records.is_empty() || state.network.is_none() {
-            let kept = state.network.as_ref().and_then(|settled| settled.switched_on.clone());
+            let stored = state.network.as_ref().and_then(|network| network.switched_on.clone());
             let range = self.choose_range(used, &ours)?;
-            let switched_on = match kept {
-                Some(kept) => Some(kept),
+            let switched_on = match stored {
+                Some(stored) => Some(stored),
                 None if forwarding::is_enabled()? => None,
                 None => Some(forwarding::interfaces(host, &self.config.prefix).await?),
             };
-            let settled = NetworkRecord { range, switched_on };
+            let network = NetworkRecord { range, switched_on };
             // The record is written first, so that the changes are always reverted.
-            self.files.save_network(Some(&settled))?;
-            state.network = Some(settled);
+            self.files.save_network(Some(&network))?;
+            state.network = Some(network);
         }
-        let Some(settled) = &state.network else { return Ok(()) };
-        host.reserve(settled.range).await?;
-        if settled.switched_on.is_some() {
+        let Some(network) = &state.network else { return Ok(()) };
+        host.reserve(network.range).await?;
+        if network.switched_on.is_some() {
             // The filter rules must exist before the host forwards packets.
             self.apply_rules(state).await?;
             forwarding::set_enabled(true)?;
@@ -153,10 +153,10 @@ impl Network {
     fn choose_range(&self, used: &[UsedNetwork], ours: &BTreeSet<u32>) -> io::Result<ipnet::Ipv4Net> {
         if let Some(range) = self.config.range {
             let range = range.trunc();
-            return range::conflict(range, used, ours).map_or(Ok(range), |in_the_way| {
+            return range::conflict(range, used, ours).map_or(Ok(range), |conflict| {
                 let message = format!(
                     "the configured range {range} overlaps {}, which this host uses; configure another range",
-                    in_the_way.network
+                    conflict.network
                 );
                 Err(io::Error::other(message))
             });
@@ -178,15 +178,15 @@ impl Network {
         namespace: &Name,
         ports: &[Port],
     ) -> io::Result<TapRecord> {
-        let Some(settled) = &state.network else { return Err(io::Error::other("no address range is selected")) };
-        let (range, ours) = (settled.range, self.interfaces(host).await?);
-        let taken: BTreeSet<u32> = state.records.values().map(|record| record.slot).collect();
+        let Some(network) = &state.network else { return Err(io::Error::other("no address range is selected")) };
+        let (range, ours) = (network.range, self.interfaces(host).await?);
+        let occupied: BTreeSet<u32> = state.records.values().map(|record| record.slot).collect();
         // Skips networks that the host uses since the range was chosen. Routes that cover the whole range do not count.
         let inside: Vec<UsedNetwork> =
             used.iter().filter(|one| one.network != range && range.contains(&one.network)).cloned().collect();
         let free = |one: Addresses| range::conflict(one.guest.trunc(), &inside, &ours).is_none();
-        let slot = range::free_slot(range, &taken, state.last_slot, free)
-            .ok_or_else(|| io::Error::other(format!("the range {range} is full: it has {} instances", taken.len())))?;
+        let slot = range::free_slot(range, &occupied, state.last_slot, free)
+            .ok_or_else(|| io::Error::other(format!("the range {range} is full: it has {} instances", occupied.len())))?;
         state.last_slot = slot;
         let number = state.number(namespace)?;
         let mtu = host.uplink_mtu().await?;
@@ -194,13 +194,13 @@ impl Network {
     }
 
     pub(super) fn rules(&self, state: &State) -> Option<Rules> {
-        let settled = state.network.as_ref()?;
+        let network = state.network.as_ref()?;
         let bound = state.bound.iter().filter_map(|instance| state.records.get(instance));
         Some(Rules {
             prefix: self.config.prefix.clone(),
-            range: settled.range,
+            range: network.range,
             namespaces: state.records.values().map(|record| record.number).collect(),
-            host_interfaces: settled.switched_on.clone().unwrap_or_default(),
+            host_interfaces: network.switched_on.clone().unwrap_or_default(),
             blocked: self.config.blocked.clone(),
             dns: self.resolver().servers,
             published: bound.flat_map(|record| &record.ports).filter_map(PublishedPort::new).collect(),
@@ -208,14 +208,15 @@ impl Network {
     }
 
     fn filter(&self) -> io::Result<FilterProgram> {
-        let wanted = self.config.filter;
-        let mut all = FilterProgram::all().into_iter().filter(|filter| wanted.is_none_or(|wanted| filter.kind() == wanted));
+        let configured = self.config.filter;
+        let mut all =
+            FilterProgram::all().into_iter().filter(|filter| configured.is_none_or(|configured| filter.kind() == configured));
         all.next().ok_or_else(|| {
-            let which = wanted.map_or("neither iptables nor nft", |wanted| match wanted {
+            let missing = configured.map_or("neither iptables nor nft", |configured| match configured {
                 PacketFilter::Iptables => "no iptables",
                 PacketFilter::Nft => "no nft",
             });
-            io::Error::other(format!("this host has {which}; micro-VMs need it for outgoing connections: install it"))
+            io::Error::other(format!("this host has {missing}; micro-VMs need it for outgoing connections: install it"))
         })
     }
 
@@ -236,10 +237,10 @@ impl Network {
     async fn restore_host(&self, state: &mut State) -> io::Result<()> {
         let Some(rules) = self.rules(state) else { return Ok(()) };
         let host = HostNetwork::open()?;
-        let Some(settled) = state.network.clone() else { return Ok(()) };
-        host.release(settled.range).await?;
+        let Some(network) = state.network.clone() else { return Ok(()) };
+        host.release(network.range).await?;
         state.applied = None;
-        if let Some(before) = &settled.switched_on {
+        if let Some(before) = &network.switched_on {
             let now = forwarding::interfaces(&host, &self.config.prefix).await?;
             if !now.is_subset(before) {
                 tracing::warn!("IP forwarding stays enabled, because new interfaces may need it");
@@ -263,12 +264,12 @@ impl State {
         if let Some(record) = records.find(|record| record.namespace == namespace.as_str()) {
             return Ok(record.number);
         }
-        let taken: BTreeSet<u16> = self.records.values().map(|record| record.number).collect();
-        (1..=u16::MAX).find(|number| !taken.contains(number)).ok_or_else(|| io::Error::other("too many namespaces"))
+        let used: BTreeSet<u16> = self.records.values().map(|record| record.number).collect();
+        (1..=u16::MAX).find(|number| !used.contains(number)).ok_or_else(|| io::Error::other("too many namespaces"))
     }
 
     pub(super) fn addresses(&self, record: &TapRecord) -> io::Result<Addresses> {
-        let addresses = self.network.as_ref().and_then(|settled| range::addresses(settled.range, record.slot));
+        let addresses = self.network.as_ref().and_then(|network| range::addresses(network.range, record.slot));
         addresses.ok_or_else(|| io::Error::other("its address is outside of the current range"))
     }
 }

@@ -145,7 +145,7 @@ fn bind(port: &Port) -> io::Result<BoundSocket> {
         Protocol::Udp => udp::bind(address).map(BoundSocket::Udp),
     };
     bound.map_err(|error| {
-        let why = match error.kind() {
+        let reason = match error.kind() {
             io::ErrorKind::AddrInUse => {
                 "another program on this host uses it; publish another port, or stop that program".to_owned()
             }
@@ -153,6 +153,6 @@ fn bind(port: &Port) -> io::Result<BoundSocket> {
             io::ErrorKind::PermissionDenied => "permission denied (ports below 1024 need CAP_NET_BIND_SERVICE)".to_owned(),
             _ => error.to_string(),
         };
-        io::Error::new(error.kind(), format!("cannot bind published port {address}/{}: {why}", port.protocol))
+        io::Error::new(error.kind(), format!("cannot bind published port {address}/{}: {reason}", port.protocol))
     })
 }

@@ -58,10 +58,10 @@ fn overlap(a: Ipv4Net, b: Ipv4Net) -> bool {
 }
 
 /// Returns the next free slot after `after`, and continues at the beginning. So a released slot is not reused immediately.
-pub(super) fn free_slot(range: Ipv4Net, taken: &BTreeSet<u32>, after: u32, usable: impl Fn(Addresses) -> bool) -> Option<u32> {
-    let room = capacity(range);
-    let fits = |slot: &u32| !taken.contains(slot) && addresses(range, *slot).is_some_and(&usable);
-    (1..=room).map(|step| after.wrapping_add(step) % room).find(fits)
+pub(super) fn free_slot(range: Ipv4Net, used: &BTreeSet<u32>, after: u32, usable: impl Fn(Addresses) -> bool) -> Option<u32> {
+    let slot_count = capacity(range);
+    let fits = |slot: &u32| !used.contains(slot) && addresses(range, *slot).is_some_and(&usable);
+    (1..=slot_count).map(|step| after.wrapping_add(step) % slot_count).find(fits)
 }
 
 #[cfg(test)]

@@ -69,8 +69,8 @@ impl RecordFiles {
         Ok((read(&self.0.join("host"))?, records))
     }
 
-    pub(super) fn save_network(&self, settled: Option<&NetworkRecord>) -> io::Result<()> {
-        self.write_file("host", settled)
+    pub(super) fn save_network(&self, network: Option<&NetworkRecord>) -> io::Result<()> {
+        self.write_file("host", network)
     }
 
     pub(super) fn save_instance(&self, instance: InstanceId, record: &TapRecord) -> io::Result<()> {

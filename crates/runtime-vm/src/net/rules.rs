@@ -136,7 +136,7 @@ impl FilterProgram {
         match self {
             Self::Iptables { iptables, .. } => {
                 let found = try_join_all(rules.jumps().iter().map(|jump| jump_exists(iptables, jump))).await?;
-                Ok(found.into_iter().all(|there| there))
+                Ok(found.into_iter().all(|exists| exists))
             }
             Self::Nft(nft) => succeeds(nft, &["list", "table", "ip", &rules.table()]).await,
         }
@@ -302,8 +302,8 @@ fn check_output(program: &Path, success: bool, stderr: &[u8]) -> io::Result<()> 
     if success {
         return Ok(());
     }
-    let why = String::from_utf8_lossy(stderr);
-    Err(io::Error::other(format!("{}: {}", program.display(), why.trim())))
+    let reason = String::from_utf8_lossy(stderr);
+    Err(io::Error::other(format!("{}: {}", program.display(), reason.trim())))
 }
 
 #[cfg(test)]

@@ -67,9 +67,9 @@ impl ConfigDisks {
     /// Returns [`StartFailure::Config`] if the host has no tmpfs, or if a value cannot be represented.
     pub async fn write(&self, seed: GuestConfig) -> Result<PathBuf, RuntimeError> {
         let instance = seed.instance;
-        let failed = |why: &str| {
+        let failed = |reason: &str| {
             let kind = RuntimeErrorKind::Start(StartFailure::Config);
-            RuntimeError::new(kind, format!("configuration disk of instance {instance}: {why}"))
+            RuntimeError::new(kind, format!("configuration disk of instance {instance}: {reason}"))
         };
         let path = self.path(instance).ok_or_else(|| failed("this host has no tmpfs for it"))?;
         let files = files(&seed).map_err(|error| failed(&error.to_string()))?;

@@ -16,10 +16,10 @@ const COPY_SIZE: usize = 1 << 20;
 
 /// Checks whether the path is a disk image that can be booted on this node.
 pub(crate) fn check(image: &Path) -> Result<(), RuntimeError> {
-    let refuse = |why: &str| {
+    let refuse = |reason: &str| {
         let host = rustix::system::uname();
         let node = host.nodename().to_string_lossy().into_owned();
-        let message = format!("image '{}' on node '{node}': {why}", image.display());
+        let message = format!("image '{}' on node '{node}': {reason}", image.display());
         Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImageNotFound), message))
     };
     match std::fs::metadata(image) {
@@ -56,8 +56,8 @@ fn copy_data(mut from: &File, mut to: &File) -> io::Result<()> {
         at += left;
         let mut piece = vec![0; COPY_SIZE];
         while left > 0 {
-            let wanted = usize::try_from(left).unwrap_or(COPY_SIZE).min(COPY_SIZE);
-            let read = from.read(&mut piece[..wanted])?;
+            let length = usize::try_from(left).unwrap_or(COPY_SIZE).min(COPY_SIZE);
+            let read = from.read(&mut piece[..length])?;
             if read == 0 {
                 return Ok(());
             }

@@ -190,9 +190,9 @@ pub fn needs_virtiofsd(spec: &DeploymentSpec) -> bool {
 pub(crate) fn find_virtiofsd(config: &SharesConfig) -> Result<PathBuf, String> {
     const GET: &str = "install it: 'apt install virtiofsd' (Debian 13), or 'cargo install virtiofsd'";
     if let Some(path) = &config.program {
-        let why = |why: &str| format!("virtiofsd: the configured '{}' {why}; {GET}", path.display());
+        let reason = |reason: &str| format!("virtiofsd: the configured '{}' {reason}; {GET}", path.display());
         let found = if path.components().count() > 1 { Some(path.clone()) } else { find_program(&path.to_string_lossy()) };
-        return found.filter(|path| is_program(path)).ok_or_else(|| why("is not executable"));
+        return found.filter(|path| is_program(path)).ok_or_else(|| reason("is not executable"));
     }
     let usual = DEFAULT_PATHS.iter().map(PathBuf::from).filter(|path| is_program(path));
     let found = find_program("virtiofsd").into_iter().chain(usual).next();

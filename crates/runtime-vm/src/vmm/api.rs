@@ -35,8 +35,8 @@ pub(crate) enum VmmApiError {
     #[error("{call}: no reply from the VMM for {} seconds", after.as_secs())]
     TimedOut { call: &'static str, after: Duration },
     /// The VMM rejected the request.
-    #[error("{call}: the VMM rejected the request: {said}")]
-    Refused { call: &'static str, said: String },
+    #[error("{call}: the VMM rejected the request: {message}")]
+    Refused { call: &'static str, message: String },
     /// The reply does not match the API.
     #[error("{call}: invalid reply from the VMM: {cause}")]
     InvalidReply { call: &'static str, cause: String },
@@ -73,8 +73,8 @@ pub(crate) struct VmmApi {
 }
 
 impl VmmApi {
-    pub(crate) fn new(socket: &Path, patience: Timeouts) -> Self {
-        Self { socket: socket.to_owned(), timeouts: patience }
+    pub(crate) fn new(socket: &Path, timeouts: Timeouts) -> Self {
+        Self { socket: socket.to_owned(), timeouts }
     }
 
     /// Retries until the VMM replies. The socket can exist before the VMM accepts connections.
@@ -137,18 +137,18 @@ impl VmmApi {
         let stream = UnixStream::connect(&self.socket).await.map_err(|error| unreachable(&error))?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|error| unreachable(&error))?;
         let request = request(call, method, body)?;
-        let asking = async {
+        let request_future = async {
             let answer = sender.send_request(request).await.map_err(|error| unreachable(&error))?;
             let status = answer.status();
             let body = Limited::new(answer.into_body(), MAX_REPLY).collect().await;
             let body = body.map_err(|error| VmmApiError::InvalidReply { call, cause: error.to_string() })?.to_bytes();
             check_status(call, status, body)
         };
-        tokio::pin!(asking);
+        tokio::pin!(request_future);
         tokio::select! {
-            answer = &mut asking => answer,
+            answer = &mut request_future => answer,
             // The VMM can close the connection before the reply was processed.
-            _ = connection => asking.await,
+            _ = connection => request_future.await,
         }
     }
 }
@@ -165,9 +165,9 @@ fn check_status(call: &'static str, status: StatusCode, body: Bytes) -> Result<B
         return Ok(body);
     }
     // The outermost error is first. Older versions send plain text.
-    let said = serde_json::from_slice::<Vec<String>>(&body).map(|all| all.join(": "));
-    let said = said.unwrap_or_else(|_| String::from_utf8_lossy(&body).trim().to_owned());
-    Err(VmmApiError::Refused { call, said: if said.is_empty() { status.to_string() } else { said } })
+    let message = serde_json::from_slice::<Vec<String>>(&body).map(|all| all.join(": "));
+    let message = message.unwrap_or_else(|_| String::from_utf8_lossy(&body).trim().to_owned());
+    Err(VmmApiError::Refused { call, message: if message.is_empty() { status.to_string() } else { message } })
 }
 
 fn error_chain(error: &dyn std::error::Error) -> String {

@@ -121,8 +121,8 @@ impl Runtime for FakeRuntime {
             let line = if at < end { runtime.line(instance, at, request.follow).await } else { None };
             line.map(|line| (line, (runtime, at + 1)))
         });
-        let wanted = move |line: &LogLine| request.since.is_none_or(|since| line.at >= since);
-        Ok(lines.filter(move |line| futures::future::ready(wanted(line))).map(Ok).boxed())
+        let is_selected = move |line: &LogLine| request.since.is_none_or(|since| line.at >= since);
+        Ok(lines.filter(move |line| futures::future::ready(is_selected(line))).map(Ok).boxed())
     }
 
     async fn exec(&self, instance: InstanceId, _request: ExecRequest) -> Result<ExecSession, RuntimeError> {
@@ -161,9 +161,9 @@ impl FakeRuntime {
     /// The line with this index. With `follow`, waits for it until the instance has exited.
     async fn line(&self, instance: InstanceId, at: usize, follow: bool) -> Option<LogLine> {
         let has = |world: &World| world.instances.get(&instance).is_some_and(|found| found.lines.len() > at);
-        let over = |world: &World| matches!(world.observed(instance), Observed::Absent | Observed::Exited { .. });
+        let has_ended = |world: &World| matches!(world.observed(instance), Observed::Absent | Observed::Exited { .. });
         if follow {
-            self.wait(|world| has(world) || over(world)).await;
+            self.wait(|world| has(world) || has_ended(world)).await;
         }
         self.world().instances.get(&instance).and_then(|found| found.lines.get(at).cloned())
     }

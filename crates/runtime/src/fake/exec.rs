@@ -17,8 +17,12 @@ const MAX_CHUNK: usize = 5_000;
 type Events = BoxStream<'static, Result<ExecEvent, RuntimeError>>;
 
 /// Starts a command with the scripted behaviour.
-pub(super) async fn session(runtime: FakeRuntime, instance: InstanceId, does: FakeExec) -> Result<ExecSession, RuntimeError> {
-    let (events, input): (Events, Box<dyn ExecInput>) = match does {
+pub(super) async fn session(
+    runtime: FakeRuntime,
+    instance: InstanceId,
+    behaviour: FakeExec,
+) -> Result<ExecSession, RuntimeError> {
+    let (events, input): (Events, Box<dyn ExecInput>) = match behaviour {
         FakeExec::Unsupported => {
             return Err(RuntimeError::new(RuntimeErrorKind::Other, "the script has no commands"));
         }
@@ -31,10 +35,10 @@ pub(super) async fn session(runtime: FakeRuntime, instance: InstanceId, does: Fa
         FakeExec::Echoes => echo(),
         FakeExec::Writes(bytes) => (writes(bytes), Box::new(NoInput)),
     };
-    let watched = DropRecorder { runtime, instance, over: false };
+    let watched = DropRecorder { runtime, instance, finished: false };
     let events = stream::unfold((events, watched), |(mut events, mut watched)| async move {
         let event = events.next().await;
-        watched.over |= matches!(event, None | Some(Ok(ExecEvent::Exited(_)) | Err(_)));
+        watched.finished |= matches!(event, None | Some(Ok(ExecEvent::Exited(_)) | Err(_)));
         event.map(|event| (event, (events, watched)))
     });
     Ok(ExecSession { events: events.boxed(), input })
@@ -62,12 +66,12 @@ fn echo() -> (Events, Box<dyn ExecInput>) {
 struct DropRecorder {
     runtime: FakeRuntime,
     instance: InstanceId,
-    over: bool,
+    finished: bool,
 }
 
 impl Drop for DropRecorder {
     fn drop(&mut self) {
-        if !self.over {
+        if !self.finished {
             self.runtime.world().calls.push(FakeCall::ExecDropped(self.instance));
             self.runtime.wake(None);
         }

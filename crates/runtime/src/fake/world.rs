@@ -59,9 +59,9 @@ impl World {
         let from_registry = resolved.is_some();
         let image_digest = workload.image_digest.clone().filter(|_| from_registry).or(resolved);
         let prepared = Prepared { image_digest, from_registry };
-        let made = FakeInstance { deployment: workload.deployment, observed: Observed::Created, lines: Vec::new(), prepared };
+        let created = FakeInstance { deployment: workload.deployment, observed: Observed::Created, lines: Vec::new(), prepared };
         self.workloads.insert(workload.instance, workload.clone());
-        self.instances.entry(workload.instance).or_insert(made).prepared.clone()
+        self.instances.entry(workload.instance).or_insert(created).prepared.clone()
     }
 
     pub(super) fn observed(&self, instance: InstanceId) -> Observed {

@@ -93,8 +93,8 @@ pub async fn login(
         return Ok(None);
     }
     let files = file.map_or_else(|| client.files(&ConfigPaths::from_environment()), |path| vec![AuthFile::new(path)]);
-    host_login(client, workload.spec.image.clone(), registry.to_owned(), files).await.map(Some).map_err(|why| {
-        let message = format!("image '{}': use_host_auth: {why}", workload.spec.image);
+    host_login(client, workload.spec.image.clone(), registry.to_owned(), files).await.map(Some).map_err(|reason| {
+        let message = format!("image '{}': use_host_auth: {reason}", workload.spec.image);
         RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImagePull), message)
     })
 }

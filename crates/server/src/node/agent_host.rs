@@ -64,9 +64,9 @@ impl ControlConnector for AgentDialer {
     }
 
     fn update_authorities(&self, fingerprints: &[String], confirm: bool) {
-        let wanted: Result<Vec<Fingerprint>, _> = fingerprints.iter().map(|one| one.parse()).collect();
-        match wanted {
-            Ok(wanted) => drop(self.announced.send_replace(AnnouncedAuthorities { wanted, confirm })),
+        let parsed: Result<Vec<Fingerprint>, _> = fingerprints.iter().map(|one| one.parse()).collect();
+        match parsed {
+            Ok(parsed) => drop(self.announced.send_replace(AnnouncedAuthorities { wanted: parsed, confirm })),
             Err(error) => tracing::warn!("a control node announced an invalid fingerprint of an authority: {error}"),
         }
     }
@@ -117,15 +117,15 @@ impl LoadedAgent {
         let files = HostFiles::new(data_dir);
         let record = files.record()?.ok_or_else(|| NodeError::NotJoined(data_dir.to_owned()))?;
         if record.member.is_some() {
-            let instead = "ring server start";
-            return Err(NodeError::WrongRole { has: "a control node", wanted: "an agent", instead });
+            let command = "ring server start";
+            return Err(NodeError::WrongRole { has: "a control node", wanted: "an agent", instead: command });
         }
         let tls = Arc::new(HostTls::load(&files)?);
         let addresses = record.control_addresses.clone();
-        let (tell, told) = watch::channel(AnnouncedAuthorities::default());
-        let host = AgentHost::from_record(&record, &files, Dialer::new(tls.clone()), addresses, tell);
+        let (sender, receiver) = watch::channel(AnnouncedAuthorities::default());
+        let host = AgentHost::from_record(&record, &files, Dialer::new(tls.clone()), addresses, sender);
         let host = host.ok_or_else(|| NodeError::NotJoined(data_dir.to_owned()))?;
-        Ok(Self { host, tls, files, announced: told })
+        Ok(Self { host, tls, files, announced: receiver })
     }
 }
 

@@ -118,10 +118,10 @@ impl ControlNodeBuilder {
         self.serve_api(&components, ports.api, &api_listener, &mut tasks);
         self.spawn_maintenance(&components, &mut tasks)?;
         let removed = self.watch_removal(&components, &mut tasks);
-        let sealer = Arc::new(KeyringRekeyer(self.secret.clone()));
+        let rekeyer = Arc::new(KeyringRekeyer(self.secret.clone()));
         let deliverer = Arc::new(HttpDeliverer::new(self.secret.clone(), self.settings.webhooks.clone()));
         let options = ControllerOptions { rollout_deadline: self.settings.rollout_deadline, ..self.settings.controllers.clone() };
-        let controllers = Controllers::start(store.clone(), received_heartbeats, sealer, deliverer, options);
+        let controllers = Controllers::start(store.clone(), received_heartbeats, rekeyer, deliverer, options);
         let words = api_listener.notice(&member);
         tracing::info!(
             member = %member.id, cluster = %self.record.cluster, address = %member.address, %api, scheme = words.scheme,
@@ -252,16 +252,16 @@ impl ControlNodeBuilder {
             (&components.member.name, &self.settings.api),
             components.stop.clone(),
         );
-        if let Some(keeping) = renewal {
-            tasks.spawn(run_until_stopped(keeping, components.stop.clone(), "the certificate of the REST API"));
+        if let Some(renewal_task) = renewal {
+            tasks.spawn(run_until_stopped(renewal_task, components.stop.clone(), "the certificate of the REST API"));
         }
     }
 
     /// Starts the tasks for leader contact, certificates, and membership.
     fn spawn_maintenance(&self, components: &Components, tasks: &mut JoinSet<&'static str>) -> Result<(), NodeError> {
-        let (pulse, stop) = (components.heartbeats.clone(), components.stop.clone());
+        let (heartbeats, stop) = (components.heartbeats.clone(), components.stop.clone());
         tasks.spawn(async move {
-            pulse.run(stop).await;
+            heartbeats.run(stop).await;
             "the heartbeats to the leader"
         });
         let address: SocketAddr =
@@ -273,8 +273,8 @@ impl ControlNodeBuilder {
             address: address.ip(),
         });
         let (store, files) = (components.store.clone(), self.files.clone());
-        let remembering = async move { store_addresses(&store, &files).await };
-        tasks.spawn(run_until_stopped(remembering, components.stop.clone(), "the storage of control node addresses"));
+        let address_recorder = async move { store_addresses(&store, &files).await };
+        tasks.spawn(run_until_stopped(address_recorder, components.stop.clone(), "the storage of control node addresses"));
         let (store, source_too, member) = (components.store.clone(), source.clone(), components.member.id);
         let rotation = MemberRotation { store, tls: self.tls.clone(), files: self.files.clone(), source: source_too, member };
         tasks.spawn(run_until_stopped(

@@ -57,14 +57,14 @@ impl Default for Settings {
 
 /// Returns the listener address of the REST API. The default is loopback if the cluster address is loopback, else all
 /// addresses.
-pub(super) fn api_listen(wanted: Option<SocketAddr>, advertise: SocketAddr) -> SocketAddr {
+pub(super) fn api_listen(requested: Option<SocketAddr>, advertise: SocketAddr) -> SocketAddr {
     let ip = if advertise.ip().is_loopback() { IpAddr::V4(Ipv4Addr::LOCALHOST) } else { unspecified(advertise.ip()) };
-    wanted.unwrap_or(SocketAddr::new(ip, ring_api::API_PORT))
+    requested.unwrap_or(SocketAddr::new(ip, ring_api::API_PORT))
 }
 
 pub(super) fn resolve_name(text: Option<&str>) -> Result<Name, NodeError> {
     let text = text.map_or_else(host_name, str::to_owned);
-    Name::new(&text).map_err(|why| NodeError::Name { name: text, why })
+    Name::new(&text).map_err(|reason| NodeError::Name { name: text, why: reason })
 }
 
 /// Returns the listener address of the cluster port: loopback if other hosts cannot reach this host, else all addresses.

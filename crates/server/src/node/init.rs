@@ -143,7 +143,7 @@ fn create_authority(
         lifetime: options.settings.certificate_lifetime,
     };
     files.write_certificates(&authority.sign(&request)?, authority.certificate_pem())?;
-    let member_name = Name::new(&record.name).map_err(|why| NodeError::Name { name: record.name.clone(), why })?;
+    let member_name = Name::new(&record.name).map_err(|reason| NodeError::Name { name: record.name.clone(), why: reason })?;
     Ok(Bootstrap {
         cluster: record.cluster,
         ca_certificate: authority.certificate_pem().to_owned(),
@@ -163,10 +163,10 @@ fn set_admin_password(
     bootstrap: Bootstrap,
     given: Option<Zeroizing<String>>,
 ) -> Result<(Bootstrap, Option<Zeroizing<String>>), NodeError> {
-    let made_up = given.is_none();
+    let is_generated = given.is_none();
     let password = given.unwrap_or_else(generate_password);
     let admin_password_hash = hash_password(&password).map_err(NodeError::Password)?;
-    Ok((Bootstrap { admin_password_hash, ..bootstrap }, made_up.then_some(password)))
+    Ok((Bootstrap { admin_password_hash, ..bootstrap }, is_generated.then_some(password)))
 }
 
 /// Generates a password from 96 random bits.

@@ -130,8 +130,8 @@ async fn send_request(addresses: &[String], token: &JoinTokenText, request: &Joi
                 continue;
             }
         };
-        let asking = async { JoinServiceClient::new(channel).join(request.clone()).await };
-        match tokio::time::timeout(ANSWER_TIMEOUT, asking).await {
+        let request_future = async { JoinServiceClient::new(channel).join(request.clone()).await };
+        match tokio::time::timeout(ANSWER_TIMEOUT, request_future).await {
             Ok(Ok(reply)) => return Ok(reply.into_inner()),
             Ok(Err(status)) => match status.code() {
                 Code::PermissionDenied | Code::InvalidArgument | Code::AlreadyExists => {

@@ -32,7 +32,7 @@ pub async fn reset_password(
     let files = HostFiles::new(data_dir);
     let record = files.record()?.ok_or_else(|| NodeError::NotJoined(data_dir.to_owned()))?;
     let member = record.member.ok_or_else(|| NodeError::NotControl(data_dir.to_owned()))?;
-    let made_up = password.is_none();
+    let is_generated = password.is_none();
     let password = password.unwrap_or_else(generate_password);
     let password_hash = hash_password(&password).map_err(NodeError::Password)?;
     let dialer = Dialer::new(Arc::new(HostTls::load(&files)?));
@@ -41,10 +41,10 @@ pub async fn reset_password(
     let others = record.control_addresses.iter().filter(|address| **address != member.address);
     let mut failures = Vec::new();
     for (address, expect) in own.chain(others.map(|address| (address.as_str(), ExpectedMember::AnyMember))) {
-        let asked = tokio::time::timeout(ANSWER_TIMEOUT, request_from(&dialer, address, expect, request.clone())).await;
-        match asked.unwrap_or_else(|_| Err(NodeError::Unreachable(format!("{address} does not answer")))) {
-            Ok(()) => return Ok(made_up.then_some(password)),
-            Err(NodeError::Unreachable(why)) => failures.push(why),
+        let response = tokio::time::timeout(ANSWER_TIMEOUT, request_from(&dialer, address, expect, request.clone())).await;
+        match response.unwrap_or_else(|_| Err(NodeError::Unreachable(format!("{address} does not answer")))) {
+            Ok(()) => return Ok(is_generated.then_some(password)),
+            Err(NodeError::Unreachable(reason)) => failures.push(reason),
             Err(error) => return Err(error),
         }
     }

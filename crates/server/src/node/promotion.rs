@@ -18,8 +18,8 @@ const RETRY: Duration = Duration::from_secs(1);
 pub(super) async fn request_promotion(store: Store, dialer: Dialer, record: HostRecord) {
     let Some(member) = record.member.clone() else { return };
     while !is_promoted(&store, &member) {
-        if let Err(why) = update_addresses(&store, &member).await {
-            tracing::warn!("could not record the new address {} of this control node: {why}", member.address);
+        if let Err(reason) = update_addresses(&store, &member).await {
+            tracing::warn!("could not record the new address {} of this control node: {reason}", member.address);
         }
         if is_promoted(&store, &member) {
             return;
@@ -28,7 +28,7 @@ pub(super) async fn request_promotion(store: Store, dialer: Dialer, record: Host
         for address in others {
             match request_from(&dialer, address, &member).await {
                 Ok(()) => return,
-                Err(why) => tracing::warn!("could not request the promotion to a voter at {address}: {why}"),
+                Err(reason) => tracing::warn!("could not request the promotion to a voter at {address}: {reason}"),
             }
         }
         tokio::time::sleep(RETRY).await;

@@ -49,12 +49,12 @@ impl Recovery {
         let files = HostFiles::new(data_dir);
         let record = files.record()?.ok_or_else(|| NodeError::NotJoined(data_dir.to_owned()))?;
         let member = record.member.clone().ok_or_else(|| NodeError::NotControl(data_dir.to_owned()))?;
-        let survivor = OfflineStore::open(&store_dir(data_dir), record.cluster, member.id)?;
-        let known = survivor.state.member(member.id).map(|known| known.state);
+        let store = OfflineStore::open(&store_dir(data_dir), record.cluster, member.id)?;
+        let known = store.state.member(member.id).map(|known| known.state);
         if known != Some(MemberState::Active) {
             return Err(NodeError::CannotRecover { id: member.id, why: "its data shows that it is not a voter" });
         }
-        let recovery = Self { files, record, member, store: survivor };
+        let recovery = Self { files, record, member, store };
         if recovery.others().next().is_none() {
             return Err(NodeError::CannotRecover {
                 id: recovery.member.id,
@@ -87,11 +87,11 @@ impl Recovery {
     /// # Errors
     /// [`NodeError`] when the data directory cannot be written.
     pub fn run(self) -> Result<ClusterIncarnation, NodeError> {
-        let Self { files, record, member, store: survivor } = self;
-        let name = Name::new(&member.name).map_err(|why| NodeError::Name { name: member.name.clone(), why })?;
-        let generation = survivor.state.incarnation().after(rand::random());
+        let Self { files, record, member, store } = self;
+        let name = Name::new(&member.name).map_err(|reason| NodeError::Name { name: member.name.clone(), why: reason })?;
+        let generation = store.state.incarnation().after(rand::random());
         let entry = new_incarnation("ring cluster recover", "cluster.recover", generation, member.id, &name, &member);
-        survivor.reinitialize(&member.name, &member.address, vec![entry], wall_clock())?;
+        store.reinitialize(&member.name, &member.address, vec![entry], wall_clock())?;
         let control_addresses = vec![member.address.clone()];
         files.write_record(&HostRecord { generation, control_addresses, ..record })?;
         Ok(generation)

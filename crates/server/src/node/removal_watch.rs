@@ -59,17 +59,17 @@ impl RemovalWatch {
 
     async fn poll_members(&self) -> String {
         loop {
-            let silence = self.heartbeats.leader_contact_age();
-            let doubtful = if silence < SILENCE_LIMIT { self.silent_followers() } else { self.peer_addresses() };
-            if doubtful.is_empty() {
-                sleep(SILENCE_LIMIT.saturating_sub(silence)).await;
+            let contact_age = self.heartbeats.leader_contact_age();
+            let to_query = if contact_age < SILENCE_LIMIT { self.silent_followers() } else { self.peer_addresses() };
+            if to_query.is_empty() {
+                sleep(SILENCE_LIMIT.saturating_sub(contact_age)).await;
                 continue;
             }
-            for address in doubtful {
+            for address in to_query {
                 match timeout(ANSWER_TIMEOUT, self.check_removed(&address)).await {
-                    Ok(Ok(Some(says))) => return format!("according to the control node at {address}{says}"),
+                    Ok(Ok(Some(source))) => return format!("according to the control node at {address}{source}"),
                     Ok(Ok(None)) => {}
-                    Ok(Err(why)) => tracing::debug!("{address} did not answer the membership check: {why}"),
+                    Ok(Err(reason)) => tracing::debug!("{address} did not answer the membership check: {reason}"),
                     Err(_) => tracing::debug!("{address} did not answer the membership check: timeout"),
                 }
             }
@@ -84,8 +84,9 @@ impl RemovalWatch {
         if status.leader != Some(self.member.id) {
             return Vec::new();
         }
-        let silent = |peer: &&PeerStatus| peer.id != self.member.id && peer.last_ack.is_none_or(|age| age > SILENCE_LIMIT);
-        status.peers.iter().filter(silent).map(|peer| peer.address.clone()).collect()
+        let is_unresponsive =
+            |peer: &&PeerStatus| peer.id != self.member.id && peer.last_ack.is_none_or(|age| age > SILENCE_LIMIT);
+        status.peers.iter().filter(is_unresponsive).map(|peer| peer.address.clone()).collect()
     }
 
     fn peer_addresses(&self) -> Vec<String> {

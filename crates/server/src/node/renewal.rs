@@ -38,7 +38,7 @@ impl CertificateSource for RemoteSigner {
         for address in self.addresses()? {
             match self.request_from(&address, &csr_pem).await {
                 Ok(renewed) => return Ok(renewed),
-                Err(why) => failures.push(format!("{address}: {why}")),
+                Err(reason) => failures.push(format!("{address}: {reason}")),
             }
         }
         Err(failures.join("; "))
@@ -58,7 +58,7 @@ impl RemoteSigner {
         for address in self.addresses()? {
             match self.confirm_to(&address, authorities.clone()).await {
                 Ok(()) => return Ok(()),
-                Err(why) => failures.push(format!("{address}: {why}")),
+                Err(reason) => failures.push(format!("{address}: {reason}")),
             }
         }
         Err(failures.join("; "))

@@ -148,12 +148,12 @@ pub(super) fn new_incarnation(
     member: &MemberRecord,
 ) -> Command {
     let note = AuditContext::for_system(action, by, name.as_str());
-    let wanted = NewIncarnation {
+    let request = NewIncarnation {
         generation,
         member: id,
         name: name.clone(),
         address: member.address.clone(),
         api_address: member.api_address.clone(),
     };
-    Command::Audited(Box::new(AuditedCommand { note, command: Box::new(Command::BeginGeneration(wanted)) }))
+    Command::Audited(Box::new(AuditedCommand { note, command: Box::new(Command::BeginGeneration(request)) }))
 }

@@ -32,8 +32,8 @@ impl MemberRotation {
         let mut watch = self.store.watch();
         let mut state = watch.state;
         loop {
-            while let Err(why) = self.apply_state(&state).await {
-                tracing::warn!("certificate authority rotation failed on this host; retrying: {why}");
+            while let Err(reason) = self.apply_state(&state).await {
+                tracing::warn!("certificate authority rotation failed on this host; retrying: {reason}");
                 tokio::time::sleep(RETRY).await;
                 state = self.store.local_state();
             }
@@ -52,10 +52,10 @@ impl MemberRotation {
         if state.meta().is_none() {
             return Ok(());
         }
-        let wanted = trusted_authorities(state).map_err(|e| e.to_string())?.fingerprints();
-        if !self.tls.is_current(&wanted) {
+        let expected = trusted_authorities(state).map_err(|e| e.to_string())?.fingerprints();
+        if !self.tls.is_current(&expected) {
             renew_now(&self.tls, &self.files, self.source.as_ref()).await?;
-            tracing::info!("this host now trusts {} authorities and uses a certificate of {}", wanted.len(), wanted[0]);
+            tracing::info!("this host now trusts {} authorities and uses a certificate of {}", expected.len(), expected[0]);
         }
         let Some(rotation) = state.ca_rotation().filter(|rotation| !rotation.members.contains(&self.member)) else {
             return Ok(());
@@ -87,8 +87,8 @@ pub(super) async fn follow_rotation(
         let now = announced.borrow_and_update().clone();
         let failed = match apply_announcement(&tls, &files, &signer, &now).await {
             Ok(()) => false,
-            Err(why) => {
-                tracing::warn!("certificate authority rotation failed on this host; retrying: {why}");
+            Err(reason) => {
+                tracing::warn!("certificate authority rotation failed on this host; retrying: {reason}");
                 true
             }
         };

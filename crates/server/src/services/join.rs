@@ -44,10 +44,10 @@ impl JoinApi {
     }
 
     async fn admit_member(&self, join: &JoinRequest, applicant: &Applicant) -> Result<JoinReply, EnrolError> {
-        let (level, speaks) = (self.enroller.state().await?.cluster_version(), ClusterVersion::of(join.level));
-        if speaks < level {
+        let (level, supported) = (self.enroller.state().await?.cluster_version(), ClusterVersion::of(join.level));
+        if supported < level {
             return Err(EnrolError::Invalid(format!(
-                "the cluster is at level {level}, but the release on this host supports only level {speaks}: install the release \
+                "the cluster is at level {level}, but the release on this host supports only level {supported}: install the release \
                  of the other control nodes"
             )));
         }

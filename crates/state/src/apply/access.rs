@@ -105,8 +105,8 @@ impl Tx<'_> {
 
     /// Deletes expired tokens of a user when the user gets a new one, so that they do not accumulate.
     fn delete_expired_tokens(&mut self, user: UserId) {
-        let over = |t: &&Arc<ApiToken>| t.expires_at.is_some_and(|end| end <= self.at);
-        let ids: Vec<_> = self.state.tokens_of(user).filter(over).map(|t| t.id).collect();
+        let is_expired = |t: &&Arc<ApiToken>| t.expires_at.is_some_and(|end| end <= self.at);
+        let ids: Vec<_> = self.state.tokens_of(user).filter(is_expired).map(|t| t.id).collect();
         for id in ids {
             self.delete(RowKey::Token(id));
         }

@@ -36,8 +36,8 @@ impl Tx<'_> {
         }
         let spec = Arc::new(DeploymentSpec { restart, ..DeploymentSpec::clone(&current.spec) });
         self.edit_deployment(current, |d| d.spec = spec);
-        let there = self.state.instances_of(current.id).filter(|i| i.state != InstanceState::Removed);
-        for instance in there.cloned().collect::<Vec<_>>() {
+        let existing = self.state.instances_of(current.id).filter(|i| i.state != InstanceState::Removed);
+        for instance in existing.cloned().collect::<Vec<_>>() {
             self.put_instance(Instance { generation: instance.generation.next(), ..Instance::clone(&instance) });
         }
     }
@@ -47,8 +47,8 @@ impl Tx<'_> {
         if current.is_rolling_out() {
             return false;
         }
-        let given_up = current.status.is_final();
-        let stays = |i: &&Arc<Instance>| !i.state.is_live() && (given_up || i.stays_stopped(&current.spec));
+        let has_failed = current.status.is_final();
+        let stays = |i: &&Arc<Instance>| !i.state.is_live() && (has_failed || i.stays_stopped(&current.spec));
         let stopped = self.state.instances_of(current.id).filter(|i| i.goal < Goal::Remove).filter(stays);
         let stopped: Vec<_> = stopped.cloned().collect();
         for instance in &stopped {
@@ -56,13 +56,13 @@ impl Tx<'_> {
             let freed = Instance { generation, goal: Goal::Remove, stop_cause, ..Instance::clone(instance) };
             self.put_instance(Instance { restarts: 0, start_failures: 0, ..freed });
         }
-        if !given_up && stopped.is_empty() {
+        if !has_failed && stopped.is_empty() {
             return false;
         }
         let Some(latest) = self.state.deployment(current.id).cloned() else { return false };
         self.edit_deployment(&latest, |d| {
             (d.restart_count, d.start_failures) = (0, 0);
-            if given_up {
+            if has_failed {
                 (d.status, d.reason, d.message) = (DeploymentStatus::Pending, String::new(), String::new());
                 d.exit = None;
             }

@@ -148,9 +148,9 @@ fn command_objects(state: &State, named: &AuditedObjects<'_>, in_reply: bool) ->
 }
 
 /// A migrating instance, with the name of its deployment and the target node.
-fn migration(state: &State, wanted: &MigrationRequest) -> AuditObject {
-    let deployment = state.instance(wanted.instance).and_then(|instance| state.deployment(instance.deployment));
+fn migration(state: &State, request: &MigrationRequest) -> AuditObject {
+    let deployment = state.instance(request.instance).and_then(|instance| state.deployment(instance.deployment));
     let name = deployment.map(|d| format!("{}/{}", d.spec.namespace, d.spec.name)).unwrap_or_default();
-    let to = state.node(wanted.to).map(|to| format!("to {}", to.name)).unwrap_or_default();
-    object("instance", name, wanted.instance, &to)
+    let to = state.node(request.to).map(|to| format!("to {}", to.name)).unwrap_or_default();
+    object("instance", name, request.instance, &to)
 }

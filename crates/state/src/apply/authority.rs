@@ -6,15 +6,15 @@ use super::{CommandResult, Tx};
 use crate::{CaConfirm, CaPhase, CaRotation, CaStep, ClusterMeta, NewCa, Refusal, RefusalCode, Reply, Row, RowKey};
 
 impl Tx<'_> {
-    pub(super) fn rotate_ca(&mut self, wanted: &NewCa) -> CommandResult {
+    pub(super) fn rotate_ca(&mut self, request: &NewCa) -> CommandResult {
         if self.state.ca_rotation().is_some() {
             let message = "a rotation of the authority is under way; see `ring cluster status` for whom it waits for";
             return Err(Refusal::conflict(message));
         }
         self.put(Row::CaRotation(Arc::new(CaRotation {
             id: self.revision,
-            certificate: wanted.certificate.clone(),
-            key_sealed: wanted.key_sealed.clone(),
+            certificate: request.certificate.clone(),
+            key_sealed: request.key_sealed.clone(),
             phase: CaPhase::Trust,
             started_at: self.at,
             members: Vec::new(),
@@ -25,13 +25,13 @@ impl Tx<'_> {
     }
 
     /// Skips confirmations of another phase, which come from hosts with outdated information.
-    pub(super) fn confirm_ca(&mut self, wanted: &CaConfirm) -> CommandResult {
-        let Some(current) = self.state.ca_rotation().filter(|r| r.id == wanted.rotation && r.phase == wanted.phase) else {
+    pub(super) fn confirm_ca(&mut self, request: &CaConfirm) -> CommandResult {
+        let Some(current) = self.state.ca_rotation().filter(|r| r.id == request.rotation && r.phase == request.phase) else {
             return Ok(Reply::Planned { skipped: 1 });
         };
         let mut rotation = CaRotation::clone(current);
-        rotation.members.extend(wanted.members.iter().filter(|id| self.state.member(**id).is_some()));
-        rotation.nodes.extend(wanted.nodes.iter().filter(|id| self.state.node(**id).is_some()));
+        rotation.members.extend(request.members.iter().filter(|id| self.state.member(**id).is_some()));
+        rotation.nodes.extend(request.nodes.iter().filter(|id| self.state.node(**id).is_some()));
         rotation.members.sort_unstable();
         rotation.members.dedup();
         rotation.nodes.sort_unstable();
@@ -43,13 +43,13 @@ impl Tx<'_> {
         Ok(Reply::Planned { skipped: 0 })
     }
 
-    pub(super) fn step_ca(&mut self, wanted: &CaStep) -> CommandResult {
-        let Some(current) = self.state.ca_rotation().filter(|r| r.id == wanted.rotation && r.phase == wanted.phase).cloned()
+    pub(super) fn step_ca(&mut self, request: &CaStep) -> CommandResult {
+        let Some(current) = self.state.ca_rotation().filter(|r| r.id == request.rotation && r.phase == request.phase).cloned()
         else {
             return Err(Refusal::conflict("the rotation of the authority has gone on meanwhile; see `ring cluster status`"));
         };
         let (members, nodes) = self.state.unconfirmed_hosts();
-        if !wanted.force && members.len() + nodes.len() > 0 {
+        if !request.force && members.len() + nodes.len() > 0 {
             let message =
                 format!("{} hosts have not done their part yet; see `ring cluster status`", members.len() + nodes.len());
             return Err(Refusal::new(RefusalCode::Invalid, message));

@@ -17,36 +17,36 @@ use crate::{
 const UNIQUE_HOST_NAMES: ClusterVersion = ClusterVersion(4);
 
 impl Tx<'_> {
-    pub(super) fn bootstrap(&mut self, wanted: &Bootstrap) -> CommandResult {
+    pub(super) fn bootstrap(&mut self, request: &Bootstrap) -> CommandResult {
         if self.state.meta().is_some() {
             return Err(Refusal::conflict("this cluster has been initialised already"));
         }
         let meta = ClusterMeta {
-            cluster: wanted.cluster,
+            cluster: request.cluster,
             created_at: self.at,
             next_member: MemberId(2),
-            ca_certificate: wanted.ca_certificate.clone(),
-            ca_key_sealed: wanted.ca_key_sealed.clone(),
+            ca_certificate: request.ca_certificate.clone(),
+            ca_key_sealed: request.ca_key_sealed.clone(),
             generation: ClusterIncarnation::FIRST,
             first_member: MemberId(0),
         };
         self.put(Row::Meta(Arc::new(meta)));
-        if !wanted.data_key_sealed.is_empty() {
-            self.first_data_key(&wanted.data_key_sealed);
+        if !request.data_key_sealed.is_empty() {
+            self.first_data_key(&request.data_key_sealed);
         }
         let member = Member {
             id: MemberId(1),
-            name: wanted.member_name.clone(),
-            address: wanted.address.clone(),
-            api_address: wanted.api_address.clone(),
+            name: request.member_name.clone(),
+            address: request.address.clone(),
+            api_address: request.api_address.clone(),
             state: MemberState::Active,
             joined_at: self.at,
             version: self.revision,
         };
         self.put(Row::Member(Arc::new(member)));
-        self.raise_level(wanted.level)?;
+        self.raise_level(request.level)?;
         if let Ok(name) = Name::new("admin") {
-            self.create_user(wanted.admin, &name, &wanted.admin_password_hash, Role::Admin)?;
+            self.create_user(request.admin, &name, &request.admin_password_hash, Role::Admin)?;
         }
         Ok(Reply::Done)
     }
@@ -59,8 +59,8 @@ impl Tx<'_> {
     }
 
     pub(super) fn create_join_token(&mut self, token: &JoinToken) -> CommandResult {
-        let over = |t: &&Arc<JoinToken>| t.expires_at + ring_types::Span::seconds(7 * 86_400) < self.at;
-        let old: Vec<_> = self.state.join_tokens().filter(over).map(|t| t.id).collect();
+        let is_expired = |t: &&Arc<JoinToken>| t.expires_at + ring_types::Span::seconds(7 * 86_400) < self.at;
+        let old: Vec<_> = self.state.join_tokens().filter(is_expired).map(|t| t.id).collect();
         for id in old {
             self.delete(RowKey::JoinToken(id));
         }
@@ -100,32 +100,32 @@ impl Tx<'_> {
         Ok(())
     }
 
-    pub(super) fn enrol_node(&mut self, wanted: &EnrolNode) -> CommandResult {
-        if let Some(known) = self.state.node(wanted.node) {
+    pub(super) fn enrol_node(&mut self, request: &EnrolNode) -> CommandResult {
+        if let Some(known) = self.state.node(request.node) {
             // The agent in the process of a control node joins again after each restart.
-            return match wanted.token {
+            return match request.token {
                 None => Ok(Reply::Node(known.id, known.name.clone())),
-                Some(_) => Err(Refusal::conflict(format!("node id {} is taken", wanted.node))),
+                Some(_) => Err(Refusal::conflict(format!("node id {} is taken", request.node))),
             };
         }
-        if let Some(token) = wanted.token {
+        if let Some(token) = request.token {
             self.use_join_token(token, JoinRole::Agent)?;
         }
-        let name = free_name(&wanted.name, |name| {
-            self.state.nodes().any(|n| n.name == *name) || self.is_other_member_name(name, wanted.member)
+        let name = free_name(&request.name, |name| {
+            self.state.nodes().any(|n| n.name == *name) || self.is_other_member_name(name, request.member)
         });
         let node = Node {
-            id: wanted.node,
+            id: request.node,
             name: name.clone(),
             info: NodeInfo::default(),
-            labels: wanted.labels.clone(),
+            labels: request.labels.clone(),
             status: NodeStatus::Joining,
             schedulable: true,
             drain: None,
             held: false,
             epoch: Epoch(0),
             boot: RequestId::NONE,
-            member: wanted.member,
+            member: request.member,
             joined_at: self.at,
             status_since: self.at,
             silent_since: None,
@@ -133,23 +133,23 @@ impl Tx<'_> {
         };
         self.emit_node_status(&node, None, Some(node.status));
         self.put(Row::Node(Arc::new(node)));
-        Ok(Reply::Node(wanted.node, name))
+        Ok(Reply::Node(request.node, name))
     }
 
-    pub(super) fn enrol_member(&mut self, wanted: &EnrolMember) -> CommandResult {
-        self.use_join_token(wanted.token, JoinRole::Control)?;
+    pub(super) fn enrol_member(&mut self, request: &EnrolMember) -> CommandResult {
+        self.use_join_token(request.token, JoinRole::Control)?;
         let meta = self.meta()?;
         let id = meta.next_member;
         self.put(Row::Meta(Arc::new(ClusterMeta { next_member: id.next(), ..ClusterMeta::clone(&meta) })));
-        let name = free_name(&wanted.name, |name| {
+        let name = free_name(&request.name, |name| {
             let member = self.state.members().any(|m| m.name == *name && m.state != MemberState::Removed);
             member || self.is_other_node_name(name)
         });
         let member = Member {
             id,
             name: name.clone(),
-            address: wanted.address.clone(),
-            api_address: wanted.api_address.clone(),
+            address: request.address.clone(),
+            api_address: request.api_address.clone(),
             state: MemberState::Joining,
             joined_at: self.at,
             version: self.revision,
@@ -203,8 +203,9 @@ impl Tx<'_> {
         let node = self.node(id)?;
         let same_run = node.boot == boot && !matches!(node.status, NodeStatus::Lost | NodeStatus::Joining);
         let epoch = if same_run { node.epoch } else { node.epoch.next() };
-        let silent_since = (self.state.cluster_version() >= RECORDS_LAST_CONTACT).then_some(self.at);
-        let mut changed = Node { info: info.clone(), boot, epoch, held: false, silent_since, ..Node::clone(&node) };
+        let unreachable_since = (self.state.cluster_version() >= RECORDS_LAST_CONTACT).then_some(self.at);
+        let mut changed =
+            Node { info: info.clone(), boot, epoch, held: false, silent_since: unreachable_since, ..Node::clone(&node) };
         if changed.drain.is_some_and(|drain| drain.until_return) && node.boot != boot {
             (changed.drain, changed.schedulable) = (None, true);
         }
@@ -221,8 +222,11 @@ impl Tx<'_> {
                 continue;
             }
             let epoch = if change.status == NodeStatus::Lost { node.epoch.next() } else { node.epoch };
-            let silent_since = self.silent_since(&node, change);
-            self.put_node(Node { epoch, held: change.held, silent_since, ..Node::clone(&node) }, change.status);
+            let unreachable_since = self.silent_since(&node, change);
+            self.put_node(
+                Node { epoch, held: change.held, silent_since: unreachable_since, ..Node::clone(&node) },
+                change.status,
+            );
         }
         Ok(Reply::Done)
     }
@@ -295,10 +299,10 @@ impl Tx<'_> {
 }
 
 /// Returns `wanted`, or the first free name of `wanted-2`, `wanted-3` and so on.
-fn free_name(wanted: &Name, taken: impl Fn(&Name) -> bool) -> Name {
+fn free_name(requested: &Name, is_used: impl Fn(&Name) -> bool) -> Name {
     let numbered = (2..).filter_map(|n: u32| {
-        let text = format!("{wanted}-{n}");
+        let text = format!("{requested}-{n}");
         Name::new(&text).or_else(|_| Name::new(&format!("node-{n}"))).ok()
     });
-    std::iter::once(wanted.clone()).chain(numbered).find(|name| !taken(name)).unwrap_or_else(|| wanted.clone())
+    std::iter::once(requested.clone()).chain(numbered).find(|name| !is_used(name)).unwrap_or_else(|| requested.clone())
 }

@@ -63,14 +63,14 @@ impl Tx<'_> {
         self.apply_deployments(deployments, options)
     }
 
-    fn apply_deployments(&mut self, wanted: &[ApplyDeployment], options: ApplyOptions) -> CommandResult {
-        if wanted.len() > limits::DEPLOYMENTS_PER_APPLY {
+    fn apply_deployments(&mut self, requests: &[ApplyDeployment], options: ApplyOptions) -> CommandResult {
+        if requests.len() > limits::DEPLOYMENTS_PER_APPLY {
             let message =
-                format!("{} deployments in one apply, at most {} are allowed", wanted.len(), limits::DEPLOYMENTS_PER_APPLY);
+                format!("{} deployments in one apply, at most {} are allowed", requests.len(), limits::DEPLOYMENTS_PER_APPLY);
             return Err(Refusal::new(RefusalCode::LimitReached, message));
         }
         let mut names = BTreeSet::new();
-        for one in wanted {
+        for one in requests {
             one.registry_password.iter().try_for_each(|password| self.check_key(password.key))?;
             let (namespace, name) = (&one.spec.namespace, &one.spec.name);
             if !names.insert((namespace, name)) {
@@ -80,37 +80,37 @@ impl Tx<'_> {
                 return Err(Refusal::conflict(format!("deployment id {} is taken", one.id)));
             }
         }
-        let circle = dependency_cycle(self.state, wanted.iter().map(|one| &*one.spec));
-        if !circle.is_empty() {
-            return Err(Refusal::conflict(format!("these deployments wait for each other: {}", circle.join(", "))));
+        let cycle = dependency_cycle(self.state, requests.iter().map(|one| &*one.spec));
+        if !cycle.is_empty() {
+            return Err(Refusal::conflict(format!("these deployments wait for each other: {}", cycle.join(", "))));
         }
-        Ok(Reply::Deployments(wanted.iter().map(|one| self.apply_one(one, options)).collect()))
+        Ok(Reply::Deployments(requests.iter().map(|one| self.apply_one(one, options)).collect()))
     }
 
-    fn apply_one(&mut self, wanted: &ApplyDeployment, options: ApplyOptions) -> DeploymentOutcome {
-        let spec = &wanted.spec;
+    fn apply_one(&mut self, request: &ApplyDeployment, options: ApplyOptions) -> DeploymentOutcome {
+        let spec = &request.spec;
         self.ensure_namespace(&spec.namespace);
-        self.ensure_volumes(wanted);
+        self.ensure_volumes(request);
         let Some(current) = self.state.deployment_named(&spec.namespace, &spec.name).cloned() else {
             let waits_for = self.deleting_predecessor(&spec.namespace, &spec.name);
             self.clear_failed_updates(spec);
-            self.create(wanted, &Predecessor::Deleting(waits_for));
-            return DeploymentOutcome { id: wanted.id, outcome: DeploymentChange::Created };
+            self.create(request, &Predecessor::Deleting(waits_for));
+            return DeploymentOutcome { id: request.id, outcome: DeploymentChange::Created };
         };
         if !options.force
-            && let Some(outcome) = self.update_in_place(&current, wanted)
+            && let Some(outcome) = self.update_in_place(&current, request)
         {
             return outcome;
         }
-        let rolls = !options.force && !wanted.spec.health_checks.is_empty();
-        self.replace_deployment(&current, wanted, rolls, options.deadline)
+        let rolls = !options.force && !request.spec.health_checks.is_empty();
+        self.replace_deployment(&current, request, rolls, options.deadline)
     }
 
     /// Applies changes that need no new record: none, another number of replicas, or the cancellation of a running update.
-    fn update_in_place(&mut self, current: &Arc<Deployment>, wanted: &ApplyDeployment) -> Option<DeploymentOutcome> {
-        let spec = &wanted.spec;
+    fn update_in_place(&mut self, current: &Arc<Deployment>, request: &ApplyDeployment) -> Option<DeploymentOutcome> {
+        let spec = &request.spec;
         let in_place = self.state.supports_worker_recovery();
-        let same = differs_only_in_place(current, wanted, in_place);
+        let same = differs_only_in_place(current, request, in_place);
         if same && in_place {
             return Some(self.amend(current, spec));
         }
@@ -122,7 +122,7 @@ impl Tx<'_> {
             return Some(DeploymentOutcome { id: current.id, outcome: DeploymentChange::Scaled });
         }
         let parent = self.state.parent_of(current).cloned()?;
-        differs_only_in_place(&parent, wanted, in_place).then(|| {
+        differs_only_in_place(&parent, request, in_place).then(|| {
             if in_place {
                 self.set_restart_policy(&parent, spec.restart);
             }
@@ -136,37 +136,37 @@ impl Tx<'_> {
     pub(super) fn replace_deployment(
         &mut self,
         current: &Arc<Deployment>,
-        wanted: &ApplyDeployment,
+        request: &ApplyDeployment,
         rolls: bool,
         deadline: Span,
     ) -> DeploymentOutcome {
         let current = &self.finish_switchover(current);
-        let under_way = self.state.parent_of(current).cloned();
+        let rollout_parent = self.state.parent_of(current).cloned();
         // During a rolling update, the parent still receives the requests.
-        let base = under_way.as_ref().unwrap_or(current).clone();
+        let base = rollout_parent.as_ref().unwrap_or(current).clone();
         let serves = self.state.supports_worker_recovery() && self.state.has_running_instance(&base);
-        let active = under_way.is_some() || serves || !self.state.is_final(&base);
-        let one_by_one = rolls && active && self.state.can_roll_out(&base.spec, &wanted.spec);
-        let at_once = !one_by_one && self.can_prepare(current, &base, &wanted.spec);
-        self.clear_failed_updates(&wanted.spec);
+        let active = rollout_parent.is_some() || serves || !self.state.is_final(&base);
+        let one_by_one = rolls && active && self.state.can_roll_out(&base.spec, &request.spec);
+        let at_once = !one_by_one && self.can_prepare(current, &base, &request.spec);
+        self.clear_failed_updates(&request.spec);
         let outcome = if one_by_one || at_once {
-            if under_way.is_some() {
-                self.mark_deleting(current, &format!("its rolling update gives way to {}", wanted.id));
+            if rollout_parent.is_some() {
+                self.mark_deleting(current, &format!("its rolling update gives way to {}", request.id));
             }
-            self.create(wanted, &Predecessor::RollingUpdate(&base, RolloutOptions { deadline, at_once }));
-            self.begin_rollout(&base, wanted.id, at_once);
+            self.create(request, &Predecessor::RollingUpdate(&base, RolloutOptions { deadline, at_once }));
+            self.begin_rollout(&base, request.id, at_once);
             DeploymentChange::Updated(base.id)
         } else {
             let source = Deployment { id: current.id, ..Deployment::clone(&base) };
-            self.create(wanted, &Predecessor::Replaced(&source));
-            let why = format!("replaced by {}", wanted.id);
-            self.mark_deleting(current, &why);
-            if let Some(parent) = under_way.and_then(|parent| self.state.deployment(parent.id).cloned()) {
-                self.mark_deleting(&parent, &why);
+            self.create(request, &Predecessor::Replaced(&source));
+            let reason = format!("replaced by {}", request.id);
+            self.mark_deleting(current, &reason);
+            if let Some(parent) = rollout_parent.and_then(|parent| self.state.deployment(parent.id).cloned()) {
+                self.mark_deleting(&parent, &reason);
             }
             DeploymentChange::Replaced(current.id)
         };
-        DeploymentOutcome { id: wanted.id, outcome }
+        DeploymentOutcome { id: request.id, outcome }
     }
 
     /// Completes an update whose new version already runs, although its check period has not ended. The next version then
@@ -197,9 +197,9 @@ impl Tx<'_> {
         self.state.deployments_named(namespace, name).max_by_key(|d| (d.created_at, d.version)).map(|d| d.id)
     }
 
-    fn create(&mut self, wanted: &ApplyDeployment, follows: &Predecessor<'_>) {
+    fn create(&mut self, request: &ApplyDeployment, follows: &Predecessor<'_>) {
         let (before, replaces, rollout) = match follows {
-            Predecessor::Deleting(going) => (None, *going, None),
+            Predecessor::Deleting(deleting) => (None, *deleting, None),
             Predecessor::Replaced(old) => (Some(*old), Some(old.id), None),
             Predecessor::RollingUpdate(parent, RolloutOptions { deadline, at_once }) => {
                 let (phase, deadline, at_once) = (RolloutPhase::Progressing, *deadline, *at_once);
@@ -208,8 +208,8 @@ impl Tx<'_> {
         };
         let in_place = self.state.supports_worker_recovery();
         let deployment = Deployment {
-            id: wanted.id,
-            spec: wanted.spec.clone(),
+            id: request.id,
+            spec: request.spec.clone(),
             created_at: self.at,
             updated_at: self.at,
             status: DeploymentStatus::Pending,
@@ -225,17 +225,17 @@ impl Tx<'_> {
             image_digest: None,
             placement_failure: None,
             rollout,
-            previous: before.and_then(|before| previous_version(before, wanted, in_place)),
+            previous: before.and_then(|before| previous_version(before, request, in_place)),
             released: false,
-            scale: before.and_then(|before| before.inherited_scale(&wanted.spec)),
-            registry_password: wanted.registry_password.clone(),
+            scale: before.and_then(|before| before.inherited_scale(&request.spec)),
+            registry_password: request.registry_password.clone(),
             version: self.revision,
         };
         self.emit_status(&deployment, None);
         self.put(Row::Deployment(Arc::new(deployment)));
-        let message = format!("{} '{}/{}' created", wanted.spec.kind, wanted.spec.namespace, wanted.spec.name);
-        self.event(wanted.id, EventLevel::Info, EventKind::Created, EventSubject::NONE, message);
-        self.reset_dependents(&wanted.spec);
+        let message = format!("{} '{}/{}' created", request.spec.kind, request.spec.namespace, request.spec.name);
+        self.event(request.id, EventLevel::Info, EventKind::Created, EventSubject::NONE, message);
+        self.reset_dependents(&request.spec);
     }
 
     /// Clears the messages of deployments that depend on this name, directly or indirectly. They described the previous record.
@@ -293,14 +293,14 @@ impl Tx<'_> {
     }
 
     /// Reads the deployment again, because an earlier deletion may have changed it.
-    fn delete_deployment(&mut self, id: DeploymentId, why: &str) {
+    fn delete_deployment(&mut self, id: DeploymentId, reason: &str) {
         let Some(deployment) = self.state.deployment(id).filter(|d| !d.deleting).cloned() else { return };
         // For users, an update that replaces all instances together is one deployment. So the old version must not return.
         let at_once = deployment.is_rolling_out() && deployment.replaces_at_once();
         let before = self.state.parent_of(&deployment).filter(|_| at_once).map(|parent| parent.id);
-        self.mark_deleting(&deployment, why);
+        self.mark_deleting(&deployment, reason);
         if let Some(before) = before.and_then(|id| self.state.deployment(id)).filter(|d| !d.deleting).cloned() {
-            self.mark_deleting(&before, why);
+            self.mark_deleting(&before, reason);
         }
     }
 
@@ -308,16 +308,16 @@ impl Tx<'_> {
         if self.state.namespace(namespace).is_none() {
             return Err(Refusal::not_found(format!("namespace '{namespace}'")));
         }
-        let gone: Vec<_> = self.state.prunable(namespace, all).map(|d| d.id).collect();
-        for id in &gone {
+        let prunable: Vec<_> = self.state.prunable(namespace, all).map(|d| d.id).collect();
+        for id in &prunable {
             self.delete_deployment(*id, "pruned");
         }
-        Ok(Reply::Deleted(gone))
+        Ok(Reply::Deleted(prunable))
     }
 
     /// Marks a deployment for deletion and ends its rolling update. A child without its parent becomes the current version.
     /// Without the child, the parent stays.
-    pub(super) fn mark_deleting(&mut self, deployment: &Arc<Deployment>, why: &str) {
+    pub(super) fn mark_deleting(&mut self, deployment: &Arc<Deployment>, reason: &str) {
         self.edit_deployment(deployment, |d| {
             d.deleting = true;
             d.status = DeploymentStatus::Deleted;
@@ -325,14 +325,14 @@ impl Tx<'_> {
                 rollout.phase = RolloutPhase::Failed;
             }
         });
-        self.event(deployment.id, EventLevel::Info, EventKind::Deleting, EventSubject::NONE, why.to_owned());
+        self.event(deployment.id, EventLevel::Info, EventKind::Deleting, EventSubject::NONE, reason.to_owned());
         self.emit_status_change(deployment);
         if deployment.is_rolling_out() {
-            self.emit_rollout(deployment, Some("started"), "called_off", why);
+            self.emit_rollout(deployment, Some("started"), "called_off", reason);
         }
         if let Some(child) = self.state.child_of(deployment).cloned() {
             self.set_phase(&child, RolloutPhase::Completed);
-            self.emit_rollout(&child, Some("started"), "completed", why);
+            self.emit_rollout(&child, Some("started"), "completed", reason);
         }
     }
 }
@@ -343,20 +343,20 @@ fn digest(password: Option<&RegistryPassword>) -> Option<&[u8; 32]> {
 
 /// The deployment equals the requested one, except for values that change in place. Those are the replicas and, if `restart` is
 /// set, the restart policy.
-fn differs_only_in_place(deployment: &Deployment, wanted: &ApplyDeployment, restart: bool) -> bool {
-    let same_password = digest(deployment.registry_password.as_ref()) == digest(wanted.registry_password.as_ref());
+fn differs_only_in_place(deployment: &Deployment, request: &ApplyDeployment, restart: bool) -> bool {
+    let same_password = digest(deployment.registry_password.as_ref()) == digest(request.registry_password.as_ref());
     let mut amended = DeploymentSpec::clone(&deployment.spec);
-    amended.replicas = wanted.spec.replicas;
+    amended.replicas = request.spec.replicas;
     if restart {
-        amended.restart = wanted.spec.restart;
+        amended.restart = request.spec.restart;
     }
-    same_password && amended == *wanted.spec
+    same_password && amended == *request.spec
 }
 
 /// The version for a rollback of the new record. This is the replaced version. If only values changed in place, it is the
 /// predecessor of the replaced version.
-fn previous_version(before: &Deployment, wanted: &ApplyDeployment, restart: bool) -> Option<Arc<PreviousVersion>> {
-    if differs_only_in_place(before, wanted, restart) {
+fn previous_version(before: &Deployment, request: &ApplyDeployment, restart: bool) -> Option<Arc<PreviousVersion>> {
+    if differs_only_in_place(before, request, restart) {
         return before.previous.clone();
     }
     Some(Arc::new(PreviousVersion { spec: before.spec.clone(), registry_password: before.registry_password.clone() }))

@@ -14,43 +14,43 @@ use crate::{
 const INCARNATION_GAP: u64 = 1_000_000;
 
 impl Tx<'_> {
-    pub(super) fn begin_incarnation(&mut self, wanted: &NewIncarnation) -> CommandResult {
+    pub(super) fn begin_incarnation(&mut self, request: &NewIncarnation) -> CommandResult {
         let meta = self.meta()?;
-        if wanted.generation.number() <= meta.generation.number() {
+        if request.generation.number() <= meta.generation.number() {
             let message = format!("the cluster already has generation {}", meta.generation);
             return Err(Refusal::new(RefusalCode::Invalid, message));
         }
         let first = self.state.next_incarnation_member();
-        let known = self.state.member(wanted.member).cloned();
-        if known.is_none() && wanted.member < first {
-            let message = format!("the id {} may already belong to another control node", wanted.member);
+        let known = self.state.member(request.member).cloned();
+        if known.is_none() && request.member < first {
+            let message = format!("the id {} may already belong to another control node", request.member);
             return Err(Refusal::new(RefusalCode::Invalid, message));
         }
-        let next = if known.is_some() { first } else { wanted.member.next() };
+        let next = if known.is_some() { first } else { request.member.next() };
         self.put(Row::Meta(Arc::new(ClusterMeta {
-            generation: wanted.generation,
+            generation: request.generation,
             first_member: first,
             next_member: next,
             ..ClusterMeta::clone(&meta)
         })));
-        self.reset_members(wanted);
+        self.reset_members(request);
         self.supersede_assignments();
         Ok(Reply::Done)
     }
 
     /// Stores the only control node and marks all others as removed.
-    fn reset_members(&mut self, wanted: &NewIncarnation) {
-        let others: Vec<_> = self.state.members().filter(|m| m.id != wanted.member).cloned().collect();
+    fn reset_members(&mut self, request: &NewIncarnation) {
+        let others: Vec<_> = self.state.members().filter(|m| m.id != request.member).cloned().collect();
         for other in others.iter().filter(|m| m.state != MemberState::Removed) {
             let removed = Member { state: MemberState::Removed, version: self.revision, ..Member::clone(other) };
             self.put(Row::Member(Arc::new(removed)));
         }
-        let joined_at = self.state.member(wanted.member).map_or(self.at, |known| known.joined_at);
+        let joined_at = self.state.member(request.member).map_or(self.at, |known| known.joined_at);
         self.put(Row::Member(Arc::new(Member {
-            id: wanted.member,
-            name: wanted.name.clone(),
-            address: wanted.address.clone(),
-            api_address: wanted.api_address.clone(),
+            id: request.member,
+            name: request.name.clone(),
+            address: request.address.clone(),
+            api_address: request.api_address.clone(),
             state: MemberState::Active,
             joined_at,
             version: self.revision,

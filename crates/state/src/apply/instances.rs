@@ -140,9 +140,9 @@ impl Tx<'_> {
         if let Some(exit) = after.exit.as_deref().filter(|_| before.exit != after.exit) {
             let level = if exit.success() { EventLevel::Info } else { EventLevel::Warning };
             let kind = if corrected { EventKind::ExitCorrected } else { EventKind::InstanceExited };
-            let cut_off = after.stop_cause == Some(StopCause::Disconnected);
-            let why = if cut_off { "stopped by its agent, which was cut off: " } else { "" };
-            let message = format!("{why}{} on {node}", describe(&exit.outcome));
+            let disconnected = after.stop_cause == Some(StopCause::Disconnected);
+            let reason = if disconnected { "stopped by its agent, which was cut off: " } else { "" };
+            let message = format!("{reason}{} on {node}", describe(&exit.outcome));
             self.event(after.deployment, level, kind, place(), message);
         }
     }
@@ -187,15 +187,15 @@ impl Tx<'_> {
     }
 
     /// Records that the exit status of an instance is unknown, or that it never started.
-    pub(super) fn mark_lost(&mut self, before: &Arc<Instance>, why: UnknownExit) {
+    pub(super) fn mark_lost(&mut self, before: &Arc<Instance>, reason: UnknownExit) {
         let mut after = Instance::clone(before);
         let outcome = if before.claim.is_none() && before.state == InstanceState::Assigned {
             after.state = InstanceState::Exited;
             let message = "its node was lost before it claimed the instance".to_owned();
             ExitOutcome::NotStarted { cause: StartFailure::NodeGone, message }
         } else {
-            after.state = if why == UnknownExit::NodeLost { InstanceState::Lost } else { InstanceState::Exited };
-            ExitOutcome::Unknown(why)
+            after.state = if reason == UnknownExit::NodeLost { InstanceState::Lost } else { InstanceState::Exited };
+            ExitOutcome::Unknown(reason)
         };
         let message = describe(&outcome);
         after.exit =
@@ -229,8 +229,8 @@ fn acceptable(instance: &Instance, report: &InstanceReport) -> bool {
         Some(exit) => matches!(exit.outcome, ExitOutcome::NotStarted { .. }),
         None => !claimed && report.state == InstanceState::Removed,
     };
-    let told = report.exit.is_some() || (instance.exit.is_some() && instance.state != InstanceState::Lost);
-    (claimed || never_ran) && (report.state < InstanceState::Exited || told || never_ran)
+    let has_exit = report.exit.is_some() || (instance.exit.is_some() && instance.state != InstanceState::Lost);
+    (claimed || never_ran) && (report.state < InstanceState::Exited || has_exit || never_ran)
 }
 
 /// The first exit status stays, unless it was assumed for a lost instance.
@@ -248,6 +248,6 @@ fn describe(outcome: &ExitOutcome) -> String {
         ExitOutcome::Signal { signal, oom_killed: true } => format!("killed by signal {signal}: out of memory"),
         ExitOutcome::Signal { signal, oom_killed: false } => format!("killed by signal {signal}"),
         ExitOutcome::NotStarted { message, .. } => format!("not started: {message}"),
-        ExitOutcome::Unknown(why) => format!("its end is not known: {}", why.as_str()),
+        ExitOutcome::Unknown(reason) => format!("its end is not known: {}", reason.as_str()),
     }
 }

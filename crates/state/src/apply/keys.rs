@@ -26,8 +26,8 @@ impl Tx<'_> {
         self.put(Row::DataKey(Arc::new(key)));
     }
 
-    pub(super) fn rotate_data_key(&mut self, wanted: &NewDataKey) -> CommandResult {
-        if wanted.id != self.state.current_key_id().next() {
+    pub(super) fn rotate_data_key(&mut self, request: &NewDataKey) -> CommandResult {
+        if request.id != self.state.current_key_id().next() {
             let message = "the data key was rotated by somebody else at the same moment; see `ring secret rotate-key --status`";
             return Err(Refusal::conflict(message));
         }
@@ -40,8 +40,8 @@ impl Tx<'_> {
             return Err(Refusal::new(RefusalCode::LimitReached, message));
         }
         self.put_data_key(DataKey {
-            id: wanted.id,
-            sealed: wanted.sealed.clone(),
+            id: request.id,
+            sealed: request.sealed.clone(),
             created_at: self.at,
             settled: false,
             version: self.revision,
@@ -57,16 +57,16 @@ impl Tx<'_> {
         Err(Refusal::new(RefusalCode::Stale, "the data key was rotated at the same moment; send the request again"))
     }
 
-    pub(super) fn rekey(&mut self, wanted: &Rekey) -> CommandResult {
+    pub(super) fn rekey(&mut self, request: &Rekey) -> CommandResult {
         let mut skipped = 0;
-        for one in &wanted.values {
-            let fits = wanted.key == self.state.current_key_id()
+        for one in &request.values {
+            let fits = request.key == self.state.current_key_id()
                 && match &one.value {
-                    SealedValue::Secret { id, version } => self.rekey_secret(*id, *version, wanted.key, &one.sealed),
+                    SealedValue::Secret { id, version } => self.rekey_secret(*id, *version, request.key, &one.sealed),
                     SealedValue::Password { deployment, digest } => {
-                        self.rekey_password(*deployment, digest, wanted.key, &one.sealed)
+                        self.rekey_password(*deployment, digest, request.key, &one.sealed)
                     }
-                    SealedValue::Webhook { id, key } => self.rekey_webhook(*id, *key, wanted.key, &one.sealed),
+                    SealedValue::Webhook { id, key } => self.rekey_webhook(*id, *key, request.key, &one.sealed),
                 };
             skipped += u32::from(!fits);
         }

@@ -6,32 +6,32 @@ use super::{CommandResult, Tx};
 use crate::{Deployment, Instance, Migration, MigrationRequest, Rebalance, Refusal, RefusalCode, Reply, limits};
 
 impl Tx<'_> {
-    pub(super) fn rebalance(&mut self, wanted: &Rebalance) -> CommandResult {
-        if wanted.moves.len() > limits::MIGRATIONS_PER_REBALANCE {
+    pub(super) fn rebalance(&mut self, request: &Rebalance) -> CommandResult {
+        if request.moves.len() > limits::MIGRATIONS_PER_REBALANCE {
             let message = format!("at most {} instances move at once", limits::MIGRATIONS_PER_REBALANCE);
             return Err(Refusal::new(RefusalCode::Invalid, message));
         }
         let last = self.state.migrating_instances().filter_map(|i| i.moving.as_deref()).map(|pending| pending.order).max();
         let mut order = last.map_or(0, |last| last + 1);
         let mut skipped = 0;
-        for one in &wanted.moves {
+        for one in &request.moves {
             if !self.can_migrate(one) {
                 skipped += 1;
                 continue;
             }
-            let pending = Migration { to: one.to, order, until: self.at + wanted.within, begun: false };
+            let pending = Migration { to: one.to, order, until: self.at + request.within, begun: false };
             self.set_migration(one.instance, Some(pending));
             order += 1;
         }
         Ok(Reply::Planned { skipped })
     }
 
-    fn can_migrate(&self, wanted: &MigrationRequest) -> bool {
-        let Some(instance) = self.state.instance(wanted.instance) else { return false };
+    fn can_migrate(&self, request: &MigrationRequest) -> bool {
+        let Some(instance) = self.state.instance(request.instance) else { return false };
         let worker = self.state.deployment(instance.deployment);
         let worker = worker.is_some_and(|d| d.spec.kind == Kind::Worker && !d.deleting && self.state.may_surge(d));
         let free = instance.goal == Goal::Run && instance.state.is_live() && instance.moving.is_none();
-        worker && free && instance.node != wanted.to && self.state.node(wanted.to).is_some()
+        worker && free && instance.node != request.to && self.state.node(request.to).is_some()
     }
 
     fn set_migration(&mut self, id: InstanceId, pending: Option<Migration>) {
@@ -43,8 +43,8 @@ impl Tx<'_> {
     /// Marks the next migration as started, if the new instance exceeds the requested number.
     pub(super) fn start_migration(&mut self, deployment: &Deployment) {
         let Some(instance) = self.state.next_migration(deployment).cloned() else { return };
-        let wanted = self.state.instances_of(deployment.id).filter(|i| i.goal == Goal::Run && i.state.is_live()).count();
-        if let Some(pending) = instance.moving.as_deref().filter(|_| wanted > deployment.desired_replicas() as usize)
+        let active = self.state.instances_of(deployment.id).filter(|i| i.goal == Goal::Run && i.state.is_live()).count();
+        if let Some(pending) = instance.moving.as_deref().filter(|_| active > deployment.desired_replicas() as usize)
             && !self.state.has_draining_instance(deployment)
         {
             self.set_migration(instance.id, Some(Migration { begun: true, ..*pending }));

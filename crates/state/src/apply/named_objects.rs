@@ -93,29 +93,29 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    pub(super) fn put_config(&mut self, wanted: &ApplyConfig, create: bool) -> CommandResult {
-        let (namespace, name) = (&wanted.namespace, &wanted.name);
+    pub(super) fn put_config(&mut self, request: &ApplyConfig, create: bool) -> CommandResult {
+        let (namespace, name) = (&request.namespace, &request.name);
         if create && self.state.config_named(namespace, name).is_some() {
             return Err(Refusal::conflict(format!("config '{namespace}/{name}' exists already")));
         }
-        self.apply_config(wanted);
+        self.apply_config(request);
         Ok(Reply::Done)
     }
 
     /// Creates or changes a config. An identical config stays unchanged.
-    pub(super) fn apply_config(&mut self, wanted: &ApplyConfig) {
-        let current = self.state.config_named(&wanted.namespace, &wanted.name).cloned();
-        if current.as_ref().is_some_and(|c| c.data == wanted.data && c.binary == wanted.binary && c.labels == wanted.labels) {
+    pub(super) fn apply_config(&mut self, request: &ApplyConfig) {
+        let current = self.state.config_named(&request.namespace, &request.name).cloned();
+        if current.as_ref().is_some_and(|c| c.data == request.data && c.binary == request.binary && c.labels == request.labels) {
             return;
         }
-        self.ensure_namespace(&wanted.namespace);
+        self.ensure_namespace(&request.namespace);
         let config = Config {
-            id: current.as_ref().map_or(wanted.id, |c| c.id),
-            namespace: wanted.namespace.clone(),
-            name: wanted.name.clone(),
-            data: wanted.data.clone(),
-            binary: wanted.binary.clone(),
-            labels: wanted.labels.clone(),
+            id: current.as_ref().map_or(request.id, |c| c.id),
+            namespace: request.namespace.clone(),
+            name: request.name.clone(),
+            data: request.data.clone(),
+            binary: request.binary.clone(),
+            labels: request.labels.clone(),
             created_at: current.map_or(self.at, |c| c.created_at),
             updated_at: self.at,
             version: self.revision,

@@ -31,10 +31,10 @@ impl Tx<'_> {
     fn apply_action(&mut self, action: &Action) -> bool {
         match action {
             Action::CreateInstance { id, deployment, slot, attempt, node, restart, hold } => {
-                let wanted =
+                let planned =
                     PlannedInstance { id: *id, slot: *slot, attempt: *attempt, node: *node, restart: *restart, hold: *hold };
                 let deployment = self.state.deployment(*deployment).cloned();
-                deployment.is_some_and(|deployment| self.create_instance(&deployment, &wanted))
+                deployment.is_some_and(|deployment| self.create_instance(&deployment, &planned))
             }
             Action::SetGoal { instance, goal, cause } => self.set_goal(*instance, *goal, *cause),
             Action::LoseInstance { instance } => self.lose_instance(*instance),
@@ -69,27 +69,27 @@ impl Tx<'_> {
         }
     }
 
-    fn create_instance(&mut self, deployment: &Arc<Deployment>, wanted: &PlannedInstance) -> bool {
-        let Some(node) = self.state.node(wanted.node).cloned() else { return false };
-        let stays_over = deployment.is_finished_job() && self.state.cluster_version() >= FINISHED_JOBS_ARE_FINAL;
+    fn create_instance(&mut self, deployment: &Arc<Deployment>, planned: &PlannedInstance) -> bool {
+        let Some(node) = self.state.node(planned.node).cloned() else { return false };
+        let stays_finished = deployment.is_finished_job() && self.state.cluster_version() >= FINISHED_JOBS_ARE_FINAL;
         let fits = !deployment.deleting
-            && !stays_over
-            && self.slot_exists(deployment, wanted.slot)
-            && self.state.instance(wanted.id).is_none()
+            && !stays_finished
+            && self.slot_exists(deployment, planned.slot)
+            && self.state.instance(planned.id).is_none()
             && !deployment.has_failed_rollout()
-            && self.slot_is_free(deployment, wanted)
-            && self.may_create_now(&node, deployment, wanted.hold)
-            && self.node_fits(&node, deployment, wanted.hold)
+            && self.slot_is_free(deployment, planned)
+            && self.may_create_now(&node, deployment, planned.hold)
+            && self.node_fits(&node, deployment, planned.hold)
             && self.volumes_allow(node.id, deployment);
         if !fits {
             return false;
         }
-        let (restarts, start_failures) = self.slot_history(deployment, wanted);
+        let (restarts, start_failures) = self.slot_history(deployment, planned);
         let instance = Instance {
-            id: wanted.id,
+            id: planned.id,
             deployment: deployment.id,
-            slot: wanted.slot,
-            attempt: wanted.attempt,
+            slot: planned.slot,
+            attempt: planned.attempt,
             node: node.id,
             claim: None,
             generation: Generation(1),
@@ -107,7 +107,7 @@ impl Tx<'_> {
             moving: None,
             restarts,
             start_failures,
-            hold: wanted.hold,
+            hold: planned.hold,
             prepared: false,
             version: self.revision,
         };
@@ -116,18 +116,18 @@ impl Tx<'_> {
         self.put_instance(instance);
         self.start_migration(deployment);
         self.bind_volumes(node.id, deployment);
-        let retried = self.retry_message(deployment, wanted);
+        let retried = self.retry_message(deployment, planned);
         self.event(deployment.id, EventLevel::Info, EventKind::InstanceAssigned, place, message);
         if let Some(message) = retried {
-            let place = EventSubject(Some(wanted.id), Some(wanted.node));
+            let place = EventSubject(Some(planned.id), Some(planned.node));
             self.event(deployment.id, EventLevel::Warning, EventKind::Retried, place, message);
         }
         let released = !deployment.spec.depends_on.is_empty() && !deployment.released;
-        if (wanted.restart || released)
+        if (planned.restart || released)
             && let Some(now) = self.state.deployment(deployment.id).cloned()
         {
             self.edit_deployment(&now, |d| {
-                d.restart_count += u32::from(wanted.restart);
+                d.restart_count += u32::from(planned.restart);
                 d.released |= released;
             });
         }
@@ -171,11 +171,11 @@ impl Tx<'_> {
     }
 
     /// Restarts and failed starts of a slot, including those of its last instance.
-    fn slot_history(&self, deployment: &Deployment, wanted: &PlannedInstance) -> (u32, u32) {
+    fn slot_history(&self, deployment: &Deployment, planned: &PlannedInstance) -> (u32, u32) {
         if self.state.cluster_version() < RESTARTS_PER_SLOT {
             return (0, 0);
         }
-        let of_slot = self.state.instances_of_slot(deployment.id, wanted.slot);
+        let of_slot = self.state.instances_of_slot(deployment.id, planned.slot);
         let Some(last) = of_slot.max_by_key(|i| (i.attempt, i.created_at, i.id)) else { return (0, 0) };
         let start_failures = match last.exit.as_deref().map(|exit| &exit.outcome) {
             // A cancelled start does not count as a failure.
@@ -183,7 +183,7 @@ impl Tx<'_> {
             Some(ExitOutcome::NotStarted { .. }) => last.start_failures + 1,
             _ => 0,
         };
-        (last.restarts + u32::from(wanted.restart), start_failures)
+        (last.restarts + u32::from(planned.restart), start_failures)
     }
 
     /// Changes an instance. Returns false if it does not exist or if `applies` is false.
@@ -197,28 +197,28 @@ impl Tx<'_> {
 
     /// Whether the slot exists. A deployment with an instance that leaves its node has one additional slot for the replacement.
     fn slot_exists(&self, deployment: &Deployment, slot: u32) -> bool {
-        let most = deployment.desired_replicas();
-        slot < most || (slot == most && self.state.has_replacement_slot(deployment))
+        let limit = deployment.desired_replicas();
+        slot < limit || (slot == limit && self.state.has_replacement_slot(deployment))
     }
 
     /// No other instance of the slot may run. A job starts another attempt only if the outcome of the previous one allows it.
-    fn slot_is_free(&self, deployment: &Deployment, wanted: &PlannedInstance) -> bool {
-        let mut others = self.state.instances_of_slot(deployment.id, wanted.slot);
+    fn slot_is_free(&self, deployment: &Deployment, planned: &PlannedInstance) -> bool {
+        let mut others = self.state.instances_of_slot(deployment.id, planned.slot);
         match deployment.spec.kind {
             Kind::Worker => others.all(|i| !i.state.is_live()),
             Kind::Job => {
-                wanted.attempt <= deployment.spec.attempts()
-                    && others.all(|i| never_ran(i) || allows_next_attempt(i, deployment, wanted))
+                planned.attempt <= deployment.spec.attempts()
+                    && others.all(|i| never_ran(i) || allows_next_attempt(i, deployment, planned))
             }
         }
     }
 
     /// Event text for the first instance of another attempt.
-    fn retry_message(&self, deployment: &Deployment, wanted: &PlannedInstance) -> Option<String> {
-        let mut others = self.state.instances_of(deployment.id).filter(|i| i.id != wanted.id);
-        let another = deployment.spec.kind == Kind::Job && wanted.attempt > 1;
-        (another && others.all(|i| i.attempt < wanted.attempt))
-            .then(|| format!("attempt {} of {}", wanted.attempt, deployment.spec.attempts()))
+    fn retry_message(&self, deployment: &Deployment, planned: &PlannedInstance) -> Option<String> {
+        let mut others = self.state.instances_of(deployment.id).filter(|i| i.id != planned.id);
+        let another = deployment.spec.kind == Kind::Job && planned.attempt > 1;
+        (another && others.all(|i| i.attempt < planned.attempt))
+            .then(|| format!("attempt {} of {}", planned.attempt, deployment.spec.attempts()))
     }
 
     /// Placement was decided on an older state. So check the node and its free capacity again.
@@ -226,15 +226,15 @@ impl Tx<'_> {
         let (cpu, memory) = deployment.spec.resources.reserved();
         let mut used = self.state.usage(node.id);
         // Ignore the resources of excluded versions, and of one old instance that ends before this one starts.
-        let gives_way = self.state.parent_of(deployment).filter(|_| hold && !deployment.replaces_at_once());
+        let replaced = self.state.parent_of(deployment).filter(|_| hold && !deployment.replaces_at_once());
         let others =
-            self.state.excluded_versions(deployment).map(|other| (other, usize::MAX)).chain(gives_way.map(|parent| (parent, 1)));
-        for (other, most) in others {
-            let there =
-                self.state.instances_of(other.id).filter(|i| i.node == node.id && i.uses_resources()).count().min(most) as u64;
+            self.state.excluded_versions(deployment).map(|other| (other, usize::MAX)).chain(replaced.map(|parent| (parent, 1)));
+        for (other, limit) in others {
+            let on_node =
+                self.state.instances_of(other.id).filter(|i| i.node == node.id && i.uses_resources()).count().min(limit) as u64;
             let (cpu, memory) = other.spec.resources.reserved();
-            used.cpu.0 = used.cpu.0.saturating_sub(cpu.0.saturating_mul(there));
-            used.memory.0 = used.memory.0.saturating_sub(memory.0.saturating_mul(there));
+            used.cpu.0 = used.cpu.0.saturating_sub(cpu.0.saturating_mul(on_node));
+            used.memory.0 = used.memory.0.saturating_sub(memory.0.saturating_mul(on_node));
         }
         let capacity = node.info.capacity;
         let runtime = node.info.runtimes.iter().any(|r| r.kind == deployment.spec.runtime && r.problem.is_none());
@@ -297,8 +297,8 @@ impl Tx<'_> {
 
     fn forget_instance(&mut self, id: InstanceId) -> bool {
         let Some(instance) = self.state.instance(id) else { return false };
-        let cannot_tell = self.state.is_lost_or_removed(instance.node) && instance.goal == Goal::Remove;
-        if instance.state != InstanceState::Removed && !cannot_tell {
+        let cannot_report = self.state.is_lost_or_removed(instance.node) && instance.goal == Goal::Remove;
+        if instance.state != InstanceState::Removed && !cannot_report {
             return false;
         }
         self.delete(RowKey::Instance(id));
@@ -352,8 +352,8 @@ impl Tx<'_> {
     }
 
     fn forget_deployment(&mut self, id: ring_types::DeploymentId) -> bool {
-        let going = self.state.deployment(id).is_some_and(|d| d.deleting);
-        if !going || self.state.instances_of(id).next().is_some() {
+        let is_deleting = self.state.deployment(id).is_some_and(|d| d.deleting);
+        if !is_deleting || self.state.instances_of(id).next().is_some() {
             return false;
         }
         let events: Vec<u64> = self.state.events(id).map(|e| e.id).collect();
@@ -366,9 +366,9 @@ impl Tx<'_> {
 }
 
 /// An earlier attempt with an outcome that allows another one.
-fn allows_next_attempt(earlier: &Instance, deployment: &Deployment, wanted: &PlannedInstance) -> bool {
-    let verdict = earlier.attempt_outcome(&deployment.spec);
-    earlier.attempt < wanted.attempt && verdict.is_some_and(|verdict| verdict.allows_another(earlier, &deployment.spec))
+fn allows_next_attempt(earlier: &Instance, deployment: &Deployment, planned: &PlannedInstance) -> bool {
+    let outcome = earlier.attempt_outcome(&deployment.spec);
+    earlier.attempt < planned.attempt && outcome.is_some_and(|outcome| outcome.allows_another(earlier, &deployment.spec))
 }
 
 /// The instance has certainly never started and never will.

@@ -12,8 +12,8 @@ use crate::{
 };
 
 impl Tx<'_> {
-    pub(super) fn restart_deployment(&mut self, wanted: &ReplaceDeployment) -> CommandResult {
-        let current = self.find_replaceable(wanted)?;
+    pub(super) fn restart_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {
+        let current = self.find_replaceable(request)?;
         let name = format!("deployment '{}/{}'", current.spec.namespace, current.spec.name);
         let is_job = current.spec.kind == Kind::Job;
         if is_job {
@@ -22,9 +22,9 @@ impl Tx<'_> {
         if current.is_rolling_out() || self.state.child_of(&current).is_some() {
             return Err(Refusal::conflict(format!("{name} is being updated: wait until that is done, or roll it back")));
         }
-        let deadline = ApplyOptions::new(false, wanted.rollout_deadline).deadline;
+        let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = current.registry_password.clone();
-        let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(wanted.successor, current.spec.clone()) };
+        let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, current.spec.clone()) };
         let outcome = self.replace_deployment(&current, &successor, !is_job, deadline);
         let message = format!("restarts {}", current.id);
         self.event(successor.id, EventLevel::Info, EventKind::RestartRequested, EventSubject::NONE, message);
@@ -45,8 +45,8 @@ impl Tx<'_> {
         Ok(())
     }
 
-    pub(super) fn rollback_deployment(&mut self, wanted: &ReplaceDeployment) -> CommandResult {
-        let current = self.find_replaceable(wanted)?;
+    pub(super) fn rollback_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {
+        let current = self.find_replaceable(request)?;
         let child = if current.is_rolling_out() { Some(current.clone()) } else { self.state.child_of(&current).cloned() };
         if let Some(child) = child
             && let Some(parent) = self.state.parent_of(&child).cloned()
@@ -58,31 +58,31 @@ impl Tx<'_> {
             let message = format!("deployment '{namespace}/{name}' has no specification before this one: it was never changed");
             return Err(invalid(message));
         };
-        let deadline = ApplyOptions::new(false, wanted.rollout_deadline).deadline;
+        let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = previous.registry_password.clone();
         let spec = with_replicas(&previous.spec, current.spec.replicas, self.state.cluster_version());
-        let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(wanted.successor, spec) };
+        let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, spec) };
         let rolls = !successor.spec.health_checks.is_empty();
         Ok(Reply::Deployments(vec![self.replace_deployment(&current, &successor, rolls, deadline)]))
     }
 
     /// The deployment to replace, if it is the current one of its name.
-    fn find_replaceable(&self, wanted: &ReplaceDeployment) -> Result<Arc<Deployment>, Refusal> {
-        let found = self.state.deployment(wanted.id).filter(|d| !d.deleting).cloned();
-        let found = found.ok_or_else(|| Refusal::not_found(format!("deployment '{}'", wanted.id)))?;
+    fn find_replaceable(&self, request: &ReplaceDeployment) -> Result<Arc<Deployment>, Refusal> {
+        let found = self.state.deployment(request.id).filter(|d| !d.deleting).cloned();
+        let found = found.ok_or_else(|| Refusal::not_found(format!("deployment '{}'", request.id)))?;
         if found.has_failed_rollout() {
-            let stands = self.state.deployment_named(&found.spec.namespace, &found.spec.name);
-            let stands = stands.map_or_else(String::new, |d| format!(": {} stands", d.id));
-            return Err(Refusal::conflict(format!("deployment '{}' is an update that failed{stands}", wanted.id)));
+            let current = self.state.deployment_named(&found.spec.namespace, &found.spec.name);
+            let current = current.map_or_else(String::new, |d| format!(": {} stands", d.id));
+            return Err(Refusal::conflict(format!("deployment '{}' is an update that failed{current}", request.id)));
         }
-        if self.state.deployment(wanted.successor).is_some() {
-            return Err(Refusal::conflict(format!("deployment id {} is taken", wanted.successor)));
+        if self.state.deployment(request.successor).is_some() {
+            return Err(Refusal::conflict(format!("deployment id {} is taken", request.successor)));
         }
         Ok(found)
     }
 
     pub(super) fn begin_rollout(&mut self, parent: &Arc<Deployment>, child: DeploymentId, at_once: bool) {
-        let how = if at_once { "when all its instances are prepared" } else { "one instance at a time" };
+        let description = if at_once { "when all its instances are prepared" } else { "one instance at a time" };
         if let Some(parent) = self.state.deployment(parent.id).cloned() {
             self.edit_deployment(&parent, |d| {
                 d.conditions.push(Condition::RollingOut);
@@ -90,12 +90,12 @@ impl Tx<'_> {
                 d.conditions.dedup();
             });
         }
-        let message = format!("takes the place of {} {how}", parent.id);
+        let message = format!("takes the place of {} {description}", parent.id);
         self.event(child, EventLevel::Info, EventKind::RolloutStarted, EventSubject::NONE, message);
         if let Some(new) = self.state.deployment(child).cloned() {
-            self.emit_rollout(&new, None, "started", &format!("takes the place of {} {how}", parent.id));
+            self.emit_rollout(&new, None, "started", &format!("takes the place of {} {description}", parent.id));
         }
-        let message = format!("{child} takes its place {how}");
+        let message = format!("{child} takes its place {description}");
         self.event(parent.id, EventLevel::Info, EventKind::RolloutStarted, EventSubject::NONE, message);
     }
 

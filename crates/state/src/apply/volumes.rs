@@ -16,26 +16,26 @@ impl Node {
 }
 
 impl Tx<'_> {
-    pub(super) fn create_volume(&mut self, wanted: &CreateVolume) -> CommandResult {
-        let (namespace, name) = (&wanted.namespace, &wanted.name);
-        if self.state.volume_named(namespace, name).is_some() || self.state.volume(wanted.id).is_some() {
+    pub(super) fn create_volume(&mut self, request: &CreateVolume) -> CommandResult {
+        let (namespace, name) = (&request.namespace, &request.name);
+        if self.state.volume_named(namespace, name).is_some() || self.state.volume(request.id).is_some() {
             return Err(Refusal::conflict(format!("volume '{namespace}/{name}' exists already")));
         }
-        let local = wanted.driver == VolumeDriver::Local;
-        if local == wanted.source.is_some() || (!local && wanted.node.is_some()) {
+        let local = request.driver == VolumeDriver::Local;
+        if local == request.source.is_some() || (!local && request.node.is_some()) {
             let message = format!("volume '{namespace}/{name}': nfs needs a source and no node, local has no source");
             return Err(Refusal::new(RefusalCode::Invalid, message));
         }
-        if let Some(node) = wanted.node.filter(|node| self.state.node(*node).is_none()) {
+        if let Some(node) = request.node.filter(|node| self.state.node(*node).is_none()) {
             return Err(Refusal::not_found(format!("node '{node}'")));
         }
         self.ensure_namespace(namespace);
-        self.put_new_volume(wanted.clone());
+        self.put_new_volume(request.clone());
         Ok(Reply::Done)
     }
 
-    fn put_new_volume(&mut self, wanted: CreateVolume) {
-        let CreateVolume { id, namespace, name, driver, source, labels, node } = wanted;
+    fn put_new_volume(&mut self, request: CreateVolume) {
+        let CreateVolume { id, namespace, name, driver, source, labels, node } = request;
         let (created_at, updated_at, version) = (self.at, self.at, self.revision);
         // If the request names a node, the data already exists there under namespace and name.
         let stored_by_id = self.state.cluster_version() >= VOLUMES_STORED_BY_ID && node.is_none();
@@ -45,11 +45,11 @@ impl Tx<'_> {
 
     /// Creates the missing local volumes of a deployment. NFS volumes are not created, because their location is unknown. The
     /// planner reports them as missing.
-    pub(super) fn ensure_volumes(&mut self, wanted: &ApplyDeployment) {
-        let spec = &wanted.spec;
+    pub(super) fn ensure_volumes(&mut self, request: &ApplyDeployment) {
+        let spec = &request.spec;
         for (mount, name) in spec.named_volumes() {
             let missing = mount.driver == VolumeDriver::Local && self.state.volume_named(&spec.namespace, &name).is_none();
-            let Some(id) = wanted.volumes.get(name.as_str()).copied().filter(|_| missing) else { continue };
+            let Some(id) = request.volumes.get(name.as_str()).copied().filter(|_| missing) else { continue };
             if self.state.volume(id).is_some() {
                 continue;
             }
@@ -61,8 +61,8 @@ impl Tx<'_> {
 
     /// All named volumes of the deployment exist, and their data is not on another node.
     pub(super) fn volumes_allow(&self, node: NodeId, deployment: &Deployment) -> bool {
-        let here = |volume: &Volume| volume.driver != VolumeDriver::Local || volume.node.is_none_or(|on| on == node);
-        self.state.mounted_volumes(&deployment.spec).all(|(_, volume)| volume.is_some_and(|volume| here(volume)))
+        let is_reachable = |volume: &Volume| volume.driver != VolumeDriver::Local || volume.node.is_none_or(|on| on == node);
+        self.state.mounted_volumes(&deployment.spec).all(|(_, volume)| volume.is_some_and(|volume| is_reachable(volume)))
     }
 
     /// Binds the local volumes of an instance to its node. Their location on the node stays the same after an upgrade of the
@@ -82,10 +82,10 @@ impl Tx<'_> {
     pub(super) fn delete_volume(&mut self, id: VolumeId, force: bool) -> CommandResult {
         let volume = self.state.volume(id).cloned().ok_or_else(|| Refusal::not_found(format!("volume '{id}'")))?;
         let user = self.state.deployments_mounting(&volume).next().map(|d| (d.spec.name.clone(), d.deleting));
-        if let Some((user, going)) = user.filter(|_| !force) {
-            let still = if going { ", which has not stopped yet" } else { "" };
+        if let Some((user, is_deleting)) = user.filter(|_| !force) {
+            let suffix = if is_deleting { ", which has not stopped yet" } else { "" };
             let (namespace, name) = (&volume.namespace, &volume.name);
-            let message = format!("volume '{namespace}/{name}' is used by deployment '{user}'{still}; use force to delete it");
+            let message = format!("volume '{namespace}/{name}' is used by deployment '{user}'{suffix}; use force to delete it");
             return Err(Refusal::conflict(message));
         }
         self.delete(RowKey::Volume(id));

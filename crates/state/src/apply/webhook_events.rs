@@ -28,10 +28,10 @@ impl WebhookEvent {
 
 impl Tx<'_> {
     /// Sends an event to all webhooks that subscribe to its kind.
-    fn emit(&mut self, told: WebhookEvent) {
-        let takers: Vec<_> = self.state.webhooks().filter(|webhook| webhook.subscribes_to(told.kind)).cloned().collect();
-        if !takers.is_empty() {
-            self.enqueue(&takers, told);
+    fn emit(&mut self, event: WebhookEvent) {
+        let subscribers: Vec<_> = self.state.webhooks().filter(|webhook| webhook.subscribes_to(event.kind)).cloned().collect();
+        if !subscribers.is_empty() {
+            self.enqueue(&subscribers, event);
         }
     }
 
@@ -40,14 +40,14 @@ impl Tx<'_> {
         if self.state.webhooks.is_empty() || before == Some(after.status) {
             return;
         }
-        let told = |kind| WebhookEvent {
+        let new_event = |kind| WebhookEvent {
             before: before.map(|status| status.to_string()),
             after: Some(after.status.to_string()),
             reason: after.reason.clone(),
             message: after.message.clone(),
             ..WebhookEvent::new(kind, object(after))
         };
-        let (changed, error) = (told(HookKind::StatusChanged), told(HookKind::Error));
+        let (changed, error) = (new_event(HookKind::StatusChanged), new_event(HookKind::Error));
         self.emit(changed);
         if is_error(after.status) {
             self.emit(error);

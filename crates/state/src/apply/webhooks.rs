@@ -14,7 +14,7 @@ use crate::{
 impl Tx<'_> {
     pub(super) fn apply_webhook_command(&mut self, command: &HookCommand) -> CommandResult {
         match command {
-            HookCommand::Create(wanted) => self.create_webhook(wanted),
+            HookCommand::Create(request) => self.create_webhook(request),
             HookCommand::Delete { webhook } => self.delete_webhook(*webhook),
             HookCommand::Test { webhook } => self.test_webhook(*webhook),
             HookCommand::Redeliver { webhook, number } => self.redeliver(*webhook, *number),
@@ -23,16 +23,16 @@ impl Tx<'_> {
         }
     }
 
-    fn create_webhook(&mut self, wanted: &NewWebhook) -> CommandResult {
-        if self.state.webhook(wanted.id).is_some() {
-            return Err(Refusal::conflict(format!("webhook '{}' exists already", wanted.id)));
+    fn create_webhook(&mut self, request: &NewWebhook) -> CommandResult {
+        if self.state.webhook(request.id).is_some() {
+            return Err(Refusal::conflict(format!("webhook '{}' exists already", request.id)));
         }
         if self.state.webhooks.len() >= limits::WEBHOOKS {
             let message = format!("there are {} webhooks, and there may be no more; delete one first", limits::WEBHOOKS);
             return Err(Refusal::new(RefusalCode::LimitReached, message));
         }
-        self.check_key(wanted.key)?;
-        let NewWebhook { id, url, events, sealed, key, created_by } = wanted.clone();
+        self.check_key(request.key)?;
+        let NewWebhook { id, url, events, sealed, key, created_by } = request.clone();
         let webhook = Webhook {
             id,
             url,
@@ -67,11 +67,11 @@ impl Tx<'_> {
 
     fn test_webhook(&mut self, id: WebhookId) -> CommandResult {
         let webhook = self.find_webhook(id)?;
-        let told = WebhookEvent {
+        let event = WebhookEvent {
             message: "a test, asked for by hand".to_owned(),
             ..WebhookEvent::new(HookKind::Test, HookObject::Webhook { id })
         };
-        self.enqueue(&[webhook], told);
+        self.enqueue(&[webhook], event);
         Ok(Reply::Done)
     }
 
@@ -140,10 +140,10 @@ impl Tx<'_> {
     }
 
     /// Assigns a number to an event and creates a delivery for each webhook.
-    pub(super) fn enqueue(&mut self, webhooks: &[Arc<Webhook>], told: WebhookEvent) {
+    pub(super) fn enqueue(&mut self, webhooks: &[Arc<Webhook>], webhook_event: WebhookEvent) {
         let number = self.state.clock.next_event;
         self.put(Row::Clock(Clock { next_event: number + 1, ..self.state.clock }));
-        let WebhookEvent { kind, object, before, after, reason, message, instance, node } = told;
+        let WebhookEvent { kind, object, before, after, reason, message, instance, node } = webhook_event;
         let event = Arc::new(HookEvent { kind, at: self.at, object, before, after, reason, message, instance, node });
         for webhook in webhooks {
             self.put_delivery(Delivery {

@@ -12,14 +12,14 @@ use crate::health::checks::CheckResult;
 const MAX_OUTPUT_BYTES: usize = MAX_OUTPUT_CHARS * 4;
 
 /// Runs the command with the instance's shell. If the runtime cannot start the command, the result does not count.
-pub(super) async fn run(subject: &ProbeTarget, command: &str, patience: Span) -> ProbeOutcome {
-    let deadline = Instant::now() + patience.duration();
+pub(super) async fn run(subject: &ProbeTarget, command: &str, timeout: Span) -> ProbeOutcome {
+    let deadline = Instant::now() + timeout.duration();
     let command = ["sh", "-c", command].map(str::to_owned).to_vec();
     let request = ExecRequest { command, stdin: false, terminal: None };
     let session = match timeout_at(deadline, subject.runtime.exec(subject.instance, request)).await {
         Ok(Ok(session)) => session,
         Ok(Err(error)) => return ProbeOutcome::runtime_error(error),
-        Err(_) => return ProbeOutcome::runtime_timeout(subject, patience),
+        Err(_) => return ProbeOutcome::runtime_timeout(subject, timeout),
     };
     let mut output = Vec::new();
     // A timeout drops the session, which ends the command.
@@ -29,7 +29,7 @@ pub(super) async fn run(subject: &ProbeTarget, command: &str, patience: Span) ->
             ProbeOutcome { result: seen, output: single_line(&output), timed_out: false, conclusive: true }
         }
         Ok(Err(error)) => ProbeOutcome::runtime_error(error),
-        Err(_) => ProbeOutcome { output: single_line(&output), ..ProbeOutcome::after_timeout(patience) },
+        Err(_) => ProbeOutcome { output: single_line(&output), ..ProbeOutcome::after_timeout(timeout) },
     }
 }
 
@@ -37,8 +37,8 @@ async fn wait_exit(mut session: ExecSession, output: &mut Vec<u8>) -> Result<i32
     while let Some(event) = session.events.next().await {
         match event? {
             ExecEvent::Stdout(bytes) | ExecEvent::Stderr(bytes) => {
-                let room = MAX_OUTPUT_BYTES.saturating_sub(output.len());
-                output.extend(bytes.iter().take(room));
+                let remaining = MAX_OUTPUT_BYTES.saturating_sub(output.len());
+                output.extend(bytes.iter().take(remaining));
             }
             ExecEvent::Exited(code) => return Ok(code),
         }

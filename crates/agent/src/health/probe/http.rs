@@ -32,8 +32,8 @@ pub(super) async fn get(subject: &ProbeTarget, url: &str) -> Result<String, Stri
         send_request(stream, request).await
     };
     let status = status.map_err(|error| format!("HTTP: {error}"))?;
-    let said = format!("HTTP {}", status.as_u16());
-    if status.is_success() { Ok(said) } else { Err(said) }
+    let message = format!("HTTP {}", status.as_u16());
+    if status.is_success() { Ok(message) } else { Err(message) }
 }
 
 /// The parts of a URL.
@@ -81,13 +81,13 @@ type Get = Request<Empty<Bytes>>;
 
 async fn send_request(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, request: Get) -> hyper::Result<StatusCode> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let (mut asking, mut connection) = (std::pin::pin!(sender.send_request(request)), std::pin::pin!(connection));
+    let (mut response_future, mut connection) = (std::pin::pin!(sender.send_request(request)), std::pin::pin!(connection));
     tokio::select! {
         biased;
-        response = &mut asking => Ok(response?.status()),
+        response = &mut response_future => Ok(response?.status()),
         ended = &mut connection => {
             ended?;
-            Ok(asking.await?.status())
+            Ok(response_future.await?.status())
         }
     }
 }

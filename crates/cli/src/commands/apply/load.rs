@@ -35,8 +35,8 @@ pub(crate) enum MissingVariables {
 
 impl MissingVariables {
     /// Returns `Error` on request and in CI, where a warning would only be seen after the job.
-    pub(crate) fn error_if(asked: bool) -> Self {
-        if asked || is_ci(std::env::var_os("CI").as_deref()) { Self::Error } else { Self::Warning }
+    pub(crate) fn error_if(enabled: bool) -> Self {
+        if enabled || is_ci(std::env::var_os("CI").as_deref()) { Self::Error } else { Self::Warning }
     }
 }
 

@@ -138,8 +138,8 @@ fn full_name(applied: &Applied) -> String {
 /// Shows the changes that the server would make.
 async fn dry_run(client: &Client, json: &serde_json::Value, force: bool, format: Format) -> Result<Reply, CliError> {
     let plan = client.plan(json, force).await?;
-    let (told, counts) = (warnings(&plan), outcome_summary(&plan));
-    let reply = Reply::view(PlanView(plan), format).warn(told);
+    let (warning_lines, counts) = (warnings(&plan), outcome_summary(&plan));
+    let reply = Reply::view(PlanView(plan), format).warn(warning_lines);
     Ok(reply.note(format!("{counts} (dry run: nothing was changed)")))
 }
 
@@ -185,8 +185,8 @@ fn outdated_warning(outdated: &Outdated) -> String {
 /// Waits until each deployment has started or needs an action of the user. Problems are only warnings, because the manifest is
 /// applied.
 async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<Span>) -> Result<WaitEnd, CliError> {
-    let patience = limit.map_or(START_TIMEOUT, Span::duration);
-    let wait = Wait { client, until: Until::Started, timeout: Some(patience) };
+    let timeout = limit.map_or(START_TIMEOUT, Span::duration);
+    let wait = Wait { client, until: Until::Started, timeout: Some(timeout) };
     let (started, failure) = wait.observe(groups.active, JobOutput::none()).await?;
     let states = started.iter().chain(&groups.stopped).chain(&groups.finished).cloned().collect();
     match failure {
@@ -197,17 +197,17 @@ async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<S
         }
         Some(error) => return Ok((states, Err(error))),
     }
-    let mut told = Vec::new();
+    let mut warning_lines = Vec::new();
     for deployment in started.iter().filter(|deployment| !is_successful(deployment.status)) {
-        told.push(explain(client, deployment, true).await.warning());
+        warning_lines.push(explain(client, deployment, true).await.warning());
     }
     if !groups.stopped.is_empty() {
-        for text in &told {
+        for text in &warning_lines {
             print_warning(text);
         }
         return Ok((states, Err(unchanged::not_restarted_error(&groups.stopped))));
     }
-    Ok((states, Ok(Reply::default().warn(told))))
+    Ok((states, Ok(Reply::default().warn(warning_lines))))
 }
 
 async fn wait_done(

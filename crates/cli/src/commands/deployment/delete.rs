@@ -27,10 +27,10 @@ pub(crate) struct Delete {
 /// Deletes all given deployments. A failure does not stop the others.
 pub(crate) async fn run(client: &Client, args: Delete) -> Result<Reply, CliError> {
     let Delete { ids, scope, force: _ } = args;
-    for_each_id(&ids, async |wanted| {
-        let deployment = find_in(client, scope.as_deref(), wanted).await?;
+    for_each_id(&ids, async |reference| {
+        let deployment = find_in(client, scope.as_deref(), reference).await?;
         // A name selects all versions of the deployment, including the old one during an update. An id selects one version.
-        if wanted == deployment.full_name() || wanted == deployment.name {
+        if reference == deployment.full_name() || reference == deployment.name {
             delete_versions(client, &deployment).await?;
         }
         client.delete_deployment(deployment.id).await?;

@@ -45,8 +45,8 @@ impl LinePrefix {
         }
         let label =
             |length: usize| format!("{}/{} {}", self.name, id_end(line.instance, length), line.node).trim_end().to_owned();
-        let alike = self.seen.iter().any(|(id, _)| id_end(*id, SHORT_ID) == id_end(line.instance, SHORT_ID));
-        let label = label(if alike { LONG_ID } else { SHORT_ID });
+        let is_ambiguous = self.seen.iter().any(|(id, _)| id_end(*id, SHORT_ID) == id_end(line.instance, SHORT_ID));
+        let label = label(if is_ambiguous { LONG_ID } else { SHORT_ID });
         self.width = self.width.max(label.chars().count());
         self.seen.push((line.instance, label));
         self.seen.len() - 1

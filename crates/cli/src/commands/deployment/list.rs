@@ -63,12 +63,12 @@ pub(super) fn sorted(mut deployments: Vec<Deployment>) -> Vec<Deployment> {
 
 /// Explains an empty list: a namespace or the node may not exist. Users without the permission to list them get no warning.
 pub(super) async fn unknown(client: &Client, query: &DeploymentQuery) -> Vec<String> {
-    let mut told = namespace_warnings(client, query.namespaces.iter().map(String::as_str)).await;
-    if let Some(wanted) = &query.node
+    let mut warning_lines = namespace_warnings(client, query.namespaces.iter().map(String::as_str)).await;
+    if let Some(reference) = &query.node
         && let Ok(nodes) = client.nodes().await
-        && !nodes.iter().any(|node| node.name == *wanted || node.id.to_string() == *wanted)
+        && !nodes.iter().any(|node| node.name == *reference || node.id.to_string() == *reference)
     {
-        told.push(not_found_message("node", wanted, nodes.iter().map(|node| node.name.as_str())));
+        warning_lines.push(not_found_message("node", reference, nodes.iter().map(|node| node.name.as_str())));
     }
-    told
+    warning_lines
 }

@@ -109,7 +109,7 @@ impl Gaps {
 /// Reads the output to its end. If a control node fails and another version has replaced the deployment since then, it follows
 /// the new version.
 async fn read(client: &Client, deployment: &Deployment, query: &LogQuery, printer: &mut Printer) -> Result<Reply, CliError> {
-    let (mut id, mut begun) = (deployment.id, false);
+    let (mut id, mut has_started) = (deployment.id, false);
     let mut lines = client.output(id, query);
     let mut gaps = Gaps::default();
     loop {
@@ -119,16 +119,16 @@ async fn read(client: &Client, deployment: &Deployment, query: &LogQuery, printe
                 print(printer, line)?;
             }
             Ok(Some(LogItem::Gap(gap))) => gaps.record_gap(&gap).iter().for_each(|text| print_warning(text)),
-            Ok(None) if !begun && !query.follow => return read_newest(client, id, query, printer).await,
+            Ok(None) if !has_started && !query.follow => return read_newest(client, id, query, printer).await,
             Ok(None) => return gaps.finish(),
-            Err(error) if begun && query.follow && error.status() == Some(404) => {
+            Err(error) if has_started && query.follow && error.status() == Some(404) => {
                 let Some(next) = successor(client, deployment, id).await else { return gaps.finish() };
                 id = next;
                 client.follow_logs_on(&mut lines, id, query);
             }
             Err(error) => return Err(error.into()),
         }
-        begun = true;
+        has_started = true;
     }
 }
 
@@ -152,9 +152,9 @@ async fn read_newest(client: &Client, id: DeploymentId, query: &LogQuery, printe
 }
 
 /// The current deployment with this name, if it is another one.
-async fn successor(client: &Client, deployment: &Deployment, gone: DeploymentId) -> Option<DeploymentId> {
+async fn successor(client: &Client, deployment: &Deployment, deleted: DeploymentId) -> Option<DeploymentId> {
     let next = find(client, &deployment.full_name()).await.ok()?;
-    (next.id != gone && deployment.kind == Kind::Worker).then_some(next.id)
+    (next.id != deleted && deployment.kind == Kind::Worker).then_some(next.id)
 }
 
 #[cfg(test)]

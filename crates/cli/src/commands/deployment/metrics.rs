@@ -23,10 +23,10 @@ pub(crate) async fn run(client: &Client, args: Metrics) -> Result<Reply, CliErro
     match format {
         Format::Json | Format::Yaml => Ok(Reply::view(ObjectView(metrics), format)),
         Format::Table | Format::Wide | Format::Name => {
-            let untold = metrics.instances.iter().filter_map(|one| {
-                one.error.as_ref().map(|why| format!("no metrics of instance {} on {}: {why}", one.instance, one.node))
+            let errors = metrics.instances.iter().filter_map(|one| {
+                one.error.as_ref().map(|reason| format!("no metrics of instance {} on {}: {reason}", one.instance, one.node))
             });
-            let warnings: Vec<_> = untold.collect();
+            let warnings: Vec<_> = errors.collect();
             Ok(Reply::view(ListView(metrics.instances), format).warn(warnings))
         }
     }

@@ -107,36 +107,36 @@ pub(crate) async fn run(context: &Context, command: DeploymentCommand) -> Result
 }
 
 /// Finds a deployment in all namespaces.
-pub(super) async fn find(client: &Client, wanted: &str) -> Result<Deployment, CliError> {
-    find_in(client, None, wanted).await
+pub(super) async fn find(client: &Client, reference: &str) -> Result<Deployment, CliError> {
+    find_in(client, None, reference).await
 }
 
 /// Finds a deployment: an id directly, a full name in its namespace, and anything else among the deployments of one or all
 /// namespaces.
-pub(super) async fn find_in(client: &Client, namespace: Option<&str>, wanted: &str) -> Result<Deployment, CliError> {
-    if let Ok(id) = wanted.parse::<DeploymentId>() {
+pub(super) async fn find_in(client: &Client, namespace: Option<&str>, reference: &str) -> Result<Deployment, CliError> {
+    if let Ok(id) = reference.parse::<DeploymentId>() {
         return match client.deployment(id).await {
             Err(error) if error.status() == Some(404) => {
-                Err(CliError::NotFound { kind: "deployment", wanted: wanted.to_owned(), near: None })
+                Err(CliError::NotFound { kind: "deployment", wanted: reference.to_owned(), near: None })
             }
             other => Ok(other?),
         };
     }
     let mut query = DeploymentQuery { namespaces: namespace.map(str::to_owned).into_iter().collect(), ..Default::default() };
-    if let (None, Some((namespace, name))) = (namespace, wanted.split_once('/')) {
+    if let (None, Some((namespace, name))) = (namespace, reference.split_once('/')) {
         (query.namespaces, query.name) = (vec![namespace.to_owned()], Some(name.to_owned()));
     }
     let all = client.deployments(&query).await?;
-    let id = match resolve(&all, wanted) {
+    let id = match resolve(&all, reference) {
         Ok(found) => found.id,
         // The namespace has no similar name. Perhaps the namespace itself is wrong.
-        Err(CliError::NotFound { kind, wanted, near: None }) if !query.namespaces.is_empty() => {
-            let wanted = match namespace {
-                Some(namespace) if !wanted.contains('/') => format!("{namespace}/{wanted}"),
-                _ => wanted,
+        Err(CliError::NotFound { kind, wanted: reference, near: None }) if !query.namespaces.is_empty() => {
+            let reference = match namespace {
+                Some(namespace) if !reference.contains('/') => format!("{namespace}/{reference}"),
+                _ => reference,
             };
             let all = client.deployments(&DeploymentQuery::default()).await?;
-            return Err(CliError::NotFound { kind, near: suggest_name(&all, &wanted), wanted });
+            return Err(CliError::NotFound { kind, near: suggest_name(&all, &reference), wanted: reference });
         }
         Err(error) => return Err(error),
     };

@@ -79,10 +79,10 @@ impl InstancesView {
 }
 
 impl View for InstancesView {
-    fn render(&self, format: Format, screen: TerminalInfo) -> Result<String, CliError> {
+    fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
         match format {
-            Format::Table | Format::Wide => ListView(self.rows()).render(format, screen),
-            Format::Json | Format::Yaml | Format::Name => ListView(self.deployments.clone()).render(format, screen),
+            Format::Table | Format::Wide => ListView(self.rows()).render(format, terminal),
+            Format::Json | Format::Yaml | Format::Name => ListView(self.deployments.clone()).render(format, terminal),
         }
     }
 }

@@ -104,10 +104,10 @@ fn manifest(job: &Deployment) -> Value {
 
 /// The specification of a deployment as in a manifest, without `replicas` and `autoscale`.
 pub(super) fn specification(deployment: &Deployment) -> Map<String, Value> {
-    let Ok(Value::Object(mut shown)) = serde_json::to_value(deployment) else { return Map::new() };
+    let Ok(Value::Object(mut object)) = serde_json::to_value(deployment) else { return Map::new() };
     // The image of a process is empty, which a manifest does not allow.
-    shown.retain(|field, value| FIELDS.contains(&field.as_str()) && value != "");
-    match without_null(Value::Object(shown)) {
+    object.retain(|field, value| FIELDS.contains(&field.as_str()) && value != "");
+    match without_null(Value::Object(object)) {
         Value::Object(fields) => fields,
         _ => Map::new(),
     }

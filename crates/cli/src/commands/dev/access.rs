@@ -39,8 +39,8 @@ fn random_password() -> Result<String, CliError> {
 /// expire after a day.
 pub(super) async fn log_in(context: &Context, target: &Target, password: &Path) -> Result<Client, CliError> {
     let path = context.paths.credentials();
-    let mut kept = Credentials::load(&path)?;
-    if let Some(known) = kept.get(CONTEXT) {
+    let mut credentials = Credentials::load(&path)?;
+    if let Some(known) = credentials.get(CONTEXT) {
         let client = target.client(Some(known.token.clone()))?;
         match client.me().await {
             Ok(_) => return Ok(client),
@@ -55,8 +55,8 @@ pub(super) async fn log_in(context: &Context, target: &Target, password: &Path) 
         Err(error) => return Err(error.into()),
     };
     let token = create_token(&session).await?;
-    kept.set(CONTEXT, Credential { token: token.clone(), username: USER.to_owned(), control_nodes: None });
-    kept.save(&path)?;
+    credentials.set(CONTEXT, Credential { token: token.clone(), username: USER.to_owned(), control_nodes: None });
+    credentials.save(&path)?;
     session.logout().await?;
     target.client(Some(token))
 }
@@ -66,9 +66,9 @@ async fn create_token(client: &Client) -> Result<String, CliError> {
     for previous in client.tokens().await?.iter().filter(|token| token.name == CONTEXT) {
         client.revoke_token(previous.id).await?;
     }
-    let wanted =
+    let request =
         CreateToken { name: CONTEXT.to_owned(), scopes: vec!["admin".to_owned()], namespaces: Vec::new(), expires_in: None };
-    let token = client.create_token(&wanted).await?.object.token;
+    let token = client.create_token(&request).await?.object.token;
     token.ok_or_else(|| CliError::Usage("the node returned no token".to_owned()))
 }
 

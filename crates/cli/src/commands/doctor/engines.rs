@@ -75,12 +75,12 @@ enum Engine {
 
 /// Checks an engine. It only has to work if the configuration enables it.
 pub(super) fn check_engine(kind: RuntimeKind, section: &DockerSection) -> Check {
-    let wanted = section.enabled == Some(true);
+    let required = section.enabled == Some(true);
     match find_engine(kind, section) {
         Engine::Available(address) => Check::ok(kind.as_str(), format!("available at {address}")),
-        Engine::Unavailable(cause) => Check::missing(kind.as_str(), wanted, cause),
+        Engine::Unavailable(cause) => Check::missing(kind.as_str(), required, cause),
         Engine::NotInstalled => {
-            Check::missing(kind.as_str(), wanted, "not installed; to run containers, install Docker or Podman")
+            Check::missing(kind.as_str(), required, "not installed; to run containers, install Docker or Podman")
         }
     }
 }

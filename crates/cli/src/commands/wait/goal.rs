@@ -66,7 +66,7 @@ pub(super) fn check_goal(until: Until, deployment: &Deployment) -> GoalState {
             Kind::Worker if deployment.is_ready() => GoalState::Reached,
             _ => GoalState::Pending,
         },
-        Until::Status(wanted) if wanted == status => GoalState::Reached,
+        Until::Status(requested) if requested == status => GoalState::Reached,
         Until::Status(_) if status == Completed || status == Deleted || needs_new_command(deployment) => GoalState::Failed,
         Until::Status(_) => GoalState::Pending,
     }

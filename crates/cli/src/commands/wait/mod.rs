@@ -132,20 +132,20 @@ impl Wait<'_> {
     /// Moves finished deployments from the open ones to the results.
     async fn apply_update(&self, found: Vec<Deployment>, state: &mut WaitState) -> Result<(), CliError> {
         for deployment in &found {
-            let verdict = match check_goal(self.until, deployment) {
+            let goal_state = match check_goal(self.until, deployment) {
                 GoalState::Pending if self.until == Until::Done && dependencies::reports_failed_dependency(deployment) => {
                     let failed = dependencies::has_failed_dependency(self.client, deployment).await.unwrap_or(false);
                     if failed { GoalState::Failed } else { GoalState::Pending }
                 }
-                verdict => verdict,
+                goal_state => goal_state,
             };
-            if verdict != GoalState::Pending {
-                state.record_result(deployment, verdict == GoalState::Reached, self.until);
+            if goal_state != GoalState::Pending {
+                state.record_result(deployment, goal_state == GoalState::Reached, self.until);
             }
         }
-        let gone: Vec<_> = state.open.iter().filter(|(id, _)| !found.iter().any(|one| one.id == *id)).cloned().collect();
+        let removed: Vec<_> = state.open.iter().filter(|(id, _)| !found.iter().any(|one| one.id == *id)).cloned().collect();
         let is_fine = matches!(self.until, Until::Started | Until::Status(DeploymentStatus::Deleted));
-        for one in gone {
+        for one in removed {
             state.record_deletion(&one, is_fine);
         }
         state.update_display(found);
@@ -189,9 +189,9 @@ impl WaitState {
     fn record_result(&mut self, deployment: &Deployment, well: bool, until: Until) {
         self.open.retain(|(id, _)| *id != deployment.id);
         // Without --wait, a start is reported on a terminal only; a failed start is always explained.
-        let is_news =
+        let should_print =
             if until == Until::Started { self.display.is_visible() && is_successful(deployment.status) } else { self.total > 1 };
-        if is_news {
+        if should_print {
             self.display.print_result(&format!("deployment {} {}", deployment.full_name(), summary(deployment)), well);
         }
         let list = if well { &mut self.ended.reached } else { &mut self.ended.failed };

@@ -27,12 +27,12 @@ impl StallDetector {
     /// Compares the open deployments with their previous state.
     pub(super) fn record(&mut self, found: &[Deployment], now: Instant) {
         for deployment in found {
-            let most = self.ready.entry(deployment.id).or_default();
+            let limit = self.ready.entry(deployment.id).or_default();
             let ready = deployment.ready_replicas.unwrap_or(deployment.replicas);
-            if is_active(deployment) || ready > *most {
+            if is_active(deployment) || ready > *limit {
                 self.last = now;
             }
-            *most = ready.max(*most);
+            *limit = ready.max(*limit);
         }
     }
 

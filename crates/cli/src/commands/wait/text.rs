@@ -76,8 +76,8 @@ pub(super) fn row(deployment: &Deployment, width: usize) -> String {
         Kind::Worker => format!("{}/{}", ready(deployment), deployment.desired_replicas),
         Kind::Job => String::new(),
     };
-    let why = deployment.message.iter().cloned();
-    let rest = Some(deployment.nodes().join(",")).filter(|nodes| !nodes.is_empty()).into_iter().chain(why);
+    let reason = deployment.message.iter().cloned();
+    let rest = Some(deployment.nodes().join(",")).filter(|nodes| !nodes.is_empty()).into_iter().chain(reason);
     let (name, rest) = (deployment.full_name(), rest.collect::<Vec<_>>().join("  "));
     let text = format!("{name:<width$}  {:<9}  {replicas:>5}  {rest}", deployment.status);
     text.trim_end().to_owned()
@@ -93,21 +93,22 @@ pub(super) fn state_summary(deployment: &Deployment) -> String {
         Kind::Worker => format!(", {} of {} ready", ready(deployment), deployment.desired_replicas),
         Kind::Job => String::new(),
     };
-    let why = deployment.message.as_ref().or(deployment.reason.as_ref()).map(|why| format!(": {why}")).unwrap_or_default();
-    format!("{}{replicas}{why}", deployment.status)
+    let reason =
+        deployment.message.as_ref().or(deployment.reason.as_ref()).map(|reason| format!(": {reason}")).unwrap_or_default();
+    format!("{}{replicas}{reason}", deployment.status)
 }
 
 /// The status of a deployment and its reason: `failed: exit code 7 after 3.2s on host-1`.
 pub(crate) fn summary(deployment: &Deployment) -> String {
     let facts = exit_summary(deployment);
     let reason = deployment.reason.as_deref().filter(|reason| !facts.contains(reason));
-    let why = if is_successful(deployment.status) {
+    let cause = if is_successful(deployment.status) {
         None
     } else {
         deployment.message.as_deref().filter(|message| !repeats_exit_status(message, deployment)).or(reason)
     };
-    let told: Vec<_> = [Some(facts.as_str()).filter(|facts| !facts.is_empty()), why].into_iter().flatten().collect();
-    if told.is_empty() { deployment.status.to_string() } else { format!("{}: {}", deployment.status, told.join("; ")) }
+    let parts: Vec<_> = [Some(facts.as_str()).filter(|facts| !facts.is_empty()), cause].into_iter().flatten().collect();
+    if parts.is_empty() { deployment.status.to_string() } else { format!("{}: {}", deployment.status, parts.join("; ")) }
 }
 
 /// The exit status of a job: `exit code 7 after 3.2s on host-1`. Empty if the job has not ended.

@@ -57,9 +57,9 @@ fn namespace(name: &Name, before: &State) -> PlannedNamespace {
 fn config(entry: &ConfigEntry, before: &State) -> PlannedConfig {
     let current = before.config_named(&entry.namespace, &entry.name);
     let shape = |data: &BTreeMap<_, String>, binary: &BTreeMap<String, Vec<u8>>, labels: &BTreeMap<_, String>| serde_json::json!({ "data": data, "binary": view::base64(binary), "labels": labels });
-    let wanted = shape(&entry.data, &entry.binary, &entry.labels);
-    let (outcome, changes) = match current.map(|known| changes(&shape(&known.data, &known.binary, &known.labels), &wanted)) {
-        None => (ApplyOutcome::Created, added(&wanted)),
+    let desired = shape(&entry.data, &entry.binary, &entry.labels);
+    let (outcome, changes) = match current.map(|known| changes(&shape(&known.data, &known.binary, &known.labels), &desired)) {
+        None => (ApplyOutcome::Created, added(&desired)),
         Some(changes) if changes.is_empty() => (ApplyOutcome::Unchanged, changes),
         Some(changes) => (ApplyOutcome::Updated, changes),
     };
@@ -133,8 +133,12 @@ fn shape(spec: &DeploymentSpec) -> Value {
 
 /// Reports that the registry password changes, without its value.
 fn password(current: &Deployment, then: &Deployment) -> Option<FieldChange> {
-    let shown = |set: bool| if set { Value::from(NOT_SHOWN) } else { Value::Null };
+    let masked = |set: bool| if set { Value::from(NOT_SHOWN) } else { Value::Null };
     let digest = |deployment: &Deployment| deployment.registry_password.as_ref().map(|password| password.digest);
     let (from, to) = (digest(current), digest(then));
-    (from != to).then(|| FieldChange { path: "config.password".to_owned(), from: shown(from.is_some()), to: shown(to.is_some()) })
+    (from != to).then(|| FieldChange {
+        path: "config.password".to_owned(),
+        from: masked(from.is_some()),
+        to: masked(to.is_some()),
+    })
 }

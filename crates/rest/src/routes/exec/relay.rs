@@ -62,21 +62,16 @@ struct FlowControl {
 impl ExecRelay {
     /// Relays messages until one side ends. Then the agent stops the command if it still runs.
     pub(super) async fn run(self, socket: WebSocket, started: Started) {
-        let Self {
-            running: RunningExec { events, input, input_window },
-            authorization: still,
-            heartbeats: pulse,
-            stop,
-            output_window: takes,
-        } = self;
+        let Self { running: RunningExec { events, input, input_window }, authorization, heartbeats, stop, output_window: takes } =
+            self;
         let counts = FlowControl { input: AtomicU32::new(input_window), output: AtomicU32::new(0) };
         let (mut sink, mut stream) = socket.split();
         let end = tokio::select! {
             // The order matters: the client gets the cause, not a consequence of it.
             biased;
             () = stop.cancelled() => ApiError::new(ErrorCode::ServerStopping, "this control node is stopping").into(),
-            error = still.wait_revoked() => error.into(),
-            () = pulse.wait_leader_lost() => {
+            error = authorization.wait_revoked() => error.into(),
+            () = heartbeats.wait_leader_lost() => {
                 ApiError::new(ErrorCode::NoLeader, "this control node has lost contact with the leader").into()
             }
             end = send_output(&mut sink, events, &input, &counts, (started, takes.is_some())) => end,
@@ -94,8 +89,8 @@ impl ExecRelay {
 /// client can lose the final message.
 async fn close(mut sink: SplitSink<WebSocket, Message>, mut stream: SplitStream<WebSocket>, last: Control) {
     let code = if matches!(last, Control::ExitCode(_)) { close_code::NORMAL } else { close_code::ERROR };
-    let goodbye = Message::Close(Some(CloseFrame { code, reason: "".into() }));
-    if sink.send(binary(Frame::Control(last))).await.is_ok() && sink.send(goodbye).await.is_ok() {
+    let close_frame = Message::Close(Some(CloseFrame { code, reason: "".into() }));
+    if sink.send(binary(Frame::Control(last))).await.is_ok() && sink.send(close_frame).await.is_ok() {
         while let Some(Ok(_)) = stream.next().await {}
     }
 }
@@ -114,15 +109,15 @@ async fn send_output(
 ) -> ExecEnd {
     let mut pings = interval(PING_INTERVAL);
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut message, mut passed_on) = (binary(Frame::Control(Control::Started(started))), 0);
+    let (mut message, mut forwarded) = (binary(Frame::Control(Control::Started(started))), 0);
     loop {
         let output = matches!(&message, Message::Binary(bytes) if matches!(bytes.first(), Some(1 | 2)));
         if sink.send(message).await.is_err() {
             return ExecEnd::Disconnected;
         }
-        passed_on += u32::from(output && !counted);
-        if passed_on >= CONFIRM_AFTER
-            && let Err(error) = input.acknowledge(std::mem::take(&mut passed_on)).await
+        forwarded += u32::from(output && !counted);
+        if forwarded >= CONFIRM_AFTER
+            && let Err(error) = input.acknowledge(std::mem::take(&mut forwarded)).await
         {
             return interrupted(error);
         }
@@ -138,8 +133,8 @@ async fn send_output(
 }
 
 fn next_message(event: Option<Result<Output, AgentRequestError>>, counts: &FlowControl) -> Result<Message, ExecEnd> {
-    let untold = || AgentRequestError::Interrupted("its node did not report the exit code".to_owned());
-    to_message(event.unwrap_or_else(|| Err(untold())).map_err(interrupted)?, counts)
+    let missing_exit = || AgentRequestError::Interrupted("its node did not report the exit code".to_owned());
+    to_message(event.unwrap_or_else(|| Err(missing_exit())).map_err(interrupted)?, counts)
 }
 
 /// The message for an event. An exit code ends the session.
@@ -170,11 +165,11 @@ async fn receive_input(stream: &mut SplitStream<WebSocket>, input: &ExecSender, 
             Message::Ping(_) | Message::Pong(_) => continue,
             Message::Text(_) => return protocol_error("a message that is not binary"),
         };
-        let heard = match Frame::decode(bytes) {
+        let handled = match Frame::decode(bytes) {
             Ok(frame) => handle_frame(frame, input, counts, counted).await,
             Err(error) => Err(protocol_error(&error.to_string())),
         };
-        if let Err(end) = heard {
+        if let Err(end) = handled {
             return end;
         }
     }
@@ -214,7 +209,7 @@ fn protocol_error(what: &str) -> ExecEnd {
 fn interrupted(error: AgentRequestError) -> ExecEnd {
     let (code, what) = match error {
         AgentRequestError::NotFound => (ErrorCode::InstanceNotRunning, "the instance ended".to_owned()),
-        AgentRequestError::Refused(why) => (ErrorCode::ExecInterrupted, why),
+        AgentRequestError::Refused(reason) => (ErrorCode::ExecInterrupted, reason),
         other => (ErrorCode::ExecInterrupted, other.to_string()),
     };
     ApiError::new(code, format!("the command was interrupted: {what}")).into()

@@ -93,15 +93,15 @@ impl Cursors {
     pub(super) fn encode(&self) -> String {
         let earliest = self.oldest_current();
         let mut text = String::new();
-        let mut tell = |id: &InstanceId, cursor: Cursor, mark: &str| {
+        let mut append = |id: &InstanceId, cursor: Cursor, mark: &str| {
             let comma = if text.is_empty() { "" } else { "," };
             // Writes to a string cannot fail.
             let _ = write!(text, "{comma}{}:{}:{}{mark}", id.0.simple(), cursor.at_ms, cursor.lines);
         };
         let latest = self.current().filter(|(_, cursor)| cursor.at_ms >= earliest);
-        latest.for_each(|(id, cursor)| tell(id, *cursor, ""));
+        latest.for_each(|(id, cursor)| append(id, *cursor, ""));
         for id in self.delayed.iter().take(MAX_DELAYED) {
-            tell(id, self.at.get(id).copied().unwrap_or_default(), DELAYED_MARK);
+            append(id, self.at.get(id).copied().unwrap_or_default(), DELAYED_MARK);
         }
         text
     }

@@ -37,7 +37,7 @@ pub(super) struct LogFollower {
     changes: Subscription,
     /// The next versions of the deployment.
     successors: Option<Successors>,
-    begun: BTreeSet<InstanceId>,
+    followed: BTreeSet<InstanceId>,
     /// Instances with a running reader.
     reading: BTreeSet<InstanceId>,
     readers: JoinSet<InstanceId>,
@@ -78,8 +78,8 @@ impl LogFollower {
         if let Some(successors) = &successors {
             changes.follow(Topic::Name(successors.namespace.clone(), successors.name.clone()));
         }
-        let (sender, said) = mpsc::channel(QUEUE_SIZE);
-        let mut feed = Self {
+        let (sender, receiver) = mpsc::channel(QUEUE_SIZE);
+        let mut follower = Self {
             app: app.clone(),
             id,
             query,
@@ -87,16 +87,16 @@ impl LogFollower {
             seen: seen.unwrap_or_default(),
             successors,
             changes,
-            begun: BTreeSet::new(),
+            followed: BTreeSet::new(),
             reading: BTreeSet::new(),
             readers: JoinSet::new(),
             merge: LogMerger::default(),
             sender,
-            events: said,
+            events: receiver,
             gaps: VecDeque::new(),
         };
-        feed.start_readers(true);
-        feed
+        follower.start_readers(true);
+        follower
     }
 
     /// Starts readers for new instances. `tail` and `since` apply only to output from before the request.
@@ -104,9 +104,9 @@ impl LogFollower {
         let (state, records) = self.follow_versions();
         let named = |i: &Instance| self.query.container.as_deref().is_none_or(|c| matches_instance(i, c));
         let instances = records.into_iter().flat_map(|id| state.instances_of(id));
-        let new: Vec<_> = instances.filter(|i| named(i) && !self.begun.contains(&i.id)).cloned().collect();
+        let new: Vec<_> = instances.filter(|i| named(i) && !self.followed.contains(&i.id)).cloned().collect();
         for instance in new {
-            self.begun.insert(instance.id);
+            self.followed.insert(instance.id);
             self.reading.insert(instance.id);
             let cursor = if self.resumed { self.seen.start(instance.id) } else { None };
             let old = first && cursor.is_none();
@@ -155,8 +155,8 @@ impl LogFollower {
     fn is_finished(&self) -> bool {
         let state = self.app.store.local_state();
         let quiet = |id: DeploymentId| !state.instances_of(id).any(|i| i.state.is_live());
-        let gone = |id: DeploymentId| state.deployment(id).is_none_or(|d| d.deleting || d.status.is_final());
-        self.records(&state).into_iter().all(|id| gone(id) && quiet(id))
+        let has_ended = |id: DeploymentId| state.deployment(id).is_none_or(|d| d.deleting || d.status.is_final());
+        self.records(&state).into_iter().all(|id| has_ended(id) && quiet(id))
     }
 }
 
@@ -218,7 +218,7 @@ struct InstanceReader {
 
 impl InstanceReader {
     async fn run(mut self, id: InstanceId) {
-        let (mut attempts, mut silent) = (0, 0);
+        let (mut attempts, mut failures) = (0, 0);
         while let Some((state, instance)) = self.wait_started(id).await {
             let before = self.cursor;
             match self.read(&state, &instance).await {
@@ -226,8 +226,8 @@ impl InstanceReader {
                 Err(_) if self.to.is_closed() => return,
                 Err(error) => {
                     attempts = if instance.state == InstanceState::Running { 0 } else { attempts + 1 };
-                    silent = if self.cursor == before { silent + 1 } else { 1 };
-                    self.report_failure(silent, LogOrigin::new(&state, &instance).gap(&error)).await;
+                    failures = if self.cursor == before { failures + 1 } else { 1 };
+                    self.report_failure(failures, LogOrigin::new(&state, &instance).gap(&error)).await;
                     if attempts >= ATTEMPTS {
                         return;
                     }
@@ -238,12 +238,12 @@ impl InstanceReader {
     }
 
     /// Reports an unreachable instance. `silent` is the number of failed attempts without a new line.
-    async fn report_failure(&self, silent: u32, gap: model::LogGap) {
+    async fn report_failure(&self, failures: u32, gap: model::LogGap) {
         // A send fails only if the client has disconnected.
-        if silent == 1 {
+        if failures == 1 {
             let _ = self.to.send(LogEvent::Unreachable(gap.instance)).await;
         }
-        if silent == ATTEMPTS_BEFORE_GAP {
+        if failures == ATTEMPTS_BEFORE_GAP {
             let _ = self.to.send(LogEvent::Gap(gap)).await;
         }
     }
@@ -267,11 +267,11 @@ impl InstanceReader {
     }
 
     async fn read(&mut self, state: &State, instance: &Instance) -> Result<(), LogError> {
-        let begun = self.cursor != Cursor::default();
+        let has_cursor = self.cursor != Cursor::default();
         let request = LogRequest {
             instance: instance.id,
-            tail: self.tail.filter(|_| !begun),
-            since_ms: if begun { Some(self.cursor.at_ms) } else { self.since_ms },
+            tail: self.tail.filter(|_| !has_cursor),
+            since_ms: if has_cursor { Some(self.cursor.at_ms) } else { self.since_ms },
             follow: true,
         };
         let mut stream = self.app.logs.open(instance.node, request).await?;

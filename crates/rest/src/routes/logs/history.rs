@@ -56,12 +56,12 @@ impl History {
         let ran = |i: &&Arc<Instance>| i.state >= InstanceState::Starting && i.state < InstanceState::Removed;
         let instances = state.instances_of(id).filter(named).filter(ran);
         let start = |i: &Arc<Instance>| seen.and_then(|seen| seen.start(i.id)).unwrap_or_default();
-        let mut lanes: Vec<_> = instances.map(|i| InstanceOutput::new(state, i, query, start(i))).collect();
-        let opened = futures::future::join_all(lanes.iter_mut().map(|lane| lane.advance(app))).await;
-        let failed = lanes.iter().zip(opened).filter_map(|(lane, result)| Some(lane.origin.gap(&result.err()?)));
+        let mut outputs: Vec<_> = instances.map(|i| InstanceOutput::new(state, i, query, start(i))).collect();
+        let opened = futures::future::join_all(outputs.iter_mut().map(|output| output.advance(app))).await;
+        let failed = outputs.iter().zip(opened).filter_map(|(output, result)| Some(output.origin.gap(&result.err()?)));
         let gaps = failed.collect();
-        lanes.retain(|lane| lane.next.is_some());
-        (Self { app: app.clone(), outputs: lanes, partial_line: PartialLine::default() }, gaps)
+        outputs.retain(|output| output.next.is_some());
+        (Self { app: app.clone(), outputs, partial_line: PartialLine::default() }, gaps)
     }
 
     /// The number of instances with output.
@@ -72,17 +72,18 @@ impl History {
     /// The next line, and an error if the output of its instance ended early. Other instances continue.
     pub(super) async fn next(&mut self) -> Option<(model::LogLine, Option<model::LogGap>)> {
         let within = self.partial_line.instance();
-        let going_on = self.outputs.iter().position(|lane| within == Some(lane.origin.instance));
+        let continued = self.outputs.iter().position(|output| within == Some(output.origin.instance));
         let earliest = || {
-            let times = self.outputs.iter().enumerate().map(|(index, lane)| (lane.next.as_ref().map(|line| line.at_ms), index));
+            let times =
+                self.outputs.iter().enumerate().map(|(index, output)| (output.next.as_ref().map(|line| line.at_ms), index));
             times.min().map(|(_, index)| index)
         };
-        let index = going_on.or_else(earliest)?;
-        let lane = &mut self.outputs[index];
-        let line = lane.origin.line(lane.next.take()?);
-        let read = lane.advance(&self.app).await;
-        let gap = read.err().map(|error| lane.origin.gap(&error));
-        if lane.next.is_none() {
+        let index = continued.or_else(earliest)?;
+        let output = &mut self.outputs[index];
+        let line = output.origin.line(output.next.take()?);
+        let read = output.advance(&self.app).await;
+        let gap = read.err().map(|error| output.origin.gap(&error));
+        if output.next.is_none() {
             self.outputs.remove(index);
         }
         self.partial_line.update(&line);
@@ -138,12 +139,12 @@ impl InstanceOutput {
 
     /// The request to the agent: the complete output, or the rest after an interruption.
     fn request(&self) -> LogRequest {
-        let begun = self.cursor != Cursor::default();
+        let has_cursor = self.cursor != Cursor::default();
         LogRequest {
             instance: self.origin.instance,
             // `tail` must not count lines again that were already sent.
             tail: self.tail.filter(|_| self.cursor.lines == 0),
-            since_ms: if begun { Some(self.cursor.at_ms) } else { self.since_ms },
+            since_ms: if has_cursor { Some(self.cursor.at_ms) } else { self.since_ms },
             follow: false,
         }
     }

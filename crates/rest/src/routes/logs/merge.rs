@@ -75,7 +75,7 @@ impl LogMerger {
     /// The time when the next line must be sent, even if earlier lines are missing.
     pub(super) fn due(&self) -> Option<Instant> {
         let window = if self.partial_line.instance().is_some() { LONG_LINE_WINDOW } else { WINDOW };
-        self.waiting.values().filter_map(|lines| lines.front().map(|(came, _)| *came + window)).min()
+        self.waiting.values().filter_map(|lines| lines.front().map(|(received_at, _)| *received_at + window)).min()
     }
 }
 

@@ -49,19 +49,19 @@ pub(super) async fn reply(app: &App, state: &State, id: DeploymentId, query: &Lo
 /// The newest lines within the limits.
 struct NewestLines {
     lines: VecDeque<model::LogLine>,
-    most: usize,
+    limit: usize,
     bytes: usize,
 }
 
 impl NewestLines {
-    const fn new(most: usize) -> Self {
-        Self { lines: VecDeque::new(), most, bytes: 0 }
+    const fn new(limit: usize) -> Self {
+        Self { lines: VecDeque::new(), limit, bytes: 0 }
     }
 
     fn push(&mut self, line: model::LogLine) {
         self.bytes += line.line.len();
         self.lines.push_back(line);
-        while self.lines.len() > self.most || self.bytes > MAX_BYTES {
+        while self.lines.len() > self.limit || self.bytes > MAX_BYTES {
             let Some(lost) = self.lines.pop_front() else { return };
             self.bytes -= lost.line.len();
             if let Some(first) = self.lines.front_mut() {

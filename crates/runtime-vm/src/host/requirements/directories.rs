@@ -7,14 +7,14 @@ use rustix::fs::Access;
 use super::{Requirement, RequirementPaths, Severity, current_user};
 use crate::config::{MAX_SOCKET_DIR, sockets_fit};
 
-pub(super) async fn directories(wanted: &RequirementPaths) -> Requirement {
-    let dirs = [wanted.data_dir.clone(), wanted.socket_dir.clone()];
-    let found = if sockets_fit(&wanted.socket_dir) {
+pub(super) async fn directories(paths: &RequirementPaths) -> Requirement {
+    let dirs = [paths.data_dir.clone(), paths.socket_dir.clone()];
+    let found = if sockets_fit(&paths.socket_dir) {
         // A blocked file system must not block the other checks.
         let tried = tokio::task::spawn_blocking(move || dirs.iter().try_for_each(|dir| check_writable(dir))).await;
-        tried.unwrap_or_else(|error| Err(error.to_string())).map(|()| wanted.data_dir.display().to_string())
+        tried.unwrap_or_else(|error| Err(error.to_string())).map(|()| paths.data_dir.display().to_string())
     } else {
-        let path = wanted.socket_dir.display();
+        let path = paths.socket_dir.display();
         Err(format!("the path '{path}' is too long for sockets: it has more than {MAX_SOCKET_DIR} bytes"))
     };
     let remedy = "free disk space, or run the agent as root; to store the sockets in another directory, set \

@@ -18,30 +18,30 @@ const NETWORK: (&str, CapabilitySet) = ("CAP_NET_ADMIN", CapabilitySet::NET_ADMI
 /// Capability for the mounts of volumes.
 const MOUNTS: (&str, CapabilitySet) = ("CAP_SYS_ADMIN", CapabilitySet::SYS_ADMIN);
 
-pub(super) fn kernel(wanted: &RequirementPaths) -> Requirement {
-    let found = match &wanted.kernel {
+pub(super) fn kernel(paths: &RequirementPaths) -> Requirement {
+    let found = match &paths.kernel {
         None => Err("not configured".to_owned()),
         Some(path) => kernel_format(path).map(|kind| format!("{} ({kind})", path.display())),
     };
     let remedy = "build or download a Linux kernel with built-in virtio (blk, net, fs, vsock), ext4 and overlayfs, and set \
                   server.runtime.cloud_hypervisor.kernel_path";
-    Requirement::new("kernel", found, Severity::Optional, "OCI images cannot boot", remedy).configured(wanted.kernel.is_some())
+    Requirement::new("kernel", found, Severity::Optional, "OCI images cannot boot", remedy).configured(paths.kernel.is_some())
 }
 
-pub(super) fn firmware(wanted: &RequirementPaths) -> Requirement {
-    let found = match &wanted.firmware {
+pub(super) fn firmware(paths: &RequirementPaths) -> Requirement {
+    let found = match &paths.firmware {
         None => Err("not configured".to_owned()),
         Some(path) => read_head(path).map(|_| path.display().to_string()),
     };
     let remedy = "download CLOUDHV.fd or hypervisor-fw, and set server.runtime.cloud_hypervisor.firmware_path";
     let without = "disk images boot only with the kernel";
-    Requirement::new("firmware", found, Severity::Optional, without, remedy).configured(wanted.firmware.is_some())
+    Requirement::new("firmware", found, Severity::Optional, without, remedy).configured(paths.firmware.is_some())
 }
 
 /// Returns None if no modules are configured.
-pub(super) fn modules(wanted: &RequirementPaths) -> Option<Requirement> {
-    let count = wanted.modules.len();
-    let broken = wanted.modules.iter().find_map(|path| read_head(path).err());
+pub(super) fn modules(paths: &RequirementPaths) -> Option<Requirement> {
+    let count = paths.modules.len();
+    let broken = paths.modules.iter().find_map(|path| read_head(path).err());
     let found = broken.map_or_else(|| Ok(format!("{count} configured")), Err);
     let remedy = "list existing files in \
                   server.runtime.cloud_hypervisor.kernel_modules";

@@ -41,13 +41,13 @@ pub(super) fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 pub(super) async fn serve(listener: TcpListener, line: PortContext) {
-    let room = Arc::new(Semaphore::new(MAX_CLIENTS));
+    let permits = Arc::new(Semaphore::new(MAX_CLIENTS));
     let ended = line.ended.clone();
-    ended.run_until_cancelled_owned(accept_all(listener, room, line)).await;
+    ended.run_until_cancelled_owned(accept_all(listener, permits, line)).await;
 }
 
-async fn accept_all(listener: TcpListener, room: Arc<Semaphore>, line: PortContext) {
-    while let Ok(permit) = Arc::clone(&room).acquire_owned().await {
+async fn accept_all(listener: TcpListener, permits: Arc<Semaphore>, line: PortContext) {
+    while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
         match listener.accept().await {
             Ok((client, _)) => {
                 let connection = proxy_connection(client, line.clone(), permit);
@@ -62,7 +62,7 @@ async fn accept_all(listener: TcpListener, room: Arc<Semaphore>, line: PortConte
 }
 
 /// Copies data in both directions until both have ended. The end of one direction does not affect the other.
-async fn proxy_connection(client: TcpStream, line: PortContext, _room: OwnedSemaphorePermit) {
+async fn proxy_connection(client: TcpStream, line: PortContext, _permit: OwnedSemaphorePermit) {
     let _open = line.counters.track();
     let guest = match timeout(CONNECT_TIMEOUT, TcpStream::connect(line.target)).await {
         Ok(Ok(guest)) => guest,

@@ -29,8 +29,8 @@ const CLUSTER: u64 = 4096;
 /// Writes a volume with these files. The volume gets its final name when it is complete.
 pub(super) fn write(path: &Path, files: &[(String, Vec<u8>)]) -> io::Result<()> {
     let half = path.with_extension("half");
-    let made = write_volume(&half, files).and_then(|()| fs::rename(&half, path));
-    made.inspect_err(|_| drop(fs::remove_file(&half)))
+    let written = write_volume(&half, files).and_then(|()| fs::rename(&half, path));
+    written.inspect_err(|_| drop(fs::remove_file(&half)))
 }
 
 fn write_volume(path: &Path, files: &[(String, Vec<u8>)]) -> io::Result<()> {

@@ -78,9 +78,12 @@ pub(super) fn setup(mounts: &[Mount], files: &[&str]) -> io::Result<String> {
     }
     for (number, destination) in files.iter().enumerate() {
         let destination = quote(destination)?;
-        let kept = format!("\"$kept/files/{number}\"");
-        let _ = writeln!(text, "[ -e {kept} ] || {{ cat \"$seed/ring-file-{number}\" > {kept}; chmod 444 {kept}; }}");
-        let _ = writeln!(text, "show {kept} {destination}");
+        let stored_path = format!("\"$kept/files/{number}\"");
+        let _ = writeln!(
+            text,
+            "[ -e {stored_path} ] || {{ cat \"$seed/ring-file-{number}\" > {stored_path}; chmod 444 {stored_path}; }}"
+        );
+        let _ = writeln!(text, "show {stored_path} {destination}");
     }
     text.push_str("exit 0\n");
     Ok(text)

@@ -53,19 +53,21 @@ pub(super) async fn start_all(
 ) -> Result<Vec<Share>, String> {
     let version = config.versions.get(program).await?;
     let dir = dir(places);
-    let made = DirBuilder::new().mode(0o700).recursive(true).create(&dir);
-    made.map_err(|error| format!("{}: {error}", dir.display()))?;
+    let created = DirBuilder::new().mode(0o700).recursive(true).create(&dir);
+    created.map_err(|error| format!("{}: {error}", dir.display()))?;
     // All processes start in parallel.
     let mut started = Vec::with_capacity(plan.len());
     for one in plan {
         let named = format!("share of '{}' at '{}'", one.source.display(), one.destination);
-        let begun = start(config, (program, &version), places, one).await.map_err(|error| format!("{named}: {error}"))?;
-        started.push((named, begun));
+        let daemon = start(config, (program, &version), places, one).await.map_err(|error| format!("{named}: {error}"))?;
+        started.push((named, daemon));
     }
     let mut shares = Vec::with_capacity(started.len());
-    for (named, begun) in started {
-        let log = log(places, &begun.share.tag);
-        shares.push(begun.wait_listening(config.start_timeout).await.map_err(|why| format!("{named}: {why}{}", log_tail(&log)))?);
+    for (named, daemon) in started {
+        let log = log(places, &daemon.share.tag);
+        shares.push(
+            daemon.wait_listening(config.start_timeout).await.map_err(|reason| format!("{named}: {reason}{}", log_tail(&log)))?,
+        );
     }
     Ok(shares)
 }
@@ -115,8 +117,8 @@ async fn start(
         read_only: planned.read_only,
         pid: process.pid,
     };
-    let kept = ShareRecord { boot: proc::boot_id(), process, share: share.clone() };
-    if let Err(error) = crate::instance::record::write(&record(places, &planned.tag), &kept) {
+    let share_record = ShareRecord { boot: proc::boot_id(), process, share: share.clone() };
+    if let Err(error) = crate::instance::record::write(&record(places, &planned.tag), &share_record) {
         terminate(process).await;
         return Err(error);
     }
@@ -139,7 +141,7 @@ async fn spawn_in_namespace(
     let (give, result) = tokio::sync::oneshot::channel();
     // The thread must end afterwards, because it cannot return to the namespace of the host.
     std::thread::Builder::new().name("ring-share".to_owned()).spawn(move || {
-        let _here = runtime.enter();
+        let _runtime_guard = runtime.enter();
         let done = unshare_mounts().and_then(|()| prepare()).and_then(|()| spawn::detached(command));
         let _ = give.send(done);
     })?;
@@ -162,31 +164,31 @@ fn mount_source(source: &Path, mount_point: Option<PathBuf>, read_only: bool) ->
     mount_bind_recursive(source, place)?;
     if read_only {
         let found = rustix::fs::statvfs(place)?.f_flag;
-        let kept = [
+        let preserved = [
             (rustix::fs::StatVfsMountFlags::NOSUID, MountFlags::NOSUID),
             (rustix::fs::StatVfsMountFlags::NODEV, MountFlags::NODEV),
             (rustix::fs::StatVfsMountFlags::NOEXEC, MountFlags::NOEXEC),
         ];
         // A remount replaces all flags, so the existing restrictions are added again.
-        let kept = kept.into_iter().filter(|(flag, _)| found.contains(*flag)).map(|(_, flag)| flag);
-        mount_remount(place, kept.fold(MountFlags::BIND | MountFlags::RDONLY, |all, flag| all | flag), c"")?;
+        let preserved = preserved.into_iter().filter(|(flag, _)| found.contains(*flag)).map(|(_, flag)| flag);
+        mount_remount(place, preserved.fold(MountFlags::BIND | MountFlags::RDONLY, |all, flag| all | flag), c"")?;
     }
     Ok(())
 }
 
 impl StartingDaemon {
     /// Waits for the socket.
-    async fn wait_listening(self, patience: Duration) -> Result<Share, String> {
+    async fn wait_listening(self, time_limit: Duration) -> Result<Share, String> {
         let appeared = async {
             while !self.share.socket.exists() {
                 self.notice.changed().await;
             }
         };
         tokio::select! {
-            done = timeout(patience, appeared) => match done {
+            done = timeout(time_limit, appeared) => match done {
                 Ok(()) if self.process.alive() => Ok(self.share),
                 Ok(()) => Err("virtiofsd exited during its start".to_owned()),
-                Err(_) => Err(format!("virtiofsd did not create its socket within {} seconds", patience.as_secs_f32())),
+                Err(_) => Err(format!("virtiofsd did not create its socket within {} seconds", time_limit.as_secs_f32())),
             },
             () = proc::wait_exit(self.process) => Err("virtiofsd exited during its start".to_owned()),
         }
@@ -194,12 +196,12 @@ impl StartingDaemon {
 }
 
 pub(super) async fn stop_all(places: ShareDirs<'_>) -> io::Result<()> {
-    for (path, kept) in read_records(places) {
+    for (path, record) in read_records(places) {
         // After a reboot of the host, the process id can belong to another process.
-        if kept.boot == proc::boot_id() {
-            terminate(kept.process).await;
+        if record.boot == proc::boot_id() {
+            terminate(record.process).await;
         }
-        for left in [kept.share.socket.clone(), pid_file(&kept.share.socket), path] {
+        for left in [record.share.socket.clone(), pid_file(&record.share.socket), path] {
             remove(&left)?;
         }
     }
@@ -222,8 +224,8 @@ pub(super) async fn stop_all(places: ShareDirs<'_>) -> io::Result<()> {
 
 pub(super) fn running(places: ShareDirs<'_>) -> Vec<Share> {
     let boot = proc::boot_id();
-    let lives = |kept: &ShareRecord| kept.boot == boot && kept.process.alive();
-    read_records(places).into_iter().map(|(_, kept)| kept).filter(lives).map(|kept| kept.share).collect()
+    let is_alive = |record: &ShareRecord| record.boot == boot && record.process.alive();
+    read_records(places).into_iter().map(|(_, record)| record).filter(is_alive).map(|record| record.share).collect()
 }
 
 /// A process that this agent or an earlier one has started.
@@ -243,7 +245,7 @@ impl ShareDaemon {
 }
 
 pub(super) fn daemons(places: ShareDirs<'_>) -> Vec<ShareDaemon> {
-    let all = read_records(places).into_iter().map(|(_, kept)| kept);
+    let all = read_records(places).into_iter().map(|(_, record)| record);
     all.map(|ShareRecord { process, share, .. }| ShareDaemon {
         process,
         log: log(places, &share.tag),
@@ -264,7 +266,7 @@ async fn terminate(process: ProcessId) {
 fn read_records(places: ShareDirs<'_>) -> Vec<(PathBuf, ShareRecord)> {
     let entries = fs::read_dir(dir(places)).into_iter().flatten().flatten().map(|entry| entry.path());
     let records = entries.filter(|path| path.extension().is_some_and(|extension| extension == "json"));
-    let read = |path: PathBuf| serde_json::from_slice(&fs::read(&path).ok()?).ok().map(|kept| (path, kept));
+    let read = |path: PathBuf| serde_json::from_slice(&fs::read(&path).ok()?).ok().map(|record| (path, record));
     let mut found: Vec<(PathBuf, ShareRecord)> = records.filter_map(read).collect();
     found.sort_by(|a, b| a.0.cmp(&b.0));
     found

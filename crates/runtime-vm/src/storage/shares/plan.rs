@@ -58,7 +58,7 @@ fn plan_share(
 
 /// Resolves symbolic links, so that a later change of a link has no effect.
 fn bind_source(volume: &Volume) -> Result<PathBuf, String> {
-    let refuse = |why: &str| format!("bind mount of '{}' at '{}': {why}", volume.source, volume.destination);
+    let refuse = |reason: &str| format!("bind mount of '{}' at '{}': {reason}", volume.source, volume.destination);
     match Path::new(&volume.source).canonicalize() {
         Ok(path) if path.is_dir() || path.is_file() => Ok(path),
         Ok(_) => Err(refuse("the path is neither a directory nor a file; micro-VMs support nothing else")),
@@ -80,7 +80,7 @@ fn volume_path(
     ids: &BTreeMap<String, VolumeId>,
     (number, volume): (usize, &Volume),
 ) -> Result<PathBuf, String> {
-    let refuse = |why: String| format!("volume '{}' at '{}': {why}", volume.source, volume.destination);
+    let refuse = |reason: String| format!("volume '{}' at '{}': {reason}", volume.source, volume.destination);
     if volume.driver == VolumeDriver::Nfs {
         return Err(refuse(
             "the cloud-hypervisor runtime cannot mount nfs; mount it on the host and bind it, or mount it in the guest"

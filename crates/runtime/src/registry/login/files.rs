@@ -87,10 +87,10 @@ impl HostClient {
 
     /// The login for an image, from the first file that has one.
     pub(super) async fn find(self, image: &str, registry: &str, files: &[AuthFile]) -> Result<DockerCredential, String> {
-        let mut there = false;
+        let mut exists = false;
         for file in files {
             let Some(config) = file.read().await? else { continue };
-            there = true;
+            exists = true;
             let keys = if self == Self::Podman { lookup_keys(image, registry) } else { Vec::new() };
             match find_in_file(&config, registry, &keys).await {
                 Ok(login) => return Ok(login),
@@ -104,7 +104,7 @@ impl HostClient {
         }
         let names: Vec<_> = files.iter().map(|file| file.path.display().to_string()).collect();
         let (client, names) = (if self == Self::Podman { "podman" } else { "docker" }, names.join(", "));
-        let missing = if there {
+        let missing = if exists {
             format!("no login for '{registry}' in {names}")
         } else {
             format!("none of these files was found: {names}")

@@ -43,9 +43,9 @@ const fn origin(line: &LogLine) -> StreamKey {
 }
 
 impl Printer {
-    pub(super) fn new(margin: Option<LinePrefix>, text_only: bool) -> Self {
+    pub(super) fn new(prefix: Option<LinePrefix>, text_only: bool) -> Self {
         let (out, held, character) = (BufferedStdout::default(), VecDeque::new(), Vec::new());
-        Self { prefix: margin, text_only, out, open_line: None, held, held_bytes: 0, character }
+        Self { prefix, text_only, out, open_line: None, held, held_bytes: 0, character }
     }
 
     /// Waits for the next item. If it is not available immediately, the buffered output is printed first.
@@ -107,9 +107,9 @@ impl Printer {
 
     fn show(&mut self, line: &LogLine) -> Result<(), CliError> {
         if self.open_line.is_none()
-            && let Some(margin) = &mut self.prefix
+            && let Some(prefix) = &mut self.prefix
         {
-            self.out.add(margin.for_line(line).as_bytes())?;
+            self.out.add(prefix.for_line(line).as_bytes())?;
         }
         let exact = line.bytes.as_ref().and_then(|bytes| STANDARD.decode(bytes).ok());
         let exact = exact.map_or(Cow::Borrowed(line.line.as_bytes()), Cow::Owned);
