@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn own_work_is_not_that_of_others() {
+    fn own_cpu_time_is_not_counted_as_foreign_load() {
         let own = std::process::id() as i32;
         let before = Reading::now(&[own]).unwrap();
         let mut sum = 0_u64;

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_rate_is_that_of_the_window() {
+    async fn the_rate_is_measured_within_the_window() {
         let spans = LoadDurations { warm_up: Duration::from_millis(50), measured: Duration::from_millis(400) };
         let load = run(vec![Sleeper; 4], spans, &[]).await.unwrap();
         assert!(load.rate > 100.0 && load.rate <= 820.0, "four clients with 5 ms per write are limited to 800/s: {}", load.rate);

@@ -3,7 +3,7 @@
 use crate::sources::{root, rust_files};
 
 #[test]
-fn nothing_is_left_for_later() {
+fn sources_have_no_unfinished_work_markers() {
     let words = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("unimple", "mented!"), concat!("to", "do!(")];
     for source in rust_files("crates").into_iter().chain(rust_files("tests")) {
         for (i, text) in source.text.lines().enumerate() {
@@ -14,14 +14,14 @@ fn nothing_is_left_for_later() {
 }
 
 #[test]
-fn every_module_says_what_it_owns() {
+fn every_module_is_documented() {
     for source in rust_files("crates").into_iter().filter(|s| s.path.contains("/src/")) {
         assert!(source.text.starts_with("//!"), "{} must start with a module comment (`//!`)", source.path);
     }
 }
 
 #[test]
-fn links_between_documents_lead_somewhere() {
+fn links_between_documents_have_targets() {
     let mut pages = vec![root().join("README.md")];
     collect_pages(&root().join("docs"), &mut pages);
     collect_pages(&root().join("cluster"), &mut pages);
@@ -49,7 +49,7 @@ pub(crate) fn collect_pages(folder: &std::path::Path, pages: &mut Vec<std::path:
 }
 
 #[test]
-fn every_test_the_table_of_faults_names_is_there() {
+fn every_test_in_the_fault_table_exists() {
     let page = std::fs::read_to_string(root().join("docs/reference/faults.md")).unwrap();
     let sources: Vec<_> = rust_files("crates").into_iter().chain(rust_files("tests")).collect();
     let mut named = 0;

@@ -68,7 +68,7 @@ fn dependencies(name: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_crate_keeps_to_its_edges() {
+fn crates_have_only_allowed_dependencies() {
     for name in crate_names().iter().filter(|name| *name != "testkit") {
         let (_, allowed) =
             PROJECT_DEPENDENCIES.iter().find(|(n, _)| n == name).unwrap_or_else(|| panic!("add crate {name} to edges.rs"));

@@ -13,7 +13,7 @@ fn locked_packages(file: &str) -> BTreeSet<(String, String)> {
 }
 
 #[test]
-fn what_is_fuzzed_is_built_from_the_versions_that_are_shipped() {
+fn fuzz_targets_use_the_shipped_dependency_versions() {
     let own = ["arbitrary", "libfuzzer-sys", "ring-fuzz"];
     let shipped = locked_packages("Cargo.lock");
     let fuzzed = locked_packages("fuzz/Cargo.lock");

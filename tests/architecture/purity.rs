@@ -32,7 +32,7 @@ fn the_pure_crates_are_pure() {
 }
 
 #[test]
-fn one_place_prints() {
+fn only_the_output_module_prints() {
     for source in rust_files("crates") {
         let may_print = source.path.starts_with("crates/cli/src/output")
             || source.path.starts_with("crates/testkit/")

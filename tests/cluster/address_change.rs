@@ -55,7 +55,7 @@ fn one_control_node_moves_and_then_another() {
 }
 
 #[test]
-fn all_of_them_move_at_once_and_are_told_where_they_are() {
+fn all_control_nodes_move_at_once_with_configured_addresses() {
     let cluster = Cluster::loopback(3, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let gate = Gate::new(&dir.path().join("gate")).unwrap();
@@ -88,7 +88,7 @@ fn all_of_them_move_at_once_and_are_told_where_they_are() {
 }
 
 #[test]
-fn a_wrong_place_does_no_harm() {
+fn a_wrong_address_is_harmless() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let strangers = Cluster::loopback(1, 0).unwrap();
     for node in cluster.controls() {

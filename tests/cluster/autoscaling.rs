@@ -51,7 +51,7 @@ fn a_worker_follows_its_load_up_and_down_and_over_a_change_of_leader() {
 }
 
 #[test]
-fn what_a_deployment_uses_is_asked_of_its_nodes_through_any_control_node() {
+fn every_control_node_serves_deployment_metrics() {
     let cluster = Cluster::loopback(3, 2).unwrap();
     let mut busy = worker("busy", Runtime::Process, "while :; do :; done");
     busy["replicas"] = 2.into();

@@ -76,7 +76,7 @@ fn save_under_load(cluster: &Cluster, file: &Path) -> usize {
 }
 
 #[test]
-fn a_cluster_is_restored_on_an_empty_host_and_its_agent_comes_over() {
+fn a_cluster_is_restored_on_an_empty_host_and_its_agent_reconnects() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let gate = Gate::new(&dir.path().join("gate")).unwrap();
@@ -178,7 +178,7 @@ fn assert_superseded(node: &RingNode) {
 }
 
 #[test]
-fn one_survivor_goes_on_old_members_are_told_off_and_fresh_hosts_join() {
+fn a_recovered_cluster_rejects_old_members_and_admits_new_hosts() {
     let cluster = Cluster::loopback(3, 1).unwrap();
     put_secret(&cluster, 0, "kept", "x");
     cluster.wait_same_state().unwrap();
@@ -238,7 +238,7 @@ fn one_survivor_goes_on_old_members_are_told_off_and_fresh_hosts_join() {
 }
 
 #[test]
-fn the_nightly_script_keeps_the_last_ones() {
+fn the_nightly_script_retains_the_newest_snapshots() {
     let cluster = Cluster::loopback(1, 0).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let binary = ring_testkit::cli::binary().unwrap();

@@ -109,7 +109,7 @@ fn the_authority_is_rotated_over_a_running_job_while_the_leader_dies() {
 }
 
 #[test]
-fn hosts_that_do_not_come_back_are_left_behind_by_force() {
+fn a_forced_rotation_excludes_unreachable_hosts() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let before = status(&cluster).unwrap()["authority"].clone();
     cluster.agent(0).stop().unwrap();

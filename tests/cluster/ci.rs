@@ -53,13 +53,13 @@ fn apply_during_failures(job_code: u8) -> (Option<i32>, String) {
 }
 
 #[test]
-fn a_job_that_succeeds_ends_the_pipeline_well_whichever_control_node_dies() {
+fn a_successful_job_passes_the_pipeline_when_any_control_node_dies() {
     let (code, log) = apply_during_failures(0);
     assert_eq!(code, Some(0), "{log}");
 }
 
 #[test]
-fn a_job_that_fails_ends_the_pipeline_badly_whichever_control_node_dies() {
+fn a_failed_job_fails_the_pipeline_when_any_control_node_dies() {
     let (code, log) = apply_during_failures(5);
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("exit code 5"), "the output must contain the exit code of the job: {log}");

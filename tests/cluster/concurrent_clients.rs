@@ -185,7 +185,7 @@ fn expected_records(model: &Model) -> BTreeMap<String, (Option<Record>, Option<R
 }
 
 #[test]
-fn what_two_clients_do_at_once_is_explained_by_one_order() {
+fn concurrent_requests_are_linearizable() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let leader = cluster.leader().unwrap();
     let seed = std::env::var("RING_ORDERS_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(7);

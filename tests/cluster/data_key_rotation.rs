@@ -98,7 +98,7 @@ fn the_data_key_is_rotated_while_everything_runs_and_the_leader_dies() {
 }
 
 #[test]
-fn registry_passwords_and_what_signs_deliveries_are_rotated_too() {
+fn registry_passwords_and_webhook_secrets_are_rekeyed() {
     const SECRET: &str = "the receiver knows it too";
     let dir = tempfile::tempdir().unwrap();
     let cluster = webhooks::cluster(&dir);
@@ -145,7 +145,7 @@ fn registry_passwords_and_what_signs_deliveries_are_rotated_too() {
 }
 
 #[test]
-fn the_command_waits_for_the_end_and_says_how_it_is() {
+fn the_command_waits_for_completion_and_prints_the_status() {
     let cluster = Cluster::loopback(1, 0).unwrap();
     let ring = cluster.cli();
     ring.ok(["secret", "create", "one", "-n", "test", "-v", "1"]).unwrap();

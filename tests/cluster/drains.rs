@@ -70,7 +70,7 @@ fn workers_move_one_by_one_and_a_job_runs_to_its_end() {
 }
 
 #[test]
-fn what_is_left_at_the_deadline_is_ended_and_says_why() {
+fn remaining_instances_stop_at_the_deadline_with_a_reason() {
     let dir = tempfile::tempdir().unwrap();
     let gate = Gate::new(&dir.path().join("gate")).unwrap();
     let cluster = Cluster::loopback(1, 1).unwrap();
@@ -90,7 +90,7 @@ fn what_is_left_at_the_deadline_is_ended_and_says_why() {
 
 /// With `drain_on_stop`, an agent drains its node before it stops. After its return, the node accepts instances again.
 #[test]
-fn an_agent_that_stops_has_its_host_emptied_until_it_is_back() {
+fn a_stopping_agent_drains_its_node_until_it_returns() {
     let dir = tempfile::tempdir().unwrap();
     let gate = Gate::new(&dir.path().join("gate")).unwrap();
     let options = Options::default().config("[server.agent]\ndrain_on_stop = \"5m\"\n");
@@ -136,7 +136,7 @@ fn an_agent_that_stops_has_its_host_emptied_until_it_is_back() {
 
 /// After a second signal, the agent stops immediately, and its instances keep running.
 #[test]
-fn an_agent_that_is_told_twice_does_not_wait() {
+fn a_second_signal_skips_the_drain_wait() {
     let dir = tempfile::tempdir().unwrap();
     let gate = Gate::new(&dir.path().join("gate")).unwrap();
     let cluster = Cluster::loopback_with(1, 1, &Options::default().config("[server.agent]\ndrain_on_stop = \"5m\"\n")).unwrap();

@@ -32,7 +32,7 @@ fn is_running(pid: i32) -> bool {
 }
 
 #[test]
-fn outputs_codes_and_megabytes_come_as_they_are_through_every_control_node() {
+fn large_output_and_exit_codes_pass_unchanged_through_every_control_node() {
     let (cluster, id) = cluster();
     let dir = tempfile::tempdir().unwrap();
     let lines: String = (1..=600_000).map(|n: u32| n.to_string() + "\n").collect();
@@ -63,7 +63,7 @@ fn outputs_codes_and_megabytes_come_as_they_are_through_every_control_node() {
 }
 
 #[test]
-fn one_that_ends_while_it_is_written_to_gives_its_output_and_its_code() {
+fn a_command_that_exits_during_input_returns_its_output_and_code() {
     let (cluster, _) = cluster();
     let dir = tempfile::tempdir().unwrap();
     let given = dir.path().join("given");
@@ -80,7 +80,7 @@ fn one_that_ends_while_it_is_written_to_gives_its_output_and_its_code() {
 }
 
 #[test]
-fn what_cannot_be_run_is_said_with_rings_own_codes() {
+fn exec_failures_use_the_exit_codes_of_ring() {
     let (cluster, id) = cluster();
     let cli = cluster.cli();
     let said = |outcome: Outcome, code: i32, word: &str| {
@@ -99,7 +99,7 @@ fn what_cannot_be_run_is_said_with_rings_own_codes() {
 }
 
 #[test]
-fn a_terminal_is_passed_on_with_its_size_and_is_given_back() {
+fn a_terminal_is_forwarded_with_its_size_and_restored() {
     let (cluster, _) = cluster();
     for control in 0..3 {
         let shell = exec_with(&cluster.cli_to(control), &["-it"], &["sh"]);
@@ -142,7 +142,7 @@ fn find_pid(text: &str) -> Option<i32> {
 }
 
 #[test]
-fn a_command_ends_with_who_listens_to_it() {
+fn a_command_ends_with_its_client() {
     let (cluster, _) = cluster();
     let dir = tempfile::tempdir().unwrap();
     for control in 0..3 {
@@ -163,7 +163,7 @@ fn a_command_ends_with_who_listens_to_it() {
 }
 
 #[test]
-fn a_leader_that_dies_is_a_clean_error_to_who_went_through_it() {
+fn a_leader_crash_is_a_clean_error_for_its_clients() {
     let (cluster, _) = cluster();
     let leader = cluster.leader().unwrap();
     let dir = tempfile::tempdir().unwrap();

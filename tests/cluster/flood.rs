@@ -119,7 +119,7 @@ fn leader_and_term(cluster: &Cluster, control: usize) -> (Value, String) {
 }
 
 #[test]
-fn a_flood_on_the_leader_costs_the_cluster_neither_its_leader_nor_its_writes() {
+fn a_flood_on_the_leader_causes_no_election_or_failed_writes() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let leader = cluster.leader().unwrap();
     let other = (leader + 1) % 3;

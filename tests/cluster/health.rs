@@ -96,7 +96,7 @@ fn wait_instance(cluster: &Cluster, id: &str, what: &str, wanted: impl Fn(&Value
 }
 
 #[test]
-fn a_server_that_breaks_and_heals_is_seen_through_every_control_node() {
+fn health_changes_are_visible_through_every_control_node() {
     let cluster = Cluster::loopback(3, 1).unwrap();
     let (http, tcp) = (TestServer::start(0, 503), TestServer::start(0, 200));
     let id = cluster.apply_one(web(http.port, tcp.port)).unwrap();

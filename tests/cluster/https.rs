@@ -59,7 +59,7 @@ fn a_login_pins_the_authority_and_every_later_command_trusts_it() {
 }
 
 #[test]
-fn a_pipeline_trusts_what_its_environment_names() {
+fn a_pipeline_trusts_the_authority_from_its_environment() {
     let cluster = cluster();
     let dir = tempfile::tempdir().unwrap();
     let ring = new_cli(dir.path()).env("RING_TOKEN", cluster.token());

@@ -52,7 +52,7 @@ fn the_page_needs_the_build_id() {
 }
 
 #[test]
-fn the_polling_script_tells_how_the_job_ended_at_every_control_node() {
+fn the_polling_script_reports_the_job_result_at_every_control_node() {
     let cluster = Cluster::loopback(3, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     for control in 0..3 {
@@ -96,7 +96,7 @@ fn applying_an_unchanged_job_runs_nothing() {
 }
 
 #[test]
-fn prune_removes_what_is_over() {
+fn prune_removes_finished_deployments() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let jobs = ["exit 0", "exit 3", "sleep 1000"].into_iter().zip(["done", "bad", "busy"]);
     let ids = cluster.apply(&manifest(jobs.map(|(text, name)| job(name, Runtime::Process, text)))).unwrap();

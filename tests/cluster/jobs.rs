@@ -43,7 +43,7 @@ fn find_deployment(cluster: &Cluster, name: &str) -> Option<Value> {
 }
 
 #[test]
-fn a_job_that_hangs_is_ended_when_its_time_is_over() {
+fn a_hanging_job_is_stopped_at_its_timeout() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let mut hangs =
@@ -117,7 +117,7 @@ fn a_job_fails_only_after_its_last_attempt() {
 }
 
 #[test]
-fn attempts_go_on_while_leaders_and_agents_die() {
+fn attempts_continue_while_leaders_and_agents_die() {
     let cluster = Cluster::loopback(3, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let mut job = flaky(dir.path(), 5, 5);
@@ -176,7 +176,7 @@ fn a_migration_is_the_barrier_before_the_worker() {
 }
 
 #[test]
-fn a_migration_that_fails_keeps_the_worker_waiting_and_says_what_to_do() {
+fn a_failed_migration_blocks_the_worker_with_advice() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let migrate = |code: u8| job("migrate", Runtime::Process, &format!("exit {code}"));
@@ -201,7 +201,7 @@ fn a_migration_that_fails_keeps_the_worker_waiting_and_says_what_to_do() {
 }
 
 #[test]
-fn what_would_wait_for_itself_is_refused_also_through_what_is_there() {
+fn cycles_are_rejected_including_those_through_existing_deployments() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let on = |name: &str, other: &str| {
         let mut job = job(name, Runtime::Process, "exit 0");

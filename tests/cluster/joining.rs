@@ -35,7 +35,7 @@ fn join_error(cluster: &Cluster, token: &str, role: &str) -> String {
 }
 
 #[test]
-fn a_token_that_does_not_hold_is_refused_with_the_reason() {
+fn an_invalid_token_is_rejected_with_the_reason() {
     let cluster = Cluster::loopback(1, 0).unwrap();
     let other = Cluster::loopback(1, 0).unwrap();
     let agent = json!({ "role": "agent" });
@@ -75,7 +75,7 @@ fn a_token_that_does_not_hold_is_refused_with_the_reason() {
 }
 
 #[test]
-fn a_token_admits_as_many_hosts_as_it_says() {
+fn a_token_admits_the_configured_number_of_hosts() {
     let cluster = Cluster::loopback(1, 0).unwrap();
     let once = create_token(&cluster, &json!({ "role": "agent", "uses": 1 }));
     let dir = tempfile::tempdir().unwrap();
@@ -103,7 +103,7 @@ fn call_grpc(cluster: &Cluster, method: &str, more: &[&str]) -> Outcome {
 }
 
 #[test]
-fn the_cluster_port_tells_plaintext_and_strangers_why_they_are_refused() {
+fn the_cluster_port_rejects_plaintext_and_unknown_clients_with_a_reason() {
     let cluster = Cluster::loopback(1, 0).unwrap();
     let plain =
         run(command("curl", ["--silent", "--noproxy", "*", &format!("http://{}/", cluster.control(0).cluster_address())]));
@@ -143,7 +143,7 @@ fn a_certificate_of_another_authority_is_refused() {
 }
 
 #[test]
-fn a_host_that_reaches_another_cluster_trusts_it_not() {
+fn a_host_does_not_trust_another_cluster() {
     let (cluster, other) = (Cluster::loopback(1, 0).unwrap(), Cluster::loopback(1, 1).unwrap());
     other.control(0).kill9().unwrap();
     other.agent(0).kill9().unwrap();
@@ -158,7 +158,7 @@ fn a_host_that_reaches_another_cluster_trusts_it_not() {
 }
 
 #[test]
-fn a_refused_host_can_join_with_a_good_token() {
+fn a_rejected_host_can_join_with_a_valid_token() {
     let cluster = Cluster::loopback(1, 0).unwrap();
     let good = create_token(&cluster, &json!({ "role": "agent" }));
     let dir = tempfile::tempdir().unwrap();

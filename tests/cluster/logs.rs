@@ -129,7 +129,7 @@ fn stored_output_is_complete_and_exact() {
 }
 
 #[test]
-fn a_notice_says_that_older_output_is_gone() {
+fn a_notice_reports_deleted_older_output() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let id = cluster.apply_one(job("much", Runtime::Process, "seq -f %01000.0f 40000")).unwrap();
     cluster.wait_status(&id, "completed").unwrap();

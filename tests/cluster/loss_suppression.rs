@@ -19,7 +19,7 @@ fn running_on(cluster: &Cluster, id: &str) -> Vec<String> {
 }
 
 #[test]
-fn an_operator_lifts_the_guard_node_by_node() {
+fn an_operator_overrides_loss_suppression_per_node() {
     let cluster = Cluster::loopback_with(1, 3, &Options::default().env("RING_NODE_GRACE", "8s")).unwrap();
     let mut spec = worker("w", Runtime::Process, "trap 'exit 0' TERM; while :; do sleep 0.1; done");
     spec["replicas"] = 3.into();

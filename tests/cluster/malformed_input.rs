@@ -241,7 +241,7 @@ fn variable_cases() -> Vec<Case> {
 }
 
 #[test]
-fn every_hostile_manifest_is_refused_with_what_is_wrong_with_it() {
+fn every_malformed_manifest_is_rejected_with_a_reason() {
     let dir = tempfile::tempdir().unwrap();
     let mut wrong = Vec::new();
     for (name, written, said) in cases() {
@@ -257,7 +257,7 @@ fn every_hostile_manifest_is_refused_with_what_is_wrong_with_it() {
 }
 
 #[test]
-fn what_only_looks_hostile_is_read() {
+fn unusual_valid_manifests_are_accepted() {
     let dir = tempfile::tempdir().unwrap();
     let merged = "a: &a {name: a}\n";
     for (written, warning) in [
@@ -284,7 +284,7 @@ fn what_only_looks_hostile_is_read() {
 }
 
 #[test]
-fn what_has_no_end_is_not_read_to_it() {
+fn endless_input_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let out = dry_run(Path::new("/dev/zero"));
     assert!(out.code == Some(1) && out.stderr.contains("more than 4194304 bytes"), "{}", out.stderr);

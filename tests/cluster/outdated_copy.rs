@@ -8,7 +8,7 @@ use serde_json::json;
 const ROUNDS: usize = 20;
 
 #[test]
-fn what_was_acknowledged_by_one_is_found_for_a_change_through_another_that_is_behind() {
+fn a_change_through_a_lagging_node_sees_acknowledged_writes() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let leader = cluster.leader().unwrap();
     let other = (leader + 1) % 3;

@@ -69,7 +69,7 @@ fn output_is_followed_through_a_lost_control_node_and_an_update_and_no_line_come
 }
 
 #[test]
-fn output_that_cannot_be_had_is_told_of() {
+fn unavailable_output_is_reported() {
     let cluster = Cluster::loopback(1, 2).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let id = cluster.apply_one(web("v1")).unwrap();
@@ -114,7 +114,7 @@ fn numbers_without_warnings(log: &str) -> BTreeMap<String, Vec<u64>> {
 }
 
 #[test]
-fn a_plan_names_the_nodes_that_then_take_the_instances() {
+fn a_plan_predicts_the_actual_placement() {
     let cluster = Cluster::loopback(1, 2).unwrap();
     let cli = cluster.cli();
     let dir = tempfile::tempdir().unwrap();

@@ -43,7 +43,7 @@ fn rebalance(cluster: &Cluster, more: &[&str]) -> Value {
 }
 
 #[test]
-fn a_host_that_came_gets_its_share_whoever_leads() {
+fn a_new_host_gets_its_share_across_leader_changes() {
     let cluster = Cluster::loopback(3, 2).unwrap();
     cluster.cli().ok(["node", "cordon", "a2"]).unwrap();
     let id = cluster.apply_one(slow_worker("w", 4)).unwrap();

@@ -27,7 +27,7 @@ fn wait_write(cluster: &Cluster, control: usize, name: &str) {
 }
 
 #[test]
-fn a_removed_control_node_ends_and_stays_ended() {
+fn a_removed_control_node_exits_and_cannot_restart() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let leader = cluster.leader().unwrap();
     let gone = cluster.control((leader + 1) % 3);
@@ -39,7 +39,7 @@ fn a_removed_control_node_ends_and_stays_ended() {
 }
 
 #[test]
-fn one_that_was_removed_while_it_was_down_is_told_by_the_others() {
+fn a_node_removed_while_down_detects_its_removal_from_peers() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let leader = cluster.leader().unwrap();
     let gone = cluster.control((leader + 1) % 3);
@@ -60,7 +60,7 @@ fn a_leader_can_leave() {
 }
 
 #[test]
-fn silence_of_the_others_removes_nobody() {
+fn unreachable_peers_do_not_imply_removal() {
     let options = Options::default().env("RUST_LOG", "info,openraft=error,ring_server=debug");
     let cluster = Cluster::loopback_with(3, 0, &options).unwrap();
     let [dead, frozen, left] = [0, 1, 2].map(|index| cluster.control(index));
@@ -79,7 +79,7 @@ fn silence_of_the_others_removes_nobody() {
 }
 
 #[test]
-fn who_is_dead_for_too_long_is_removed_where_the_operator_wants_it() {
+fn dead_members_are_removed_when_configured() {
     let options = Options::default().config("[server.members]\nremove_dead_after = \"10s\"\n");
     let cluster = Cluster::loopback_with(3, 0, &options).unwrap();
     let leader = cluster.leader().unwrap();
@@ -106,7 +106,7 @@ fn who_is_dead_for_too_long_is_removed_where_the_operator_wants_it() {
 }
 
 #[test]
-fn a_removal_after_which_nothing_could_be_written_is_refused() {
+fn a_removal_that_would_lose_the_quorum_is_rejected() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let leader = cluster.leader().unwrap();
     let [dead, alive] = [1, 2].map(|n| cluster.control((leader + n) % 3));
@@ -120,7 +120,7 @@ fn a_removal_after_which_nothing_could_be_written_is_refused() {
 }
 
 #[test]
-fn a_removed_agent_ends_and_stays_ended() {
+fn a_removed_agent_exits_and_cannot_restart() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let agent = cluster.agent(0);
     let id = cluster.get_any("/nodes").unwrap()[0]["id"].as_str().unwrap().to_owned();
@@ -133,7 +133,7 @@ fn a_removed_agent_ends_and_stays_ended() {
 }
 
 #[test]
-fn an_agent_without_a_control_node_goes_on_asking() {
+fn an_agent_without_a_control_node_keeps_retrying() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let agent = cluster.agent(0);
     cluster.control(0).kill9().unwrap();

@@ -75,7 +75,7 @@ fn everything_stops_and_starts_again_under_running_work() {
 }
 
 #[test]
-fn a_member_that_is_dead_does_not_keep_its_replacement_out() {
+fn a_dead_member_does_not_block_its_replacement() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let gone = (cluster.leader().unwrap() + 1) % 3;
     cluster.control(gone).kill9().unwrap();

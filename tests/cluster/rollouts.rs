@@ -50,7 +50,7 @@ fn kill_the_leader(cluster: &Cluster) -> usize {
 }
 
 #[test]
-fn an_update_goes_on_when_its_leader_is_killed_and_as_many_serve_as_before() {
+fn an_update_survives_a_leader_crash_without_losing_availability() {
     let cluster = Cluster::loopback(3, 2).unwrap();
     let old = cluster.apply_one(web("1", SERVER_SCRIPT, 3)).unwrap();
     wait_all_ready(&cluster, &old, 3);
@@ -104,17 +104,17 @@ fn update_with_a_port(hosts: usize) -> u64 {
 }
 
 #[test]
-fn what_publishes_a_port_moves_to_hosts_where_it_is_free() {
+fn instances_move_to_hosts_with_a_free_port() {
     assert_eq!(update_with_a_port(3), 2);
 }
 
 #[test]
-fn what_publishes_a_port_everywhere_is_replaced_one_at_a_time() {
+fn instances_with_a_port_on_every_host_are_replaced_one_at_a_time() {
     assert_eq!(update_with_a_port(2), 1);
 }
 
 #[test]
-fn an_update_that_crashes_leaves_the_old_version_untouched_whoever_leads() {
+fn a_crashing_update_keeps_the_old_version_across_leader_changes() {
     let cluster = Cluster::loopback(3, 2).unwrap();
     let old = cluster.apply_one(web("1", SERVER_SCRIPT, 2)).unwrap();
     let before = running_ids(&wait_all_ready(&cluster, &old, 2));
@@ -127,7 +127,7 @@ fn an_update_that_crashes_leaves_the_old_version_untouched_whoever_leads() {
 }
 
 #[test]
-fn restart_and_rollback_wait_for_what_they_began() {
+fn restart_and_rollback_wait_for_completion() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let first = cluster.apply_one(web("1", SERVER_SCRIPT, 2)).unwrap();
     let before = running_ids(&wait_all_ready(&cluster, &first, 2));
@@ -159,7 +159,7 @@ fn killable_worker(round: &std::path::Path) -> Value {
 }
 
 #[test]
-fn ten_replicas_killed_together_again_and_again_all_come_back_and_none_is_pruned() {
+fn ten_replicas_killed_together_repeatedly_all_come_back_and_none_is_pruned() {
     let cluster = Cluster::loopback(1, 2).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let round = dir.path().join("round");

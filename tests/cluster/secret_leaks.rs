@@ -248,7 +248,7 @@ fn snapshots(node: &RingNode) -> Vec<PathBuf> {
 }
 
 #[test]
-fn nothing_secret_is_anywhere_in_the_clear() {
+fn secrets_never_appear_in_plaintext() {
     let options = Options::default().env("RUST_LOG", "trace").env("RING_SNAPSHOT_EVERY", "50");
     let cluster = Cluster::loopback_with(3, 1, &options).unwrap();
     let (texts, replies) = (TestTexts::new(), tempfile::tempdir().unwrap());

@@ -182,7 +182,7 @@ fn check_new_version(cluster: &Cluster, old: &Path) {
 }
 
 #[test]
-fn a_host_of_the_release_before_is_not_admitted() {
+fn a_host_of_the_previous_release_is_not_admitted() {
     let Some(old) = previous_binary() else { return };
     let cluster = Cluster::loopback(1, 0).unwrap();
     let token = cluster.join_token(Role::Control).unwrap();

@@ -77,7 +77,7 @@ fn a_lost_password_is_replaced_on_a_control_nodes_own_host() {
 }
 
 #[test]
-fn who_has_no_control_nodes_directory_resets_nothing() {
+fn a_password_reset_requires_a_control_node_directory() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let control = cluster.control(0);
     let told = |outcome: &Outcome, code: i32, text: &str| {
@@ -133,7 +133,7 @@ fn the_first_password_comes_from_a_file() {
 const LAB_PASSWORD: &str = "test-password-of-the-lab\n";
 
 #[test]
-fn a_rotated_token_is_over_at_every_control_node_at_once() {
+fn a_rotated_secret_is_immediately_invalid_on_every_control_node() {
     let cluster = Cluster::loopback(3, 0).unwrap();
     let create = ["token", "create", "ci", "-s", "deployments:read", "-n", "shop", "-e", "30d"];
     let mut secret = cluster.cli().ok(create).unwrap();

@@ -11,7 +11,7 @@ fn find_deployment(cluster: &Cluster, name: &str) -> Value {
 }
 
 #[test]
-fn secrets_configs_and_volumes_are_made_found_in_every_way_and_deleted() {
+fn secrets_configs_and_volumes_are_created_resolved_and_deleted() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let ring = cluster.cli().clone().in_dir(dir.path());
@@ -57,7 +57,7 @@ fn secrets_configs_and_volumes_are_made_found_in_every_way_and_deleted() {
 }
 
 #[test]
-fn a_manifest_brings_its_configs_and_they_are_changed_with_it() {
+fn a_manifest_creates_and_updates_its_configs() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let ring = cluster.cli().clone().in_dir(dir.path()).env("LEVEL", "debug");
@@ -86,7 +86,7 @@ fn a_manifest_brings_its_configs_and_they_are_changed_with_it() {
 }
 
 #[test]
-fn what_is_missing_is_said_at_once_heals_and_never_blocks_a_delete() {
+fn missing_references_are_reported_recover_and_never_block_deletion() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let ring = cluster.cli().clone().in_dir(dir.path());
@@ -137,7 +137,7 @@ fn a_volume_stays_when_its_node_cannot_delete_the_data() {
 }
 
 #[test]
-fn a_volume_is_on_one_node_whoever_leads() {
+fn a_volume_stays_on_one_node_across_leader_changes() {
     let cluster = Cluster::loopback(3, 2).unwrap();
     let ring = cluster.cli().clone();
     ring.ok(["volume", "create", "left", "-n", "test", "--node", "a1"]).unwrap();

@@ -63,7 +63,7 @@ fn a_shell_in_a_container_of_another_host_is_used_from_a_terminal() {
 }
 
 #[test]
-fn megabytes_codes_and_ends_are_right_in_a_container() {
+fn container_exec_handles_large_output_exit_codes_and_termination() {
     let Some((lab, cluster, ids)) = start("exec-much") else { return };
     let dir = lab.dir().join("exec");
     std::fs::create_dir_all(&dir).unwrap();

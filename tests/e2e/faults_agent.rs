@@ -66,7 +66,7 @@ fn a_job_that_still_runs_is_adopted_by_its_restarted_agent() {
 }
 
 #[test]
-fn a_job_that_ends_while_its_agent_is_cut_off_keeps_its_code() {
+fn a_job_that_ends_while_its_agent_is_disconnected_keeps_its_code() {
     let Some((lab, cluster)) = lab_cluster::with_docker("agent-cut") else { return };
     let gate = Gate::new(&lab.dir().join("gate")).unwrap();
     let id = start_gated_job(&cluster, &gate, Runtime::Docker);
@@ -112,7 +112,7 @@ fn a_job_on_a_lost_node_is_corrected_when_the_node_comes_back() {
 }
 
 #[test]
-fn an_agent_goes_to_another_control_node_when_its_own_is_cut_off() {
+fn an_agent_goes_to_another_control_node_when_its_own_is_disconnected() {
     let Some((lab, cluster)) = lab_cluster::with_processes("agent-moves") else { return };
     let gate = Gate::new(&lab.dir().join("gate")).unwrap();
     let id = start_gated_job(&cluster, &gate, Runtime::Process);
@@ -130,7 +130,7 @@ fn an_agent_goes_to_another_control_node_when_its_own_is_cut_off() {
 }
 
 #[test]
-fn what_must_not_run_twice_is_stopped_by_its_agent_before_another_takes_its_place() {
+fn a_disconnected_agent_stops_an_instance_before_it_is_replaced() {
     let options = Options::default().env("RING_NODE_GRACE", "8s");
     let Some((lab, cluster)) = lab_cluster::start(Lab::builder("agent-alone").hosts(["a1", "a2"]), &["a1", "a2"], &options)
     else {

@@ -75,7 +75,7 @@ fn a_job_stopped_with_its_daemon_has_failed() {
 }
 
 #[test]
-fn a_job_whose_daemon_was_killed_ends_as_the_daemon_says() {
+fn a_job_whose_daemon_was_killed_has_the_exit_that_the_daemon_reports() {
     let Some(waiting) = GatedJob::start("killed", false) else { return };
     waiting.docker().kill9().unwrap();
     waiting.docker().up().unwrap();
@@ -84,7 +84,7 @@ fn a_job_whose_daemon_was_killed_ends_as_the_daemon_says() {
 }
 
 #[test]
-fn a_silent_daemon_delays_a_job_and_loses_nothing() {
+fn an_unresponsive_daemon_only_delays_a_job() {
     let Some(waiting) = GatedJob::start("silent", false) else { return };
     waiting.docker().pause().unwrap();
     waiting.gate.open().unwrap();
@@ -119,7 +119,7 @@ fn output_is_followed_from_another_host_through_every_control_node() {
 }
 
 #[test]
-fn exit_codes_out_of_memory_and_kills_are_told_apart() {
+fn exit_codes_out_of_memory_and_kills_are_distinguished() {
     let Some((lab, cluster)) = lab_cluster::with_docker("ends") else { return };
     let mut hungry = job("hungry", Runtime::Docker, "x=0123456789abcdef; while :; do x=$x$x; done");
     hungry["resources"] = json!({ "limits": { "memory": "32Mi" } });

@@ -44,7 +44,7 @@ fn every_job_ends_once_with_its_code_when_the_leader_is_killed() {
 }
 
 #[test]
-fn a_leader_that_is_cut_off_acknowledges_nothing_and_the_majority_goes_on() {
+fn a_leader_that_is_disconnected_acknowledges_nothing_and_the_majority_continues() {
     let Some((lab, cluster)) = lab_cluster::with_processes("leader-cut") else { return };
     let leader = cluster.leader().unwrap();
     let others = other_controls(&cluster, leader);

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::lab_cluster::{self, CONTROLS, other_controls};
 
 #[test]
-fn without_a_quorum_writes_are_refused_and_work_goes_on() {
+fn without_a_quorum_writes_are_rejected_and_work_continues() {
     let Some((lab, cluster)) = lab_cluster::with_processes("no-quorum") else { return };
     let gate = Gate::new(&lab.dir().join("gate")).unwrap();
     let id = cluster.apply_one(gate.job("seven", Runtime::Process, 7)).unwrap();

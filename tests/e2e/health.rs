@@ -47,7 +47,7 @@ fn latest_probe(cluster: &Cluster, control: usize, id: &str, check: u32) -> Opti
 }
 
 #[test]
-fn a_readiness_command_is_dockers_own_check_and_a_hung_docker_holds_up_nothing_else() {
+fn a_readiness_command_is_dockers_own_check_and_a_hung_docker_blocks_nothing_else() {
     let Some((lab, cluster)) = lab_cluster::with_docker("health") else { return };
     let (web, [well_1, well_2]) = web(&lab);
     let ids = ["a1", "a2"].map(|host| cluster.apply_one(web_on(&web, host)).unwrap());

@@ -24,7 +24,7 @@ fn measure_job(cluster: &Cluster, job: Value) -> Duration {
 }
 
 #[test]
-fn a_hung_docker_holds_up_its_own_containers_alone() {
+fn a_hung_docker_blocks_its_own_containers_alone() {
     let Some((lab, cluster)) = lab_cluster::with_docker("hung") else { return };
     let on_2 = |name: &str| on(job(name, Runtime::Docker, "exit 0"), "a2");
     let usual = measure_job(&cluster, on_2("before"));
@@ -130,7 +130,7 @@ fn from_registry(name: &str, image: &str) -> Value {
 }
 
 #[test]
-fn pulls_that_stall_hold_up_nothing_else_on_their_host() {
+fn pulls_that_stall_block_nothing_else_on_their_host() {
     let Some((lab, cluster)) = lab_cluster::with_docker("stalls") else { return };
     let Some(_registries) = start_registries(&lab) else { return };
     // The number of pulls exceeds the limit of the agent. Only two pulls hang in a layer, because Docker downloads three layers

@@ -31,7 +31,7 @@ fn start_greeters(lab: &Lab) -> Vec<ring_testkit::Process> {
 }
 
 #[test]
-fn hosts_are_cut_apart_and_healed() {
+fn hosts_are_partitioned_and_reconnected() {
     let Some(lab) = Lab::builder("cut").hosts(["a", "b", "c"]).start_or_skip() else { return };
     let _greeters = start_greeters(&lab);
     assert!(can_connect(&lab, "a", "b") && can_connect(&lab, "b", "a") && can_connect(&lab, "a", "c"));
@@ -50,7 +50,7 @@ fn hosts_are_cut_apart_and_healed() {
 }
 
 #[test]
-fn a_line_cut_one_way_still_carries_the_other() {
+fn a_one_way_partition_allows_the_other_direction() {
     let Some(lab) = Lab::builder("one-way").hosts(["a", "b"]).start_or_skip() else { return };
     let arrived = |name: &str| std::fs::read_to_string(lab.host(name).dir().join("listener.log")).unwrap();
     let listen = |name: &str| {
@@ -196,7 +196,7 @@ fn mounts_below(dir: &Path) -> usize {
 }
 
 #[test]
-fn nothing_of_a_lab_is_left() {
+fn a_lab_leaks_no_resources() {
     let Some((lab, pids)) = busy_lab("clean") else { return };
     let docker_dir = lab.host("d").dir().join("docker");
     assert!(mounts_below(&docker_dir) > 0);
@@ -206,7 +206,7 @@ fn nothing_of_a_lab_is_left() {
 }
 
 #[test]
-fn a_lab_of_a_killed_run_is_cleaned_away_by_the_next() {
+fn the_next_run_removes_the_lab_of_a_killed_run() {
     if let Some(reason) = unsupported(true) {
         return report::skipped("stale", &reason);
     }
@@ -227,7 +227,7 @@ fn a_lab_of_a_killed_run_is_cleaned_away_by_the_next() {
     drop(next);
 }
 
-/// Creates the lab that `a_lab_of_a_killed_run_is_cleaned_away_by_the_next` leaves behind. It is not a separate test.
+/// Creates the lab that `the_next_run_removes_the_lab_of_a_killed_run` leaves behind. It is not a separate test.
 #[test]
 #[ignore = "another test starts it"]
 fn holds_a_lab_until_it_is_killed() {

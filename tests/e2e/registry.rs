@@ -126,7 +126,7 @@ impl Registry {
 }
 
 #[test]
-fn a_private_image_is_had_with_a_password_of_its_manifest_or_of_a_secret() {
+fn a_private_image_is_pulled_with_a_manifest_password_or_a_secret() {
     let Some(registry) = Registry::start("registry") else { return };
     registry.create_secret("plain", &json!({ "username": "ann", "password": PASSWORD }).to_string());
     let file = std::fs::read_to_string(Path::new(&registry.client_dir()).join("config.json")).unwrap();
@@ -147,7 +147,7 @@ fn a_private_image_is_had_with_a_password_of_its_manifest_or_of_a_secret() {
 }
 
 #[test]
-fn wrong_credentials_are_told_apart_and_heal() {
+fn wrong_credentials_are_reported_until_they_are_corrected() {
     let Some(registry) = Registry::start("registry-wrong") else { return };
     let refused = registry.apply("refused", &json!({ "username": "ann", "password": "wrong-word" }));
     let shown = registry.cluster.wait_status(&refused, "image_pull_back_off").unwrap();
@@ -168,7 +168,7 @@ fn wrong_credentials_are_told_apart_and_heal() {
 }
 
 #[test]
-fn every_host_runs_the_image_that_the_tag_stood_for_first() {
+fn every_host_runs_the_first_digest_of_a_tag() {
     let hosts = ["a1", "a2"];
     let Some(registry) = Registry::start_on("registry-digest", &hosts) else { return };
     let first = registry.push(IMAGE);

@@ -119,7 +119,7 @@ fn a_new_volume_of_the_same_name_begins_empty() {
 }
 
 #[test]
-fn an_anonymous_volume_goes_with_its_instance() {
+fn an_anonymous_volume_is_removed_with_its_instance() {
     let Some((lab, cluster)) = lab_cluster::with_docker("anonymous") else { return };
     let mut scratch = worker("scratch", Runtime::Docker, "echo x > /scratch/x; exec sleep 1000");
     scratch["volumes"] = json!([{ "type": "volume", "destination": "/scratch" }]);

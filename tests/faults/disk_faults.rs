@@ -46,7 +46,7 @@ fn count_writes(load: &Workload<'_>) -> usize {
 
 /// All control nodes lose power at the same time, several times and under load. Most disks must have each acknowledged write.
 #[test]
-fn a_power_loss_of_all_control_nodes_takes_nothing_that_was_acknowledged() {
+fn acknowledged_writes_survive_a_power_loss_of_all_control_nodes() {
     let Some((_lab, disks, cluster)) = start("power") else { return };
     let seed = crate::fault_runner::seed_from_env();
     report::line(&format!("seed of the power losses: {seed}; repeat them with RING_FAULT_SEED={seed}"));
@@ -130,7 +130,7 @@ fn a_leader_whose_syncs_fail_ends_and_catches_up_later() {
 }
 
 #[test]
-fn nothing_is_acknowledged_that_no_disk_has() {
+fn writes_are_acknowledged_only_when_durable() {
     let Some((_lab, disks, cluster)) = start("sync-none") else { return };
     wait_write(&cluster, 0, "before");
     // Every write needs at least one follower, and neither can store it.
@@ -156,7 +156,7 @@ fn nothing_is_acknowledged_that_no_disk_has() {
 }
 
 #[test]
-fn a_slow_disk_slows_nobody_but_its_node() {
+fn a_slow_disk_affects_only_its_node() {
     let Some((_lab, disks, cluster)) = start("slow-disk") else { return };
     let leader = cluster.leader().unwrap();
     let slow = (leader + 1) % 3;

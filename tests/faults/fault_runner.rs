@@ -38,7 +38,7 @@ fn min_duration() -> Duration {
 }
 
 #[test]
-fn whatever_fails_and_heals_nothing_acknowledged_is_lost_and_every_job_runs_once() {
+fn random_faults_lose_no_acknowledged_write_and_every_job_runs_once() {
     let daemons = DockerOptions { live_restore: true, ..DockerOptions::default() };
     let lab = Lab::builder("faults").hosts(CONTROLS).docker_hosts(AGENTS).docker_options(daemons);
     let Some(lab) = lab.start_or_skip() else { return };

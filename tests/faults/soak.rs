@@ -138,7 +138,7 @@ fn check_growth(name: &str, seen: &[ResourceUsage]) -> Result<String> {
 
 #[test]
 #[ignore = "takes 20 minutes: run it with --ignored, see CONTRIBUTING.md"]
-fn a_cluster_that_is_worked_hard_needs_no_more_at_the_end() {
+fn resource_use_is_stable_under_constant_load() {
     let minutes = std::env::var("RING_SOAK_MINUTES").map_or(20, |text| text.parse().expect("RING_SOAK_MINUTES must be a number"));
     let cluster = Cluster::loopback(3, 2).unwrap();
     let (load, registers, lives) = (Workload::new(&cluster), Registers::default(), AtomicUsize::new(0));

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_digest_of_the_image_comes_late_and_stays() {
+    fn a_late_image_digest_is_accepted_and_retained() {
         let heard = assignment(InstanceState::Preparing, Goal::Run);
         let with = |digest: Option<&str>| Assignment { image_digest: digest.map(str::to_owned), ..heard.clone() };
         let resolved = Desired::Assigned(heard.clone()).accept(None, with(Some("sha256:a"))).unwrap();
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn scaling_is_no_contradiction_and_the_state_does_not_go_back() {
+    fn scaling_is_not_a_conflict_and_the_state_is_monotonic() {
         let heard = assignment(InstanceState::Running, Goal::Run);
         let mut spec = (*heard.spec).clone();
         spec.replicas = 9;

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_ends_when_nothing_is_left_or_it_is_refused() {
+    async fn the_drain_ends_when_it_is_complete_or_rejected() {
         let undecided = LeaveReply { error: "no quorum".to_owned(), ..LeaveReply::default() };
         let all = [left(2), undecided, left(2), left(1), left(0), left(0)];
         assert_eq!(taken(&DrainOnStop::default(), HOUR, &all).await, Some(5));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_ends_when_nobody_answers_or_its_time_is_over() {
+    async fn the_drain_ends_without_replies_or_at_its_timeout() {
         let (short, long) = (Duration::from_millis(20), Duration::from_hours(1));
         let silent = DrainOnStop { timeouts: (short, long), ..DrainOnStop::default() };
         assert_eq!(taken(&silent, HOUR, &[left(1)]).await, None);

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_does_not_forget_how_long_it_was() {
+    fn the_heartbeat_age_survives_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let contact = LastHeartbeat::open(dir.path(), "boot", at(100));
         assert_eq!(contact.age(at(107)), Span::seconds(7), "without a saved value the time starts now");

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_host_has_something_to_give() {
+    fn the_host_reports_its_capacity() {
         let capacity = capacity();
         assert!(capacity.cpu >= Cpu(1000));
         assert!(capacity.memory > Memory(64 * 1024 * 1024), "{:?}", capacity.memory);

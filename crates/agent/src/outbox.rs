@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_report_keeps_what_was_not_committed_of_the_one_before() {
+    fn a_later_report_retains_uncommitted_fields() {
         let outbox = Outbox::default();
         let health = |ready| Some(Health { ready, failing: Vec::new() });
         let first = InstanceReport { address: Some("10.0.0.1".into()), ..report(1, InstanceState::Running) };

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_of_two_measures_of_one_process_not_long_ago() {
+    fn a_rate_needs_two_recent_samples_of_one_process() {
         let measure = |at, cpu_time_us| InstanceStats { at: Timestamp(at), cpu_time_us, ..InstanceStats::default() };
         let first = measure(10_000, 5_000_000);
         for (at, cpu, expected) in [

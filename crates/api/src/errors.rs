@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_single_and_in_order() {
+    fn codes_are_unique_and_sorted() {
         let words: Vec<_> = ErrorCode::ALL.iter().map(|code| code.as_str()).collect();
         assert!(words.is_sorted_by(|a, b| a < b), "{words:?}");
         assert!(words.iter().all(|word| word.split('.').count() == 2), "{words:?}");

@@ -141,7 +141,7 @@ mod tests {
     use crate::errors::ErrorCode;
 
     #[test]
-    fn messages_come_as_they_went() {
+    fn messages_round_trip() {
         let instance = InstanceId(uuid::Uuid::from_u128(7));
         let started = Started { instance, node: "a1".to_owned(), others: 2, input_window: 32 };
         let problem = Box::new(Problem::new(ErrorCode::ExecInterrupted, "gone"));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_are_those_of_the_reference() {
+    fn the_encoding_matches_the_reference() {
         assert_eq!(&Frame::Stdin("ls\n".into()).encode()[..], b"\0ls\n");
         assert_eq!(&Frame::Control(Control::ExitCode(3)).encode()[..], b"\x03{\"exit_code\":3}");
         let resize = Frame::Control(Control::Resize(TerminalSize { rows: 24, columns: 80 }));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_is_named() {
+    fn invalid_messages_are_rejected_with_a_reason() {
         let decode = |bytes: &'static [u8]| Frame::decode(Bytes::from_static(bytes)).unwrap_err();
         assert_eq!(decode(b""), FrameError::Empty);
         assert_eq!(decode(b"\x04x"), FrameError::Channel(4));

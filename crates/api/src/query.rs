@@ -342,7 +342,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deployment_query_reads_what_it_wrote() {
+    fn a_deployment_query_round_trips() {
         let query = DeploymentQuery {
             namespaces: vec!["a b".into(), "c&d".into()],
             statuses: vec![DeploymentStatus::Running, DeploymentStatus::CrashLoopBackOff],
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn log_and_event_queries_read_what_they_wrote() {
+    fn log_and_event_queries_round_trip() {
         let logs = LogQuery { tail: Some(5), since: Some(Timestamp(1_000)), container: Some("ab".into()), follow: true };
         assert_eq!(LogQuery::parse(&logs.encode()).unwrap(), logs);
         let events = EventQuery { level: Some(EventLevel::Warning), limit: Some(3), follow: false };
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_read_as_it_was_written() {
+    fn an_exec_query_round_trips() {
         let terminal = Some(TerminalSize { rows: 50, columns: 132 });
         let command = vec!["sh".to_owned(), "-c".to_owned(), "echo a&b; exit \"$1\"".to_owned(), String::new()];
         let query = ExecQuery { command, container: Some("ab".into()), stdin: true, terminal, window: Some(32) };

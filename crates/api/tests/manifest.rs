@@ -169,7 +169,7 @@ const ROWS: &[Row] = &[
 ];
 
 #[test]
-fn every_field_of_a_deployment_means_what_the_interface_says() {
+fn every_deployment_field_is_parsed_as_documented() {
     let schema = validator::Schema::new();
     for (section, field, written, understood) in ROWS {
         assert!(understood(&deployment(written)), "{section}.{field}: {written}");
@@ -277,7 +277,7 @@ fn a_config_is_data_as_a_map_or_as_json_with_labels_in_both_forms() {
 }
 
 #[test]
-fn what_is_no_config_says_so() {
+fn an_invalid_config_is_rejected() {
     for (fields, code) in [
         ("name: c", "config.data.required"),
         ("name: c, data: 'x: y'", "config.data.invalid"),
@@ -345,7 +345,7 @@ fn every_rejection_is_one_violation_with_its_code_and_place() {
 }
 
 #[test]
-fn all_rejections_come_at_once() {
+fn all_violations_are_reported_together() {
     let cases = rejected();
     let cases: Vec<_> = cases.iter().enumerate().filter(|(_, case)| case["where"] != "server").collect();
     let deployments: serde_json::Map<_, _> = cases.iter().map(|(i, case)| of_case(*i, case)).collect();

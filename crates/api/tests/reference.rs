@@ -72,7 +72,7 @@ fn refused() -> String {
 }
 
 #[test]
-fn the_reference_of_the_manifest_is_fresh() {
+fn the_manifest_reference_is_up_to_date() {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/manifest.md");
     if std::env::var_os("RING_UPDATE_DOCS").is_some() {
         std::fs::write(&path, page()).unwrap();
@@ -82,7 +82,7 @@ fn the_reference_of_the_manifest_is_fresh() {
 }
 
 #[test]
-fn the_schema_of_the_manifest_is_fresh() {
+fn the_manifest_schema_is_up_to_date() {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/manifest.schema.json");
     let text = serde_json::to_string_pretty(&schema()).unwrap() + "\n";
     if std::env::var_os("RING_UPDATE_DOCS").is_some() {
@@ -93,7 +93,7 @@ fn the_schema_of_the_manifest_is_fresh() {
 }
 
 #[test]
-fn links_between_sections_lead_to_one() {
+fn section_links_have_targets() {
     let anchors: Vec<_> = SECTIONS.iter().map(|section| format!("#{}", section.title.to_lowercase().replace(' ', "-"))).collect();
     for field in SECTIONS.iter().flat_map(|section| section.fields) {
         for target in field.kind.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_request_makes_the_same_ids_and_others_do_not() {
+    fn ids_are_deterministic_for_each_request() {
         let one = request_id(&[b"user", b"key"]);
         assert_eq!(one, request_id(&[b"user", b"key"]));
         assert_ne!(one, request_id(&[b"userk", b"ey"]));

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_sealed_for_its_deployment_and_known_by_its_digest() {
+    fn a_password_is_sealed_for_its_deployment_and_compared_by_digest() {
         let (key, state) = (SecretKey::generate(), State::default());
         let (first, again) = (seal(&key, &state, &spec(), "hush").unwrap(), seal(&key, &state, &spec(), "hush").unwrap());
         assert_eq!(first.digest, again.digest);
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_says_its_registry_and_its_repository() {
+    fn an_image_is_split_into_registry_and_repository() {
         for (image, registry, repository) in [
             ("busybox", DEFAULT_REGISTRY, "busybox"),
             ("library/busybox:1", DEFAULT_REGISTRY, "library/busybox"),
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_used_says_why_and_nothing_of_the_value() {
+    fn errors_state_the_reason_without_the_secret_value() {
         let auth = STANDARD.encode("hush");
         for (value, why) in [
             ("hush".to_owned(), "is not JSON"),

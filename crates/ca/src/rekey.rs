@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_secret_key_itself_sealed_opens_and_is_sealed_anew() {
+    fn values_sealed_with_the_secret_key_are_decrypted_and_rekeyed() {
         let secret = SecretKey::generate();
         let mut state = cluster(Vec::new());
         put(&mut state, &secret, "old");
@@ -130,7 +130,7 @@ mod tests {
 
     /// One webhook has a secret from a release without data keys, the other one from this release.
     #[test]
-    fn what_signs_deliveries_opens_in_both_forms_and_a_rotation_brings_both_to_the_new_key() {
+    fn both_forms_of_webhook_secrets_are_decrypted_and_rekeyed() {
         let secret = SecretKey::generate();
         let (old, new) = (WebhookId(Uuid::from_u128(7)), WebhookId(Uuid::from_u128(8)));
         let mut state = cluster(Vec::new());

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn others_are_reached_as_the_named_one_is() {
+    fn discovered_nodes_use_the_scheme_of_the_configured_node() {
         let all = ["10.0.0.1:3030", "10.0.0.2:3030", "127.0.0.1:3030", "unknown"];
         let urls = |scheme: &str| vec![format!("{scheme}://10.0.0.1:3030/"), format!("{scheme}://10.0.0.2:3030/")];
         assert_eq!(found("10.0.0.1", &all), (urls("https"), None));

@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn no_quorum_names_who_is_missing() {
+    fn a_quorum_error_lists_missing_members() {
         let missing = vec!["control-2".to_owned(), "control-3".to_owned()];
         let shown = report_of(Problem::new(ErrorCode::NoQuorum, "there is no quorum").with_missing(missing));
         assert_eq!(shown.message, "there is no quorum: not reachable: control-2, control-3");
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn partly_has_the_code_of_its_first_failure() {
+    fn a_partial_failure_has_the_code_of_its_first_error() {
         let gone = || CliError::NotFound { kind: "deployment", wanted: "x".into(), near: None };
         let shown = CliError::PartialFailure { total: 3, failures: vec![gone(), gone()] }.report();
         assert_eq!((shown.exit, shown.message.as_str(), shown.details.len()), (Exit::NotFound, "2 of 3 failed", 2));

@@ -75,13 +75,13 @@ mod tests {
     }
 
     #[test]
-    fn what_editors_of_windows_add_is_not_part_of_a_password() {
+    fn windows_editor_artifacts_are_removed_from_a_password() {
         assert_eq!(read(b"\xef\xbb\xbfhush\r\n"), Ok("hush".to_owned()));
         assert_eq!(read(b"\xff\xfeh\x00i\x00\r\x00\n\x00"), Ok("hi".to_owned()));
     }
 
     #[test]
-    fn a_file_that_has_none_is_named() {
+    fn a_file_without_a_password_is_reported() {
         for empty in [&b""[..], b"\n", b"\r\n"] {
             assert_eq!(read(empty), Err("FILE: the password file is empty: write the password into it".to_owned()));
         }

@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn one_is_found_in_every_way() {
+    fn every_form_of_reference_resolves() {
         let things = [Thing("aaaa1", "n/web", true), Thing("aaaa2", "n/job", true), Thing("bbbb1", "m/web", true)];
         for (typed, id) in [("aaaa1", "aaaa1"), ("n/web", "aaaa1"), ("bbbb", "bbbb1"), ("job", "aaaa2"), ("BBBB1", "bbbb1")] {
             assert_eq!(resolve(&things, typed).map(Named::id).unwrap(), id, "{typed}");
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn of_one_name_the_live_one_is_meant() {
+    fn a_name_resolves_to_the_live_object() {
         let things = [Thing("aaaa1", "n/web", false), Thing("aaaa2", "n/web", true)];
         assert_eq!(resolve(&things, "n/web").unwrap().0, "aaaa2");
         assert_eq!(resolve(&things, "web").unwrap().0, "aaaa2");

@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_is_meant_and_what_is_far_is_not() {
+    fn only_the_closest_similar_name_is_suggested() {
         let names = ["web", "worker", "api"];
         for (typed, meant) in
             [("wbe", Some("web")), ("Web", Some("web")), ("worke", Some("worker")), ("database", None), ("x", None)]
@@ -31,7 +31,7 @@ mod tests {
     }
 
     #[test]
-    fn the_right_name_in_the_wrong_namespace_is_near() {
+    fn the_same_name_in_another_namespace_is_suggested() {
         let names = ["staging/web", "production/api"];
         assert_eq!(closest_name("prod/web", names).as_deref(), Some("staging/web"));
         assert_eq!(closest_name("production/apo", names).as_deref(), Some("production/api"));

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_encoding_that_is_not_read_is_named() {
+    fn an_unsupported_encoding_is_reported() {
         for (bytes, said) in [
             (&b"\xff\xfeA\x00="[..], "invalid UTF-16"),
             (b"A\x00=\x001\x00", "UTF-16 without a byte order mark"),

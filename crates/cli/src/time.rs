@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_for_people() {
+    fn times_are_formatted_readably() {
         assert_eq!(format_time_in(Timestamp(1_776_000_000_123), &TimeZone::UTC), "2026-04-12 13:20:00");
         assert_eq!(
             (format_duration(Span(80)), format_duration(Span(3_250)), format_duration(Span(61_000))),
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_names_the_forms_that_are() {
+    fn an_invalid_time_reports_the_accepted_formats() {
         for text in ["yesterday", "2026-13-01", "15:15:18", ""] {
             let error = parse_since_in(text, &east()).unwrap_err();
             assert!(error.contains(text) && error.contains("10m") && error.contains("RFC 3339"), "{error}");

@@ -74,7 +74,7 @@ fn job_with_states(states: &'static [(&'static str, Option<i32>)]) -> impl Fn(&R
 }
 
 #[test]
-fn health_checks_name_the_nodes_that_cannot_be_asked() {
+fn health_checks_list_unreachable_nodes() {
     let other = "1a2b0000-0000-7000-8000-000000000002";
     let stub = Stub::start(move |request| {
         if request.path == format!("/deployments/{ID}") {
@@ -124,7 +124,7 @@ fn apply_returns_once_the_job_is_created() {
 }
 
 #[test]
-fn detach_does_not_look_at_all() {
+fn detach_does_not_poll() {
     let stub = Stub::start(job_with_states(&[("pending", None)]));
     let home = Home::new();
     let file = home.file("job.yaml", JOB);
@@ -182,7 +182,7 @@ fn ctrl_c_stops_the_waiting() {
 }
 
 #[test]
-fn a_lost_reply_is_asked_for_again_with_the_same_key() {
+fn a_request_with_a_lost_reply_is_retried_with_the_same_key() {
     let posts = AtomicUsize::new(0);
     let job = job_with_states(&[("running", None)]);
     let stub = Stub::start(move |request| match request.method.as_str() {
@@ -199,7 +199,7 @@ fn a_lost_reply_is_asked_for_again_with_the_same_key() {
 }
 
 #[test]
-fn the_next_control_node_is_asked_when_one_is_down_or_has_no_leader() {
+fn the_client_fails_over_when_a_node_is_down_or_has_no_leader() {
     let down = unused_address();
     let leaderless = Stub::start(|_| problem(503, "cluster.no_leader", "an election is going on"));
     let good = Stub::start(|_| Answer::Json(200, "[]".into()));
@@ -223,7 +223,7 @@ fn a_control_node_that_dies_during_the_wait_is_replaced_by_another() {
 }
 
 #[test]
-fn followed_logs_go_on_at_another_node_without_a_line_twice() {
+fn followed_logs_continue_at_another_node_without_a_line_twice() {
     let line = |n: u32| format!("id: {n}\ndata: {{\"instance\":\"{ID}\",\"node\":\"host-1\",\"line\":\"line {n}\"}}\n\n");
     let (head, tail) = (line(1) + &line(2), line(3) + "event: end\n\n");
     let first = Stub::start(move |request| match request.path.as_str() {
@@ -348,7 +348,7 @@ fn login_keeps_the_token_for_its_owner_and_later_commands_use_it() {
 }
 
 #[test]
-fn without_a_token_it_says_how_to_get_one() {
+fn a_missing_token_error_explains_how_to_log_in() {
     let home = Home::new();
     let ran = finish(home.command("127.0.0.1:1", &["deployment", "list"]));
     assert_eq!(ran.code, 2);
@@ -411,7 +411,7 @@ fn init_writes_a_configuration_once_and_never_replaces_the_key() {
 }
 
 #[test]
-fn init_makes_no_second_key_beside_that_of_a_node() {
+fn init_creates_no_second_key_on_a_node() {
     let home = Home::new();
     let data = home.0.path().join("data");
     std::fs::create_dir_all(data.join("identity")).unwrap();
@@ -440,7 +440,7 @@ fn doctor_names_keys_without_effect() {
 }
 
 #[test]
-fn the_client_alone_says_that_it_is_no_node() {
+fn the_client_only_build_rejects_node_commands() {
     let home = Home::new();
     let ran = finish(home.command("", &["cluster", "init", "--advertise", "10.0.0.1"]));
     assert_eq!(ran.code, 1);

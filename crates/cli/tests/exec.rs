@@ -28,7 +28,7 @@ fn run_exec(answer: impl Fn() -> Answer + Send + Sync + 'static) -> (support::Ra
 }
 
 #[test]
-fn a_command_is_asked_for_as_a_websocket() {
+fn exec_requests_a_websocket_upgrade() {
     let (ran, asked) = run_exec(|| problem(409, "instance.not_running"));
     assert_eq!((ran.code, ran.out.as_str()), (5, ""), "{}", ran.err);
     assert!(ran.err.starts_with("error: the node says no"), "{}", ran.err);
@@ -46,7 +46,7 @@ fn a_command_is_asked_for_as_a_websocket() {
 }
 
 #[test]
-fn a_command_that_may_have_run_is_not_asked_for_again() {
+fn a_command_that_may_have_run_is_not_retried() {
     let (ran, asked) = run_exec(|| problem(503, "exec.interrupted"));
     assert_eq!((ran.code, asked.len()), (3, 1), "{}", ran.err);
     for status in [502, 504] {
@@ -59,13 +59,13 @@ fn a_command_that_may_have_run_is_not_asked_for_again() {
 }
 
 #[test]
-fn a_node_that_is_out_of_contact_for_a_moment_is_waited_for() {
+fn exec_waits_for_a_briefly_unreachable_node() {
     let (ran, asked) = run_exec(|| problem(503, "node.unreachable"));
     assert!(ran.code == 3 && asked.len() > 1, "{} times: {}", asked.len(), ran.err);
 }
 
 #[test]
-fn something_else_than_ring_is_no_command() {
+fn exec_rejects_a_server_that_is_not_ring() {
     let (ran, asked) = run_exec(|| Answer::Json(200, "{}".to_owned()));
     assert_eq!((ran.code, asked.len()), (1, 1), "{}", ran.err);
     assert!(ran.err.contains("unexpected response") && ran.err.contains("ring.exec.v1"), "{}", ran.err);

@@ -12,7 +12,7 @@ fn dry_run(home: &Home, file: &str) -> support::Ran {
 }
 
 #[test]
-fn every_manifest_of_the_guide_is_taken_as_it_is_printed() {
+fn every_manifest_of_the_guide_is_accepted() {
     let home = Home::new();
     for manifest in GUIDE {
         let ran = dry_run(&home, &manifest.path().display().to_string());
@@ -50,7 +50,7 @@ fn every_manifest_of_this_repository_is_valid() {
 }
 
 #[test]
-fn everything_that_is_wrong_is_told_at_once_before_anything_is_sent() {
+fn all_errors_are_reported_before_any_request() {
     let text = include_str!("../../api/testdata/rejected.json");
     let cases: Vec<serde_json::Value> = serde_json::from_str(text).unwrap();
     let cases: Vec<_> = cases.iter().filter(|case| case["where"] != "server").collect();

@@ -43,7 +43,7 @@ fn answer(request: &Request) -> Answer {
 }
 
 #[test]
-fn what_is_nobodys_name_brings_the_nearest() {
+fn an_unknown_name_gets_a_suggestion() {
     let stub = Stub::start(answer);
     let home = Home::new();
     for (args, told) in [
@@ -68,7 +68,7 @@ fn what_is_nobodys_name_brings_the_nearest() {
 }
 
 #[test]
-fn many_are_deleted_and_one_that_fails_keeps_none_of_the_others() {
+fn one_failed_deletion_does_not_prevent_the_others() {
     let stub = Stub::start(answer);
     let home = Home::new();
     let ran = home.run(&stub.address, &["secret", "delete", "url", "nothing", "production/key"]);
@@ -78,7 +78,7 @@ fn many_are_deleted_and_one_that_fails_keeps_none_of_the_others() {
 }
 
 #[test]
-fn output_goes_on_with_what_took_the_place_of_a_deployment_that_is_gone() {
+fn logs_continue_with_the_successor_of_a_deleted_deployment() {
     let line = |number: u32, instance: &str| {
         format!("id: {number}\ndata: {{\"instance\":\"{instance}\",\"node\":\"host-1\",\"line\":\"line {number}\"}}\n\n")
     };

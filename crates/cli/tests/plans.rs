@@ -41,7 +41,7 @@ fn a_dry_run_shows_what_the_server_would_do_and_applies_nothing() {
 }
 
 #[test]
-fn a_manifest_is_checked_before_a_dry_run_asks_and_offline_alone() {
+fn a_manifest_is_validated_before_a_dry_run_and_offline() {
     let stub = Stub::start(|_| changed());
     let home = Home::new();
     let bad = home.file("bad.yaml", &JOB.replace("image:", "imag:"));
@@ -55,7 +55,7 @@ fn a_manifest_is_checked_before_a_dry_run_asks_and_offline_alone() {
 }
 
 #[test]
-fn a_diff_says_with_its_exit_code_whether_something_would_change_when_asked_to() {
+fn diff_reports_changes_in_its_exit_code_on_request() {
     let stub = Stub::start(|_| changed());
     let home = Home::new();
     let file = home.file("job.yaml", JOB);

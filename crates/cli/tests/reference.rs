@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 #[test]
-fn every_help_page_is_as_it_was() {
+fn help_pages_match_the_snapshot() {
     let pages: Vec<_> = ring_cli::help_pages().into_iter().map(|(path, help)| format!("$ {path} --help\n{help}")).collect();
     insta::assert_snapshot!(pages.join("\n\n"));
 }
 
 #[test]
-fn the_references_are_fresh() {
+fn the_references_are_up_to_date() {
     check_reference("cli.md", &ring_cli::command_reference());
     check_reference("errors.md", &ring_cli::error_reference());
     check_reference("configuration.md", &ring_cli::config::configuration_reference());

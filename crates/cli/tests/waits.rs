@@ -98,7 +98,7 @@ fn a_start_that_ring_tries_again_is_waited_for() {
 }
 
 #[test]
-fn all_are_waited_for_and_the_worst_end_counts() {
+fn wait_covers_all_deployments_and_returns_the_worst_result() {
     let script =
         Script::new("created", vec![(FIRST, "lint", vec![ended(3)]), (SECOND, "test", vec![json!({}), json!({}), ended(0)])]);
     let stub = Stub::start(move |request| script.answer(request));
@@ -235,7 +235,7 @@ fn a_taken_port_is_reported_at_once() {
 }
 
 #[test]
-fn a_worker_that_ring_gave_up_on_is_no_success_when_it_is_unchanged() {
+fn an_unchanged_failed_worker_is_not_a_success() {
     let crashed = json!({ "kind": "worker", "status": "crash_loop_back_off", "message": "exited with code 1" });
     for options in [vec![], vec!["--wait"]] {
         let script = Script::new("unchanged", vec![(FIRST, "web", vec![crashed.clone()])]);

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_was_set_is_told_from_a_process_that_stood_still() {
+    fn a_clock_adjustment_is_distinguished_from_a_process_pause() {
         let begun = ClockSample { monotonic: Instant::now(), wall: Timestamp(1_000_000) };
         let later = |steady: u64, wall: i64| {
             let next =

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_counts_from_the_beginning_of_the_lead_at_most() {
+    fn contact_age_is_limited_to_the_duration_of_leadership() {
         let acks = [(1, true, Some(0)), (2, true, Some(1)), (3, true, None), (4, false, None)];
         assert_eq!(found(&acks, 90), Some((3, 90)), "no answer since the election; learners do not count");
         assert_eq!(found(&[(1, true, Some(0)), (2, true, Some(500)), (3, true, Some(2))], 90), Some((2, 90)));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_is_silent_for_too_long_is_removed_and_it_is_written_down() {
+    async fn a_dead_member_is_removed_and_the_removal_is_recorded() {
         let fake = with_member();
         let removal = DeadMemberCleanup::new(Duration::from_mins(1));
         // The state contains only member 1, so member 2 acts as the leader here.

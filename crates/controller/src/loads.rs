@@ -71,7 +71,7 @@ mod tests {
     const ONE: InstanceId = InstanceId(Uuid::from_u128(2));
 
     #[test]
-    fn the_mean_of_the_last_measures_counts() {
+    fn the_load_is_the_mean_of_recent_samples() {
         let loads = Loads::default();
         for (second, cpu) in (0..10).zip([9000, 9000, 9000, 9000, 100, 200, 300, 400, 500, 600]) {
             loads.record(NODE, ONE, Cpu(cpu), Timestamp(second * 1000));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_measure_that_comes_again_or_from_elsewhere_changes_nothing() {
+    fn duplicate_and_foreign_samples_are_ignored() {
         let loads = Loads::default();
         loads.record(NODE, ONE, Cpu(100), Timestamp(1000));
         loads.record(NODE, ONE, Cpu(900), Timestamp(1000));

@@ -47,7 +47,7 @@ fn is_rotated(state: &State, key: u64) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rotation_is_carried_through_by_whoever_leads() {
+async fn any_leader_completes_a_rotation() {
     let fake = FakeCluster::with_nodes(0);
     for n in 0..350 {
         put_secret(&fake, 1000 + n, 0, 0);
@@ -68,7 +68,7 @@ async fn a_rotation_is_carried_through_by_whoever_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_value_that_does_not_open_holds_the_old_key_until_it_has_a_new_value() {
+async fn an_undecryptable_value_retains_the_old_key_until_it_is_replaced() {
     let fake = FakeCluster::with_nodes(0);
     (1..=5).for_each(|n| drop(put_secret(&fake, n, 0, 0)));
     rotate(&fake, 1);
@@ -145,7 +145,7 @@ async fn only_the_leader_acts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proposal_that_fails_is_made_again() {
+async fn a_failed_proposal_is_retried() {
     let fake = FakeCluster::with_nodes(1);
     fake.fail_next(5);
     let _controllers = start(&fake);
@@ -157,7 +157,7 @@ async fn a_proposal_that_fails_is_made_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn missed_changes_are_found_by_looking_at_everything() {
+async fn missed_changes_trigger_a_full_scan() {
     let fake = FakeCluster::with_nodes(1);
     let _controllers = start(&fake);
     fake.set_leader(true);
@@ -172,7 +172,7 @@ async fn missed_changes_are_found_by_looking_at_everything() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_sweep_finds_what_nothing_told_of() {
+async fn a_sweep_finds_changes_without_notifications() {
     let fake = FakeCluster::with_nodes(1);
     let options = ControllerOptions { sweep_interval: Duration::from_millis(50), ..ControllerOptions::default() };
     let _controllers = Controllers::start_without_webhooks(fake.clone(), Heartbeats::new(), Arc::new(FakeRekeyer), options);
@@ -183,7 +183,7 @@ async fn a_sweep_finds_what_nothing_told_of() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restart_comes_when_its_pause_is_over() {
+async fn a_restart_follows_its_backoff() {
     let fake = FakeCluster::with_nodes(1);
     let _controllers = start(&fake);
     fake.set_leader(true);
@@ -224,7 +224,7 @@ async fn a_controller_that_panics_is_started_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn silent_nodes_are_noticed_and_heard_again() {
+async fn nodes_become_unreachable_and_recover_with_heartbeats() {
     let fake = FakeCluster::with_nodes(3);
     let contacts = Heartbeats::new();
     let leases = LeaseOptions { unreachable_after: Span(200), lost_after: Span(700), max_lost_percent: 50 };
@@ -251,7 +251,7 @@ async fn silent_nodes_are_noticed_and_heard_again() {
 }
 
 #[test]
-fn an_older_sign_of_life_changes_nothing() {
+fn an_older_heartbeat_is_ignored() {
     let contacts = Heartbeats::new();
     let node = ring_types::NodeId(uuid::Uuid::from_u128(1));
     let (epoch, at) = (ring_types::Epoch, ring_types::Timestamp);
@@ -266,7 +266,7 @@ fn an_older_sign_of_life_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_worker_grows_with_what_its_node_measures() {
+async fn a_worker_scales_up_with_measured_load() {
     let fake = FakeCluster::with_nodes(1);
     let contacts = Heartbeats::new();
     let autoscale = AutoscaleOptions { up_after: Span(0), samples: 2, ..AutoscaleOptions::default() };

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_deployment_has_one_time() {
+    fn each_deployment_has_one_timer() {
         let id = |number| DeploymentId(Uuid::from_u128(number));
         let mut timers = Timers::default();
         timers.set(id(1), Timestamp(10));

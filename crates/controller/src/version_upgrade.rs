@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn the_level_is_what_all_speak_and_unknown_while_one_is_silent() {
+    fn the_common_version_needs_a_reply_from_every_member() {
         assert_eq!(common_version(&speaking(&[Some(2), Some(1), Some(3)])), Some(ClusterVersion(1)));
         assert_eq!(common_version(&speaking(&[Some(2), Some(3)])), Some(ClusterVersion(2)));
         assert_eq!(common_version(&speaking(&[Some(2), None])), None);
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_is_raised_once_the_last_one_is_replaced() {
+    async fn the_version_rises_after_the_last_member_is_upgraded() {
         let fake = FakeCluster::with_nodes(0);
         let ours = Some(SUPPORTED_VERSION.0);
         for held_back in [&[ours, Some(1), ours], &[ours, None, ours]] {

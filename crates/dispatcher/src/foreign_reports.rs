@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_told_of_once_a_minute_and_nothing_is_lost_between() {
+    fn foreign_reports_are_logged_once_a_minute_and_all_are_counted() {
         let (metrics, begun) = (ForeignReports::default(), Instant::now());
         let node = |n| NodeId(uuid::Uuid::from_u128(n));
         assert_eq!(metrics.count(node(1), 3, begun), Some(3));

@@ -6,7 +6,7 @@ use common::{Guest, exec, lasting, on_terminal, shell};
 use ring_guest::{EXEC_WINDOW, Exec, MAX_CHUNK, MAX_EXECS, Source, TerminalSize, ToGuest, ToHost};
 
 #[test]
-fn outputs_and_codes_are_told_apart() {
+fn output_streams_and_exit_codes_are_distinguished() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut start = lasting();
     start.env = vec![("GREETING".to_owned(), "hello".to_owned())];
@@ -24,7 +24,7 @@ fn outputs_and_codes_are_told_apart() {
 }
 
 #[test]
-fn input_comes_whole_and_ends() {
+fn input_is_delivered_completely_and_closed() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut host = guest.launch(lasting());
     host.printed("ready");
@@ -59,7 +59,7 @@ fn input_comes_whole_and_ends() {
 }
 
 #[test]
-fn a_command_nobody_reads_waits_and_holds_up_nobody() {
+fn a_command_with_unread_output_blocks_only_itself() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut host = guest.launch(shell("trap 'exit 4' TERM; while :; do echo tick; sleep 0.01; done"));
     host.printed("tick");
@@ -93,7 +93,7 @@ fn a_command_nobody_reads_waits_and_holds_up_nobody() {
 }
 
 #[test]
-fn a_terminal_is_one_and_has_its_size() {
+fn a_terminal_is_allocated_with_its_size() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut start = lasting();
     start.user = "ann".to_owned();
@@ -131,7 +131,7 @@ fn gone(pids: &str) -> String {
 }
 
 #[test]
-fn a_command_that_is_killed_ends_with_what_it_started() {
+fn killing_a_command_kills_its_children() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut host = guest.launch(lasting());
     host.printed("ready");

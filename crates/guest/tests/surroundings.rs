@@ -33,7 +33,7 @@ fn a_user_is_looked_up_in_the_image() {
 }
 
 #[test]
-fn the_environment_is_what_was_given() {
+fn the_environment_matches_the_request() {
     let env = |pairs: &[(&str, &str)]| pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let start = WorkloadSpec {
         env: env(&[("GREETING", "hello = world"), ("PATH", "/bin"), ("HOME", "/x")]),
@@ -63,7 +63,7 @@ fn the_environment_is_what_was_given() {
 }
 
 #[test]
-fn what_every_program_expects_is_there() {
+fn standard_files_and_mounts_exist() {
     let script = "set -e; echo x > /dev/null; head -c 8 /dev/urandom | wc -c; test -d /proc/1; ls -d /sys/class /dev/pts/ptmx \
                   /dev/fd/0; echo shm > /dev/shm/x; cat /dev/shm/x; touch /root-is-writable; echo $$ > /proc/self/oom_score_adj \
                   2>/dev/null || true; stat -c %a /dev/shm";
@@ -132,7 +132,7 @@ fn shares_are_mounted_where_they_belong() {
 }
 
 #[test]
-fn the_root_disk_stays_as_it_is() {
+fn the_root_disk_is_unchanged() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut host = guest.launch(shell("echo x > /bin/new; echo y > /etc/passwd; ls /bin/new"));
     assert_eq!(host.code(), 0);
@@ -142,7 +142,7 @@ fn the_root_disk_stays_as_it_is() {
 }
 
 #[test]
-fn a_network_is_as_it_was_asked_for() {
+fn the_network_matches_the_request() {
     let mac = MAC.map(|byte| format!("{byte:02x}")).join(":");
     let make = format!("ip tuntap add t0 mode tap && ip link set t0 address {mac}");
     let Some(guest) = Guest::start_after(&make, &[]) else { return };
@@ -184,7 +184,7 @@ fn refused(start: WorkloadSpec) -> Option<(StartStep, String)> {
 }
 
 #[test]
-fn what_cannot_be_made_is_named() {
+fn setup_failures_are_reported() {
     let mount = Mount { tag: "none".to_owned(), destination: "/x".to_owned(), ..Mount::default() };
     let outside = Mount { path: "../etc".to_owned(), ..mount.clone() };
     let file =

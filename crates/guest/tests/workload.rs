@@ -8,7 +8,7 @@ use ring_guest::{
 };
 
 #[test]
-fn the_code_is_told_and_the_machine_goes_off_when_it_is_safe() {
+fn the_exit_code_is_acknowledged_before_power_off() {
     for code in [0, 7, 42] {
         let Some(mut guest) = Guest::start(&[]) else { return };
         let mut host = guest.launch(shell(&format!("exit {code}")));
@@ -23,7 +23,7 @@ fn the_code_is_told_and_the_machine_goes_off_when_it_is_safe() {
 }
 
 #[test]
-fn a_signal_is_told_as_one() {
+fn an_exit_by_signal_is_reported() {
     for signal in [9, 15, 6] {
         let Some(guest) = Guest::start(&[]) else { return };
         let mut host = guest.launch(shell(&format!("kill -{signal} $$; sleep 60")));
@@ -32,7 +32,7 @@ fn a_signal_is_told_as_one() {
 }
 
 #[test]
-fn a_command_that_cannot_be_executed_is_told_with_its_reason() {
+fn a_command_that_cannot_be_executed_is_reported_with_its_reason() {
     let (absent, other) = (StartStep::NotFound, StartStep::NotExecutable);
     for (program, step) in [("no-such-program", absent), ("/no/such/program", absent), ("/bin/no-program", other), ("/", other)] {
         let Some(guest) = Guest::start(&[]) else { return };
@@ -116,7 +116,7 @@ fn a_host_that_acknowledges_nothing_makes_the_workload_wait_and_nothing_is_lost(
 }
 
 #[test]
-fn what_was_not_acknowledged_is_repeated() {
+fn unacknowledged_output_is_sent_again() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut host = guest.launch(shell("echo one; echo two; echo three; sleep 60"));
     while host.end < 14 {
@@ -132,7 +132,7 @@ fn what_was_not_acknowledged_is_repeated() {
 }
 
 #[test]
-fn a_workload_runs_once_whoever_comes_and_goes() {
+fn a_workload_runs_once_across_reconnections() {
     let Some(guest) = Guest::start(&[]) else { return };
     let (host, hello) = guest.call();
     assert_eq!(hello.state, WorkloadState::Waiting);
@@ -162,7 +162,7 @@ fn a_workload_runs_once_whoever_comes_and_goes() {
 }
 
 #[test]
-fn an_end_that_nobody_heard_is_told_to_whoever_comes() {
+fn an_unacknowledged_exit_is_reported_after_reconnection() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut host = guest.launch(shell("trap 'echo bye; exit 9' TERM; echo ready; while :; do sleep 0.02; done"));
     host.printed("ready");
@@ -203,7 +203,7 @@ fn a_signal_that_comes_with_the_start_is_not_lost() {
 }
 
 #[test]
-fn what_a_workload_leaves_behind_holds_up_nothing() {
+fn leftover_processes_do_not_delay_the_exit() {
     let Some(guest) = Guest::start(&[]) else { return };
     // The remaining process keeps both outputs open and ignores signals.
     let mut host = guest.launch(shell("(trap '' TERM HUP; setsid sleep 1000) & echo done; exit 5"));
@@ -212,7 +212,7 @@ fn what_a_workload_leaves_behind_holds_up_nothing() {
 }
 
 #[test]
-fn a_start_that_cannot_be_is_told_and_is_not_tried_again() {
+fn a_failed_start_is_reported_and_not_retried() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut host = guest.launch(start(&[]));
     let failed = host.failed();
@@ -228,7 +228,7 @@ fn a_start_that_cannot_be_is_told_and_is_not_tried_again() {
 }
 
 #[test]
-fn an_acknowledgement_of_nothing_ends_nothing() {
+fn a_premature_acknowledgement_is_ignored() {
     let Some(guest) = Guest::start(&[]) else { return };
     let (mut host, _) = guest.talk(0);
     host.send(&ToGuest::ExitAck);
@@ -242,7 +242,7 @@ fn an_acknowledgement_of_nothing_ends_nothing() {
 }
 
 #[test]
-fn a_host_that_is_not_understood_is_called_again() {
+fn the_guest_reconnects_after_an_invalid_message() {
     use std::io::Write as _;
     let Some(guest) = Guest::start(&[]) else { return };
     let (mut host, _) = guest.call();
@@ -262,7 +262,7 @@ fn a_host_that_is_not_understood_is_called_again() {
 }
 
 #[test]
-fn figures_are_those_of_what_runs() {
+fn stats_describe_the_running_workload() {
     let Some(guest) = Guest::start(&[]) else { return };
     let mut host = guest.launch(shell("echo ready; while :; do :; done"));
     host.printed("ready");

@@ -16,7 +16,7 @@ fn unknown(message: &'static str, field: &'static str, value: &str) -> WireError
 }
 
 #[test]
-fn what_is_always_there_is_missed() {
+fn missing_required_fields_are_rejected() {
     let id = vec![1; 16];
     assert_eq!(Entry::decode(b""), Err(missing("Entry", "request")));
     assert_eq!(Entry::from_wire(v1::Entry { at: 1, request: id.clone(), command: None }), Err(missing("Entry", "command")));
@@ -36,7 +36,7 @@ fn a_field_of_a_command_is_named_with_its_variant() {
 }
 
 #[test]
-fn what_this_release_does_not_know_is_not_guessed() {
+fn unknown_values_are_rejected() {
     let port = v1::Port { published: 80, target: 80, host_ip: String::new(), protocol: v1::Protocol::Tcp as i32 };
     assert_eq!(Port::from_wire(v1::Port { protocol: 9, ..port.clone() }), Err(unknown("Port", "protocol", "9")));
     assert_eq!(Port::from_wire(v1::Port { target: 65_536, ..port }), Err(unknown("Port", "target", "65536")));

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_digest_is_of_the_rows_and_not_of_the_revision_or_their_order() {
+    fn the_digest_ignores_revision_and_row_order() {
         let digest_of = |revision, names: &[&str], now| digest(&state(revision, names, now));
         let one = digest_of(7, &["a", "b"], 5);
         assert_eq!(one, digest_of(8, &["b", "a"], 5));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_digest_is_of_volumes_too() {
+    fn the_digest_includes_volumes() {
         let volume = |node: Option<u128>| ring_state::Volume {
             id: ring_types::VolumeId(Uuid::from_u128(1)),
             namespace: Name::new("shop").unwrap(),

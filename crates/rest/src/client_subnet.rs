@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_one_network_are_one_origin_in_ipv6_alone() {
+    fn only_ipv6_addresses_are_grouped_by_subnet() {
         let subnet = |text: &str| ClientSubnet::from_ip(text.parse().unwrap());
         assert_ne!(subnet("10.0.0.1"), subnet("10.0.0.2"));
         assert_eq!(subnet("::ffff:10.0.0.1"), subnet("10.0.0.1"));

@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_told_by_the_code_the_audit_record_has() {
+    fn a_rejection_has_the_code_of_its_audit_record() {
         use RefusalCode::{Conflict, Forbidden, Invalid, LimitReached, NotFound};
         for code in [NotFound, Conflict, Forbidden, LimitReached, Invalid] {
             assert_eq!(ApiError::from(Refusal::new(code, "why")).problem.code, code.as_str());

@@ -123,13 +123,13 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_of_none_is_no_bound() {
+    fn a_zero_rate_disables_the_limit() {
         let (limiter, now) = (RateLimiter::new(Rate { per_second: 0, burst: 0 }), Instant::now());
         assert!((0..10_000).all(|_| check(&limiter, 1, now).is_ok()));
     }
 
     #[test]
-    fn waits_are_told_in_whole_seconds() {
+    fn retry_delays_are_whole_seconds() {
         assert_eq!([0, 1, 1000, 1001].map(|ms| retry_after_seconds(Duration::from_millis(ms))), [1, 1, 1, 2]);
     }
 

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 #[test]
-fn the_reference_of_the_rest_interface_is_fresh() {
+fn the_rest_reference_is_up_to_date() {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/rest.md");
     let made = ring_rest::rest_reference();
     if std::env::var_os("RING_UPDATE_DOCS").is_some() {

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn placeholders_become_what_they_stand_for() {
+    fn placeholders_are_replaced_by_their_values() {
         let mut arguments = line("ring user create --password=hidden-argument-3 --token hidden-argument-3 -u hidden");
         assert_eq!(placeholder(&arguments[3]), Some((11, 3)));
         restore(&mut arguments, b"a b=c\0d\0".to_vec());

@@ -220,12 +220,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_login_is_written_in_the_alphabet_for_urls() {
+    fn a_login_is_encoded_as_url_safe_base64() {
         assert_eq!(url_safe(b"e+J/=="), b"e-J_==");
     }
 
     #[tokio::test]
-    async fn an_engine_that_is_down_is_told_in_a_sentence() {
+    async fn an_engine_that_is_down_is_reported_in_a_sentence() {
         let dir = tempfile::tempdir().unwrap();
         let address = format!("unix://{}", dir.path().join("sock").display());
         drop(std::os::unix::net::UnixListener::bind(dir.path().join("sock")).unwrap());

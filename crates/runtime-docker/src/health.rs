@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_readiness_command_is_the_engines_to_run() {
+    fn the_engine_runs_readiness_commands() {
         let config = config(&spec(RuntimeKind::Docker, true)).unwrap();
         assert_eq!(config.test.unwrap(), ["CMD-SHELL", "curl -f localhost"]);
         assert_eq!((config.interval, config.timeout), (Some(1_500_000_000), Some(2_000_000_000)));
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_engine_says_is_read() {
+    fn engine_health_is_parsed() {
         let inspected = |health| ContainerInspectResponse {
             state: Some(ContainerState { health, ..ContainerState::default() }),
             ..ContainerInspectResponse::default()

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_digest_of_the_wanted_repository_is_one_for_other_hosts() {
+    fn only_the_digest_of_the_requested_repository_is_shared() {
         let local = |image: &str| (image.to_owned(), Some("sha256:id".to_owned()), ImageOrigin::Host);
         assert_eq!(seen("app:1", found("sha256:id", &[])), local("app:1"));
         assert_eq!(seen("app:1", found("sha256:id", &["r:5000/app@sha256:aa"])), local("app:1"));
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_that_gives_every_image_a_digest_may_know_where_it_came_from() {
+    fn image_origin_is_detected_when_every_image_has_a_digest() {
         let identified = |identity| ImageInspect { identity, ..found(DIGEST, &["app@sha256:aa"]) };
         assert_eq!(seen("app:1", identified(None)).2, ImageOrigin::Unknown);
         let pulled = Identity { pull: Some(vec![PullIdentity::default()]), ..Identity::default() };

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_a_second_is_left_out_afterwards() {
+    fn fractions_of_a_second_are_filtered_by_the_driver() {
         let request = LogRequest { since: Some(Timestamp(1500)), tail: Some(3), follow: true };
         let asked = options(request);
         assert_eq!((asked.since, asked.tail.as_str(), asked.follow), (1, "3", true));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_is_not_asked_for_more_lines_than_it_can_count() {
+    fn the_tail_is_limited_to_the_engine_maximum() {
         let asked = |tail| options(LogRequest { tail, ..LogRequest::default() }).tail;
         assert_eq!(
             (asked(Some(tail::MAX_LINES)), asked(Some(tail::MAX_LINES + 1))),

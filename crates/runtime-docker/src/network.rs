@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_agrees_on_the_network_made_first() {
+    fn the_oldest_network_is_selected() {
         let network = |id: &str, created: &str| Network {
             id: Some(id.to_owned()),
             created: Some(created.to_owned()),

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_within_an_outage_are_told_from_others() {
+    fn times_within_an_outage_are_detected() {
         let watched = SharedOutages::default();
         watched.engine_recovered(Timestamp(1000));
         assert_eq!(watched.snapshot(), Outages::default(), "there was no outage to end");
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_ones_are_remembered() {
+    fn recent_outages_are_retained() {
         let watched = SharedOutages::default();
         for n in 1..=6 {
             watched.engine_failed(Timestamp(n * 100_000));

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_is_said() {
+    fn missing_features_are_reported() {
         let whole = SystemInfo {
             memory_limit: Some(true),
             swap_limit: Some(true),

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_pull_serves_all_who_want_it() {
+    async fn concurrent_requests_share_one_pull() {
         let (pulls, begun, go) = (Pulls::default(), Arc::new(AtomicUsize::new(0)), Arc::new(Notify::new()));
         let pull = || {
             let (begun, go) = (Arc::clone(&begun), Arc::clone(&go));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn so_many_and_no_more_run_at_once() {
+    async fn concurrent_pulls_are_limited() {
         let (pulls, now, most) = (Pulls::default(), Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let go = Arc::new(Notify::new());
         let pull = || {
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pulls_that_make_no_progress_hold_up_no_other() {
+    async fn pulls_that_make_no_progress_block_no_other() {
         let pulls = Pulls::default();
         let stalls = |mut slot: PullSlot| async move {
             assert!(slot.is_held());
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_pull_nobody_waits_for_ends() {
+    async fn a_pull_without_waiters_is_cancelled() {
         let pulls = Pulls::default();
         let held = Arc::new(());
         let pull = {

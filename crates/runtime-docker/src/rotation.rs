@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_given_once() {
+    fn duplicate_messages_are_filtered() {
         let mut repeats = DuplicateFilter::default();
         let mut new = |text: &'static str| !repeats.is_duplicate(&LogOutput::StdOut { message: text.into() });
         assert!(new("2026-01-01T00:00:01Z one") && new("2026-01-01T00:00:02Z two") && new("2026-01-01T00:00:03Z three"));

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn files_come_go_and_are_written_again() {
+    async fn files_are_created_removed_and_rewritten() {
         let temp = tempfile::tempdir().unwrap();
         let files = SecretFiles::new(Some(temp.path().to_owned()));
         let instance: InstanceId = "01890000-0000-7000-8000-0000deadbeef".parse().unwrap();
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_such_a_place_only_those_who_need_it_are_refused() {
+    async fn an_unavailable_directory_fails_only_workloads_with_files() {
         let files = SecretFiles(None);
         let instance: InstanceId = "01890000-0000-7000-8000-0000deadbeef".parse().unwrap();
         assert_eq!(files.paths(instance, 0).unwrap(), Vec::<PathBuf>::new());

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_and_signals_are_told_apart_as_documented() {
+    fn codes_and_signals_are_distinguished_as_documented() {
         let signal = |signal, oom_killed| ExitOutcome::Signal { signal, oom_killed };
         let cases = [
             (0, false, ExitOutcome::Code(0)),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_that_the_host_did_not_survive_is_unknown() {
+    fn an_exit_during_a_host_crash_is_unknown() {
         let boot = |text: &str| ObservationContext { boot: Some(text.parse().unwrap()), ..MOMENT };
         let between = boot("2026-04-12T13:20:03Z");
         assert_eq!(ended(255, false, between), ExitOutcome::Unknown(UnknownExit::HostRestarted));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_that_an_engine_makes_up_when_it_comes_back_is_unknown() {
+    fn an_exit_code_invented_after_an_engine_restart_is_unknown() {
         let watched = SharedOutages::default();
         watched.engine_failed("2026-04-12T13:20:03Z".parse().unwrap());
         watched.engine_recovered("2026-04-12T13:20:06Z".parse().unwrap());
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_the_engines() {
+    fn timestamps_come_from_the_engine() {
         let ended = container(ContainerStateStatusEnum::EXITED, 0, STARTED, FINISHED);
         let (started, finished) = (STARTED.parse().unwrap(), FINISHED.parse().unwrap());
         let expected = Observed::Exited { outcome: ExitOutcome::Code(0), started_at: Some(started), finished_at: finished };

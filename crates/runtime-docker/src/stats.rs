@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cache_above_the_use_is_not_believed() {
+    fn a_cache_size_above_memory_usage_is_ignored() {
         let told = read(r#"{"memory_stats": {"usage": 100, "stats": {"inactive_file": 101}}}"#);
         assert_eq!(told.memory, Memory(100));
     }

@@ -110,7 +110,7 @@ fn job(tag: &str, policy: PullPolicy, password: Option<&str>) -> Workload {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_registry_that_asks_who_it_is() {
+async fn a_registry_with_authentication() {
     let Some(daemon) = Daemon::get() else { return };
     let Some(registry) = Registry::start(&daemon) else { return };
     strangers_are_told_apart(&daemon).await;

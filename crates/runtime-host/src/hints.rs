@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn whoever_is_new_or_slow_is_told_to_look_at_everything() {
+    async fn new_and_lagging_subscribers_get_a_rescan_hint() {
         let instance: InstanceId = "00000000-0000-0000-0000-000000000001".parse().unwrap();
         let hints = Hints::default();
         let mut stream = hints.stream();

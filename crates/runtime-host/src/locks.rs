@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instance_has_one_lock_as_long_as_somebody_has_it() {
+    fn an_instance_has_one_lock_while_it_is_referenced() {
         let of = |text: &str| text.parse::<InstanceId>().unwrap();
         let (one, other) = (of("00000000-0000-0000-0000-000000000001"), of("00000000-0000-0000-0000-000000000002"));
         let locks = Locks::default();

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_survives_the_memory_and_is_forgotten_everywhere() {
+    fn stored_contents_survive_a_restart_and_are_removed_everywhere() {
         let open = || SecretFiles::<Vec<Content>>::open("ring-vault-test");
         let first = open();
         if first.dir.is_none() {

@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_become_the_kernels_figures() {
+    fn limits_are_converted_to_kernel_values() {
         let dir = tempfile::tempdir().unwrap();
         let limits = Limits { cpu_milli: Some(1500), memory: Some(64 << 20) };
         set_limits(Controller::Unified, dir.path(), limits).unwrap();

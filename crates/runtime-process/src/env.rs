@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_workload_has_the_last_word_on_its_environment() {
+    fn workload_variables_override_defaults() {
         let own = BTreeMap::from([("PATH".to_owned(), "/opt".to_owned()), ("A".to_owned(), "1".to_owned())]);
         let all = with_defaults(&own, "/home");
         assert_eq!(all.get("PATH").unwrap(), "/opt");

@@ -100,7 +100,7 @@ mod tests {
     const NOBODY: ProcessId = ProcessId { pid: i32::MAX, start: u64::MAX };
 
     #[test]
-    fn without_records_there_is_nothing() {
+    fn an_instance_without_records_is_absent() {
         let (_temp, dir) = dir();
         assert_eq!(observe(&dir).unwrap(), State::Absent);
     }
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_end_stays_what_it_was_when_noticed() {
+    fn an_unknown_exit_is_stable_after_detection() {
         let (_temp, dir) = dir();
         record::write(&dir.starting(), &starting(proc::boot_id(), NOBODY)).unwrap();
         let first = observe(&dir).unwrap();

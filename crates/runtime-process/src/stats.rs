@@ -87,7 +87,7 @@ mod tests {
     use ring_runtime_host::proc::ProcessId;
 
     #[test]
-    fn a_family_is_found_by_parents_and_by_session() {
+    fn related_processes_are_found_by_parent_and_session() {
         let stat = |pid, parent, session| Stat {
             id: ProcessId { pid, start: 1 },
             parent,

@@ -36,7 +36,7 @@ fn readable(dir: &Path) {
 }
 
 #[tokio::test]
-async fn mounts_are_as_with_every_driver() {
+async fn mounts_pass_the_conformance_suite() {
     if !root() {
         return;
     }
@@ -47,7 +47,7 @@ async fn mounts_are_as_with_every_driver() {
 }
 
 #[tokio::test]
-async fn what_is_mounted_is_seen_by_the_instance_alone_and_secrets_reach_no_disk() {
+async fn mounts_are_private_and_secrets_are_not_written_to_disk() {
     if !root() {
         return;
     }
@@ -80,7 +80,7 @@ fn kept(instance: &str) -> bool {
 }
 
 #[tokio::test]
-async fn named_volumes_stay_and_anonymous_ones_go() {
+async fn named_volumes_are_retained_and_anonymous_ones_removed() {
     if !root() {
         return;
     }
@@ -104,7 +104,7 @@ async fn named_volumes_stay_and_anonymous_ones_go() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_mounted_is_said() {
+async fn unsupported_mounts_are_reported() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let refused = async |change: &dyn Fn(&mut ring_types::Volume)| {
@@ -126,7 +126,7 @@ async fn what_cannot_be_mounted_is_said() {
 }
 
 #[tokio::test]
-async fn a_mount_that_fails_is_a_start_failure_and_can_be_tried_again() {
+async fn a_mount_that_fails_is_a_start_failure_and_can_be_retried() {
     if !root() {
         return;
     }
@@ -148,7 +148,7 @@ async fn a_mount_that_fails_is_a_start_failure_and_can_be_tried_again() {
 }
 
 #[tokio::test]
-async fn a_path_as_it_is_needs_no_mount() {
+async fn an_identical_source_and_destination_need_no_mount() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let mut job = shell("true");
@@ -159,7 +159,7 @@ async fn a_path_as_it_is_needs_no_mount() {
 }
 
 #[tokio::test]
-async fn a_command_is_the_instances_user_in_its_directory_group_and_environment() {
+async fn exec_uses_the_user_directory_group_and_environment_of_the_instance() {
     if !root() {
         return;
     }

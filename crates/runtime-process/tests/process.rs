@@ -16,7 +16,7 @@ use ring_types::{Cpu, ExitOutcome, Memory, Span, StartFailure, UnknownExit};
 const FOLLOW: LogRequest = LogRequest { tail: None, since: None, follow: true };
 
 #[tokio::test]
-async fn ends_are_told_as_they_were() {
+async fn exit_statuses_are_reported_exactly() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let signal = |signal| ExitOutcome::Signal { signal, oom_killed: false };
@@ -38,7 +38,7 @@ async fn ends_are_told_as_they_were() {
 }
 
 #[tokio::test]
-async fn a_program_that_is_not_there_is_named_in_the_log() {
+async fn a_program_that_is_missing_is_named_in_the_log() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let missing = workload(&["no-such-program"]);
@@ -145,7 +145,7 @@ async fn two_supervisors_of_one_instance_execute_once() {
 }
 
 #[tokio::test]
-async fn what_one_agent_prepared_the_next_can_start() {
+async fn a_prepared_instance_starts_after_an_agent_restart() {
     let temp = tempfile::tempdir().unwrap();
     let first = open(temp.path()).await;
     let mut job = shell("echo $GREETING");
@@ -164,7 +164,7 @@ fn zombie(pid: &str) -> bool {
 }
 
 #[tokio::test]
-async fn a_killed_supervisor_leaves_a_running_workload_and_then_an_unknown_end() {
+async fn a_killed_supervisor_leaves_a_running_workload_and_then_an_unknown_exit() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let job = shell("sleep 1000 & echo $!; wait");
@@ -197,7 +197,7 @@ async fn a_workload_without_its_supervisor_can_be_stopped() {
 }
 
 #[tokio::test]
-async fn stopping_asks_first_and_kills_after_the_grace() {
+async fn stop_signals_first_and_kills_after_the_grace_period() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let polite = shell("trap 'exit 4' TERM; echo ready; while :; do sleep 0.05; done");
@@ -229,7 +229,7 @@ async fn nothing_outlives_the_workloads_own_process() {
 }
 
 #[tokio::test]
-async fn output_is_told_apart_chosen_and_followed() {
+async fn output_is_separated_filtered_and_followed() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let job = shell("echo one; sleep 0.05; echo two >&2; sleep 0.05; printf three");
@@ -263,7 +263,7 @@ async fn much_output_is_whole_and_bounded() {
 }
 
 #[tokio::test]
-async fn limits_hold_and_want_of_memory_is_told() {
+async fn limits_are_enforced_and_oom_kills_are_reported() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     if !runtime.probe().await.version.contains("cpu and memory limits") {
@@ -309,7 +309,7 @@ async fn a_workload_runs_as_its_user() {
 }
 
 #[tokio::test]
-async fn what_cannot_run_is_refused_before_anything_is_made() {
+async fn invalid_workloads_are_rejected_before_creation() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let empty = workload(&[]);
@@ -321,7 +321,7 @@ async fn what_cannot_run_is_refused_before_anything_is_made() {
 }
 
 #[tokio::test]
-async fn removing_takes_everything_but_nothing_that_runs() {
+async fn removal_deletes_all_data_but_rejects_running_instances() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let job = shell("sleep 1000");
@@ -354,7 +354,7 @@ async fn starting_takes_milliseconds() {
 }
 
 #[tokio::test]
-async fn it_does_what_every_driver_does() {
+async fn the_driver_passes_the_conformance_suite() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     conformance::check(&runtime, &workload).await;

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_directory_that_is_too_deep_is_known() {
+    fn an_overlong_socket_directory_is_detected() {
         assert_eq!(MAX_SOCKET_DIR, 58);
         assert!(sockets_fit(Path::new(&"/".repeat(58))));
         assert!(!sockets_fit(Path::new(&"/".repeat(59))));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn this_host_has_something() {
+    fn host_capacity_is_detected() {
         let host = HostResources::detect();
         assert!(host.cpus > 0 && host.memory.0 > 0);
     }

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_registry_that_knows_who_asks_has_the_last_word() {
+    fn a_rejection_of_an_authenticated_request_is_final() {
         let refused = |by_registry| PullError { error: missing_local_image("a"), by_registry };
         assert!(refused(true).is_final(true));
         for (by_registry, logged_in) in [(true, false), (false, true), (false, false)] {
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_image_of_a_registry_never_stands_in_for_a_new_one() {
+    fn an_old_registry_image_is_never_a_fallback() {
         for answer in [RegistryAnswer::NotFound, RegistryAnswer::Denied, RegistryAnswer::Unavailable, RegistryAnswer::Other] {
             let refused = PullError::new("app:1", answer, None, "no");
             assert!(!refused.allows_local_image(ImageOrigin::Registry, false), "{answer:?}");
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_has_its_cause_and_the_words_of_the_registry() {
+    fn an_error_has_its_cause_and_the_registry_message() {
         let of = |answer| PullError::new("r:1/a", answer, None, "status 503").error;
         let unavailable = of(RegistryAnswer::Unavailable);
         assert_eq!(unavailable.kind, RuntimeErrorKind::Start(StartFailure::ImagePull));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_not_let_in_is_told_and_no_secret() {
+    fn a_denied_login_is_reported_without_its_secret() {
         let of = |secret| login_message("r:1/a", Some(&Login { server: "r:1".to_owned(), secret }));
         let account = of(LoginSecret::Password { username: "ann".to_owned(), password: "s3cret".to_owned() });
         assert!(account.contains("registry 'r:1'") && account.contains("'ann'") && !account.contains("s3cret"), "{account}");

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn deleting_takes_the_data_of_one_volume() {
+    fn deletion_removes_the_data_of_one_volume() {
         let temp = tempfile::tempdir().unwrap();
         let (old, new) = (volume(None), volume(Some("00000000-0000-0000-0000-000000000001")));
         for one in [&old, &new] {

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_digest_takes_the_place_of_the_tag() {
+    fn a_digest_replaces_the_tag() {
         assert_eq!(image("app:1", None), "app:1");
         assert_eq!(image("app:1", Some("sha256:ab")), "app@sha256:ab");
         assert_eq!(image("registry:5000/app", Some("sha256:ab")), "registry:5000/app@sha256:ab");

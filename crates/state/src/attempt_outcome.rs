@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ended_by_itself_in_time_did_not_time_out() {
+    fn an_exit_before_the_deadline_is_not_a_timeout() {
         let killed = |signal| ExitOutcome::Signal { signal, oom_killed: false };
         let cases = [
             (ExitOutcome::Code(0), 1000, false, AttemptOutcome::Completed),
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_ran_or_runs_has_no_verdict() {
+    fn unstarted_and_running_instances_have_no_outcome() {
         let never = ExitOutcome::NotStarted { cause: StartFailure::ImagePull, message: String::new() };
         assert_eq!(ended(never, 0, false).attempt_outcome(&spec()), None);
         let running = Instance { state: InstanceState::Running, exit: None, ..ended(ExitOutcome::Code(0), 1, false) };
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_end_is_tried_again_only_where_the_job_says_so() {
+    fn an_unknown_exit_is_retried_only_when_configured() {
         let cases = [
             (ExitOutcome::Code(0), false, false),
             (ExitOutcome::Code(1), true, true),

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn never_fewer_than_the_smaller_and_never_more_than_the_larger() {
+    fn the_total_stays_between_both_replica_counts() {
         for (parent, child) in (0..8).flat_map(|parent| (0..8).map(move |child| (parent, child))) {
             for ready in 0..child {
                 let sum = parent_replicas(parent, child, ready) + ready;

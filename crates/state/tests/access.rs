@@ -61,7 +61,7 @@ fn a_rotated_token_is_the_same_one_under_another_secret() {
 }
 
 #[test]
-fn what_is_over_or_no_token_is_not_rotated() {
+fn only_valid_api_tokens_are_rotated() {
     let mut world = world();
     world.run(Command::CreateToken(token(SESSION, "", 3)));
     assert_eq!(refused(rotate(&mut world, SESSION, 4)), RefusalCode::NotFound, "a login session");
@@ -116,7 +116,7 @@ fn run(state: &mut State, index: &mut u64, command: Command) -> Reply {
 }
 
 #[test]
-fn a_new_password_ends_sessions_and_from_level_4_on_nothing_else_unless_asked() {
+fn from_version_4_a_new_password_revokes_only_sessions_by_default() {
     let update = UserUpdate { id: ADMIN, username: None, password_hash: None, role: None, revoke_tokens: false };
     let password = UserUpdate { password_hash: Some("new".into()), ..update.clone() };
     let all = UserUpdate { revoke_tokens: true, ..password.clone() };

@@ -37,7 +37,7 @@ fn an_attempt_follows_only_an_end_that_allows_it() {
 }
 
 #[test]
-fn nothing_follows_a_success() {
+fn no_attempt_follows_a_success() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, DeploymentSpec { retries: 5, ..job("j") });
@@ -47,7 +47,7 @@ fn nothing_follows_a_success() {
 }
 
 #[test]
-fn a_lost_attempt_is_followed_only_where_the_job_says_so() {
+fn a_lost_attempt_is_retried_only_when_configured() {
     for (policy, skipped) in [(OnNodeLoss::Fail, 1), (OnNodeLoss::Wait, 1), (OnNodeLoss::Reschedule, 0)] {
         let mut world = World::new();
         let (a, b) = (world.node(1), world.node(2));
@@ -62,7 +62,7 @@ fn a_lost_attempt_is_followed_only_where_the_job_says_so() {
 
 /// A slow leader can make a plan before a job ends that is applied afterwards.
 #[test]
-fn a_late_plan_makes_no_time_out_of_a_success_and_revives_nothing() {
+fn a_late_plan_neither_times_out_nor_revives_a_completed_job() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, DeploymentSpec { retries: 1, timeout: Some(ring_types::Span(1)), ..job("j") });
@@ -88,7 +88,7 @@ fn a_late_plan_makes_no_time_out_of_a_success_and_revives_nothing() {
 }
 
 #[test]
-fn a_late_plan_makes_no_other_attempt_of_a_job_that_is_over() {
+fn a_late_plan_does_not_retry_a_finished_job() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, DeploymentSpec { retries: 3, ..job("j") });
@@ -101,7 +101,7 @@ fn a_late_plan_makes_no_other_attempt_of_a_job_that_is_over() {
 }
 
 #[test]
-fn since_when_it_runs_is_stamped_once_by_the_leader() {
+fn the_leader_records_the_start_time_once() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, job("j"));
@@ -122,7 +122,7 @@ fn on(spec: DeploymentSpec, names: &[&str]) -> DeploymentSpec {
 }
 
 #[test]
-fn a_circle_is_refused_also_when_two_clients_make_it() {
+fn a_cycle_created_by_two_clients_is_rejected() {
     let mut world = World::new();
     world.apply(1, on(job("a"), &["b"]));
     world.apply(2, on(job("b"), &["c", "d"]));
@@ -144,7 +144,7 @@ fn a_circle_is_refused_also_when_two_clients_make_it() {
 }
 
 #[test]
-fn who_waits_is_found_by_name_and_after_a_restart() {
+fn dependents_are_indexed_by_name_and_after_a_restart() {
     let mut world = World::new();
     let (a, _) = world.apply(1, on(job("a"), &["b"]));
     world.apply(2, job("b"));
@@ -158,7 +158,7 @@ fn who_waits_is_found_by_name_and_after_a_restart() {
 }
 
 #[test]
-fn what_waited_in_vain_is_told_so_no_more_once_the_name_is_applied_again() {
+fn applying_a_dependency_again_resets_blocked_dependents() {
     let mut world = World::new();
     let (a, _) = world.apply(1, on(job("a"), &["b"]));
     let (b, _) = world.apply(2, on(job("b"), &["c"]));
@@ -181,7 +181,7 @@ fn what_waited_in_vain_is_told_so_no_more_once_the_name_is_applied_again() {
 }
 
 #[test]
-fn what_has_begun_is_released_for_good() {
+fn a_started_deployment_is_released_permanently() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, on(job("a"), &["b"]));
@@ -191,7 +191,7 @@ fn what_has_begun_is_released_for_good() {
 }
 
 #[test]
-fn instances_beyond_the_scale_are_passed_over() {
+fn instances_beyond_the_scale_are_ignored() {
     let mut world = World::new();
     let node = world.node(1);
     let autoscale = Some(Autoscale { min: 1, max: 3, target_cpu: 50 });

@@ -41,7 +41,7 @@ fn object_summary(object: &AuditObject) -> (&str, &str, &str) {
 }
 
 #[test]
-fn a_change_brings_its_line_one_for_each_namespace() {
+fn a_change_has_one_audit_entry_per_namespace() {
     let mut world = World::new();
     world.apply(1, worker("web", 1));
     let mut elsewhere = job("migrate");
@@ -63,7 +63,7 @@ fn a_change_brings_its_line_one_for_each_namespace() {
 }
 
 #[test]
-fn a_refused_command_leaves_a_line_and_nothing_else() {
+fn a_rejected_command_adds_only_an_audit_entry() {
     let mut world = World::new();
     let id = SecretId(Uuid::from_u128(5));
     let refused = world.run(by_alice("secret.delete", Command::DeleteSecret { id, force: false }));
@@ -75,7 +75,7 @@ fn a_refused_command_leaves_a_line_and_nothing_else() {
 }
 
 #[test]
-fn the_same_request_again_leaves_no_second_line() {
+fn a_repeated_request_adds_no_second_entry() {
     let mut world = World::new();
     let request = RequestId(Uuid::from_u128(77));
     let command = by_alice("namespace.create", Command::CreateNamespace { name: name("shop") });
@@ -85,7 +85,7 @@ fn the_same_request_again_leaves_no_second_line() {
 }
 
 #[test]
-fn what_is_deleted_is_named() {
+fn deleted_objects_are_named() {
     let mut world = World::new();
     world.apply(1, worker("web", 1));
     world.run(by_alice("deployment.delete", Command::DeleteDeployments { ids: vec![deployment_id(1)] }));
@@ -118,7 +118,7 @@ fn alone(count: usize) -> Command {
 }
 
 #[test]
-fn the_oldest_lines_go_first_by_number_and_by_age() {
+fn the_oldest_entries_are_removed_by_count_and_age() {
     let mut world = World::new();
     world.run(alone(limits::AUDIT_LINES));
     let first = lines(&world.state)[0].clone();

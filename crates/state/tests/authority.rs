@@ -47,7 +47,7 @@ fn world() -> (World, NodeId) {
 }
 
 #[test]
-fn both_authorities_are_trusted_until_every_host_has_done_its_part() {
+fn both_authorities_are_trusted_until_every_host_confirms() {
     let (mut world, node) = world();
     assert_eq!(world.state.authorities(), ["ca"]);
     assert_eq!(rotate(&mut world), Reply::Done);
@@ -71,7 +71,7 @@ fn both_authorities_are_trusted_until_every_host_has_done_its_part() {
 }
 
 #[test]
-fn who_is_removed_is_not_waited_for_and_who_comes_is() {
+fn a_rotation_waits_for_new_hosts_and_not_for_removed_ones() {
     let (mut world, node) = world();
     rotate(&mut world);
     confirm(&mut world, CaPhase::Trust, &[1], &[]);
@@ -86,7 +86,7 @@ fn who_is_removed_is_not_waited_for_and_who_comes_is() {
 }
 
 #[test]
-fn force_ends_the_phase_it_is_said_of() {
+fn force_ends_only_the_specified_phase() {
     let (mut world, _) = world();
     rotate(&mut world);
     assert_eq!(step(&mut world, CaPhase::Trust, true), Reply::Done);
@@ -97,7 +97,7 @@ fn force_ends_the_phase_it_is_said_of() {
 }
 
 #[test]
-fn a_rotation_comes_back_from_its_rows() {
+fn a_rotation_is_restored_from_its_rows() {
     let (mut world, node) = world();
     rotate(&mut world);
     confirm(&mut world, CaPhase::Trust, &[2], &[node]);

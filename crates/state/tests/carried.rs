@@ -83,7 +83,7 @@ fn place(world: &mut World, instance: u128, deployment: DeploymentId, node: Node
 }
 
 #[test]
-fn a_volume_that_is_named_is_made_once_and_bound_with_the_first_instance() {
+fn a_named_volume_is_created_once_and_bound_with_the_first_instance() {
     let mut world = World::new();
     let (n1, n2) = (world.node(1), world.node(2));
     let (db, _) = apply(&mut world, 1, mounting("db", &["data"]));
@@ -100,7 +100,7 @@ fn a_volume_that_is_named_is_made_once_and_bound_with_the_first_instance() {
 }
 
 #[test]
-fn volumes_on_two_nodes_keep_a_deployment_from_both() {
+fn volumes_on_two_nodes_prevent_placement() {
     let mut world = World::new();
     let nodes = [world.node(1), world.node(2)];
     for (n, node) in nodes.into_iter().enumerate() {
@@ -137,7 +137,7 @@ fn hosts_store_a_new_volume_under_its_id_when_its_agent_can() {
 }
 
 #[test]
-fn a_file_server_ties_nothing_and_is_never_made_by_a_deployment() {
+fn an_nfs_volume_is_unbound_and_never_created_implicitly() {
     let mut world = World::new();
     let (n1, n2) = (world.node(1), world.node(2));
     let spec = |label| DeploymentSpec { volumes: vec![mount("share", VolumeDriver::Nfs)], ..worker(label, 1) };
@@ -151,7 +151,7 @@ fn a_file_server_ties_nothing_and_is_never_made_by_a_deployment() {
 }
 
 #[test]
-fn what_is_mounted_is_not_deleted_without_force() {
+fn deleting_a_mounted_volume_requires_force() {
     let mut world = World::new();
     let node = world.node(1);
     let (db, _) = apply(&mut world, 1, mounting("db", &["data"]));
@@ -179,7 +179,7 @@ fn what_is_mounted_is_not_deleted_without_force() {
 }
 
 #[test]
-fn a_volume_is_made_once_and_on_a_node_that_is_there() {
+fn a_volume_is_created_once_and_on_an_existing_node() {
     let mut world = World::new();
     let node = world.node(1);
     let mine = CreateVolume { node: Some(node), ..create(1, "mine") };
@@ -209,7 +209,7 @@ fn a_namespace_with_a_volume_is_not_empty() {
 }
 
 #[test]
-fn rows_are_enough_to_know_every_volume_by_name() {
+fn the_volume_name_index_is_restored_from_rows() {
     let mut world = World::new();
     let node = world.node(1);
     let (db, _) = apply(&mut world, 1, mounting("db", &["data"]));

@@ -23,7 +23,7 @@ fn a_claim_needs_the_right_node_and_the_current_epoch() {
 }
 
 #[test]
-fn nobody_claims_what_is_to_be_stopped() {
+fn a_stopping_instance_cannot_be_claimed() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, job("j"));
@@ -60,7 +60,7 @@ fn a_job_that_certainly_never_started_may_be_bound_again() {
 }
 
 #[test]
-fn a_lost_job_is_corrected_when_the_truth_arrives() {
+fn a_late_report_corrects_a_lost_job() {
     let mut world = World::new();
     let (a, b) = (world.node(1), world.node(2));
     let (id, _) = world.apply(1, job("j"));
@@ -97,7 +97,7 @@ fn a_report_of_another_node_or_without_a_claim_is_dropped() {
 }
 
 #[test]
-fn what_may_have_run_is_not_removed_before_it_says_how_it_ended() {
+fn a_claimed_instance_is_not_removed_before_its_exit_is_reported() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, job("j"));
@@ -115,7 +115,7 @@ fn what_may_have_run_is_not_removed_before_it_says_how_it_ended() {
 }
 
 #[test]
-fn what_nobody_claimed_may_be_removed_without_a_word() {
+fn an_unclaimed_instance_is_removed_without_a_report() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, job("j"));
@@ -126,7 +126,7 @@ fn what_nobody_claimed_may_be_removed_without_a_word() {
 }
 
 #[test]
-fn a_guess_about_a_lost_instance_does_not_keep_its_end_from_being_told() {
+fn a_lost_instance_can_still_report_its_exit() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, job("j"));
@@ -163,7 +163,7 @@ fn a_worker_slot_has_one_live_instance_and_counts_restarts() {
 }
 
 #[test]
-fn placement_is_checked_again_against_what_is_free() {
+fn placement_is_checked_again_against_free_capacity() {
     let mut world = World::new();
     let node = world.node(1);
     let mut spec = worker("w", 3);
@@ -197,7 +197,7 @@ fn a_lost_node_comes_back_by_registering_only() {
 }
 
 #[test]
-fn what_an_earlier_run_of_an_agent_said_is_not_taken_when_it_comes_late() {
+fn reports_of_an_older_epoch_are_rejected() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, worker("w", 1));
@@ -218,7 +218,7 @@ fn what_an_earlier_run_of_an_agent_said_is_not_taken_when_it_comes_late() {
 }
 
 #[test]
-fn a_silence_does_not_begin_before_the_node_was_in_contact() {
+fn unreachability_does_not_start_before_the_last_contact() {
     let mut world = World::new();
     let node = world.node(1);
     let change = |status, silent_since| NodeChange { node, epoch: Epoch(1), status, held: false, silent_since };
@@ -262,7 +262,7 @@ fn only_a_node_out_of_contact_is_declared_lost() {
 }
 
 #[test]
-fn a_deployment_goes_when_its_last_instance_has_gone() {
+fn a_deployment_is_removed_after_its_last_instance() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, worker("w", 1));

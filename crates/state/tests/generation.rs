@@ -32,7 +32,7 @@ fn enrol(world: &mut World) -> MemberId {
 }
 
 #[test]
-fn a_survivor_keeps_its_id_and_the_others_are_out() {
+fn the_surviving_member_keeps_its_id_and_others_are_removed() {
     let mut world = World::new();
     assert_eq!(enrol(&mut world), MemberId(2));
     assert_eq!(begin(&mut world, second(), 1), Reply::Done);
@@ -45,7 +45,7 @@ fn a_survivor_keeps_its_id_and_the_others_are_out() {
 }
 
 #[test]
-fn a_new_host_has_an_id_nobody_had() {
+fn a_new_host_gets_an_unused_id() {
     let mut world = World::new();
     assert!(matches!(begin(&mut world, second(), 2), Reply::Refused(refusal) if refusal.code == RefusalCode::Invalid));
     let id = world.state.next_incarnation_member();
@@ -55,7 +55,7 @@ fn a_new_host_has_an_id_nobody_had() {
 }
 
 #[test]
-fn a_generation_is_not_begun_twice() {
+fn an_incarnation_starts_only_once() {
     let mut world = World::new();
     begin(&mut world, second(), 1);
     for again in [second(), ClusterIncarnation::FIRST.after(8), ClusterIncarnation::FIRST] {
@@ -65,7 +65,7 @@ fn a_generation_is_not_begun_twice() {
 }
 
 #[test]
-fn what_is_said_to_agents_is_newer_than_anything_they_heard() {
+fn assignments_are_newer_than_those_of_earlier_incarnations() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, worker("w", 1));
@@ -80,7 +80,7 @@ fn what_is_said_to_agents_is_newer_than_anything_they_heard() {
 }
 
 #[test]
-fn a_job_that_may_have_been_begun_is_not_begun_again_and_the_truth_is_taken() {
+fn a_possibly_started_job_is_not_restarted_and_its_report_is_accepted() {
     let mut world = World::new();
     let node = world.node(1);
     let (id, _) = world.apply(1, job("j"));

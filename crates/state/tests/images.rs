@@ -53,14 +53,14 @@ fn the_first_digest_that_a_waiting_instance_reports_stays() {
 }
 
 #[test]
-fn the_id_of_an_image_that_was_built_on_its_host_is_none_for_other_hosts() {
+fn the_id_of_a_locally_built_image_is_not_shared() {
     let (mut world, [one, _]) = world(ring_state::SUPPORTED_VERSION);
     reports(&mut world, one, 1, InstanceState::Running, "sha256:id");
     assert_eq!(recorded(&world), None);
 }
 
 #[test]
-fn below_level_4_the_latest_digest_is_recorded_and_binds_nobody() {
+fn below_version_4_the_latest_digest_is_recorded_but_not_enforced() {
     let (mut world, [one, two]) = world(ClusterVersion(3));
     reports(&mut world, one, 1, InstanceState::Running, "sha256:a");
     reports(&mut world, two, 2, InstanceState::Running, "sha256:b");

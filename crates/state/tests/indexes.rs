@@ -96,7 +96,7 @@ fn check(state: &State) -> Result<(), TestCaseError> {
 
 proptest! {
     #[test]
-    fn an_index_finds_what_a_search_finds(steps in steps()) {
+    fn indexes_match_a_full_scan(steps in steps()) {
         let mut world = World::new();
         for n in 0..NAMES.len() {
             let (username, password_hash) = (name(&format!("user-{n}")), "hash".to_owned());

@@ -60,7 +60,7 @@ fn values_to_rekey(world: &World) -> Vec<SealedValue> {
 }
 
 #[test]
-fn a_rotation_is_over_when_nothing_is_sealed_with_another_key() {
+fn a_rotation_completes_when_all_values_use_the_new_key() {
     let mut world = World::new();
     assert_eq!(put(&mut world, SECRET, 0), Reply::Done);
     assert!(values_to_rekey(&world).is_empty(), "without a data key, the secret key encrypts the values");
@@ -79,7 +79,7 @@ fn a_rotation_is_over_when_nothing_is_sealed_with_another_key() {
 }
 
 #[test]
-fn the_old_key_goes_and_what_is_sealed_with_it_is_refused() {
+fn the_old_key_is_removed_and_its_values_are_rejected() {
     let mut world = World::new();
     rotate(&mut world, 1);
     settle(&mut world, 1);
@@ -120,7 +120,7 @@ fn a_value_that_was_changed_meanwhile_is_not_overwritten() {
 }
 
 #[test]
-fn registry_passwords_are_sealed_anew_on_both_records() {
+fn registry_passwords_are_rekeyed_on_both_records() {
     let mut world = World::new();
     rotate(&mut world, 1);
     settle(&mut world, 1);
@@ -152,7 +152,7 @@ const fn hook(n: u128) -> WebhookId {
 }
 
 #[test]
-fn what_signs_deliveries_is_sealed_anew_whatever_is_delivered_meanwhile() {
+fn webhook_secrets_are_rekeyed_during_deliveries() {
     let mut world = World::new();
     assert_eq!(webhook(&mut world, 1, 0), Reply::Done);
     rotate(&mut world, 1);
@@ -180,7 +180,7 @@ fn what_signs_deliveries_is_sealed_anew_whatever_is_delivered_meanwhile() {
 }
 
 #[test]
-fn two_rotations_at_once_are_one_and_many_are_too_many() {
+fn conflicting_and_excess_rotations_are_rejected() {
     let mut world = World::new();
     assert_eq!(rotate(&mut world, 1), Reply::Done);
     assert_eq!(code(&rotate(&mut world, 1)), Some(RefusalCode::Conflict));
@@ -194,7 +194,7 @@ fn two_rotations_at_once_are_one_and_many_are_too_many() {
 }
 
 #[test]
-fn keys_come_back_from_their_rows() {
+fn keys_are_restored_from_their_rows() {
     let mut world = World::new();
     rotate(&mut world, 1);
     put(&mut world, SECRET, 1);

@@ -40,7 +40,7 @@ fn a_drain_until_return_ends_with_the_next_run_of_the_agent_and_no_sooner() {
 }
 
 #[test]
-fn what_an_operator_wants_outlasts_the_agent() {
+fn an_operator_drain_survives_an_agent_restart() {
     let mut world = World::new();
     let node = world.node(1);
     world.run(drain(node, false));
@@ -91,7 +91,7 @@ fn version_3_command() -> Command {
 }
 
 #[test]
-fn a_level_only_rises_and_says_what_is_too_early() {
+fn the_cluster_version_only_rises_and_rejects_newer_features() {
     let mut state = State::default();
     let raise = |state: &mut State, index, level| {
         let command = Command::RaiseLevel { level: ClusterVersion(level) };

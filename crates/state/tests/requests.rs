@@ -98,7 +98,7 @@ fn refusal(reply: Reply) -> String {
 }
 
 #[test]
-fn a_join_token_admits_what_it_says_and_no_more() {
+fn a_join_token_enforces_its_limits() {
     let mut world = World::new();
     assert!(refusal(enrol(&mut world, 1)).contains("not known"));
     world.run(Command::CreateJoinToken(token(JoinRole::Agent, 2)));
@@ -243,7 +243,7 @@ proptest! {
     /// The changed rows of each entry turn the previous state into the next one. Rows alone are enough to rebuild the state with
     /// its indexes.
     #[test]
-    fn rows_tell_the_whole_story(steps in prop::collection::vec(step(), 1..60)) {
+    fn rows_restore_the_complete_state(steps in prop::collection::vec(step(), 1..60)) {
         let mut world = World::new();
         for n in 1..=3 {
             world.node(n);

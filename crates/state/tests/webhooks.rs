@@ -80,7 +80,7 @@ fn status(world: &mut World, n: u128, status: DeploymentStatus) {
 }
 
 #[test]
-fn every_change_of_a_status_is_told_from_the_beginning_to_the_end() {
+fn every_status_change_emits_an_event() {
     let mut world = World::new();
     hook(&mut world, 1, &["*"]);
     world.apply(1, worker("web", 1));
@@ -106,7 +106,7 @@ fn every_change_of_a_status_is_told_from_the_beginning_to_the_end() {
 }
 
 #[test]
-fn scales_checks_nodes_and_leaders_are_told() {
+fn scales_checks_nodes_and_leaders_emit_events() {
     let mut world = World::new();
     hook(&mut world, 1, &["deployment.scaled", "deployment.health_check_failed", "node.*", "cluster.*"]);
     let node = world.node(1);
@@ -163,7 +163,7 @@ fn checked(replicas: u32, image: &str) -> ring_types::DeploymentSpec {
 }
 
 #[test]
-fn a_rolling_update_is_told_from_its_start_to_its_end() {
+fn a_rolling_update_emits_events_from_start_to_end() {
     let mut world = World::new();
     hook(&mut world, 1, &["deployment.rolling_update"]);
     world.apply(1, checked(1, "a"));
@@ -197,7 +197,7 @@ fn a_rolling_update_is_told_from_its_start_to_its_end() {
 }
 
 #[test]
-fn a_webhook_is_told_what_it_asks_for_and_nothing_is_numbered_without_one() {
+fn only_subscribed_events_are_delivered_and_numbered() {
     let mut world = World::new();
     world.apply(1, worker("web", 1));
     status(&mut world, 1, DeploymentStatus::Failed);
@@ -219,7 +219,7 @@ fn a_webhook_is_told_what_it_asks_for_and_nothing_is_numbered_without_one() {
 }
 
 #[test]
-fn deliveries_end_taken_or_dead_and_dead_ones_begin_anew() {
+fn deliveries_succeed_or_become_dead_letters_that_can_be_redelivered() {
     let mut world = World::new();
     hook(&mut world, 1, &["*"]);
     world.apply(1, worker("web", 1));
@@ -253,7 +253,7 @@ fn deliveries_end_taken_or_dead_and_dead_ones_begin_anew() {
 }
 
 #[test]
-fn too_much_goes_the_oldest_first_and_is_counted() {
+fn overflow_drops_and_counts_the_oldest_deliveries() {
     let mut world = World::new();
     hook(&mut world, 1, &["deployment.scaled"]);
     world.apply(1, worker("web", 1));
@@ -279,7 +279,7 @@ fn too_much_goes_the_oldest_first_and_is_counted() {
 }
 
 #[test]
-fn there_are_not_more_webhooks_than_are_allowed() {
+fn the_number_of_webhooks_is_limited() {
     let mut world = World::new();
     for n in 0..limits::WEBHOOKS {
         hook(&mut world, n as u128 + 1, &["*"]);
@@ -353,7 +353,7 @@ proptest! {
 
 /// The end of an instance causes no event. The resulting status does.
 #[test]
-fn what_instances_do_is_told_through_their_deployment() {
+fn instance_changes_emit_deployment_events() {
     let mut world = World::new();
     hook(&mut world, 1, &["*"]);
     let node = world.node(1);

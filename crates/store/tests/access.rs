@@ -59,7 +59,7 @@ async fn known(cluster: &Cluster, n: u128) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_member_knows_a_token_whose_revocation_is_acknowledged() {
+async fn an_acknowledged_revocation_applies_on_every_member() {
     let cluster = Cluster::of(3).await;
     for n in 1..=60 {
         known(&cluster, n).await;
@@ -82,7 +82,7 @@ async fn revoked_without(cluster: &Cluster, n: u128) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_does_not_answer_holds_no_revocation_up() {
+async fn an_unresponsive_member_does_not_block_a_revocation() {
     let mut cluster = Cluster::of(3).await;
     known(&cluster, 1).await;
     known(&cluster, 2).await;

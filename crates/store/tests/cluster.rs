@@ -28,7 +28,7 @@ async fn one_member_keeps_its_state_over_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_written_anywhere_is_everywhere() {
+async fn writes_through_any_member_are_replicated() {
     let cluster = Cluster::of(3).await;
     for (n, member) in cluster.members.iter().enumerate() {
         let name = format!("from-{n}");
@@ -92,7 +92,7 @@ async fn a_leader_whose_process_has_ended_is_replaced_before_the_election_timeou
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_quorum_the_missing_are_named() {
+async fn a_quorum_error_lists_missing_members() {
     let cluster = Cluster::with(3, |config| config.retry_timeout = std::time::Duration::from_secs(4)).await;
     let leader = cluster.leader_seen_by(0).await;
     for (n, member) in cluster.members.iter().enumerate() {
@@ -149,7 +149,7 @@ async fn a_new_member_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_lead_is_handed_over() {
+async fn leadership_is_transferred() {
     let cluster = Cluster::of(3).await;
     cluster.members[2].store.transfer_leader(MemberId(2)).await.unwrap();
     cluster.members[1].leads().await;
@@ -198,7 +198,7 @@ async fn a_change_that_would_lose_the_quorum_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_in_use_or_of_another_is_refused() {
+async fn a_locked_or_foreign_directory_is_rejected() {
     let cluster = Cluster::of(1).await;
     let member = &cluster.members[0];
     let locked = Store::open(member.config.clone(), std::sync::Arc::new(common::Plain)).await.err();
@@ -214,7 +214,7 @@ async fn a_directory_in_use_or_of_another_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_at_once_all_get_their_own_answer() {
+async fn concurrent_requests_get_their_own_replies() {
     let cluster = Cluster::of(3).await;
     let proposals = (0..300_u128).map(|n| {
         let store = cluster.members[(n % 3) as usize].store.clone();
@@ -252,7 +252,7 @@ async fn a_command_may_be_large_but_not_too_large() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_lost_leader_was_handed_is_done_once() {
+async fn commands_forwarded_to_a_lost_leader_are_applied_once() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader_seen_by(1).await;
     let follower = cluster.members.iter().position(|m| m.id != cluster.members[leader].id).unwrap();

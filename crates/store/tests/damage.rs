@@ -50,7 +50,7 @@ fn count(state: &State) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_torn_end_is_taken() {
+async fn a_torn_log_tail_is_accepted() {
     let root = tempfile::tempdir().unwrap();
     let config = written(root.path().join("data")).await;
     for (n, torn) in [1_u64, 7, 100, 5000].into_iter().enumerate() {
@@ -71,7 +71,7 @@ async fn a_torn_end_is_taken() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_end_that_was_on_disk_and_is_gone_is_refused() {
+async fn a_missing_synced_log_tail_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     let config = written(root.path().join("data")).await;
     for (n, gone) in [1_u64, 100, 5000].into_iter().enumerate() {
@@ -89,7 +89,7 @@ async fn an_end_that_was_on_disk_and_is_gone_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_database_that_is_gone_is_not_made_anew() {
+async fn a_missing_database_is_not_recreated() {
     let root = tempfile::tempdir().unwrap();
     let config = written(root.path().join("data")).await;
     for (n, file) in ["db/CURRENT", "db"].into_iter().enumerate() {
@@ -150,7 +150,7 @@ async fn a_changed_byte_in_a_table_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_snapshot_is_made_again() {
+async fn a_damaged_snapshot_is_recreated() {
     let root = tempfile::tempdir().unwrap();
     let member = Member::start(1, root.path().join("data"), compaction(50, 5)).await;
     let mut n = 0;

@@ -29,7 +29,7 @@ fn addressed<T>(message: T, cluster: ClusterId, from: u64, to: u64) -> Request<T
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_call_for_another_is_refused() {
+async fn a_call_for_another_recipient_is_rejected() {
     let cluster = Cluster::of(1).await;
     let mut client = RaftServiceClient::connect(format!("http://{}", cluster.members[0].address)).await.unwrap();
     assert_eq!(client.ping(ping(CLUSTER, 2, 1)).await.unwrap().into_inner().member, 1);
@@ -42,7 +42,7 @@ async fn a_call_for_another_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_caller_is_who_its_certificate_says() {
+async fn a_caller_is_identified_by_its_certificate() {
     let cluster = Cluster::of(1).await;
     let endpoint = cluster.members[0].store.raft_endpoint();
     for (certificate, allowed) in [(2, true), (3, false)] {

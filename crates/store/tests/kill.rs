@@ -105,7 +105,7 @@ fn count(state: &ring_state::State) -> usize {
 }
 
 #[test]
-fn killed_at_any_step_it_keeps_what_it_acknowledged() {
+fn acknowledged_writes_survive_a_kill_at_any_step() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     if let (Ok(dir), Ok(step), Ok(from)) = (std::env::var(DIR), std::env::var(STEP), std::env::var(FROM)) {
         abort_at(&step);
@@ -122,7 +122,7 @@ fn killed_at_any_step_it_keeps_what_it_acknowledged() {
     });
     let (mut next, mut acked) = (0, Vec::<usize>::new());
     for step in steps() {
-        let mut process = child("killed_at_any_step_it_keeps_what_it_acknowledged", &dir, &step, next);
+        let mut process = child("acknowledged_writes_survive_a_kill_at_any_step", &dir, &step, next);
         acked.extend(said(&mut process, "acked").iter().map(|n| n.parse::<usize>().unwrap()));
         let status = process.wait().unwrap();
         assert_eq!(status.signal(), Some(ABORTED), "{step}: {status}");
@@ -162,7 +162,7 @@ async fn receive_until_killed(dir: PathBuf) {
 }
 
 #[test]
-fn killed_while_it_installs_a_snapshot_it_has_all_or_nothing() {
+fn snapshot_installation_is_atomic_across_a_kill() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     if let (Ok(dir), Ok(step)) = (std::env::var(DIR), std::env::var(STEP)) {
         abort_at(&step);
@@ -185,7 +185,7 @@ async fn install_and_kill(step: &str) {
         assert!(n < 10_000, "there is no snapshot");
     }
     let dir = root.path().join("2");
-    let mut process = child("killed_while_it_installs_a_snapshot_it_has_all_or_nothing", &dir, step, 0);
+    let mut process = child("snapshot_installation_is_atomic_across_a_kill", &dir, step, 0);
     let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
     let address = lines.find_map(|line| line.unwrap().strip_prefix("address ").map(str::to_owned)).unwrap();
     leader.store.add_learner(ring_types::MemberId(2), "c2", &address).await.unwrap();

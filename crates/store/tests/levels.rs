@@ -12,7 +12,7 @@ use ring_store::{Store, StoreError};
 use ring_types::{ClusterVersion, MemberId, RequestId};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_level_of_a_later_release_ends_the_store_and_says_so() {
+async fn an_unsupported_cluster_version_stops_the_store_with_an_error() {
     let root = tempfile::tempdir().unwrap();
     let member = Member::start(1, root.path().join("data"), |_| {}).await;
     member.store.propose(request(1), namespace("before")).await.unwrap();

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stays_in_the_background_is_not_waited_for() {
+    fn background_processes_are_not_awaited() {
         let outcome = run_within(command("sh", ["-c", "sleep 5 & echo done"]), Duration::from_secs(4)).unwrap();
         assert_eq!(outcome.ok().unwrap(), "done");
     }

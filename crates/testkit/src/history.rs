@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_indexes_explain_is_accepted() {
+    fn histories_consistent_with_the_indexes_are_accepted() {
         let events = [
             read(0, 1, 4, 0, 0),
             write(2, 3, 1, 5),
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_they_do_not_explain_is_rejected() {
+    fn histories_inconsistent_with_the_indexes_are_rejected() {
         let base = || vec![write(2, 3, 1, 5), write(4, 5, 2, 8), write(4, 0, 3, 0)];
         let wrong = [
             ("a lost write", read(6, 7, 9, 1, 5)),

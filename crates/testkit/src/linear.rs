@@ -80,7 +80,7 @@ mod tests {
 
     /// Each operation has the times of its request and its response. A response at 0 means an unknown result.
     #[test]
-    fn what_one_order_explains_is_accepted() {
+    fn linearizable_histories_are_accepted() {
         let good: [&[(u64, u64, RegisterOperation)]; 6] = [
             &[(0, 1, Write(1)), (2, 3, Read(1))],
             // The writes overlap, so both orders are possible, and each read matches one of them.
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_order_explains_is_rejected() {
+    fn non_linearizable_histories_are_rejected() {
         type Said = (&'static str, &'static [(u64, u64, RegisterOperation)]);
         let bad: [Said; 6] = [
             ("a stale read", &[(0, 1, Write(1)), (2, 3, Write(2)), (4, 5, Read(1))]),
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_history_is_judged() {
+    fn a_long_history_is_checked() {
         let mut long: Vec<_> = (0..200_u64).map(|n| (n * 10, n * 10 + 25, Write(n))).collect();
         long.extend((2..200_u64).map(|n| (n * 10 + 6, n * 10 + 9, Read(n))));
         assert!(is_linearizable(&history(&long)));

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_port_is_given_twice_and_each_refuses() {
+    fn ports_are_unique_and_refuse_connections() {
         let ports: BTreeSet<_> = (0..30).map(|_| free(10).unwrap()).chain([vec![free_one().unwrap()]]).flatten().collect();
         assert_eq!(ports.len(), 301, "more than one block");
         assert!(ports.iter().all(|&port| (FIRST..32_768).contains(&port)));
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_is_held_by_one() {
+    fn a_port_block_has_one_owner() {
         let (_first, a) = reserve_block().unwrap();
         let (_second, b) = reserve_block().unwrap();
         assert_ne!(a, b);

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn generations_are_numbered_and_read_back() {
+    fn incarnations_are_numbered_and_round_trip() {
         let second = ClusterIncarnation::FIRST.after(0xa1b);
         assert_eq!((ClusterIncarnation::FIRST.number(), second.number(), second.after(7).number()), (1, 2, 3));
         assert!(ClusterIncarnation::FIRST < second && second < second.after(0));

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn no_name_comes_before_the_least() {
+    fn no_name_sorts_before_the_minimum() {
         assert_eq!(Name::new("0"), Ok(Name::least()));
         for other in ["00", "0-", "0.a", "1", "A", "a"] {
             assert!(Name::least() < Name::new(other).unwrap(), "{other}");

@@ -332,12 +332,12 @@ mod tests {
     }
 
     #[test]
-    fn the_least_specification_is_valid() {
+    fn the_minimal_specification_is_valid() {
         assert_eq!(validate(&spec()), []);
     }
 
     #[test]
-    fn every_mistake_is_named_at_once() {
+    fn all_violations_are_reported_together() {
         let mut spec = spec();
         spec.image = String::new();
         spec.replicas = 3;
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_jobs_have_is_bounded() {
+    fn job_settings_are_bounded() {
         let mut job = DeploymentSpec { kind: Kind::Job, timeout: Some(Span::ZERO), retries: 101, ..spec() };
         assert_eq!(codes(&job), ["deployment.timeout.zero", "deployment.retries.too_many"]);
         (job.timeout, job.retries) = (Some(Span(1)), 100);
@@ -368,14 +368,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_waits_for_itself_or_twice_for_the_same() {
+    fn self_and_duplicate_dependencies_are_rejected() {
         let on = |name: &str| Dependency { deployment: name.to_owned(), condition: DependencyCondition::Completed };
         let spec = DeploymentSpec { depends_on: vec![on("web"), on("db"), on("db")], ..spec() };
         assert_eq!(codes(&spec), ["deployment.depends_on.cycle", "deployment.depends_on.duplicate"]);
     }
 
     #[test]
-    fn what_scales_is_judged_by_the_most_it_can_have() {
+    fn autoscaled_workers_are_validated_at_their_maximum() {
         let mut spec = DeploymentSpec { autoscale: Some(Autoscale { min: 2, max: 4, target_cpu: 50 }), ..spec() };
         assert_eq!((spec.wanted(), spec.most()), (2, 4), "the initial number must be within the bounds");
         spec.network = NetworkMode::Host;

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_single_and_in_order() {
+    fn rule_names_are_unique_and_sorted() {
         let words: Vec<_> = Rule::ALL.iter().map(|rule| rule.as_str()).collect();
         assert!(words.is_sorted_by(|a, b| a < b), "{words:?}");
         assert!(words.iter().all(|word| word.chars().all(|c| c.is_ascii_lowercase() || c == '_')), "{words:?}");

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_takes_what_it_says() {
+    fn a_filter_matches_its_events() {
         let takes = |filter: &str, kind| filter.parse::<EventFilter>().unwrap().takes(kind);
         for kind in HookKind::offered() {
             assert!(takes("*", kind) && takes(kind.as_str(), kind), "{kind}");

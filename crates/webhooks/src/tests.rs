@@ -185,7 +185,7 @@ async fn a_delivery_is_signed_named_and_the_same_again() {
 }
 
 #[tokio::test]
-async fn what_is_not_2xx_in_time_has_failed_and_its_answer_is_kept_by_nobody() {
+async fn errors_and_timeouts_fail_and_the_response_body_is_not_stored() {
     let mut receiver = Receiver::new().await;
     let sender = Sender::new(true, fake_resolver(&[&["127.0.0.1"]]));
     let base = format!("http://{}", receiver.address);
@@ -205,7 +205,7 @@ async fn what_is_not_2xx_in_time_has_failed_and_its_answer_is_kept_by_nobody() {
 }
 
 #[tokio::test]
-async fn a_name_that_stands_for_a_forbidden_address_is_never_dialled() {
+async fn a_name_that_resolves_to_a_blocked_address_is_never_dialled() {
     let mut receiver = Receiver::new().await;
     let url = format!("http://rebinds.test:{}/taken", receiver.address.port());
     for forbidden in ["127.0.0.1", "::1", "0.0.0.0", "::", "::ffff:127.0.0.1", "169.254.169.254", "fe80::1", "64:ff9b::7f00:1"] {
@@ -218,7 +218,7 @@ async fn a_name_that_stands_for_a_forbidden_address_is_never_dialled() {
 }
 
 #[tokio::test]
-async fn a_name_is_judged_at_each_connection_and_only_good_addresses_are_dialled() {
+async fn a_name_is_checked_at_each_connection_and_only_allowed_addresses_are_dialled() {
     let mut receiver = Receiver::new().await;
     let url = format!("http://rebinds.test:{}/taken", receiver.address.port());
     // The name first resolves to an allowed address, then to a blocked one.
@@ -231,7 +231,7 @@ async fn a_name_is_judged_at_each_connection_and_only_good_addresses_are_dialled
 
 /// The URL can be older than the current settings, or come from a control node with other settings.
 #[tokio::test]
-async fn an_address_is_judged_again_when_it_is_used() {
+async fn an_address_is_checked_again_before_use() {
     let mut receiver = Receiver::new().await;
     let port = receiver.address.port();
     let sender = Sender::new(false, fake_resolver(&[&["127.0.0.1"]]));

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_plain_http_address_is_refused() {
+    fn invalid_http_urls_are_rejected() {
         for (text, why) in [
             ("ftp://example.com/", "is not http or https"),
             ("file:///etc/passwd", "is not http or https"),
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn receivers_are_taken() {
+    fn valid_receiver_urls_are_accepted() {
         for text in ["https://example.com/hook?x=1", "http://10.0.0.7:8080/", "https://[fd00::7]/", "http://receiver.internal/a"]
         {
             assert_eq!(check_url(text, false).map(|url| url.to_string()).as_deref(), Ok(text));

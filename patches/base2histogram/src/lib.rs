@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_small() {
+    fn the_histogram_is_small() {
         assert!(size_of::<Histogram>() <= 1024);
     }
 }

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_last_are_kept_and_they_come_in_order() {
+    fn the_history_retains_the_newest_results_in_order() {
         let history = History::default();
         for n in 0..MAX_RESULTS as u32 + 5 {
             let at = Timestamp(n.into());

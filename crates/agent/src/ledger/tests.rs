@@ -18,7 +18,7 @@ fn instance(n: u128) -> InstanceId {
 }
 
 #[tokio::test]
-async fn what_was_written_is_there_after_reopening() {
+async fn records_survive_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let (ledger, found) = Ledger::open(dir.path(), NODE).unwrap();
     assert!(found.is_empty());
@@ -99,7 +99,7 @@ fn the_file_does_not_grow_with_history() {
 }
 
 #[test]
-fn a_rewrite_that_was_not_finished_is_passed_over() {
+fn an_unfinished_rewrite_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let mut file = LedgerFile::open(dir.path(), NODE).unwrap();
     file.append(vec![(instance(1), Some(record(Phase::Started)))], true).unwrap();
@@ -121,7 +121,7 @@ fn a_second_agent_and_another_node_are_refused() {
 }
 
 #[test]
-fn after_a_failed_write_the_file_is_written_anew() {
+fn the_file_is_rewritten_after_a_failed_write() {
     let dir = tempfile::tempdir().unwrap();
     let mut file = LedgerFile::open(dir.path(), NODE).unwrap();
     file.append(vec![(instance(1), Some(record(Phase::Claiming)))], true).unwrap();

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_learnt_is_known_in_the_next_run() {
+    fn discovered_addresses_survive_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         Addresses::load(dir.path(), &texts(&["a:1"])).learn(&texts(&["z:1"]));
         let mut addresses = Addresses::load(dir.path(), &texts(&["a:1"]));

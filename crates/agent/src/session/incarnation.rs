@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_agent_follows_a_later_generation_and_never_goes_back() {
+    fn an_agent_never_returns_to_an_older_incarnation() {
         let dir = tempfile::tempdir().unwrap();
         let second = ClusterIncarnation::FIRST.after(7);
         let mut followed = KnownIncarnation::load(dir.path());

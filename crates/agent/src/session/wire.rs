@@ -129,14 +129,14 @@ mod tests {
     }
 
     #[test]
-    fn an_assignment_is_read_as_it_was_meant() {
+    fn an_assignment_is_decoded_correctly() {
         let read = read_assignments(complete(vec![message()])).unwrap();
         assert_eq!(read.assignments, [sample(InstanceState::Running, Goal::Run)]);
         assert!(read.complete);
     }
 
     #[test]
-    fn what_cannot_be_read_still_counts_as_named() {
+    fn an_unreadable_assignment_still_counts_as_assigned() {
         for broken in [
             wire::Assignment { spec: None, ..message() },
             wire::Assignment { goal: 99, ..message() },
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn without_readable_names_nothing_is_concluded() {
+    fn assignments_with_unreadable_ids_are_rejected() {
         let nameless = wire::Assignment { instance_id: "?".into(), ..message() };
         assert!(read_assignments(complete(vec![nameless])).is_err());
         assert!(read_assignments(wire::Assignments { removed: vec!["?".into()], ..complete(Vec::new()) }).is_err());

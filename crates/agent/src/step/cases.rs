@@ -162,7 +162,7 @@ fn goal(goal: Goal, state: InstanceState) -> Case {
 use InstanceState::{Assigned, Claimed, Exited, Lost, Preparing, Removed, Running, Starting};
 
 #[test]
-fn the_usual_way_to_a_running_process() {
+fn normal_steps_lead_to_a_running_process() {
     run(Assigned).is("write Claiming");
     run(Assigned).phase(Phase::Claiming).is("askclaim");
     run(Assigned).phase(Phase::Claiming).with(|v| v.claim = Claim::Requested).is("wait");
@@ -179,7 +179,7 @@ fn the_usual_way_to_a_running_process() {
 }
 
 #[test]
-fn an_end_is_written_before_it_is_told() {
+fn an_exit_is_recorded_before_it_is_reported() {
     run(Claimed).phase(Phase::Starting).granted().sees(ended()).is("write Exited code 7");
     run(Running).phase(Phase::Started).sees(ended()).is("write Exited code 7");
     run(Running).phase(Phase::Exited).is("report exited");
@@ -190,7 +190,7 @@ fn an_end_is_written_before_it_is_told() {
 }
 
 #[test]
-fn a_claim_is_asked_for_again_in_each_run() {
+fn a_claim_is_requested_again_after_a_restart() {
     run(Claimed).phase(Phase::Claiming).is("askclaim");
     run(Claimed).phase(Phase::Claimed).is("askclaim");
     run(Preparing).phase(Phase::Claimed).is("askclaim");
@@ -200,7 +200,7 @@ fn a_claim_is_asked_for_again_in_each_run() {
 }
 
 #[test]
-fn without_the_control_plane_what_runs_goes_on_and_nothing_starts() {
+fn a_disconnected_agent_keeps_instances_running_and_starts_none() {
     for phase in [Phase::Claiming, Phase::Claimed] {
         desired(Desired::Unknown).phase(phase).is("wait");
     }
@@ -212,7 +212,7 @@ fn without_the_control_plane_what_runs_goes_on_and_nothing_starts() {
 }
 
 #[test]
-fn what_cannot_be_known_is_unknown() {
+fn an_undeterminable_exit_is_reported_as_unknown() {
     run(Claimed).phase(Phase::Starting).sees(Observed::Absent).is("write Exited unknown: instance_vanished");
     run(Running).phase(Phase::Started).sees(Observed::Absent).is("write Exited unknown: instance_vanished");
     let mut rebooted = run(Running).phase(Phase::Started).sees(Observed::Absent);
@@ -222,7 +222,7 @@ fn what_cannot_be_known_is_unknown() {
 }
 
 #[test]
-fn a_lost_ledger_is_no_licence_to_start() {
+fn a_lost_ledger_does_not_permit_a_start() {
     for state in [Claimed, Preparing, Starting, Running, Lost] {
         run(state).is("inspect");
         run(state).sees(Observed::Absent).is("write Exited unknown: ledger_lost");
@@ -238,14 +238,14 @@ fn a_lost_ledger_is_no_licence_to_start() {
 }
 
 #[test]
-fn a_ledger_older_than_the_cluster_is_as_good_as_lost() {
+fn an_outdated_ledger_is_treated_as_lost() {
     run(Running).phase(Phase::Claimed).is("inspect");
     run(Running).phase(Phase::Claimed).sees(running()).is("write Started lazily");
     run(Running).phase(Phase::Claiming).sees(Observed::Absent).is("write Exited unknown: ledger_lost");
 }
 
 #[test]
-fn what_failed_before_the_start_was_not_started() {
+fn an_early_failure_is_reported_as_not_started() {
     let failed = |v: &mut RunState| v.failure = Some((StartFailure::ImageNotFound, "no such image".into()));
     run(Claimed).phase(Phase::Claimed).granted().with(failed).is("write Exited not started: image_not_found");
     run(Claimed).phase(Phase::Starting).granted().with(failed).is("inspect");
@@ -280,7 +280,7 @@ fn stopping_before_and_after_the_start() {
 }
 
 #[test]
-fn what_is_to_linger_serves_on_for_that_long() {
+fn an_instance_runs_until_its_shutdown_delay_ends() {
     let lingers = |told: Option<u64>| {
         let mut case = goal(Goal::Remove, Running).phase(Phase::Started).sees(running());
         let Desired::Assigned(assignment) = &mut case.desired else { panic!() };
@@ -295,7 +295,7 @@ fn what_is_to_linger_serves_on_for_that_long() {
 }
 
 #[test]
-fn what_may_not_run_without_contact_is_stopped_and_not_started() {
+fn stop_on_disconnect_stops_instances_and_prevents_starts() {
     let cut = |mut case: Case, heartbeat_age: u64, cut_off: bool| {
         let record = case.record.as_mut().unwrap();
         (record.stop_on_disconnect, record.cut_off) = (Some(Span(20_000)), cut_off);
@@ -330,7 +330,7 @@ fn a_node_that_was_lost_starts_nothing_more() {
 }
 
 #[test]
-fn what_is_not_ours_is_cleared_away() {
+fn foreign_instances_are_removed() {
     desired(Desired::Unassigned).is("inspect");
     desired(Desired::Unassigned).sees(running()).is("stop in 10s");
     desired(Desired::Unassigned).sees(Observed::Absent).is("forget");
@@ -345,7 +345,7 @@ fn what_is_not_ours_is_cleared_away() {
 }
 
 #[test]
-fn a_newer_generation_is_remembered_first() {
+fn a_newer_generation_is_recorded_first() {
     let case = desired(Desired::Assigned(assignment(Running, Goal::Stop))).phase(Phase::Started);
     case.is("write Started lazily");
 }

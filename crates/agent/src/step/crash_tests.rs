@@ -101,7 +101,7 @@ impl World {
 }
 
 #[test]
-fn a_crash_before_any_step_costs_nothing() {
+fn a_crash_before_any_step_is_harmless() {
     let mut crashes = 0;
     for steps in 0..20 {
         let mut world = World::new();
@@ -115,7 +115,7 @@ fn a_crash_before_any_step_costs_nothing() {
 }
 
 #[test]
-fn crashing_at_every_step_again_and_again_still_ends_well() {
+fn repeated_crashes_at_every_step_still_converge() {
     let mut world = World::new();
     // Each run gets one more step, so that it gets a little further.
     let lives = (1..40).take_while(|steps| !world.live(*steps)).count();
@@ -137,7 +137,7 @@ fn a_ledger_wiped_at_any_step_never_leads_to_a_second_start() {
 }
 
 #[test]
-fn a_container_taken_away_at_any_step_is_never_made_again_after_the_start() {
+fn a_removed_container_is_never_recreated_after_the_start() {
     for steps in 0..20 {
         let mut world = World::new();
         world.live(steps);

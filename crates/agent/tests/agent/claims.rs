@@ -7,7 +7,7 @@ use crate::host::Host;
 use crate::plane::Known;
 
 #[tokio::test]
-async fn a_claim_whose_answer_is_lost_is_asked_again_and_starts_once() {
+async fn a_claim_with_a_lost_reply_is_retried_and_starts_once() {
     let host = Host::connected().await;
     host.plane.state().faults.lose_claim_replies = 3;
     let instance = host.plane.assign(1);
@@ -17,7 +17,7 @@ async fn a_claim_whose_answer_is_lost_is_asked_again_and_starts_once() {
 }
 
 #[tokio::test]
-async fn a_claim_that_was_not_decided_is_asked_again_in_the_same_session() {
+async fn an_undecided_claim_is_retried_in_the_same_session() {
     let host = Host::connected().await;
     host.plane.state().faults.undecided_claims = 1;
     let instance = host.plane.assign(1);
@@ -26,7 +26,7 @@ async fn a_claim_that_was_not_decided_is_asked_again_in_the_same_session() {
 }
 
 #[tokio::test]
-async fn claims_that_cannot_be_decided_are_not_asked_in_a_hurry() {
+async fn undecided_claims_are_retried_with_a_delay() {
     let host = Host::connected().await;
     host.plane.state().faults.undecided_claims = u32::MAX;
     host.plane.assign(1);
@@ -37,7 +37,7 @@ async fn claims_that_cannot_be_decided_are_not_asked_in_a_hurry() {
 }
 
 #[tokio::test]
-async fn a_lost_answer_to_a_report_costs_a_repetition_and_no_truth() {
+async fn a_report_with_a_lost_reply_is_sent_again() {
     let host = Host::connected().await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;
@@ -51,7 +51,7 @@ async fn a_lost_answer_to_a_report_costs_a_repetition_and_no_truth() {
 }
 
 #[tokio::test]
-async fn assignments_that_come_again_and_again_start_once() {
+async fn repeated_assignments_start_once() {
     let host = Host::connected().await;
     let instance = host.plane.assign(1);
     for _ in 0..50 {
@@ -98,7 +98,7 @@ async fn a_new_epoch_makes_the_agent_claim_again() {
 }
 
 #[tokio::test]
-async fn a_secret_that_cannot_be_had_is_a_config_error_and_none_is_on_disk() {
+async fn an_unavailable_secret_is_a_config_error_and_no_secret_is_on_disk() {
     let mut host = Host::connected().await;
     let running = host.plane.assign(1);
     host.plane.reaches(running, InstanceState::Running).await;
@@ -115,7 +115,7 @@ async fn a_secret_that_cannot_be_had_is_a_config_error_and_none_is_on_disk() {
 }
 
 #[tokio::test]
-async fn stopped_before_it_was_claimed_it_never_starts() {
+async fn an_instance_stopped_before_its_claim_never_starts() {
     let mut host = Host::new().await;
     let instance = host.plane.assign(1);
     host.plane.set_goal(instance, Goal::Stop);

@@ -8,7 +8,7 @@ use crate::host::{Host, job};
 use crate::plane::Plane;
 
 #[tokio::test]
-async fn a_control_node_that_falls_silent_is_left_for_another() {
+async fn the_agent_fails_over_from_an_unresponsive_control_node() {
     let mut host = Host::new().await;
     let other = Plane::start(job()).await;
     host.addresses.push(other.address.to_string());
@@ -28,7 +28,7 @@ async fn a_goodbye_is_followed_by_another_session() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_not_wanted_ends_and_says_so() {
+async fn the_agent_of_a_removed_node_exits_with_the_reason() {
     let mut host = Host::connected().await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;
@@ -39,7 +39,7 @@ async fn a_node_that_is_not_wanted_ends_and_says_so() {
 }
 
 #[tokio::test]
-async fn an_end_while_disconnected_is_told_in_the_next_session() {
+async fn an_exit_while_disconnected_is_reported_in_the_next_session() {
     let host = Host::connected().await;
     let instances: Vec<_> = (1..=5).map(|number| host.plane.assign(number)).collect();
     for instance in &instances {
@@ -57,7 +57,7 @@ async fn an_end_while_disconnected_is_told_in_the_next_session() {
 }
 
 #[tokio::test]
-async fn the_node_says_what_it_is_and_what_changed() {
+async fn the_agent_reports_node_info_and_its_changes() {
     let host = Host::connected().await;
     let first = host.plane.state().infos[0].clone();
     assert_eq!(first.labels["zone"], "a");

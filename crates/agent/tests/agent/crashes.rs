@@ -23,7 +23,7 @@ async fn a_job_that_ends_while_the_agent_is_dead_keeps_its_code() {
 }
 
 #[tokio::test]
-async fn an_end_that_nobody_could_be_told_is_told_after_a_restart() {
+async fn an_unreported_exit_is_reported_after_a_restart() {
     let mut host = Host::connected().await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;
@@ -40,7 +40,7 @@ async fn an_end_that_nobody_could_be_told_is_told_after_a_restart() {
 }
 
 #[tokio::test]
-async fn what_runs_is_adopted_after_a_restart_without_any_control_plane() {
+async fn running_instances_are_adopted_without_a_control_node() {
     let mut host = Host::connected().await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;
@@ -61,7 +61,7 @@ async fn what_runs_is_adopted_after_a_restart_without_any_control_plane() {
 }
 
 #[tokio::test]
-async fn what_the_cluster_forgot_meanwhile_is_cleared_away() {
+async fn instances_deleted_during_downtime_are_removed() {
     let mut host = Host::connected().await;
     let (gone, kept) = (host.plane.assign(1), host.plane.assign(2));
     host.plane.reaches(gone, InstanceState::Running).await;
@@ -75,7 +75,7 @@ async fn what_the_cluster_forgot_meanwhile_is_cleared_away() {
 }
 
 #[tokio::test]
-async fn a_state_from_before_the_assignment_takes_nothing_away() {
+async fn an_outdated_assignment_list_removes_no_instances() {
     let mut host = Host::connected().await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;
@@ -91,7 +91,7 @@ async fn a_state_from_before_the_assignment_takes_nothing_away() {
 }
 
 #[tokio::test]
-async fn a_wiped_ledger_leads_to_adoption_or_to_not_knowing() {
+async fn a_wiped_ledger_leads_to_adoption_or_an_unknown_exit() {
     let mut host = Host::connected().await;
     let (adopted, lost) = (host.plane.assign(1), host.plane.assign(2));
     host.plane.reaches(adopted, InstanceState::Running).await;
@@ -109,7 +109,7 @@ async fn a_wiped_ledger_leads_to_adoption_or_to_not_knowing() {
 }
 
 #[tokio::test]
-async fn killed_while_it_prepares_or_starts_it_starts_once() {
+async fn a_crash_during_preparation_or_start_causes_no_second_start() {
     for hold_prepare in [true, false] {
         let mut host = Host::connected().await;
         host.runtime.script_default(FakeScript { hold_prepare, hold_start: !hold_prepare, ..FakeScript::default() });

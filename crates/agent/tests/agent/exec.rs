@@ -52,7 +52,7 @@ async fn end(host: &Host, stream: u64) -> StreamEnd {
 }
 
 #[tokio::test]
-async fn it_begins_writes_and_exits_in_this_order() {
+async fn start_output_and_exit_arrive_in_order() {
     let (host, instance) = running(FakeExec::Exits(3, "said".to_owned())).await;
     host.plane.push(start(instance, 1));
     assert_eq!(end(&host, 1).await.error, "");
@@ -64,7 +64,7 @@ async fn it_begins_writes_and_exits_in_this_order() {
 }
 
 #[tokio::test]
-async fn input_goes_in_is_told_as_taken_and_ends() {
+async fn input_is_forwarded_acknowledged_and_closed() {
     let (host, instance) = running(FakeExec::Echoes).await;
     host.plane.push(start(instance, 1));
     for word in ["one ", "two "] {
@@ -88,7 +88,7 @@ async fn input_goes_in_is_told_as_taken_and_ends() {
 }
 
 #[tokio::test]
-async fn output_waits_for_its_reader_and_comes_whole() {
+async fn output_has_backpressure_and_is_complete() {
     let bytes = 1_000_000;
     let (host, instance) = running(FakeExec::Writes(bytes)).await;
     host.plane.push(started_with(instance, 1, 2));
@@ -105,7 +105,7 @@ async fn output_waits_for_its_reader_and_comes_whole() {
 }
 
 #[tokio::test]
-async fn who_sends_more_than_it_was_let_loses_the_command() {
+async fn exceeding_the_input_window_ends_the_command() {
     let (host, instance) = running(FakeExec::Hangs).await;
     host.plane.push(start(instance, 1));
     host.plane.wait("the start", |state| state.exec_events.contains_key(&1)).await;
@@ -122,7 +122,7 @@ async fn who_sends_more_than_it_was_let_loses_the_command() {
 }
 
 #[tokio::test]
-async fn a_command_ends_when_nobody_listens_and_with_the_session() {
+async fn a_command_ends_on_cancellation_and_with_the_session() {
     let (host, instance) = running(FakeExec::Hangs).await;
     let dropped = |host: &Host| host.runtime.calls().iter().filter(|call| **call == FakeCall::ExecDropped(instance)).count();
     host.plane.push(start(instance, 1));
@@ -140,7 +140,7 @@ async fn a_command_ends_when_nobody_listens_and_with_the_session() {
 }
 
 #[tokio::test]
-async fn what_cannot_begin_says_why_and_places_are_limited() {
+async fn start_failures_have_a_reason_and_sessions_are_limited() {
     let (host, instance) = running(FakeExec::Unsupported).await;
     host.plane.push(start(instance, 1));
     let refused = end(&host, 1).await;

@@ -81,7 +81,7 @@ fn fails(health: &Health) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn a_change_is_told_once_and_everything_else_is_asked_for() {
+async fn a_change_is_reported_once_and_history_is_sent_on_request() {
     let host = started(worker(vec![command()]), exits(0)).await;
     let instance = host.plane.assign(1);
     host.plane.healthy(instance, |health| health.ready).await;
@@ -150,7 +150,7 @@ async fn a_runtime_that_hangs_on_one_instance_delays_no_other() {
 }
 
 #[tokio::test]
-async fn a_runtime_that_does_not_answer_says_nothing_of_the_instance() {
+async fn an_unresponsive_runtime_does_not_change_instance_health() {
     let check = HealthCheck { timeout: Span(50), threshold: 1, ..command() };
     let host = started(worker(vec![check]), exits(0)).await;
     let instance = host.plane.assign(1);
@@ -171,7 +171,7 @@ async fn a_runtime_that_does_not_answer_says_nothing_of_the_instance() {
 }
 
 #[tokio::test]
-async fn a_check_that_flickers_is_told_of_once_a_second_and_the_last_word_arrives() {
+async fn a_flapping_check_is_reported_once_a_second_with_its_final_state() {
     let check = HealthCheck { threshold: 1, ..command() };
     let host = started(worker(vec![check]), exits(0)).await;
     let instance = host.plane.assign(1);
@@ -186,7 +186,7 @@ async fn a_check_that_flickers_is_told_of_once_a_second_and_the_last_word_arrive
 }
 
 #[tokio::test]
-async fn probing_needs_no_control_plane_and_the_latest_is_told_in_the_next_session() {
+async fn probing_continues_offline_and_is_reported_in_the_next_session() {
     let host = started(worker(vec![command()]), exits(0)).await;
     let instance = host.plane.assign(1);
     host.plane.healthy(instance, |health| health.ready).await;
@@ -236,7 +236,7 @@ async fn readiness_does_not_flap_over_a_restart_of_the_agent() {
 }
 
 #[tokio::test]
-async fn a_change_that_the_run_before_could_not_tell_is_told_after_a_restart() {
+async fn an_unreported_change_is_reported_after_a_restart() {
     let mut host = started(worker(vec![command()]), exits(0)).await;
     let instance = host.plane.assign(1);
     host.plane.healthy(instance, |health| health.ready).await;
@@ -252,7 +252,7 @@ async fn a_change_that_the_run_before_could_not_tell_is_told_after_a_restart() {
 }
 
 #[tokio::test]
-async fn probing_ends_when_the_instance_is_told_to_end() {
+async fn probing_ends_when_a_stop_is_requested() {
     let host = started(worker(vec![command()]), exits(0)).await;
     let (stopped, other) = (host.plane.assign(1), host.plane.assign(2));
     host.plane.healthy(stopped, |health| health.ready).await;
@@ -265,7 +265,7 @@ async fn probing_ends_when_the_instance_is_told_to_end() {
 }
 
 #[tokio::test]
-async fn an_instance_without_checks_says_nothing_of_its_health() {
+async fn an_instance_without_checks_reports_no_health() {
     let host = started(worker(Vec::new()), exits(0)).await;
     let instance = host.plane.assign(1);
     host.records(instance, |record| record.reported == Some(InstanceState::Running)).await;
@@ -276,7 +276,7 @@ async fn an_instance_without_checks_says_nothing_of_its_health() {
 }
 
 #[tokio::test]
-async fn the_runtimes_own_check_is_asked_and_no_command_is_run() {
+async fn a_native_check_replaces_the_command_probe() {
     let probe = |at, code| NativeProbe { started_at: Timestamp(at), finished_at: Timestamp(at + 7), code, output: "said".into() };
     let native = |verdict, probes| FakeScript {
         exec: FakeExec::Exits(0, String::new()),

@@ -29,7 +29,7 @@ fn prepared(host: &Host, instance: InstanceId) -> usize {
 }
 
 #[tokio::test]
-async fn the_first_digest_is_the_one_of_every_instance() {
+async fn all_instances_use_the_first_digest() {
     let host = host().await;
     host.runtime.script_default(finds("sha256:one"));
     let first = host.plane.assign(1);
@@ -47,7 +47,7 @@ async fn the_first_digest_is_the_one_of_every_instance() {
 }
 
 #[tokio::test]
-async fn what_was_prepared_with_another_image_is_made_again() {
+async fn an_instance_prepared_with_another_image_is_recreated() {
     let host = host().await;
     let (slow, quick) = (InstanceId(uuid::Uuid::from_u128(1)), InstanceId(uuid::Uuid::from_u128(2)));
     host.runtime.script(slow, FakeScript { hold_prepare: true, ..finds("sha256:old") });
@@ -63,7 +63,7 @@ async fn what_was_prepared_with_another_image_is_made_again() {
 }
 
 #[tokio::test]
-async fn an_image_no_registry_knows_starts_at_once() {
+async fn a_local_image_starts_immediately() {
     let host = host().await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;
@@ -97,7 +97,7 @@ async fn an_instance_on_hold_is_prepared_and_starts_when_it_is_released() {
 }
 
 #[tokio::test]
-async fn an_instance_on_hold_is_taken_away_without_a_start() {
+async fn an_instance_on_hold_is_removed_without_a_start() {
     let host = host().await;
     let instance = host.plane.assign_on_hold(1, true);
     host.plane.wait("the preparation", |state| state.reports.iter().any(|report| report.prepared)).await;

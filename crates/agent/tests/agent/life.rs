@@ -20,7 +20,7 @@ async fn a_job_runs_once_and_its_end_is_committed_in_order() {
 }
 
 #[tokio::test]
-async fn a_job_that_ends_at_once_is_told_with_its_code() {
+async fn an_immediate_job_exit_is_reported_with_its_code() {
     let host = Host::connected().await;
     host.runtime.script_default(FakeScript { start: FakeStart::Ends(ExitOutcome::Code(3)), ..FakeScript::default() });
     let instances: Vec<_> = (1..=20).map(|number| host.plane.assign(number)).collect();
@@ -32,7 +32,7 @@ async fn a_job_that_ends_at_once_is_told_with_its_code() {
 }
 
 #[tokio::test]
-async fn a_hanging_preparation_delays_nobody_else() {
+async fn a_hanging_preparation_delays_no_other_instance() {
     let host = Host::connected().await;
     let slow = host.plane.assign(1);
     host.runtime.script(slow, FakeScript { hold_prepare: true, ..FakeScript::default() });
@@ -84,7 +84,7 @@ async fn stop_then_remove_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn a_definite_failure_to_prepare_is_told_as_not_started() {
+async fn a_permanent_preparation_failure_is_reported_as_not_started() {
     let host = Host::connected().await;
     let error = RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImageNotFound), "job:1 not found");
     host.runtime.script_default(FakeScript { prepare_errors: vec![error], ..FakeScript::default() });
@@ -105,7 +105,7 @@ async fn a_lost_reply_of_start_is_no_failure_and_no_second_start() {
 }
 
 #[tokio::test]
-async fn while_the_runtime_is_away_nothing_is_claimed_to_have_happened() {
+async fn an_unavailable_runtime_causes_no_false_reports() {
     let host = Host::connected().await;
     let running = host.plane.assign(1);
     host.plane.reaches(running, InstanceState::Running).await;
@@ -125,7 +125,7 @@ async fn while_the_runtime_is_away_nothing_is_claimed_to_have_happened() {
 }
 
 #[tokio::test]
-async fn an_instance_taken_away_by_hand_ended_in_a_way_nobody_knows() {
+async fn a_manually_removed_instance_has_an_unknown_exit() {
     let host = Host::connected().await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;
@@ -135,7 +135,7 @@ async fn an_instance_taken_away_by_hand_ended_in_a_way_nobody_knows() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_to_be_empty_before_its_agent_stops_is() {
+async fn drain_on_stop_empties_the_node() {
     let mut host = Host::new().await;
     host.drain_on_stop = Some(std::time::Duration::from_mins(5));
     host.start();

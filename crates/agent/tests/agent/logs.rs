@@ -23,7 +23,7 @@ async fn running(host: &Host) -> InstanceId {
 }
 
 #[tokio::test]
-async fn the_tail_is_given_and_the_stream_ends() {
+async fn the_tail_is_sent_and_the_stream_ends() {
     let host = Host::connected().await;
     let instance = running(&host).await;
     for text in ["one", "two", "three"] {
@@ -37,7 +37,7 @@ async fn the_tail_is_given_and_the_stream_ends() {
 }
 
 #[tokio::test]
-async fn following_goes_on_until_the_instance_has_ended() {
+async fn following_continues_until_the_instance_has_ended() {
     let host = Host::connected().await;
     let instance = running(&host).await;
     host.plane.push(Message::LogStart(LogStart { follow: true, ..start(instance, 1) }));
@@ -50,7 +50,7 @@ async fn following_goes_on_until_the_instance_has_ended() {
 }
 
 #[tokio::test]
-async fn a_slow_reader_holds_up_nothing_else() {
+async fn a_slow_reader_blocks_nothing_else() {
     let host = Host::connected().await;
     let instance = running(&host).await;
     // More output than fits into two messages.
@@ -73,7 +73,7 @@ async fn a_slow_reader_holds_up_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_cancelled_stream_makes_room_and_an_unknown_instance_is_said() {
+async fn a_cancelled_stream_frees_its_slot_and_an_unknown_instance_is_an_error() {
     let host = Host::connected().await;
     let instance = running(&host).await;
     for stream in 1..=64 {

@@ -21,7 +21,7 @@ fn told(answer: Answer) -> Told {
 }
 
 #[tokio::test]
-async fn the_rate_is_over_the_time_since_the_last_question() {
+async fn the_rate_covers_the_time_since_the_last_request() {
     let host = Host::connected().await;
     host.runtime.script_default(uses(10_000, 3_000_000));
     let instance = host.plane.assign(1);
@@ -36,7 +36,7 @@ async fn the_rate_is_over_the_time_since_the_last_question() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_measured_says_why() {
+async fn a_failed_measurement_has_a_reason() {
     let host = Host::connected().await;
     let instance = host.plane.assign(1);
     host.plane.reaches(instance, InstanceState::Running).await;

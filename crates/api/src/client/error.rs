@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reason_has_no_number_of_the_system() {
+    fn a_reason_omits_the_os_error_number() {
         for (errno, text) in [
             (111, "connection refused"),
             (104, "the connection was closed"),

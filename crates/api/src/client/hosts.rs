@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_http_is_for_loopback_unless_it_is_written() {
+    fn plain_http_is_the_default_only_for_loopback() {
         let parse = |list: &str| Hosts::parse(list, BY_HOST, 3030).unwrap().to_string();
         assert_eq!(parse("127.0.0.1,localhost:1,::1"), "http://127.0.0.1:3030, http://localhost:1, http://[::1]:3030");
         assert_eq!(parse("10.0.0.1,c1:1,http://c2"), "https://10.0.0.1:3030, https://c1:1, http://c2");
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_answered_is_asked_first() {
+    fn the_last_responding_host_is_tried_first() {
         let hosts = Hosts::parse("a,b,c", "http", 1).unwrap();
         hosts.prefer(2);
         let order: Vec<_> = hosts.in_order().map(|(i, _)| i).collect();

@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_are_read_however_the_bytes_are_cut() {
+    fn events_are_parsed_across_any_chunk_boundaries() {
         let text = ": hello\n\nid: 1\ndata: {\"a\":\ndata: 1}\r\n\r\nevent: end\n\nid: 9\n\n";
         for size in 1..text.len() {
             let mut parser = Parser::default();

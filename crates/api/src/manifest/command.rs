@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_shell_understands_is_answered_with_the_list_for_it() {
+    fn shell_syntax_is_rejected_with_a_suggested_list() {
         for (written, found, list) in [
             ("\"echo migrate && exit 3\"", "the shell operator '&&'", r#"[sh, -c, "echo migrate && exit 3"]"#),
             ("\"a 2>&1\"", "the shell operator '>&'", r#"[sh, -c, "a 2>&1"]"#),
@@ -144,7 +144,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn quoted_words_come_out_as_they_went_in(words in prop::collection::vec("[ -~\n]{0,8}", 1..5)) {
+        fn quoted_words_round_trip(words in prop::collection::vec("[ -~\n]{0,8}", 1..5)) {
             let joined = shlex::try_join(words.iter().map(String::as_str)).unwrap();
             prop_assert_eq!(find_shell_syntax(&joined), None, "{}", joined);
             prop_assert_eq!(shlex::split(&super::join_lines(&joined)), Some(words));

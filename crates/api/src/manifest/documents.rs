@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_documents_have_in_common_is_an_error() {
+    fn duplicates_across_documents_are_an_error() {
         let label = names(&format!("{ONE}---\n{ONE}")).unwrap_err();
         assert_eq!(label, "duplicate key 'a' in deployments: at line 2 and at line 5");
         let name = names(&format!("{ONE}---\n{}", ONE.replace("  a:", "  b:"))).unwrap_err();

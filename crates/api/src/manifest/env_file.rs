@@ -235,26 +235,26 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_value_in_single_quotes_comes_out_as_it_went_in(value in "[ -&(-\\[\\]-~\n]{0,30}") {
+        fn a_single_quoted_value_round_trips(value in "[ -&(-\\[\\]-~\n]{0,30}") {
             let file = read(&format!("A='{value}'\nB=2\n"));
             prop_assert_eq!((file.get("A"), file.get("B")), (Some(value.as_str()), Some("2")));
         }
 
         #[test]
-        fn a_value_in_double_quotes_comes_out_as_it_went_in(value in "[ -~\n\t]{0,30}") {
+        fn a_double_quoted_value_round_trips(value in "[ -~\n\t]{0,30}") {
             let escaped = value.replace('\\', "\\\\").replace('"', "\\\"").replace('$', "\\$").replace('\n', "\\n");
             let file = read(&format!("A=\"{escaped}\"\nB=2\n"));
             prop_assert_eq!((file.get("A"), file.get("B")), (Some(value.as_str()), Some("2")));
         }
 
         #[test]
-        fn a_plain_value_comes_out_as_it_went_in(value in "[!-~&&[^'\"#$]][!-~&&[^$]]{0,30}") {
+        fn a_plain_value_round_trips(value in "[!-~&&[^'\"#$]][!-~&&[^$]]{0,30}") {
             let file = read(&format!("A={value}\nB=2\n"));
             prop_assert_eq!((file.get("A"), file.get("B")), (Some(value.as_str()), Some("2")));
         }
 
         #[test]
-        fn no_text_is_too_odd(text in "(?s).{0,60}") {
+        fn arbitrary_text_causes_no_panic(text in "(?s).{0,60}") {
             let _ = Variables::from_env_file(&text);
         }
     }

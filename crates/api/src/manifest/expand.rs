@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_value_stays_as_written() {
+    fn unset_variables_stay_unexpanded() {
         assert_eq!(text("serve $PORT"), ("serve $PORT".into(), vec!["PORT".into()]));
         assert_eq!(text("${PORT}/${A}"), ("${PORT}/1".into(), vec!["PORT".into()]));
         assert_eq!(text("${A"), ("${A".into(), vec!["${A".into()]));
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_required_says_its_message() {
+    fn a_missing_required_variable_reports_its_message() {
         for (written, message) in [
             ("${X:?set X to $A}", "variable 'X' is required: set X to 1"),
             ("${EMPTY:?}", "variable 'EMPTY' is required and not set"),
@@ -370,14 +370,14 @@ mod tests {
     }
 
     #[test]
-    fn defaults_may_be_in_each_other_but_not_for_ever() {
+    fn nested_defaults_have_a_depth_limit() {
         let nested = |levels: usize| format!("{}x{}", "${B:-".repeat(levels), "}".repeat(levels));
         assert_eq!(text(&nested(16)), ("x".into(), vec![]));
         assert_eq!(interpolate_text(&nested(17), &variables()), Err(ExpandError::Nested));
     }
 
     #[test]
-    fn what_grows_beyond_a_manifest_is_an_error() {
+    fn expansion_beyond_the_size_limit_is_an_error() {
         let variables = Variables::from_pairs([("BIG", "x".repeat(1 << 20))]);
         assert_eq!(interpolate_text("$BIG$BIG$BIG$BIG", &variables).map(|(text, _)| text.len()), Ok(4 << 20));
         assert_eq!(interpolate_text("$BIG$BIG$BIG$BIG.", &variables), Err(TooLong.into()));

@@ -127,7 +127,7 @@ mod tests {
     use super::truncate;
 
     #[test]
-    fn what_is_long_is_cut_between_characters() {
+    fn long_text_is_truncated_at_a_character_boundary() {
         assert_eq!(truncate("short"), "short");
         let long = "é".repeat(100);
         assert_eq!(truncate(&long), format!("{}… (200 bytes)", "é".repeat(80)));

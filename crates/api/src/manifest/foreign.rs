@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn manifests_are_not_taken_for_other_files() {
+    fn manifests_are_not_detected_as_foreign_files() {
         for text in
             ["{\n  \"deployments\": {}}", "deployments: {\n}", "# job \"x\" {\nnamespaces: {a: }", "image: x\nkind: job\nname: a"]
         {

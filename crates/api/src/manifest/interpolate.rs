@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn unset_is_an_error_where_it_names_things_and_a_warning_elsewhere() {
+    fn an_unset_variable_is_an_error_in_names_and_a_warning_elsewhere() {
         let written = "deployments:\n  t-${ID}:\n    name: t-${ID}\n    image: i:$TAG\n    command: [sh, -c, 'serve $PORT']\n";
         let mut tree = Node::from_yaml(written).unwrap();
         let found = interpolate(&mut tree, &variables(), false);
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_required_or_too_deep_is_an_error_without_strict_too() {
+    fn required_variables_and_depth_limits_apply_without_strict_mode() {
         let deep = format!("{}x{}", "${B:-".repeat(17), "}".repeat(17));
         let mut tree = Node::from_yaml(&format!("deployments: {{a: {{command: ['{deep}', '${{TAG:?set TAG}}']}}}}")).unwrap();
         let found = interpolate(&mut tree, &variables(), false);
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn config_data_is_replaced_unless_it_says_no() {
+    fn config_data_is_interpolated_unless_disabled() {
         let written = "configs:\n  a: {data: {k: $A}}\n  b: {interpolate: false, data: {k: $A}}\n";
         let mut tree = Node::from_yaml(written).unwrap();
         interpolate(&mut tree, &variables(), true);

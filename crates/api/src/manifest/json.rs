@@ -80,7 +80,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_json_takes_for_a_number_is_one(text in "-?[0-9]{1,3}(\\.[0-9]{0,3})?([eE][+-]?[0-9]{0,2})?") {
+        fn valid_json_numbers_are_parsed_as_numbers(text in "-?[0-9]{1,3}(\\.[0-9]{0,3})?([eE][+-]?[0-9]{0,2})?") {
             prop_assert_eq!(is_number(&text), serde_json::from_str::<f64>(&text).is_ok(), "{}", text);
         }
 

@@ -280,7 +280,7 @@ mod tests {
     use super::nearest;
 
     #[test]
-    fn the_nearest_word_is_offered_only_when_near() {
+    fn only_similar_words_are_suggested() {
         let known = ["image", "health_checks", "environment", "namespace"];
         assert_eq!(nearest("imgae", &known), Some("image"));
         assert_eq!(nearest("healthChecks", &known), Some("health_checks"));

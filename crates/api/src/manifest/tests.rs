@@ -37,7 +37,7 @@ fn a_minimal_job() {
 }
 
 #[test]
-fn every_lenient_form_is_taken() {
+fn every_lenient_form_is_accepted() {
     let text = r#"
 deployments:
   web:
@@ -135,7 +135,7 @@ fn a_job_with_replicas_is_accepted_with_a_warning() {
 }
 
 #[test]
-fn one_identity_twice_and_circles_are_mistakes() {
+fn duplicate_identities_and_cycles_are_errors() {
     let text = r"
 deployments:
   a: {name: a, namespace: n, image: x, depends_on: [{deployment: b}]}
@@ -161,13 +161,13 @@ fn a_single_deployment_is_a_manifest() {
 }
 
 #[test]
-fn an_empty_manifest_says_what_is_wanted() {
+fn an_empty_manifest_reports_the_expected_content() {
     assert_eq!(violations("{}")[0].message, "a manifest needs deployments, configs or namespaces");
     assert_eq!(violations("")[0].message, "expected a map, but found nothing (line 1)");
 }
 
 #[test]
-fn the_registry_password_is_kept_apart() {
+fn the_registry_password_is_stored_separately() {
     let text = "deployments: {a: {name: a, namespace: n, image: x, config: {username: u, password: p}}}";
     let manifest = read(text).unwrap();
     assert_eq!(manifest.deployments[0].registry_password.as_deref(), Some("p"));
@@ -218,7 +218,7 @@ fn files_of_any_bytes_become_contents() {
 }
 
 #[test]
-fn a_space_that_is_none_is_named() {
+fn unusual_white_space_is_reported() {
     for (text, said) in [
         ("deployments:\n  a:\n    name:\u{a0}web\n    image: x\n", "no-break space (U+00A0)"),
         ("deployments: {a: {name: a, namespace: n, image: 'x:1\u{a0}'}}", "image must not contain a no-break space (U+00A0)"),

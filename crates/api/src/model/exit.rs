@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_end_has_no_code_and_a_reason() {
+    fn an_unknown_exit_has_no_code_and_a_reason() {
         let view = ExitStatus::new(&exit(ExitOutcome::Unknown(UnknownExit::NodeLost)), None);
         assert_eq!((view.code, view.reason.as_deref()), (None, Some("node_lost")));
         let json = serde_json::to_value(&view).unwrap();

@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn no_content_of_a_config_has_two_forms() {
+    fn config_content_has_one_representation() {
         let config = |data: &str, binary: &str| {
             let body = format!(r#"{{"namespace": "n", "name": "c", "data": {data}, "binary": {binary}}}"#);
             serde_json::from_str::<PutConfig>(&body).unwrap().contents()

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_a_reason_and_no_line_is_a_gap() {
+    fn an_entry_with_a_reason_and_no_line_is_a_gap() {
         let text = format!(r#"{{"instance":"{INSTANCE}","node":"a1","reason":"away"}}"#);
         assert!(matches!(serde_json::from_str(&text), Ok(LogItem::Gap(gap)) if gap.reason == "away"));
         assert!(serde_json::from_str::<LogItem>(&format!(r#"{{"instance":"{INSTANCE}"}}"#)).is_err());

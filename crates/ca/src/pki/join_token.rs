@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_wrong_text_says_what_it_is() {
+    fn each_kind_of_invalid_token_has_its_own_error() {
         let whole = token(JoinRole::Agent).to_string();
         assert_eq!("ring_pat_x".parse::<JoinTokenText>().unwrap_err(), JoinTokenError::NotAToken);
         assert_eq!("".parse::<JoinTokenText>().unwrap_err(), JoinTokenError::NotAToken);

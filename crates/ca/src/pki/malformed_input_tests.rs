@@ -50,7 +50,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_text_is_a_join_token_or_is_not(text in text(token())) {
+    fn parsed_join_tokens_round_trip(text in text(token())) {
         if let Ok(token) = text.parse::<JoinTokenText>() {
             prop_assert_eq!(token.to_string().parse(), Ok(token));
         }

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_sealed_opens_for_the_same_purpose_only() {
+    fn a_sealed_value_opens_only_for_the_same_purpose() {
         let key = SecretKey::generate();
         let sealed = key.seal("secret/1", b"hush").unwrap();
         assert_eq!(key.open("secret/1", &sealed).unwrap().as_slice(), b"hush");
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_value_never_looks_the_same() {
+    fn encryption_is_randomised() {
         let key = SecretKey::generate();
         assert_ne!(key.seal("c", b"v").unwrap(), key.seal("c", b"v").unwrap());
     }

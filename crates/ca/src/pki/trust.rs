@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_is_known_by_the_authority_that_signed_it() {
+    fn the_issuing_authority_of_a_certificate_is_identified() {
         let cluster = ClusterId(Uuid::from_u128(1));
         let [old, new, foreign] = [(); 3].map(|()| Authority::create(cluster).unwrap());
         let store = TrustStore::from_pem(&format!("{}{}", new.certificate_pem(), old.certificate_pem())).unwrap();
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_no_authority() {
+    fn an_empty_authority_list_is_rejected() {
         assert!(TrustStore::from_pem("").is_err() && TrustStore::from_pem("-----BEGIN CERTIFICATE-----\nx").is_err());
     }
 }

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_waited_for_is_said() {
+    fn pending_hosts_are_listed() {
         let mut rotation = AuthorityRotation {
             phase: AuthorityPhase::Trust,
             next: String::new(),

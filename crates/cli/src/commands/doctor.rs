@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_micro_vms_lack_is_a_failure_where_they_are_wanted() {
+    async fn missing_requirements_fail_when_micro_vms_are_enabled() {
         let mut runtime = RuntimeSection::default();
         let dir = Path::new("/data");
         for (enabled, verdict) in

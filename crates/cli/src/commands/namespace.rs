@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pruned_deployments_are_told_by_name() {
+    fn pruned_deployments_are_listed_by_name() {
         let deleted: Vec<DeploymentId> = vec!["00000000-0000-0000-0000-000000000001".parse().unwrap()];
         let with = |names: &[&str]| {
             let names = names.iter().map(|&name| name.to_owned()).collect();

@@ -218,7 +218,7 @@ deployments:
     }
 
     #[test]
-    fn a_plan_for_people() {
+    fn a_plan_is_rendered_as_text() {
         insta::assert_snapshot!(PlanView(plan()).render(Format::Table, TerminalInfo::default()).unwrap());
         assert_eq!(outcome_summary(&plan()), "deployments: 1 created, 1 updated, 1 replaced, 1 unchanged");
     }

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rotation_is_told_in_one_line() {
+    fn a_rotation_is_summarised_in_one_line() {
         let text = |rotation| status_reply(&rotation).text(TerminalInfo::default()).unwrap();
         assert_eq!(text(rotation(0, true, 3)), "this cluster has no data key yet: the secret key encrypts its values");
         assert_eq!(text(rotation(2, true, 0)), "data key 2 encrypts all values");
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_a_rotation_up_is_named() {
+    fn rotation_blockers_are_listed() {
         let stuck = unreadable_error(&KeyRotation { unreadable: vec!["secret shop/pass".into()], ..rotation(3, false, 1) });
         assert_eq!(stuck.to_string(), "1 value cannot be encrypted with data key 3: the old key remains");
     }

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sum_is_checked_however_the_pieces_fall() {
+    fn the_checksum_is_verified_across_any_chunk_boundaries() {
         let good = file();
         for piece in [1, 7, 31, 32, 33, 500] {
             assert!(sum_of(&good, piece).is_some(), "pieces of {piece}");
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_whole_leaves_nothing() {
+    fn an_incomplete_snapshot_leaves_no_file() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("backup");
         fs::write(&target, "before").unwrap();

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deleting_says_what_happens_to_the_data() {
+    fn deletion_reports_its_effect_on_the_data() {
         let volume = |more: serde_json::Value| {
             let mut volume = json!({
                 "id": "00000000-0000-0000-0000-000000000007", "namespace": "shop", "name": "data", "driver": "local"

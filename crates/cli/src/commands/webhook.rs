@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_that_does_not_exist_is_told_with_the_nearest() {
+    fn an_unknown_filter_is_reported_with_a_suggestion() {
         assert_eq!(parse_event_filter("deployment.scaled").unwrap().to_string(), "deployment.scaled");
         let error = parse_event_filter("deployment.status_change").unwrap_err();
         assert!(error.ends_with("; did you mean 'deployment.status_changed'?"), "{error}");

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_kept_for_their_owner_alone() {
+    fn tokens_are_readable_only_by_their_owner() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("new/credentials.toml");
         let mut all = Credentials::load(&path).unwrap();

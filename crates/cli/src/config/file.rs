@@ -378,7 +378,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_file_is_read_and_its_strange_keys_are_named() {
+    fn an_older_file_is_read_and_unknown_keys_are_reported() {
         let text = r#"
 [contexts.default]
 current = true
@@ -405,7 +405,7 @@ a = 1
     }
 
     #[test]
-    fn what_micro_vms_are_told_is_read_and_what_means_nothing_is_named() {
+    fn micro_vm_settings_are_read_and_invalid_ones_are_reported() {
         let section = "[server.runtime.cloud_hypervisor]\n";
         let of = |text: &str| ConfigFile::parse(&format!("{section}{text}"));
         let written = of("seccomp = false\nkernel_modules = [\"/m/a.ko\"]\nnetwork = { enabled = false }\n").unwrap();

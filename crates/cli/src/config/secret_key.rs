@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_made_once_and_read_again() {
+    fn a_key_is_created_once_and_read_again() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("secret-key");
         let key = create_secret_key(&path).unwrap();

@@ -163,33 +163,33 @@ mod tests {
     }
 
     #[test]
-    fn what_fits_stays() {
+    fn a_table_that_fits_is_unchanged() {
         assert_eq!(shown(200)[0].len(), 36 + 3 + 19 + 3 + 19 + 3 + 19 + 3 + 3);
     }
 
     #[test]
-    fn ids_are_as_long_as_it_takes() {
+    fn ids_are_shortened_to_a_unique_prefix() {
         assert!(shown(100)[0].starts_with("11111111-a | 2026-04-12 13:20:00 | "), "{:?}", shown(100));
     }
 
     #[test]
-    fn then_times_are_ages_and_texts_are_cut() {
+    fn narrow_tables_use_ages_and_truncate_texts() {
         assert_eq!(shown(56)[0], "11111111-a | 90s | 0s | registry/team/web:1 | web");
         assert_eq!(shown(50), ["11111111-a | 90s | 0s | …ry/team/web:1 | web", "11111111-b | 90s | 0s | web:2 | web"]);
     }
 
     #[test]
-    fn what_can_be_spared_goes_before_texts_lose_all() {
+    fn optional_columns_are_dropped_before_texts_become_too_short() {
         assert_eq!(shown(45)[0], "11111111-a | 90s | …gistry/team/web:1 | web");
     }
 
     #[test]
-    fn what_cannot_be_cut_is_left() {
+    fn cells_without_truncation_are_unchanged() {
         assert!(shown(5)[0].ends_with("| web"));
     }
 
     #[test]
-    fn every_column_stays_where_all_were_asked_for() {
+    fn wide_output_retains_every_column() {
         let mut narrow = grid();
         narrow.fit_all_columns(30, NOW);
         assert_eq!(narrow.headers.len(), 5);

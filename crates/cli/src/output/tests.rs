@@ -53,7 +53,7 @@ fn a_wide_list_has_every_column_at_any_width() {
 }
 
 #[test]
-fn health_checks_and_what_fails() {
+fn health_checks_and_failures() {
     let results = format!(
         "[{{id: a, deployment_id: {ID}, instance: {ID}, node: host-2, check: null, check_type: null, status: unreachable,
            message: its node is not connected, created_at: null, started_at: null, finished_at: null}},
@@ -76,7 +76,7 @@ fn an_empty_list_has_its_header_and_is_an_empty_array() {
 }
 
 #[test]
-fn colour_is_only_for_those_who_want_it() {
+fn colour_is_used_only_when_enabled() {
     assert!(!table(vec![job()], Format::Table).contains('\u{1b}'));
     let coloured = ListView(vec![job()]).render(Format::Table, TerminalInfo { colour: true, width: None }).unwrap();
     assert!(

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_are_those_that_are_ready() {
+    fn the_replica_count_shows_ready_instances() {
         let unready = Deployment { replicas: 1, ready_replicas: Some(0), desired_replicas: 1, ..worker() };
         assert_eq!(shown(&unready), ("0/1".into(), "running".into()));
         assert_eq!(shown(&worker()).0, "2/3", "a server that does not report readiness");

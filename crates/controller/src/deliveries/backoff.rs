@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_the_longest_and_vary() {
+    fn backoff_doubles_up_to_the_maximum_with_jitter() {
         let options = DeliveryOptions::default();
         let seconds: Vec<_> = (1..20).map(|failed| options.full_backoff(failed).0 / 1000).collect();
         let mut wanted: Vec<u64> = (1..=11).map(|n| 1 << n).collect();

@@ -141,7 +141,7 @@ fn settled(state: &State, n: u128, delivered: u64) -> bool {
 
 /// The backoff in this test is 20 to 40 ms. A pause of more than a second is therefore the one that the receiver asked for.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_receiver_that_asks_for_it_is_left_alone_for_all_its_events_and_no_longer_than_the_longest_pause() {
+async fn retry_after_pauses_the_whole_webhook_up_to_the_maximum_backoff() {
     let (fake, receivers) =
         (cluster(&[1, 2]), Receivers::new(&[(1, Behaviour::AsksForPause(Span(1200), 1)), (2, Behaviour::Accepts)]));
     let deliveries = DeliveryOptions { max_backoff: Span(60_000), ..options().deliveries };
@@ -191,7 +191,7 @@ async fn results_are_committed_together() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_hangs_delays_no_other() {
+async fn a_hanging_receiver_delays_no_other() {
     let (fake, receivers) = (cluster(&[1, 2]), Receivers::new(&[(1, Behaviour::Hangs)]));
     let _guard = start(&fake, &receivers);
     fake.set_leader(true);
@@ -202,7 +202,7 @@ async fn one_that_hangs_delays_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_fails_is_tried_again_then_dead_and_can_begin_anew() {
+async fn a_failed_delivery_is_retried_then_dead_and_can_be_redelivered() {
     let (fake, receivers) = (cluster(&[1]), Receivers::new(&[(1, Behaviour::Fails)]));
     let _guard = start(&fake, &receivers);
     fake.set_leader(true);
@@ -226,7 +226,7 @@ async fn a_receiver_that_recovers_gets_everything() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_term_goes_on_and_nothing_is_lost_without_a_quorum() {
+async fn a_new_term_continues_and_nothing_is_lost_without_a_quorum() {
     let (fake, receivers) = (cluster(&[1]), Receivers::new(&[(1, Behaviour::Hangs)]));
     let _guard = start(&fake, &receivers);
     fake.set_leader(true);
@@ -244,7 +244,7 @@ async fn a_new_term_goes_on_and_nothing_is_lost_without_a_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fault_in_an_attempt_costs_no_event() {
+async fn a_fault_in_an_attempt_loses_no_event() {
     let (fake, receivers) = (cluster(&[1]), Receivers::new(&[(1, Behaviour::Panics)]));
     let _guard = start(&fake, &receivers);
     fake.set_leader(true);
@@ -253,7 +253,7 @@ async fn a_fault_in_an_attempt_costs_no_event() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_says_once_that_it_leads() {
+async fn a_leader_is_announced_once() {
     let fake = cluster(&[]);
     let stop = tokio_util::sync::CancellationToken::new();
     let _guard = stop.clone().drop_guard();

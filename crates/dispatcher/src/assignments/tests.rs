@@ -9,7 +9,7 @@ fn sent_digests(message: Option<Assignments>) -> Vec<(String, Option<String>)> {
 }
 
 #[test]
-fn instances_that_wait_for_a_digest_hear_it_and_others_do_not() {
+fn only_waiting_instances_receive_the_digest() {
     let (mut state, mut told) = (cluster(), AssignmentSet::new(NODE));
     assert_eq!(sent_digests(Some(told.complete(&state))), [(instance(0).to_string(), None), (instance(1).to_string(), None)]);
     // Only the state of the instance changed, and the agent already knows that.

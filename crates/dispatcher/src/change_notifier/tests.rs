@@ -23,7 +23,7 @@ fn pending_changes(subscription: &mut Subscription) -> Vec<RowKey> {
 }
 
 #[test]
-fn a_change_wakes_only_those_who_follow_it() {
+fn a_change_wakes_only_its_subscribers() {
     let (dispatcher, before) = (ChangeNotifier::default(), cluster());
     let mut node = dispatcher.subscribe([Topic::Cluster, Topic::Node(NODE)]);
     let mut other_node = dispatcher.subscribe([Topic::Cluster, Topic::Node(NodeId(Uuid::from_u128(99)))]);
@@ -41,7 +41,7 @@ fn a_change_wakes_only_those_who_follow_it() {
 }
 
 #[test]
-fn a_node_hears_of_deleted_instances_and_resolved_images() {
+fn a_node_is_notified_of_deleted_instances_and_resolved_images() {
     let (dispatcher, before) = (ChangeNotifier::default(), cluster());
     let mut node = dispatcher.subscribe([Topic::Node(NODE)]);
     dispatch(&dispatcher, &before, &State::default(), [RowKey::Instance(instance(1))]);
@@ -68,7 +68,7 @@ fn a_new_deployment_is_found_by_its_name() {
 }
 
 #[test]
-fn lists_hear_of_all_their_deployments() {
+fn list_subscribers_are_notified_of_all_their_deployments() {
     let (dispatcher, state) = (ChangeNotifier::default(), cluster());
     let all = dispatcher.subscribe([Topic::AllDeployments]);
     let namespace = dispatcher.subscribe([Topic::Namespace(name("ns"))]);
@@ -99,7 +99,7 @@ async fn a_subscriber_is_woken_and_is_forgotten_when_it_is_dropped() {
 }
 
 #[test]
-fn everyone_hears_of_missed_changes_and_of_the_end() {
+fn all_subscribers_are_notified_of_missed_changes_and_shutdown() {
     let dispatcher = ChangeNotifier::default();
     let mut subscription = dispatcher.subscribe([Topic::Node(NODE)]);
     dispatcher.notify_all(|pending| pending.all = true);

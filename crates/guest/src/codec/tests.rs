@@ -160,7 +160,7 @@ fn decoded<T: DeserializeOwned>(bytes: &[u8], piece: usize) -> Result<(Vec<T>, b
 
 proptest! {
     #[test]
-    fn messages_of_the_guest_come_as_they_went(all in vec(to_host(), 0..5), piece in 1_usize..50) {
+    fn guest_messages_round_trip(all in vec(to_host(), 0..5), piece in 1_usize..50) {
         let bytes: Vec<u8> = all.iter().flat_map(|message| encode(message).unwrap()).collect();
         prop_assert_eq!(decoded(&bytes, piece), Ok((all.clone(), false)));
         let mut from = bytes.as_slice();
@@ -171,13 +171,13 @@ proptest! {
     }
 
     #[test]
-    fn messages_of_the_host_come_as_they_went(all in vec(to_guest(), 0..5), piece in 1_usize..50) {
+    fn host_messages_round_trip(all in vec(to_guest(), 0..5), piece in 1_usize..50) {
         let bytes: Vec<u8> = all.iter().flat_map(|message| encode(message).unwrap()).collect();
         prop_assert_eq!(decoded(&bytes, piece), Ok((all, false)));
     }
 
     #[test]
-    fn a_message_that_is_cut_off_is_none(message in to_guest(), cut in any::<prop::sample::Index>()) {
+    fn a_truncated_message_is_not_decoded(message in to_guest(), cut in any::<prop::sample::Index>()) {
         let bytes = encode(&message).unwrap();
         let cut = &bytes[..cut.index(bytes.len())];
         prop_assert_eq!(read_frame::<ToGuest>(&mut &*cut).unwrap(), None);
@@ -185,7 +185,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_of_a_stranger_end_nothing(head in any::<u32>(), body in vec(any::<u8>(), 0..200), fits in any::<bool>()) {
+    fn arbitrary_bytes_cause_no_panic(head in any::<u32>(), body in vec(any::<u8>(), 0..200), fits in any::<bool>()) {
         let head = if fits { body.len() as u32 } else { head };
         let bytes = [&head.to_le_bytes()[..], &body].concat();
         let _ = decoded::<ToHost>(&bytes, 9);
@@ -195,7 +195,7 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_message_ends_nothing(message in to_host(), at in any::<prop::sample::Index>(), byte in any::<u8>()) {
+    fn a_damaged_message_causes_no_panic(message in to_host(), at in any::<prop::sample::Index>(), byte in any::<u8>()) {
         let mut bytes = encode(&message).unwrap();
         let at = at.index(bytes.len());
         bytes[at] = byte;
@@ -204,7 +204,7 @@ proptest! {
 }
 
 #[test]
-fn what_is_too_long_is_neither_sent_nor_waited_for() {
+fn oversized_messages_are_rejected_in_both_directions() {
     let output = |length| ToHost::Output { source: Source::Stdout, offset: 0, bytes: vec![0; length] };
     assert!(matches!(encode(&output(MAX_FRAME)), Err(FrameError::TooLong(length)) if length > MAX_FRAME));
     assert!(encode(&output(MAX_FRAME - 16)).is_ok());
@@ -238,7 +238,7 @@ fn secrets_are_not_shown() {
 
 /// An old guest can connect to a new agent, so the encoding of `Hello` must not change.
 #[test]
-fn hello_has_the_form_it_always_had() {
+fn the_hello_encoding_is_stable() {
     let hello = ToHost::Hello(Hello { version: 1, boot: "b".to_owned(), state: WorkloadState::Ended });
     assert_eq!(encode(&hello).unwrap(), [5, 0, 0, 0, 0, 1, 1, b'b', 2]);
 }

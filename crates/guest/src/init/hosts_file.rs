@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_say_what_they_were_told() {
+    fn files_contain_the_configured_values() {
         let address = Address { address: IpAddr::from([10, 0, 0, 2]), prefix: 24 };
         let network = Network {
             addresses: vec![address],

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ring_gives_what_is_not_acknowledged_in_order() {
+    fn the_buffer_returns_unacknowledged_output_in_order() {
         let mut ring = OutputBuffer::default();
         ring.push(Source::Stdout, b"one");
         ring.push(Source::Stdout, b"two");
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_has_a_limit_for_small_pieces_too() {
+    fn the_buffer_limit_applies_to_small_chunks() {
         let mut ring = OutputBuffer::default();
         let mut pieces = 0;
         while ring.has_room() {

@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_with_anything_in_it_is_a_name() {
+    fn a_process_name_may_contain_any_character() {
         let stat = "7 (a) Z 9 (b) S 1 6 5 0 -1 4194560 1 2 3 4 10 20 30 40 20 0 3 0 100 0 0";
         let expected = Process { pid: 7, parent: 1, session: 5, zombie: false, ticks: 100, threads: 3 };
         assert_eq!(parse(stat), Some(expected));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn ancestors_are_found_and_circles_left() {
+    fn ancestor_search_terminates_on_cycles() {
         let parents = HashMap::from([(2, 1), (3, 2), (4, 5), (5, 4)]);
         assert!(descends(3, 1, &parents) && descends(2, 1, &parents));
         assert!(!descends(1, 3, &parents) && !descends(4, 1, &parents));

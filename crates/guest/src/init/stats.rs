@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_read_from_what_the_kernel_writes() {
+    fn stats_are_parsed_from_kernel_files() {
         let text = "MemTotal:       2048 kB\nMemAvailable:   1024 kB\n";
         assert_eq!(
             (kilobytes(text, "MemTotal:"), kilobytes(text, "MemAvailable:"), kilobytes(text, "X:")),

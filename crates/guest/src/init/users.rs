@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_known_is_named() {
+    fn an_unknown_user_is_reported() {
         assert_eq!(found("eve"), Err("user 'eve' is not in the image's /etc/passwd".to_owned()));
         assert_eq!(found("bob"), Err("user 'bob' is not in the image's /etc/passwd".to_owned()));
         assert_eq!(found("ann:none"), Err("group 'none' is not in the image's /etc/group".to_owned()));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_one_word_and_back() {
+    fn ids_round_trip_as_one_argument() {
         let ids = Ids { uid: 1, gid: 2, groups: vec![3, 4] };
         assert_eq!(ids.to_string(), "1:2:3:4");
         assert_eq!("1:2:3:4".parse(), Ok(ids));

@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kill_for_want_of_memory_is_told_as_one() {
+    fn an_oom_kill_is_reported() {
         assert_eq!(classify_exit(Some(9), None, true, 1), WorkloadExit::OutOfMemory { at: 1 });
         assert_eq!(classify_exit(None, Some(137), true, 1), WorkloadExit::OutOfMemory { at: 1 });
         assert_eq!(classify_exit(None, Some(137), false, 1), WorkloadExit::Exited { code: 137, at: 1 });

@@ -36,7 +36,7 @@ fn diff(before: &State, after: &State) -> Vec<RowKey> {
 }
 
 #[test]
-fn only_what_a_change_concerns_is_looked_at() {
+fn a_change_affects_only_related_deployments() {
     let mut world = World::with_nodes(2);
     let (one, two) = (world.create(worker("one", 1)), world.create(worker("two", 1)));
     world.settle();
@@ -50,7 +50,7 @@ fn only_what_a_change_concerns_is_looked_at() {
 }
 
 #[test]
-fn what_waits_for_room_is_looked_at_when_there_is_some() {
+fn freed_capacity_affects_pending_deployments() {
     let mut world = World::with_nodes(1);
     let big = world.create(needs(job("big"), 4000, 1));
     world.settle();
@@ -64,7 +64,7 @@ fn what_waits_for_room_is_looked_at_when_there_is_some() {
 }
 
 #[test]
-fn what_names_a_secret_is_looked_at_when_it_appears() {
+fn a_new_secret_affects_deployments_that_reference_it() {
     let mut world = World::with_nodes(1);
     let mut spec = job("j");
     spec.environment.insert("A".to_owned(), EnvValue::Secret("s".to_owned()));
@@ -80,7 +80,7 @@ fn what_names_a_secret_is_looked_at_when_it_appears() {
 }
 
 #[test]
-fn what_waits_for_its_predecessor_is_looked_at_when_that_ends() {
+fn the_exit_of_a_predecessor_affects_its_successor() {
     let mut world = World::with_nodes(1);
     let old = world.create(worker("w", 1));
     world.settle();
@@ -92,7 +92,7 @@ fn what_waits_for_its_predecessor_is_looked_at_when_that_ends() {
 }
 
 #[test]
-fn rows_that_concern_nothing_concern_nothing() {
+fn unrelated_rows_affect_no_deployments() {
     let mut state = State::default();
     let before = state.clone();
     let command = Command::CreateNamespace { name: name("ns") };

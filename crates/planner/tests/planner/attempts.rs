@@ -30,7 +30,7 @@ fn shown(world: &World, id: ring_types::DeploymentId) -> (DeploymentStatus, Stri
 }
 
 #[test]
-fn a_job_that_runs_too_long_is_ended_and_says_so() {
+fn a_job_is_stopped_at_its_timeout_with_the_reason() {
     let mut world = World::with_nodes(1);
     let id = world.create(timed(2));
     let instance = running(&mut world, id);
@@ -52,7 +52,7 @@ fn a_job_that_runs_too_long_is_ended_and_says_so() {
 }
 
 #[test]
-fn a_timeout_is_counted_by_the_leader_whatever_the_clock_of_the_node_says() {
+fn a_timeout_uses_the_clock_of_the_leader() {
     let mut world = World::with_nodes(1);
     let id = world.create(timed(10));
     world.settle();
@@ -64,7 +64,7 @@ fn a_timeout_is_counted_by_the_leader_whatever_the_clock_of_the_node_says() {
 }
 
 #[test]
-fn what_ended_in_time_but_was_heard_of_late_is_what_it_was() {
+fn a_timely_exit_reported_late_keeps_its_outcome() {
     for (outcome, status, reason) in
         [(ExitOutcome::Code(0), DeploymentStatus::Completed, ""), (ExitOutcome::Code(4), DeploymentStatus::Failed, "exit_code")]
     {
@@ -82,7 +82,7 @@ fn what_ended_in_time_but_was_heard_of_late_is_what_it_was() {
 }
 
 #[test]
-fn a_job_on_a_node_out_of_contact_times_out_when_that_is_back() {
+fn a_job_on_an_unreachable_node_times_out_after_reconnection() {
     let mut world = World::with_nodes(1);
     let id = world.create(timed(60));
     let instance = running(&mut world, id);
@@ -103,7 +103,7 @@ fn a_job_on_a_node_out_of_contact_times_out_when_that_is_back() {
 }
 
 #[test]
-fn a_lost_job_nobody_heard_to_run_times_out_from_its_loss() {
+fn a_lost_job_without_a_running_report_times_out_from_its_loss() {
     let mut world = World::with_nodes(1);
     let id = world.create(timed(60));
     world.settle();
@@ -118,7 +118,7 @@ fn a_lost_job_nobody_heard_to_run_times_out_from_its_loss() {
 }
 
 #[test]
-fn each_attempt_is_kept_with_its_own_end() {
+fn each_attempt_retains_its_exit_status() {
     let mut world = World::with_nodes(2);
     let id = world.create(tried(3));
     let ends =
@@ -177,7 +177,7 @@ fn an_attempt_that_succeeds_is_the_last() {
 }
 
 #[test]
-fn a_command_that_cannot_be_run_is_not_tried_again() {
+fn a_command_that_cannot_be_run_is_not_retried() {
     for code in [126, 127] {
         let mut world = World::with_nodes(1);
         let id = world.create(tried(5));
@@ -237,7 +237,7 @@ fn a_start_that_fails_uses_no_attempt() {
 }
 
 #[test]
-fn an_unknown_end_is_final_unless_the_job_says_otherwise() {
+fn an_unknown_exit_is_final_by_default() {
     let mut world = World::with_nodes(2);
     let id = world.create(tried(5));
     let first = running(&mut world, id);
@@ -271,7 +271,7 @@ fn lost_and_followed() -> (World, ring_types::DeploymentId, InstanceId, Instance
 }
 
 #[test]
-fn the_late_success_of_a_lost_attempt_is_the_end_once_the_one_under_way_has_ended() {
+fn the_late_success_of_a_lost_attempt_applies_after_the_current_attempt() {
     let (mut world, id, first, second) = lost_and_followed();
     world.end(first, ExitOutcome::Code(0));
     world.settle();

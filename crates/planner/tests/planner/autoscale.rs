@@ -62,7 +62,7 @@ fn act(world: &mut World, loads: &BTreeMap<InstanceId, Load>) -> usize {
 }
 
 #[test]
-fn the_number_follows_the_load() {
+fn the_scale_follows_the_load() {
     let all = |cpu: u64| vec![Some(cpu); 4];
     let cases = [
         (all(500), None),
@@ -90,7 +90,7 @@ fn the_number_follows_the_load() {
 }
 
 #[test]
-fn one_change_follows_another_only_after_its_pause() {
+fn scale_changes_respect_the_cooldown() {
     let (mut world, id) = world(4, 1, 10);
     let busy = vec![Some(1000); 10];
     let first = loads(&world, id, &busy);
@@ -105,7 +105,7 @@ fn one_change_follows_another_only_after_its_pause() {
 }
 
 #[test]
-fn a_new_leader_knows_when_it_was_scaled_last() {
+fn the_cooldown_survives_a_leader_change() {
     let (mut world, id) = world(4, 1, 10);
     let first = loads(&world, id, &[Some(1000); 4]);
     act(&mut world, &first);
@@ -117,7 +117,7 @@ fn a_new_leader_knows_when_it_was_scaled_last() {
 }
 
 #[test]
-fn what_has_just_begun_is_not_judged() {
+fn new_instances_are_not_evaluated() {
     let mut world = World::with_nodes(1);
     let id = world.create(scaled(1, 1, 3));
     world.settle();
@@ -128,7 +128,7 @@ fn what_has_just_begun_is_not_judged() {
 }
 
 #[test]
-fn too_few_old_or_foreign_figures_say_nothing() {
+fn insufficient_stale_or_foreign_samples_are_ignored() {
     let (world, id) = world(1, 1, 3);
     let good = loads(&world, id, &[Some(1000)]);
     assert_eq!(decide(&world, &good), Some(2));
@@ -161,7 +161,7 @@ fn the_scale_is_kept_when_the_manifest_changes() {
 }
 
 #[test]
-fn an_outdated_or_impossible_number_is_passed_over() {
+fn an_outdated_or_invalid_scale_is_ignored() {
     let (mut world, id) = world(4, 2, 10);
     let scale = |from, replicas| Action::Autoscale { deployment: id, from, replicas, message: String::new() };
     for (from, replicas) in [(3, 5), (4, 4), (4, 1), (4, 11)] {
@@ -176,7 +176,7 @@ proptest! {
 
     /// With a constant load, the number becomes stable within its limits, and near the target if the limits allow it.
     #[test]
-    fn it_comes_to_rest(replicas in 1u32..8, min in 1u32..4, more in 0u32..8, total in 0u64..8000) {
+    fn the_scale_converges(replicas in 1u32..8, min in 1u32..4, more in 0u32..8, total in 0u64..8000) {
         let (mut world, id) = world(replicas, min, min + more);
         for _ in 0..6 {
             world.advance(Span::seconds(300));

@@ -74,7 +74,7 @@ fn check_one_per_node(world: &World) {
 }
 
 #[test]
-fn while_a_host_has_the_port_free_none_serves_the_less() {
+fn availability_is_retained_while_a_host_has_a_free_port() {
     let mut world = World::with_nodes(3);
     let old = create_ready(&mut world, ported(2, "v1"));
     let outcome = world.change(ported(2, "v2"), false);
@@ -105,7 +105,7 @@ fn where_no_host_has_the_port_free_one_at_a_time_is_replaced() {
 }
 
 #[test]
-fn a_restart_of_what_publishes_ports_goes_one_at_a_time() {
+fn a_restart_with_published_ports_replaces_one_instance_at_a_time() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, DeploymentSpec { ports: port(80), ..worker("w", 2) });
     let outcome = world.restart_or_rollback(old, Command::RestartDeployment).unwrap();
@@ -125,7 +125,7 @@ fn a_restart_of_what_publishes_ports_goes_one_at_a_time() {
 
 /// A node with a free port does not count if it cannot run the new version for another reason.
 #[test]
-fn only_hosts_that_could_take_it_count() {
+fn only_eligible_hosts_count() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, ported(2, "v1"));
     world.node("small", 10, 10, &[]);
@@ -140,7 +140,7 @@ fn only_hosts_that_could_take_it_count() {
 }
 
 #[test]
-fn room_that_no_end_of_an_old_one_would_make_costs_none() {
+fn old_instances_stay_if_stopping_them_frees_no_usable_capacity() {
     let mut world = World::with_nodes(1);
     let old = create_ready(&mut world, ported(1, "v1"));
     let other = world.create(needs(worker("other", 1), 3500, 10));
@@ -158,7 +158,7 @@ fn room_that_no_end_of_an_old_one_would_make_costs_none() {
 
 /// The end of an old instance does not free a port of another deployment.
 #[test]
-fn a_port_that_others_hold_costs_none() {
+fn old_instances_stay_if_another_deployment_holds_the_port() {
     let mut world = World::with_nodes(1);
     let other = create_ready(&mut world, DeploymentSpec { ports: port(81), ..gated("other", 1, "v1") });
     let old = create_ready(&mut world, ported(1, "v1"));
@@ -169,7 +169,7 @@ fn a_port_that_others_hold_costs_none() {
 }
 
 #[test]
-fn what_does_not_serve_makes_room_first() {
+fn unready_instances_are_stopped_first() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, ported(2, "v1"));
     let first = world.live(old).into_iter().min_by_key(|i| i.slot).unwrap();
@@ -182,7 +182,7 @@ fn what_does_not_serve_makes_room_first() {
 
 /// If an instance is unreachable, the update stops no other one.
 #[test]
-fn none_goes_while_another_is_missing() {
+fn no_instance_stops_while_another_is_missing() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, ported(2, "v1"));
     let lost = world.live(old)[0].clone();
@@ -199,7 +199,7 @@ fn none_goes_while_another_is_missing() {
 }
 
 #[test]
-fn a_new_leader_takes_nothing_before_nodes_had_their_say() {
+fn a_new_leader_stops_no_instances_before_nodes_report() {
     let mut world = World::with_nodes(1);
     let old = create_ready(&mut world, ported(1, "v1"));
     world.create(ported(1, "v2"));
@@ -240,7 +240,7 @@ fn the_old_version_comes_back_when_the_new_one_does_not_start() {
 
 /// A ready instance of a failed update stops early only if this frees capacity for the old version.
 #[test]
-fn what_serves_of_a_failed_update_stays_where_its_end_makes_no_room() {
+fn ready_instances_of_a_failed_update_stay_unless_they_block_capacity() {
     let (mut world, old, new) = half_updated();
     remove_stopped(&mut world, old);
     let node = world.live(new).iter().find(|i| i.state == InstanceState::Running).unwrap().node;
@@ -268,7 +268,7 @@ fn what_serves_of_a_failed_update_stays_where_its_end_makes_no_room() {
 }
 
 #[test]
-fn a_third_version_gets_the_room_that_the_second_holds() {
+fn a_third_version_gets_the_capacity_of_the_second() {
     let (mut world, first, second) = half_updated();
     let third = world.create(ported(2, "v3"));
     for _ in 0..8 {
@@ -285,7 +285,7 @@ fn a_third_version_gets_the_room_that_the_second_holds() {
 }
 
 #[test]
-fn calling_it_off_brings_the_old_version_back() {
+fn cancellation_restores_the_old_version() {
     let (mut world, old, new) = half_updated();
     world.restart_or_rollback(new, Command::RollbackDeployment).unwrap();
     for _ in 0..6 {
@@ -300,7 +300,7 @@ fn calling_it_off_brings_the_old_version_back() {
 }
 
 #[test]
-fn all_versions_together_keep_to_the_most_of_a_host() {
+fn the_limit_per_node_covers_all_versions() {
     for (hosts, replicas, most, least) in [(3, 3, 1, 2), (4, 3, 1, 3), (2, 4, 2, 3), (3, 4, 2, 4)] {
         let mut world = World::with_nodes(hosts);
         let old = create_ready(&mut world, limited(replicas, "v1", most));
@@ -314,7 +314,7 @@ fn all_versions_together_keep_to_the_most_of_a_host() {
 
 /// With a lower `max_per_node`, the end of one instance is not enough. The update continues, and the limit applies at its end.
 #[test]
-fn a_limit_that_gets_lower_is_met_in_the_end() {
+fn a_lowered_limit_is_eventually_met() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, limited(4, "v1", 2));
     let new = world.create(limited(2, "v2", 1));

@@ -67,7 +67,7 @@ fn a_worker_starts_when_the_job_before_it_has_completed() {
 }
 
 #[test]
-fn a_failed_job_is_told_and_heals_when_it_is_applied_again() {
+fn a_failed_dependency_is_reported_and_recovers_after_an_apply() {
     let mut world = World::with_nodes(1);
     let migrate = world.create(job("migrate"));
     let api = world.create(completed(worker("api", 1), "migrate"));
@@ -92,7 +92,7 @@ fn a_failed_job_is_told_and_heals_when_it_is_applied_again() {
 }
 
 #[test]
-fn an_unknown_name_is_told_and_heals_when_it_appears() {
+fn an_unknown_dependency_blocks_until_it_is_created() {
     let mut world = World::with_nodes(1);
     let api = world.create(completed(worker("api", 1), "migrate"));
     world.settle();
@@ -106,7 +106,7 @@ fn an_unknown_name_is_told_and_heals_when_it_appears() {
 }
 
 #[test]
-fn running_means_ready_where_there_is_a_gate() {
+fn a_running_dependency_must_pass_its_readiness_check() {
     let mut world = World::with_nodes(1);
     let gate = HealthCheck {
         kind: ring_types::CheckKind::Tcp { port: 1 },
@@ -131,7 +131,7 @@ fn running_means_ready_where_there_is_a_gate() {
 }
 
 #[test]
-fn what_has_begun_does_not_wait_again() {
+fn a_started_deployment_does_not_wait_again() {
     let mut world = World::with_nodes(1);
     let db = world.create(worker("db", 1));
     let api = world.create(runs(worker("api", 1), "db"));
@@ -147,7 +147,7 @@ fn what_has_begun_does_not_wait_again() {
 }
 
 #[test]
-fn a_job_that_is_tried_again_is_still_waited_for() {
+fn a_job_that_is_retried_is_still_waited_for() {
     let mut world = World::with_nodes(1);
     let migrate = world.create(DeploymentSpec { retries: 1, ..job("migrate") });
     let api = world.create(completed(worker("api", 1), "migrate"));
@@ -160,7 +160,7 @@ fn a_job_that_is_tried_again_is_still_waited_for() {
 }
 
 #[test]
-fn a_worker_that_is_to_complete_is_a_mistake_that_is_told() {
+fn waiting_for_a_worker_to_complete_is_reported_as_an_error() {
     let mut world = World::with_nodes(1);
     world.create(worker("db", 1));
     let api = world.create(completed(worker("api", 1), "db"));
@@ -170,7 +170,7 @@ fn a_worker_that_is_to_complete_is_a_mistake_that_is_told() {
 }
 
 #[test]
-fn what_waits_can_be_deleted() {
+fn a_waiting_deployment_can_be_deleted() {
     let mut world = World::with_nodes(1);
     let api = world.create(completed(job("api"), "migrate"));
     world.settle();

@@ -52,7 +52,7 @@ fn state_of(world: &World, instance: InstanceId) -> InstanceState {
 }
 
 #[test]
-fn it_is_given_up_only_when_its_agent_has_certainly_stopped_it() {
+fn an_instance_is_lost_only_after_its_agent_must_have_stopped_it() {
     for spec in [worker("w", 1), job("j")] {
         let mut world = world(2);
         let (id, first, _, silent) = cut_off(&mut world, spec);
@@ -71,7 +71,7 @@ fn it_is_given_up_only_when_its_agent_has_certainly_stopped_it() {
 }
 
 #[test]
-fn another_takes_the_place_of_a_worker_then_and_never_before() {
+fn a_worker_is_replaced_only_after_the_disconnect_timeout() {
     let mut world = world(2);
     let (id, _, node, silent) = cut_off(&mut world, worker("w", 1));
     world.now = silent + CERTAIN;
@@ -83,7 +83,7 @@ fn another_takes_the_place_of_a_worker_then_and_never_before() {
 
 /// The time from an earlier leader is not used, because its clock was another one.
 #[test]
-fn a_new_leader_gives_it_the_whole_time_again() {
+fn a_new_leader_restarts_the_disconnect_timeout() {
     let mut world = world(2);
     let (id, first, _, silent) = cut_off(&mut world, worker("w", 1));
     world.advance(Span::seconds(10));
@@ -95,7 +95,7 @@ fn a_new_leader_gives_it_the_whole_time_again() {
 }
 
 #[test]
-fn a_deleted_one_is_forgotten_only_then_and_one_that_was_never_claimed_at_once() {
+fn deletion_waits_for_the_timeout_only_for_claimed_instances() {
     let mut world = world(2);
     let (id, first, _, silent) = cut_off(&mut world, worker("w", 1));
     world.delete(id);
@@ -115,7 +115,7 @@ fn a_deleted_one_is_forgotten_only_then_and_one_that_was_never_claimed_at_once()
 }
 
 #[test]
-fn a_node_that_was_removed_does_not_run_it() {
+fn an_instance_on_a_removed_node_counts_as_stopped() {
     let mut world = world(2);
     let (_, first, node, _) = cut_off(&mut world, worker("w", 1));
     world.apply(Command::RemoveNode { node });
@@ -134,7 +134,7 @@ fn back_in_time(spec: DeploymentSpec) -> (World, DeploymentId, InstanceId) {
 }
 
 #[test]
-fn a_worker_that_its_agent_stopped_is_made_anew_and_has_not_crashed() {
+fn a_worker_stopped_on_disconnect_is_recreated_without_a_crash() {
     let (mut world, id, first) = back_in_time(worker("w", 1));
     world.settle();
     let ended = world.state.instance(first);
@@ -145,7 +145,7 @@ fn a_worker_that_its_agent_stopped_is_made_anew_and_has_not_crashed() {
 }
 
 #[test]
-fn a_job_that_its_agent_stopped_has_failed_with_what_is_true() {
+fn a_job_stopped_on_disconnect_fails_with_the_actual_reason() {
     let (world, id, _) = back_in_time(job("j"));
     let deployment = world.deployment(id);
     let exit = deployment.exit.as_ref().map(|exit| exit.outcome.clone());
@@ -159,7 +159,7 @@ fn a_job_that_its_agent_stopped_has_failed_with_what_is_true() {
 
 /// The instance already counts as lost. The later report corrects its exit status.
 #[test]
-fn what_was_given_up_is_corrected() {
+fn a_late_report_corrects_a_lost_instance() {
     let mut world = world(2);
     let (id, first, node, silent) = cut_off(&mut world, job("j"));
     world.now = silent + CERTAIN;
@@ -173,7 +173,7 @@ fn what_was_given_up_is_corrected() {
 }
 
 #[test]
-fn it_waits_for_its_node_when_it_is_to() {
+fn a_deployment_waits_for_its_node_when_configured() {
     let mut world = world(2);
     let mut spec = worker("w", 1);
     spec.on_node_loss = OnNodeLoss::Wait;
@@ -184,7 +184,7 @@ fn it_waits_for_its_node_when_it_is_to() {
 }
 
 #[test]
-fn an_agent_that_does_not_know_of_it_gets_none() {
+fn agents_without_stop_on_disconnect_are_excluded() {
     let mut world = World::with_agents(2, ring_types::ClusterVersion::FIRST);
     let id = world.create(alone(worker("w", 1)));
     world.settle();

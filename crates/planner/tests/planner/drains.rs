@@ -30,7 +30,7 @@ fn serving_now(world: &World, id: DeploymentId) -> u32 {
 }
 
 #[test]
-fn workers_leave_one_at_a_time_and_never_serve_with_fewer() {
+fn workers_migrate_one_at_a_time_without_losing_availability() {
     let mut world = World::with_nodes(3);
     let id = create_ready(&mut world, gated("w", 4, "v1"));
     let (node, there) = busiest(&world, id);
@@ -52,7 +52,7 @@ fn workers_leave_one_at_a_time_and_never_serve_with_fewer() {
 }
 
 #[test]
-fn one_without_a_check_has_to_have_run_for_a_while() {
+fn a_replacement_without_a_check_needs_a_minimum_uptime() {
     let mut world = World::with_nodes(2);
     let id = world.create(worker("w", 1));
     world.settle();
@@ -70,7 +70,7 @@ fn one_without_a_check_has_to_have_run_for_a_while() {
 }
 
 #[test]
-fn what_nothing_can_take_the_place_of_stays_until_the_deadline() {
+fn an_instance_without_a_replacement_stays_until_the_deadline() {
     let mut world = World::with_nodes(1);
     let id = create_ready(&mut world, gated("w", 1, "v1"));
     let (node, _) = busiest(&world, id);
@@ -102,7 +102,7 @@ fn a_port_is_free_on_another_node() {
 }
 
 #[test]
-fn a_drain_is_undone_and_leaves_what_has_not_left() {
+fn a_cancelled_drain_retains_the_remaining_instances() {
     let mut world = World::with_nodes(2);
     let id = create_ready(&mut world, gated("w", 2, "v1"));
     let (node, _) = busiest(&world, id);
@@ -177,7 +177,7 @@ fn jobs_run_to_their_end_or_to_the_deadline() {
 }
 
 #[test]
-fn a_job_that_has_not_begun_begins_elsewhere_in_the_same_attempt() {
+fn an_unstarted_job_moves_within_the_same_attempt() {
     let mut world = World::with_nodes(2);
     let id = world.create(job("j"));
     world.settle();

@@ -14,7 +14,7 @@ fn signal() -> ExitOutcome {
 }
 
 #[test]
-fn a_failing_check_does_what_it_says_and_no_other_check_does() {
+fn only_the_failing_check_triggers_its_action() {
     use CheckAction::{Alert, Restart, Stop};
     for (actions, failing, expected) in [
         (vec![Restart], vec![0], Some(StopCause::Unhealthy)),
@@ -41,7 +41,7 @@ fn a_failing_check_does_what_it_says_and_no_other_check_does() {
 }
 
 #[test]
-fn an_unhealthy_instance_counts_as_a_crash_whatever_its_exit_says() {
+fn an_unhealthy_instance_counts_as_a_crash_with_any_exit_status() {
     for outcome in [ExitOutcome::Code(0), ExitOutcome::Code(127), signal()] {
         let mut world = World::with_nodes(1);
         let id = world.create(checked(1, &[CheckAction::Restart]));
@@ -106,7 +106,7 @@ fn an_instance_stopped_by_its_check_is_not_replaced() {
 }
 
 #[test]
-fn a_stopped_slot_goes_first_when_fewer_are_wanted() {
+fn scaling_down_removes_a_stopped_slot_first() {
     let mut world = World::with_nodes(1);
     let id = world.create(checked(3, &[CheckAction::Stop]));
     world.settle();
@@ -124,7 +124,7 @@ fn a_stopped_slot_goes_first_when_fewer_are_wanted() {
 }
 
 #[test]
-fn what_runs_and_is_not_ready_is_a_condition_and_not_forgiven() {
+fn an_unready_instance_sets_a_condition_and_keeps_its_restart_count() {
     let mut world = World::with_nodes(1);
     let id = world.create(gated("w", 1, "img"));
     world.settle();
@@ -172,7 +172,7 @@ fn a_failing_check_interrupts_the_healthy_window() {
 /// An instance that ring stops has not crashed, with any exit status. Examples are a lower number of replicas, an update and a
 /// delete.
 #[test]
-fn what_is_told_to_end_never_crashed() {
+fn a_requested_stop_is_not_a_crash() {
     for code in [0, 1, 126, 127] {
         let mut world = World::with_nodes(1);
         let id = world.create(worker("w", 3));

@@ -28,7 +28,7 @@ fn a_job_runs_once_and_its_exit_status_is_recorded() {
 }
 
 #[test]
-fn how_it_ended_is_the_reason() {
+fn the_exit_status_determines_the_reason() {
     let killed = |oom_killed| ExitOutcome::Signal { signal: 9, oom_killed };
     let cases = [
         (ExitOutcome::Code(0), DeploymentStatus::Completed, ""),
@@ -50,7 +50,7 @@ fn how_it_ended_is_the_reason() {
 }
 
 #[test]
-fn a_failed_start_is_tried_again_after_growing_pauses() {
+fn a_failed_start_is_retried_after_backoff() {
     let mut world = World::with_nodes(1);
     let id = world.create(job("j"));
     let mut pauses = Vec::new();
@@ -102,7 +102,7 @@ fn each_failed_step_has_a_status_of_its_own() {
 }
 
 #[test]
-fn a_missing_secret_is_told_before_anything_is_made_and_heals() {
+fn a_missing_secret_blocks_creation_until_it_exists() {
     let mut world = World::with_nodes(1);
     let mut spec = job("j");
     spec.environment.insert("URL".to_owned(), EnvValue::Secret("db-url".to_owned()));
@@ -120,7 +120,7 @@ fn a_missing_secret_is_told_before_anything_is_made_and_heals() {
 }
 
 #[test]
-fn a_lost_node_fails_a_job_and_the_truth_corrects_it() {
+fn a_lost_node_fails_a_job_and_a_late_report_corrects_it() {
     let mut world = World::with_nodes(1);
     let id = world.create(job("j"));
     world.settle();
@@ -146,7 +146,7 @@ fn a_lost_node_fails_a_job_and_the_truth_corrects_it() {
 }
 
 #[test]
-fn an_instance_its_lost_node_never_claimed_is_bound_anew() {
+fn an_unclaimed_instance_of_a_lost_node_is_placed_again() {
     let mut world = World::with_nodes(2);
     let id = world.create(job("j"));
     world.settle();
@@ -162,7 +162,7 @@ fn an_instance_its_lost_node_never_claimed_is_bound_anew() {
 
 /// A slow leader planned before a claim was committed, and the plan is applied afterwards. It must not stop the running instance.
 #[test]
-fn a_late_plan_that_gives_up_an_instance_does_nothing_more_to_it() {
+fn a_late_plan_that_marks_an_instance_lost_has_no_further_effect() {
     let mut world = World::with_nodes(2);
     let id = world.create(job("j"));
     world.settle();
@@ -181,7 +181,7 @@ fn a_late_plan_that_gives_up_an_instance_does_nothing_more_to_it() {
 }
 
 #[test]
-fn a_job_that_may_have_run_is_never_made_again() {
+fn a_job_that_may_have_run_is_never_recreated() {
     for policy in [OnNodeLoss::Fail, OnNodeLoss::Reschedule] {
         let mut world = World::with_nodes(2);
         let id = world.create(ring_types::DeploymentSpec { on_node_loss: policy, ..job("j") });
@@ -197,7 +197,7 @@ fn a_job_that_may_have_run_is_never_made_again() {
 }
 
 #[test]
-fn a_job_that_waits_for_its_node_goes_on_when_it_returns() {
+fn a_job_that_waits_for_its_node_continues_when_it_returns() {
     let mut world = World::with_nodes(2);
     let id = world.create(ring_types::DeploymentSpec { on_node_loss: OnNodeLoss::Wait, ..job("j") });
     world.settle();
@@ -264,7 +264,7 @@ fn a_deployment_on_a_lost_node_can_be_deleted() {
 }
 
 #[test]
-fn what_takes_its_place_waits_until_it_has_stopped() {
+fn a_successor_waits_until_the_job_has_stopped() {
     let mut world = World::with_nodes(1);
     let old = world.create(job("j"));
     world.settle();

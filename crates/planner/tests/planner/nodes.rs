@@ -21,7 +21,7 @@ fn update_nodes(world: &mut World, contacts: &BTreeMap<NodeId, Heartbeat>, since
 }
 
 #[test]
-fn silence_is_suspected_then_lost() {
+fn a_node_without_heartbeats_becomes_unreachable_then_lost() {
     use NodeStatus::{Lost, Ready, Unreachable};
     let mut world = World::with_nodes(3);
     let nodes: Vec<_> = world.state.nodes().map(|n| n.id).collect();
@@ -37,7 +37,7 @@ fn silence_is_suspected_then_lost() {
 
 /// The node has registered again without a heartbeat. Its lease starts with this registration.
 #[test]
-fn a_node_that_fell_silent_after_it_registered_has_its_whole_time() {
+fn a_newly_registered_node_gets_the_full_grace_period() {
     use NodeStatus::{Lost, Ready, Unreachable};
     let mut world = World::with_nodes(3);
     world.apply(Command::RaiseLevel { level: ring_state::SUPPORTED_VERSION });
@@ -62,7 +62,7 @@ fn a_node_that_fell_silent_after_it_registered_has_its_whole_time() {
 }
 
 #[test]
-fn a_node_heard_again_is_ready() {
+fn a_heartbeat_makes_a_node_ready_again() {
     let mut world = World::with_nodes(1);
     let node = world.state.nodes().next().unwrap().id;
     let since = world.now;
@@ -73,7 +73,7 @@ fn a_node_heard_again_is_ready() {
 }
 
 #[test]
-fn a_sign_of_life_under_an_old_registration_counts_for_nothing() {
+fn a_heartbeat_of_an_old_epoch_is_ignored() {
     let mut world = World::with_nodes(1);
     let node = world.state.nodes().next().unwrap().id;
     let since = world.now;
@@ -84,7 +84,7 @@ fn a_sign_of_life_under_an_old_registration_counts_for_nothing() {
 }
 
 #[test]
-fn a_new_leader_starts_every_lease_afresh() {
+fn a_new_leader_restarts_every_lease() {
     let mut world = World::with_nodes(3);
     world.advance(Span(500_000));
     let since = world.now;
@@ -94,7 +94,7 @@ fn a_new_leader_starts_every_lease_afresh() {
 }
 
 #[test]
-fn when_many_fall_silent_at_once_nothing_is_lost() {
+fn loss_is_suppressed_when_many_nodes_are_unreachable() {
     let mut world = World::with_nodes(10);
     let nodes: Vec<_> = world.state.nodes().map(|n| n.id).collect();
     let since = world.now;
@@ -110,7 +110,7 @@ fn when_many_fall_silent_at_once_nothing_is_lost() {
 
 /// The mark is part of the state, so users see it on every control node.
 #[test]
-fn nodes_that_are_held_back_are_marked_until_it_is_over() {
+fn nodes_are_marked_while_loss_is_suppressed() {
     let mut world = World::with_nodes(3);
     let nodes: Vec<_> = world.state.nodes().map(|n| n.id).collect();
     let since = world.now;
@@ -127,7 +127,7 @@ fn nodes_that_are_held_back_are_marked_until_it_is_over() {
 }
 
 #[test]
-fn who_was_heard_a_moment_later_counts_with_the_silent() {
+fn nodes_with_slightly_later_heartbeats_count_towards_suppression() {
     use NodeStatus::{Lost, Ready, Unreachable};
     let mut world = World::with_nodes(3);
     let nodes: Vec<_> = world.state.nodes().map(|n| n.id).collect();
@@ -170,7 +170,7 @@ fn in_the_smallest_clusters_one_node_may_be_lost() {
 }
 
 #[test]
-fn the_next_look_is_when_a_lease_runs_out() {
+fn the_next_check_is_at_lease_expiry() {
     let world = World::with_nodes(2);
     let since = world.now;
     let judgement = check_leases(&world.state, &BTreeMap::new(), since, world.now, &OPTIONS);

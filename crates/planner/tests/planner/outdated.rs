@@ -89,7 +89,7 @@ fn a_change_during_an_update_restarts_the_new_version_afterwards() {
 }
 
 #[test]
-fn without_the_wish_nothing_is_restarted() {
+fn restarts_are_disabled_by_default() {
     let (mut world, _) = begun(false);
     put(&mut world, "second");
     assert!(outdated_workers(&world.state).is_empty());

@@ -11,7 +11,7 @@ fn reasons(world: &World, id: ring_types::DeploymentId) -> Vec<(RejectionReason,
 }
 
 #[test]
-fn without_nodes_it_waits_and_starts_when_one_comes() {
+fn a_deployment_waits_until_a_node_joins() {
     let mut world = World::new();
     let id = world.create(job("j"));
     world.settle();
@@ -44,7 +44,7 @@ fn every_refusal_is_explained() {
 }
 
 #[test]
-fn busy_is_not_too_small() {
+fn a_busy_node_is_distinguished_from_a_small_node() {
     let mut world = World::with_nodes(2);
     let busy = world.create(needs(worker("busy", 2), 3000, 100));
     world.settle();
@@ -114,7 +114,7 @@ fn instances_spread_over_the_values_of_a_label() {
 }
 
 #[test]
-fn a_node_takes_no_more_than_allowed() {
+fn the_instance_limit_per_node_is_enforced() {
     let mut world = World::with_nodes(2);
     let mut limited = worker("limited", 5);
     limited.placement.max_per_node = Some(2);

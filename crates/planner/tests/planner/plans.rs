@@ -43,7 +43,7 @@ proptest! {
 
     /// A second plan from the same state must be empty, for every history.
     #[test]
-    fn planning_again_gives_nothing_more_to_do(steps in steps()) {
+    fn planning_is_idempotent(steps in steps()) {
         let mut world = World::with_nodes(2);
         steps.iter().for_each(|step| apply_step(&mut world, step));
         for _ in 0..8 {
@@ -85,7 +85,7 @@ proptest! {
 
     /// The plans cover different deployments, so they compete only for capacity.
     #[test]
-    fn plans_for_different_deployments_compete_for_room_only(specs in prop::collection::vec(spec(), 2..10)) {
+    fn plans_for_different_deployments_compete_only_for_capacity(specs in prop::collection::vec(spec(), 2..10)) {
         let mut world = World::with_nodes(2);
         specs.iter().enumerate().for_each(|(n, one)| create(&mut world, n, *one));
         let all: Vec<_> = world.state.deployments().map(|d| d.id).collect();

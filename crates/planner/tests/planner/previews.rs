@@ -26,7 +26,7 @@ fn new_instances_go_where_the_plan_puts_them() {
 }
 
 #[test]
-fn what_fits_nowhere_says_why() {
+fn an_unplaceable_instance_has_a_reason() {
     let mut world = World::with_nodes(2);
     let id = world.create(needs(worker("w", 3), 3000, 100));
     let preview = one(&world, id);
@@ -37,7 +37,7 @@ fn what_fits_nowhere_says_why() {
 }
 
 #[test]
-fn what_is_replaced_leaves_its_room_and_its_port() {
+fn replaced_instances_free_their_capacity_and_ports() {
     let mut world = World::with_nodes(1);
     let mut spec = needs(worker("w", 1), 3000, 100);
     spec.ports = vec![Port { published: 80, target: 80, host_ip: "0.0.0.0".into(), protocol: Protocol::Tcp }];
@@ -51,7 +51,7 @@ fn what_is_replaced_leaves_its_room_and_its_port() {
 }
 
 #[test]
-fn a_rolling_update_has_the_room_its_parent_leaves_one_by_one() {
+fn a_rolling_update_reuses_the_capacity_of_its_parent() {
     let mut world = World::with_nodes(2);
     let spare = needs(gated("w", 2, "v1"), 2000, 100);
     let old = world.create(spare);
@@ -63,7 +63,7 @@ fn a_rolling_update_has_the_room_its_parent_leaves_one_by_one() {
 }
 
 #[test]
-fn what_it_waits_for_is_told_and_its_place_too() {
+fn a_preview_shows_blockers_and_placement() {
     let mut world = World::with_nodes(1);
     let mut spec = job("j");
     spec.depends_on =
@@ -75,7 +75,7 @@ fn what_it_waits_for_is_told_and_its_place_too() {
 }
 
 #[test]
-fn each_sees_what_those_before_it_took() {
+fn previews_account_for_earlier_placements() {
     let mut world = World::with_nodes(1);
     let first = world.create(needs(worker("a", 1), 3000, 100));
     let second = world.create(needs(worker("b", 1), 3000, 100));

@@ -259,7 +259,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
     #[test]
-    fn promises_hold_whatever_happens(steps in steps(), agents in 3u32..5) {
+    fn invariants_hold_for_any_event_sequence(steps in steps(), agents in 3u32..5) {
         let mut world = World::with_agents(2, ClusterVersion(agents));
         let mut history = History::default();
         for step in &steps {
@@ -272,7 +272,7 @@ proptest! {
 
     /// If all nodes work, all jobs end, all workers run, and deleted deployments disappear.
     #[test]
-    fn everything_heals(steps in steps(), agents in 3u32..5) {
+    fn every_deployment_recovers(steps in steps(), agents in 3u32..5) {
         let mut world = World::with_agents(2, ClusterVersion(agents));
         let mut history = History::default();
         steps.iter().for_each(|step| apply_step(&mut world, step));

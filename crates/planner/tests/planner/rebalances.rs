@@ -64,7 +64,7 @@ fn finish_migrations(world: &mut World) {
 }
 
 #[test]
-fn a_node_that_came_gets_its_share_one_at_a_time() {
+fn a_new_node_gets_its_share_one_instance_at_a_time() {
     let mut world = World::with_nodes(1);
     let id = create_ready(&mut world, gated("w", 4, "v1"));
     world.node("n1", 4000, 8000, &[]);
@@ -115,7 +115,7 @@ fn groups_of_a_label_come_before_nodes() {
 }
 
 #[test]
-fn what_weighs_something_moves_when_loads_differ_by_more_than_the_margin() {
+fn instances_with_requests_migrate_when_loads_differ_beyond_the_margin() {
     let mut world = World::with_nodes(1);
     let ids: Vec<_> = (0..4).map(|n| create_ready(&mut world, needs(gated(&format!("w{n}"), 1, "v1"), 900, 1))).collect();
     world.node("n1", 4000, 8000, &[]);
@@ -131,7 +131,7 @@ fn what_weighs_something_moves_when_loads_differ_by_more_than_the_margin() {
 }
 
 #[test]
-fn what_weighs_nothing_moves_for_the_number_of_instances() {
+fn instances_without_requests_are_balanced_by_count() {
     let mut world = World::with_nodes(1);
     let ids: Vec<_> = (0..5).map(|n| create_ready(&mut world, gated(&format!("w{n}"), 1, "v1"))).collect();
     world.node("n1", 4000, 8000, &[]);
@@ -149,7 +149,7 @@ fn what_weighs_nothing_moves_for_the_number_of_instances() {
 }
 
 #[test]
-fn what_cannot_or_should_not_move_stays() {
+fn ineligible_instances_do_not_migrate() {
     let mut world = World::with_nodes(1);
     let volume = |driver, permission| Volume {
         kind: VolumeKind::Volume,
@@ -209,7 +209,7 @@ fn moving(nodes: u32, replicas: u32) -> (World, DeploymentId, NodeId, Vec<Planne
 }
 
 #[test]
-fn a_move_that_betters_nothing_any_more_is_given_up() {
+fn a_migration_without_remaining_benefit_is_cancelled() {
     let (mut world, id, new, moves) = moving(1, 4);
     // The new instances of the larger worker run on the new node.
     world.change(gated("w", 8, "v1"), false);
@@ -251,7 +251,7 @@ fn a_replacement_that_ends_or_is_lost_ends_the_move() {
 }
 
 #[test]
-fn a_move_ends_with_its_time() {
+fn a_migration_ends_at_its_deadline() {
     let (mut world, id, ..) = moving(1, 2);
     let plan = world.settle();
     assert_eq!((wanted(&world, id), plan.wakes.get(&id)), (3, Some(&(world.now + HOUR))));
@@ -264,7 +264,7 @@ fn a_move_ends_with_its_time() {
 
 /// A drain has priority, and a migration does not delay it.
 #[test]
-fn a_drain_goes_before_a_move() {
+fn a_drain_has_priority_over_a_migration() {
     let (mut world, id, new, _) = moving(2, 4);
     let drained = world.state.nodes().map(|n| n.id).find(|node| *node != new).unwrap();
     let update =
@@ -322,7 +322,7 @@ fn rebalance_until_stable(world: &mut World) -> usize {
 
 /// On full nodes, two instances had to change places through a third node. Neither found capacity.
 #[test]
-fn no_two_wait_for_the_room_of_each_other() {
+fn migrations_do_not_deadlock_on_capacity() {
     let mut world = World::new();
     for n in 0..3 {
         world.node(&format!("n{n}"), 4000, 8000, &[]);
@@ -341,7 +341,7 @@ proptest! {
 
     /// The migrations end, no deployment has fewer ready instances because of them, and no further migration is left.
     #[test]
-    fn moves_converge_and_cost_nobody_an_instance(
+    fn migrations_converge_without_losing_availability(
         specs in prop::collection::vec((1u8..6, 0u8..4, 0u8..7), 1..8),
         (old, new) in (1usize..4, 1usize..3),
         orders in prop::collection::vec(any::<u8>(), 200),

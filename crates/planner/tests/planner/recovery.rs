@@ -52,7 +52,7 @@ fn come_back(world: &mut World, id: DeploymentId, replicas: usize) -> Vec<Timest
 }
 
 #[test]
-fn ten_replicas_killed_together_again_and_again_all_return_within_their_backoff_and_are_not_pruned() {
+fn ten_replicas_killed_together_repeatedly_all_return_within_their_backoff_and_are_not_pruned() {
     let mut world = World::with_nodes(3);
     let id = running(&mut world, patient(10));
     for round in 1..=12 {
@@ -98,7 +98,7 @@ fn a_limit_counts_for_each_slot_and_stops_only_that_slot() {
 }
 
 #[test]
-fn a_worker_that_was_given_up_is_started_by_applying_it_again() {
+fn an_apply_restarts_a_failed_worker() {
     let mut world = World::with_nodes(1);
     let id = running(&mut world, limited(2, 0));
     kill_all(&mut world, id);
@@ -112,7 +112,7 @@ fn a_worker_that_was_given_up_is_started_by_applying_it_again() {
 
 /// A final status from an older release has no effect while instances run.
 #[test]
-fn what_runs_is_scaled_and_rolled_whatever_its_status_says() {
+fn a_running_worker_is_scaled_and_updated_in_any_status() {
     let mut world = World::of_release(ClusterVersion(3));
     world.node("n0", 4000, 8000, &[]);
     let spec = |replicas, image: &str| DeploymentSpec {
@@ -164,7 +164,7 @@ fn another_restart_policy_alone_replaces_nothing() {
 }
 
 #[test]
-fn what_no_node_could_hold_is_placed_when_one_that_can_joins() {
+fn an_oversized_instance_is_placed_when_a_larger_node_joins() {
     for spec in [needs(worker("w", 1), 9000, 1), needs(job("j"), 9000, 1)] {
         let mut world = World::with_nodes(1);
         let id = world.create(spec.clone());
@@ -179,7 +179,7 @@ fn what_no_node_could_hold_is_placed_when_one_that_can_joins() {
 
 /// Clients already know this status as the end of the job.
 #[test]
-fn a_job_that_an_older_release_gave_up_never_runs() {
+fn a_job_failed_by_an_older_release_never_runs() {
     let mut world = World::of_release(ClusterVersion(3));
     world.node("small", 1000, 8000, &[]);
     let id = world.create(needs(job("j"), 9000, 1));
@@ -212,7 +212,7 @@ fn a_process_has_to_stay_alive_for_a_moment_to_count_as_running() {
 }
 
 #[test]
-fn a_worker_without_replicas_says_so() {
+fn a_worker_without_replicas_reports_it() {
     let mut world = World::with_nodes(1);
     let id = world.create(patient(0));
     world.settle();
@@ -225,7 +225,7 @@ fn a_worker_without_replicas_says_so() {
 }
 
 #[test]
-fn a_prune_keeps_what_runs_or_may_start_and_takes_what_has_ended() {
+fn prune_removes_only_finished_deployments() {
     let mut world = World::with_nodes(1);
     let ended = |world: &mut World, name: &str, spec: DeploymentSpec, outcome| {
         let id = running(world, DeploymentSpec { name: crate::world::name(name), ..spec });

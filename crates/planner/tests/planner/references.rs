@@ -102,7 +102,7 @@ impl World {
 }
 
 #[test]
-fn each_thing_that_is_missing_is_named_with_its_field_and_heals() {
+fn a_missing_reference_is_reported_with_its_field_until_it_exists() {
     let mut pull = job("pull");
     pull.config.image_pull_secret = Some("robot".to_owned());
     let mut variable = job("variable");
@@ -154,7 +154,7 @@ fn each_thing_that_is_missing_is_named_with_its_field_and_heals() {
 }
 
 #[test]
-fn a_change_of_what_it_names_wakes_a_deployment() {
+fn a_change_of_a_referenced_object_wakes_a_deployment() {
     let mut world = World::with_nodes(1);
     let mut spec = mounting(job("j"), vec![mount(VolumeKind::Secret, "tls", None), shared("films")]);
     spec.config.image_pull_secret = Some("robot".to_owned());
@@ -187,7 +187,7 @@ fn a_change_of_what_it_names_wakes_a_deployment() {
 }
 
 #[test]
-fn what_is_missing_never_blocks_a_delete() {
+fn a_missing_reference_never_blocks_deletion() {
     let mut world = World::with_nodes(1);
     world.put_secret("tls");
     let id = world.apply_with_volumes(mounting(worker("w", 1), vec![mount(VolumeKind::Secret, "tls", None), volume("data")]));
@@ -211,7 +211,7 @@ fn what_is_missing_never_blocks_a_delete() {
 }
 
 #[test]
-fn a_local_volume_ties_every_instance_to_the_node_of_the_first() {
+fn a_local_volume_binds_all_instances_to_one_node() {
     let mut world = World::with_nodes(3);
     let id = world.apply_with_volumes(mounting(worker("w", 3), vec![volume("data")]));
     let other = world.apply_with_volumes(mounting(worker("other", 1), vec![volume("data")]));
@@ -229,7 +229,7 @@ fn a_local_volume_ties_every_instance_to_the_node_of_the_first() {
 }
 
 #[test]
-fn the_refusal_says_where_the_data_is() {
+fn the_rejection_names_the_node_of_the_volume() {
     let mut world = World::with_nodes(3);
     let holder = world.state.nodes().find(|node| node.name.as_str() == "n1").unwrap().id;
     world.put_volume("data", None, Some(holder));
@@ -268,7 +268,7 @@ fn two_volumes_on_two_nodes_are_both_named() {
 }
 
 #[test]
-fn a_volume_of_a_removed_node_says_what_to_do() {
+fn a_volume_of_a_removed_node_is_reported_with_advice() {
     let mut world = World::with_nodes(2);
     let node = world.state.nodes().next().unwrap().id;
     let data = world.put_volume("data", None, Some(node));
@@ -289,7 +289,7 @@ fn a_volume_of_a_removed_node_says_what_to_do() {
 }
 
 #[test]
-fn a_file_server_ties_nothing() {
+fn an_nfs_volume_does_not_restrict_placement() {
     let mut world = World::with_nodes(3);
     world.put_volume("films", Some("files:/films"), None);
     let id = world.apply_with_volumes(mounting(worker("w", 3), vec![shared("films")]));

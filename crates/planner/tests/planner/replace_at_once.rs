@@ -80,7 +80,7 @@ fn deleting_the_new_version_deletes_the_one_it_replaces_too() {
 }
 
 #[test]
-fn a_version_that_cannot_be_prepared_costs_nothing() {
+fn a_failed_preparation_does_not_affect_the_old_version() {
     let mut world = modern(1);
     let old = running(&mut world, version(2, "v1"));
     let new = world.create(version(2, "typo"));
@@ -105,7 +105,7 @@ fn a_version_that_cannot_be_prepared_costs_nothing() {
 }
 
 #[test]
-fn a_corrected_version_takes_the_place_of_one_that_could_not_be_prepared() {
+fn a_corrected_version_replaces_one_that_could_not_be_prepared() {
     let mut world = modern(1);
     let old = running(&mut world, version(1, "v1"));
     let typo = world.create(version(1, "typo"));
@@ -122,7 +122,7 @@ fn a_corrected_version_takes_the_place_of_one_that_could_not_be_prepared() {
 }
 
 #[test]
-fn a_new_version_that_keeps_crashing_gives_way_to_the_old_one() {
+fn a_crashing_version_is_rolled_back() {
     let mut world = modern(1);
     let old = running(&mut world, version(2, "v1"));
     let new = world.create(DeploymentSpec { restart: ring_types::RestartPolicy::default(), ..version(2, "v2") });
@@ -149,7 +149,7 @@ fn a_new_version_that_keeps_crashing_gives_way_to_the_old_one() {
 
 /// The new version can use the capacity, ports and volumes of the old one, because it starts later.
 #[test]
-fn what_fills_a_host_is_prepared_beside_itself() {
+fn a_version_is_prepared_on_a_host_that_its_predecessor_fills() {
     let ports = vec![Port { published: 80, target: 80, host_ip: String::new(), protocol: Protocol::Tcp }];
     let large = |image: &str| DeploymentSpec { ports: ports.clone(), ..needs(version(1, image), 3000, 6000) };
     let mut world = modern(1);
@@ -191,7 +191,7 @@ fn a_prepared_instance_that_is_lost_brings_the_old_version_back() {
 }
 
 #[test]
-fn the_state_refuses_what_would_run_both_versions() {
+fn the_state_rejects_plans_that_run_both_versions() {
     let mut world = modern(1);
     let old = running(&mut world, version(1, "v1"));
     let new = world.create(version(1, "v2"));
@@ -234,7 +234,7 @@ fn agents_that_cannot_hold_are_updated_as_before() {
 }
 
 #[test]
-fn force_and_restart_of_what_cannot_run_twice_prepare_first() {
+fn forced_updates_and_restarts_of_exclusive_workers_prepare_first() {
     for force in [true, false] {
         let mut world = modern(1);
         let exclusive = DeploymentSpec { network: ring_types::NetworkMode::Host, ..version(1, "v1") };

@@ -54,7 +54,7 @@ fn a_rollback_keeps_the_replicas_of_any_valid_specification() {
 }
 
 #[test]
-fn a_rollback_during_an_update_calls_it_off() {
+fn a_rollback_cancels_a_running_update() {
     for of_child in [true, false] {
         let mut world = World::with_nodes(1);
         let old = create_ready(&mut world, gated("w", 1, "v1"));
@@ -82,7 +82,7 @@ fn an_unchanged_apply_during_an_update_leaves_the_old_version_as_it_is() {
 }
 
 #[test]
-fn a_restart_makes_new_instances_of_the_same() {
+fn a_restart_recreates_instances_with_the_same_specification() {
     let mut world = World::with_nodes(1);
     let plain = world.create(worker("plain", 2));
     world.settle();

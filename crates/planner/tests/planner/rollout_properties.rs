@@ -199,12 +199,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 384, ..ProptestConfig::default() })]
 
     #[test]
-    fn as_many_serve_as_are_wanted_and_it_heals(steps in steps(), replicas in 1u32..5) {
+    fn rollouts_retain_availability_and_converge(steps in steps(), replicas in 1u32..5) {
         check_history(&steps, replicas, None)?;
     }
 
     #[test]
-    fn with_a_published_port_at_most_one_fewer_serves_and_it_heals(steps in steps(), replicas in 1u32..4, spare in 0u32..2) {
+    fn rollouts_with_a_published_port_lack_at_most_one_instance_and_converge(steps in steps(), replicas in 1u32..4, spare in 0u32..2) {
         check_history(&steps, replicas, Some(spare))?;
     }
 }

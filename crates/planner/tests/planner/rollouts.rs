@@ -58,7 +58,7 @@ pub(crate) fn wanted(world: &World, id: DeploymentId) -> usize {
 }
 
 #[test]
-fn one_instance_at_a_time_takes_the_place_of_another() {
+fn instances_are_replaced_one_at_a_time() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, gated("w", 3, "v1"));
     let outcome = world.change(gated("w", 3, "v2"), false);
@@ -88,7 +88,7 @@ fn one_instance_at_a_time_takes_the_place_of_another() {
 }
 
 #[test]
-fn the_next_one_waits_until_what_it_replaced_has_ended() {
+fn the_next_replacement_waits_for_the_old_instance_to_exit() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, gated("w", 2, "v1"));
     let new = world.create(gated("w", 2, "v2"));
@@ -101,7 +101,7 @@ fn the_next_one_waits_until_what_it_replaced_has_ended() {
 
 /// After an election, the leader does not know yet which instances have ended.
 #[test]
-fn a_new_leader_takes_nothing_from_the_old_version_before_nodes_had_their_say() {
+fn a_new_leader_stops_no_old_instances_before_nodes_report() {
     let mut world = World::with_nodes(2);
     let plain = |image: &str| {
         let health_checks = vec![check(false, CheckAction::Alert)];
@@ -125,7 +125,7 @@ fn a_new_leader_takes_nothing_from_the_old_version_before_nodes_had_their_say() 
 }
 
 #[test]
-fn of_an_instance_out_of_contact_nobody_knows_that_it_is_ready() {
+fn an_unreachable_instance_does_not_count_as_ready() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, gated("w", 1, "v1"));
     let new = world.create(gated("w", 1, "v2"));
@@ -142,7 +142,7 @@ fn of_an_instance_out_of_contact_nobody_knows_that_it_is_ready() {
 }
 
 #[test]
-fn without_a_readiness_check_running_well_is_the_gate() {
+fn without_a_readiness_check_a_stable_instance_counts_as_ready() {
     let mut world = World::with_nodes(1);
     let plain = |image: &str| {
         let health_checks = vec![check(false, CheckAction::Alert)];
@@ -196,7 +196,7 @@ fn a_child_that_is_not_ready_in_time_fails_and_its_parent_is_untouched() {
 }
 
 #[test]
-fn each_ready_instance_begins_the_deadline_anew() {
+fn each_ready_instance_resets_the_deadline() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, gated("w", 2, "v1"));
     let new = world.create(gated("w", 2, "v2"));
@@ -214,7 +214,7 @@ fn each_ready_instance_begins_the_deadline_anew() {
 }
 
 #[test]
-fn what_serves_of_a_failed_update_stays_until_its_parent_is_back() {
+fn ready_instances_of_a_failed_update_stay_until_the_parent_recovers() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, gated("w", 3, "v1"));
     let new = world.create(gated("w", 3, "v2"));
@@ -260,7 +260,7 @@ fn a_child_in_a_crash_loop_fails_at_once() {
 }
 
 #[test]
-fn a_crashing_child_does_not_cost_the_parent() {
+fn a_crashing_child_does_not_affect_the_parent() {
     let mut world = World::with_nodes(1);
     let old = create_ready(&mut world, gated("w", 2, "v1"));
     let new = world.create(gated("w", 2, "v2"));
@@ -287,7 +287,7 @@ fn an_unchanged_manifest_changes_nothing_during_an_update_either() {
 }
 
 #[test]
-fn applying_the_old_version_again_calls_the_update_off() {
+fn applying_the_old_version_cancels_the_update() {
     let mut world = World::with_nodes(2);
     let old = create_ready(&mut world, gated("w", 2, "v1"));
     let new = world.create(gated("w", 2, "v2"));
@@ -308,7 +308,7 @@ fn applying_the_old_version_again_calls_the_update_off() {
 }
 
 #[test]
-fn a_third_version_takes_the_place_of_the_second() {
+fn a_third_version_replaces_the_second() {
     let mut world = World::with_nodes(2);
     let first = create_ready(&mut world, gated("w", 3, "v1"));
     let second = world.create(gated("w", 3, "v2"));
@@ -377,7 +377,7 @@ fn deleting_either_side_ends_the_update() {
 }
 
 #[test]
-fn what_cannot_run_twice_is_replaced() {
+fn an_exclusive_worker_is_replaced_without_overlap() {
     let on_host = |image: &str| DeploymentSpec { network: NetworkMode::Host, ..gated("w", 1, image) };
     let cases: [(DeploymentSpec, DeploymentSpec, bool); 4] = [
         (worker("w", 1), DeploymentSpec { image: "v2".into(), ..worker("w", 1) }, false),
@@ -416,7 +416,7 @@ fn replacing_during_an_update_waits_for_both_sides() {
 }
 
 #[test]
-fn a_failed_update_gives_way_to_the_next() {
+fn the_next_update_replaces_a_failed_update() {
     let mut world = World::with_nodes(1);
     let old = create_ready(&mut world, gated("w", 1, "v1"));
     let failed = world.create(gated("w", 1, "v2"));
@@ -434,7 +434,7 @@ fn a_failed_update_gives_way_to_the_next() {
 }
 
 #[test]
-fn an_image_that_cannot_be_had_is_tried_until_the_deadline() {
+fn an_unavailable_image_is_retried_until_the_deadline() {
     let mut world = World::with_nodes(1);
     let old = create_ready(&mut world, gated("w", 1, "v1"));
     let new = world.create(gated("w", 1, "v2"));
@@ -451,7 +451,7 @@ fn an_image_that_cannot_be_had_is_tried_until_the_deadline() {
 }
 
 #[test]
-fn no_replicas_are_updated_at_once() {
+fn a_worker_without_replicas_is_updated_immediately() {
     let mut world = World::with_nodes(1);
     let old = world.create(gated("w", 0, "v1"));
     world.settle();

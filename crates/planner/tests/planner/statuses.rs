@@ -139,7 +139,7 @@ fn a_worker_runs_only_when_its_process_was_seen_alive() {
 
 /// A failed start is no crash and uses no restart, no matter how often it happens.
 #[test]
-fn a_definite_failure_to_start_burns_no_restarts() {
+fn a_start_failure_does_not_count_as_a_restart() {
     for cause in [StartFailure::ImageNotFound, StartFailure::Config] {
         let mut world = World::with_nodes(1);
         let id = world.create(worker("w", 1));

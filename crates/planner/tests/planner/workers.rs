@@ -9,7 +9,7 @@ use ring_types::{
 use crate::world::{World, creates, is_jittered, worker};
 
 #[test]
-fn replicas_are_made_and_kept() {
+fn replicas_are_created_and_maintained() {
     let mut world = World::with_nodes(3);
     let id = world.create(worker("w", 3));
     world.settle();
@@ -21,7 +21,7 @@ fn replicas_are_made_and_kept() {
 }
 
 #[test]
-fn scaling_down_takes_what_does_not_run_first_then_the_highest() {
+fn scaling_down_removes_inactive_slots_then_the_highest() {
     let mut world = World::with_nodes(2);
     let id = world.create(worker("w", 4));
     world.settle();
@@ -73,7 +73,7 @@ fn crash(world: &mut World, id: ring_types::DeploymentId, times: usize, outcome:
 }
 
 #[test]
-fn a_crashing_worker_restarts_with_growing_pauses_then_is_given_up() {
+fn a_crashing_worker_restarts_with_backoff_then_fails() {
     let mut world = World::with_nodes(1);
     let id = world.create(worker("w", 1));
     let pauses = crash(&mut world, id, 10, &ExitOutcome::Code(1));
@@ -88,7 +88,7 @@ fn a_crashing_worker_restarts_with_growing_pauses_then_is_given_up() {
 }
 
 #[test]
-fn a_command_that_is_not_there_burns_no_restarts() {
+fn a_missing_command_causes_no_restarts() {
     for code in [126, 127] {
         let mut world = World::with_nodes(1);
         let id = world.create(worker("w", 1));
@@ -99,7 +99,7 @@ fn a_command_that_is_not_there_burns_no_restarts() {
 }
 
 #[test]
-fn a_healthy_window_forgives() {
+fn a_healthy_window_resets_the_restart_count() {
     let mut world = World::with_nodes(1);
     let id = world.create(worker("w", 1));
     crash(&mut world, id, 3, &ExitOutcome::Code(1));
@@ -114,7 +114,7 @@ fn a_healthy_window_forgives() {
 }
 
 #[test]
-fn a_worker_that_waits_for_its_restart_says_so() {
+fn a_worker_reports_its_pending_restart() {
     let mut world = World::with_nodes(1);
     let id = world.create(worker("w", 1));
     world.settle();
@@ -128,7 +128,7 @@ fn a_worker_that_waits_for_its_restart_says_so() {
 }
 
 #[test]
-fn the_hosts_doing_is_no_crash() {
+fn an_exit_caused_by_the_host_is_not_a_crash() {
     let mut world = World::with_nodes(1);
     let id = world.create(worker("w", 1));
     world.settle();
@@ -141,7 +141,7 @@ fn the_hosts_doing_is_no_crash() {
 }
 
 #[test]
-fn a_lost_nodes_instances_are_made_elsewhere_and_taken_away_when_it_returns() {
+fn lost_instances_are_replaced_and_removed_when_the_node_returns() {
     let mut world = World::with_nodes(2);
     let id = world.create(worker("w", 2));
     world.settle();
@@ -224,7 +224,7 @@ fn a_replacement_starts_when_the_old_one_has_stopped() {
 }
 
 #[test]
-fn a_plan_has_a_limit_and_says_what_is_left() {
+fn a_plan_is_limited_and_reports_remaining_work() {
     let mut world = World::with_nodes(1);
     let large = world.create(worker("large", 3000));
     let small = world.create(worker("small", 1));

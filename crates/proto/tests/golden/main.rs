@@ -129,7 +129,7 @@ fn exits_keep_their_bytes() {
 }
 
 #[test]
-fn what_deployments_carry_keeps_its_bytes() {
+fn workload_data_keeps_its_bytes() {
     check_wire("apply_carrying", &command::carrying());
     for (example, row) in object::begun() {
         check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
@@ -143,7 +143,7 @@ fn what_deployments_carry_keeps_its_bytes() {
 }
 
 #[test]
-fn what_names_its_data_key_keeps_its_bytes() {
+fn values_with_a_data_key_id_keep_their_bytes() {
     check_wire("secret_put_sealed", &command::sealed());
     check_wire("bootstrap_with_key", &command::bootstrap_with_key());
     check_wire("reseal_webhook", &command::webhook_resealed());
@@ -155,7 +155,7 @@ fn what_names_its_data_key_keeps_its_bytes() {
 }
 
 #[test]
-fn what_came_with_a_level_keeps_its_bytes() {
+fn versioned_features_keep_their_bytes() {
     check_wire("bootstrap_at_level", &command::bootstrap_at_level());
     check_wire("node_drained_until_return", &command::drained_until_return());
     let row = object::drained_until_return();
@@ -169,7 +169,7 @@ fn what_came_with_a_level_keeps_its_bytes() {
 }
 
 #[test]
-fn what_came_with_level_4_keeps_its_bytes() {
+fn features_of_version_4_keep_their_bytes() {
     for (example, command) in command::fourth_level() {
         check_wire(example, &command);
     }
@@ -197,7 +197,7 @@ fn enums_keep_their_numbers() {
 }
 
 #[test]
-fn every_kind_has_an_example_and_every_file_is_one() {
+fn examples_cover_all_kinds_and_files() {
     let given: Vec<String> = [
         command::examples().iter().map(names::command).collect::<Vec<_>>(),
         command::actions().iter().chain(&command::newer_actions()).map(names::action).collect(),

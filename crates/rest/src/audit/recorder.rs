@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_line_is_one_line_and_a_flood_is_a_number() {
+    fn duplicate_records_are_merged_and_overflow_is_counted() {
         let recorder = AuditRecorder::default();
         for _ in 0..5 {
             recorder.add(refused("eve"));
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_taken_once_under_a_request_of_its_own() {
+    fn pending_records_are_drained_once_with_their_own_request_id() {
         let recorder = AuditRecorder::default();
         for _ in 0..3 {
             recorder.add(refused("eve"));

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_bounds_what_a_caller_may() {
+    fn a_role_limits_permissions() {
         use Resource::{Cluster, Deployments, Nodes, Secrets, Tokens, Users, Webhooks};
         for resource in [Deployments, Secrets, Users, Tokens, Webhooks, Nodes, Cluster] {
             assert!(caller(Role::Admin, &[], &[]).has_permission(Verb::Write, resource), "{resource:?}");

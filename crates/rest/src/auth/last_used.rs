@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn many_uses_are_one_and_what_is_known_is_not_told_again() {
+    fn token_uses_are_merged_and_recorded_once() {
         let uses = LastUsedRecorder::new(Duration::from_mins(1));
         for at in [70_000, 90_000, 80_000] {
             uses.record(&token(1, "ci", None), Timestamp(at));

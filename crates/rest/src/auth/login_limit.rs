@@ -56,7 +56,7 @@ mod tests {
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
     #[test]
-    fn failures_are_limited_and_forgiven_with_time() {
+    fn failures_are_limited_and_expire() {
         let (limit, now) = (LoginLimiter::default(), Instant::now());
         for _ in 0..BURST {
             assert_eq!(limit.attempt_at("admin", HERE, now), Ok(()));
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_succeeds_does_not_count() {
+    fn successful_logins_do_not_count() {
         let (limit, now) = (LoginLimiter::default(), Instant::now());
         for _ in 0..BURST * 5 {
             assert_eq!(limit.attempt_at("admin", HERE, now), Ok(()));

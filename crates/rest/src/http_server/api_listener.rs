@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_http_is_called_exposed_where_others_reach_it() {
+    fn plain_http_is_reported_as_exposed_beyond_loopback() {
         assert_eq!(words("127.0.0.1:3030", "127.0.0.1:3030").login, "ring login -u admin");
         assert!(!words("[::1]:3030", "[::1]:3030").exposed);
         let open = words("0.0.0.0:3030", "10.0.0.1:3030");

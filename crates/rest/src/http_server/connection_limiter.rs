@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_bounded_in_all_and_of_one_address_and_come_back() {
+    fn permits_are_limited_in_total_and_per_address_and_are_released() {
         let limiter = ConnectionLimiter::new(ConnectionLimits {
             connections: 3,
             connections_per_address: 2,

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_connections_stay_and_others_have_threads_of_their_own() {
+    async fn connections_above_the_threshold_use_a_separate_runtime() {
         let runtime = ApiRuntime::default();
         let own = std::thread::current().name().unwrap_or_default().to_owned();
         assert_eq!(serving_thread(&runtime, 0).await, own);
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_served_ends_with_it() {
+    async fn connections_end_with_the_runtime() {
         let (runtime, open) = (ApiRuntime::default(), TaskTracker::new());
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

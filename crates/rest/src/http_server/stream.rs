@@ -118,7 +118,7 @@ mod tests {
     use crate::client_subnet::ClientSubnet;
 
     #[tokio::test]
-    async fn a_client_that_does_not_read_is_cut_off() {
+    async fn a_client_that_does_not_read_is_disconnected() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (server, from) = listener.accept().await.unwrap();

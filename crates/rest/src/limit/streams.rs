@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn streams_of_a_token_are_bounded_and_come_back() {
+    fn streams_of_a_token_are_limited_and_released() {
         let token = |n| TokenId(uuid::Uuid::from_u128(n));
         let streams = StreamLimiter::new(2);
         let first = streams.acquire(token(1)).unwrap();

@@ -86,7 +86,7 @@ mod tests {
     use super::matches;
 
     #[test]
-    fn an_action_is_asked_for_by_itself_or_its_family() {
+    fn an_action_filter_matches_by_name_or_prefix() {
         assert!(
             matches("secret.delete", "secret.delete") && matches("secret.delete", "secret") && matches("secret.put", "secret.*")
         );

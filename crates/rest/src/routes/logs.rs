@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_text_and_other_bytes_are_exact_beside_it() {
+    fn lines_have_text_and_exact_bytes_for_binary_output() {
         let origin = LogOrigin { instance: InstanceId(uuid::Uuid::from_u128(1)), node: "a1".to_owned() };
         let line = |bytes: &[u8]| origin.line(LogLine { line: bytes.to_vec(), ..LogLine::default() });
         assert_eq!((line(b"ok").line.as_str(), line(b"ok").bytes), ("ok", None));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn events_are_for_those_who_name_them() {
+    fn event_streams_are_sent_only_on_request() {
         let accepts = |value: &str| accepts_events(&HeaderMap::from_iter([(header::ACCEPT, value.parse().unwrap())]));
         assert!(accepts("text/event-stream") && accepts("application/json, text/event-stream;q=0.5"));
         assert!(!accepts("*/*") && !accepts_events(&HeaderMap::new()));

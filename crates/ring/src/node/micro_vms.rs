@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_of_the_section_arrives() {
+    fn every_key_of_the_section_is_applied() {
         let text = r#"
             docker.host = "unix:///run/d.sock"
             [cloud_hypervisor]
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_means_nothing_ends_the_start_with_its_key() {
+    fn an_invalid_value_fails_the_start_and_names_its_key() {
         let bad = section("cloud_hypervisor.network.dns = [\"::1\"]");
         let told = config(&bad, Path::new("/data")).unwrap_err().to_string();
         assert!(told.starts_with("server.runtime.cloud_hypervisor.network.dns: '::1'"), "{told}");
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn the_drivers_are_asked_by_what_node_inspect_asks() {
+    fn the_drivers_report_micro_vm_requirements() {
         let dir = tempfile::tempdir().unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let missing = section("cloud_hypervisor.kernel_path = \"/no/such/kernel\"");

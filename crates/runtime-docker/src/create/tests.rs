@@ -31,7 +31,7 @@ fn made(change: impl FnOnce(&mut DeploymentSpec)) -> ContainerCreateBody {
 }
 
 #[test]
-fn a_plain_workload_has_our_marks_and_the_images_own_command() {
+fn a_plain_workload_has_ring_labels_and_the_image_command() {
     let body = made(|_| {});
     let labels = body.labels.unwrap();
     let expected = [
@@ -83,7 +83,7 @@ fn limits_are_in_the_engines_units_and_allow_no_swap() {
 }
 
 #[test]
-fn ports_are_published_where_they_are_asked_for() {
+fn ports_are_published_on_the_requested_addresses() {
     let port = |published, protocol| Port { published, target: 53, host_ip: "127.0.0.1".to_owned(), protocol };
     let body = made(|spec| spec.ports = vec![port(5353, Protocol::Udp), port(5354, Protocol::Udp), port(53, Protocol::Tcp)]);
     let bindings = body.host_config.unwrap().port_bindings.unwrap();
@@ -108,7 +108,7 @@ fn users_are_written_as_the_engine_reads_them() {
 }
 
 #[test]
-fn refusals_of_the_engine_are_sorted_by_what_they_say() {
+fn engine_errors_are_classified_by_message() {
     let cases = [
         ("No such image: app:1", StartFailure::ImageNotFound),
         (

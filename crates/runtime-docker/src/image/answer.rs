@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn the_public_registry_refuses_what_does_not_exist() {
+    fn the_public_registry_denies_access_to_missing_images() {
         let refused = docker(404, "pull access denied for app, repository does not exist or may require 'docker login': denied");
         assert_eq!(answer("app:1", false, &refused), RegistryAnswer::NotFound);
         assert_eq!(answer("app:1", true, &refused), RegistryAnswer::Denied);

@@ -123,7 +123,7 @@ mod tests {
     use crate::config::DockerConfig;
 
     #[test]
-    fn a_token_is_told_as_one() {
+    fn a_token_login_is_sent_as_an_identity_token() {
         let of = |secret| credentials(Some(&Login { server: "r".to_owned(), secret })).expect("a login");
         let token = of(LoginSecret::Token("t".to_owned()));
         assert_eq!((token.identitytoken.as_deref(), token.username), (Some("t"), None));

@@ -26,7 +26,7 @@ fn with(volumes: Vec<Volume>) -> Workload {
 }
 
 #[test]
-fn each_kind_is_mounted_as_the_table_says() {
+fn each_kind_is_mounted_as_documented() {
     let mut workload = with(vec![
         volume(VolumeKind::Bind, "/srv", "/data"),
         volume(VolumeKind::Volume, "pages", "/pages"),
@@ -47,14 +47,14 @@ fn each_kind_is_mounted_as_the_table_says() {
 }
 
 #[test]
-fn a_file_that_did_not_come_is_a_missing_config() {
+fn an_undelivered_file_is_a_missing_config() {
     let refused = mounts(&with(vec![volume(VolumeKind::Config, "app", "/etc/app")]), &[]).unwrap_err();
     assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::Config));
     assert!(refused.message.contains("config 'app'"), "{refused}");
 }
 
 #[test]
-fn a_named_volume_says_whose_it_is() {
+fn a_named_volume_has_owner_labels() {
     let request = request(&workload(), &volume(VolumeKind::Volume, "pages", "/pages")).unwrap().unwrap();
     let labels = request.labels.unwrap();
     assert_eq!((labels["ring_namespace"].as_str(), labels["ring_volume"].as_str()), ("shop", "pages"));
@@ -97,7 +97,7 @@ fn a_path_of_a_file_server_is_mounted_by_the_engine() {
 }
 
 #[test]
-fn a_path_that_is_not_there_is_named_with_its_node() {
+fn a_missing_path_is_reported_with_its_node() {
     let workload = with(vec![volume(VolumeKind::Bind, "/srv", "/a"), volume(VolumeKind::Bind, "/srv/pages", "/b")]);
     let docker = "invalid mount config for type \"bind\": bind source path does not exist: /srv/pages";
     let told = missing_path(&workload, docker, "h1").unwrap();

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_says_its_source_and_whether_it_goes_on() {
+    fn a_line_has_its_source_and_partial_flag() {
         let dir = tempfile::tempdir().unwrap();
         write(path(dir.path(), 1), "1 O a\n1 E b\n1 o c\n1 e d\n").unwrap();
         let mut reader = Reader::open(dir.path(), false).unwrap();

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tail_and_since_choose() {
+    fn tail_and_since_select_lines() {
         let dir = tempfile::tempdir().unwrap();
         write(path(dir.path(), 1), "1 o a\n2 O b\n2 o b\n3 o c\n").unwrap();
         let of = |tail, since: Option<i64>| {

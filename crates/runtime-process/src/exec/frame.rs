@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn frames_come_as_they_went() {
+    async fn frames_round_trip() {
         let all = [Frame::Order("{}".into()), Frame::Input("".into()), Frame::Resize(24, 300), Frame::Close];
         let mut bytes = Vec::new();
         for frame in &all {

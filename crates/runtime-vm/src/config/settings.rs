@@ -195,13 +195,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_has_its_default() {
+    fn omitted_keys_have_defaults() {
         let (config, plain) = (of(&Settings::default()), VmConfig::new("/data"));
         assert_eq!(format!("{config:?}"), format!("{plain:?}"));
     }
 
     #[test]
-    fn every_key_arrives() {
+    fn every_key_is_applied() {
         let strings = |all: &[&str]| all.iter().map(|one| (*one).to_owned()).collect::<Vec<_>>();
         let config = of(&Settings {
             enabled: Some(true),
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_means_nothing_is_told_with_its_key() {
+    fn an_invalid_value_is_reported_with_its_key() {
         let text = |text: &str| Some(text.to_owned());
         let none = Settings::default;
         let cases = [
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_runs_micro_vms_when_it_is_told_to_or_has_the_program() {
+    fn micro_vms_are_enabled_by_configuration_or_an_installed_vmm() {
         let wanted = |settings: Settings| settings.is_enabled(&of(&settings));
         let nowhere = || Some(PathBuf::from("/no/such/program"));
         assert!(wanted(Settings { enabled: Some(true), ..Settings::default() }));

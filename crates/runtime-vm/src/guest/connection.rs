@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_guest_that_dials_is_the_one_that_is_heard() {
+    async fn the_newest_guest_connection_is_used() {
         let dir = tempfile::tempdir().unwrap();
         let vsock = dir.path().join("vsock");
         let mut link = GuestConnection::listen(&vsock).unwrap();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_message_ends_the_connection_and_nothing_else() {
+    async fn an_invalid_message_closes_only_the_connection() {
         let dir = tempfile::tempdir().unwrap();
         let vsock = dir.path().join("vsock");
         drop(GuestConnection::listen(&vsock).unwrap());

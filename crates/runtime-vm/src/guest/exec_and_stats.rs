@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_has_used_something() {
+    fn usage_of_this_process_is_measured() {
         let me = ProcessId::from_pid(i32::try_from(std::process::id()).unwrap()).unwrap();
         assert!(from_vmm(me).memory.0 > 0);
         assert_eq!(from_vmm(ProcessId { start: me.start + 1, ..me }).cpu_time_us, 0);

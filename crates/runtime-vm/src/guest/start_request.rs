@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_gives_what_the_deployment_does_not() {
+    fn the_image_provides_defaults() {
         let image = RootImage {
             entrypoint: words(&["/entry"]),
             cmd: words(&["serve"]),
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_started_is_said() {
+    fn an_unstartable_workload_is_reported() {
         let record = record(RootImage::default());
         let refused = workload_spec(instance(), &record, &GuestDevices::default(), Some(SecretContents::default())).unwrap_err();
         assert!(refused.message.contains("app:1") && refused.message.contains("`command`"), "{refused}");

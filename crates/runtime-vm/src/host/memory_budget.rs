@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn guests_have_no_more_together_than_their_host() {
+    fn total_guest_memory_is_limited_to_host_memory() {
         let host = HostResources { cpus: 2, memory: Memory(4 * GIB) };
         let ledger = MemoryBudget::default();
         ledger.reserve(host, id(1), Memory(3 * GIB)).unwrap();

@@ -30,7 +30,7 @@ mod tests {
     use ring_runtime_host::proc;
 
     #[tokio::test]
-    async fn it_leads_a_session_has_no_environment_and_is_collected() {
+    async fn the_child_leads_a_session_has_no_environment_and_is_reaped() {
         let dir = tempfile::tempdir().unwrap();
         let told = dir.path().join("told");
         let mut command = Command::new("/bin/sh");

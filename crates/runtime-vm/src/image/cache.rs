@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_ready_is_found_and_what_is_not_is_not() {
+    async fn only_complete_images_are_found() {
         let temp = tempfile::tempdir().unwrap();
         let first = cache(temp.path()).await;
         assert_eq!(first.find("sha256:1", "x"), None);
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_leads_to_what_was_last_seen_under_it() {
+    async fn a_name_resolves_to_its_latest_image() {
         let temp = tempfile::tempdir().unwrap();
         let cache = cache(temp.path()).await;
         make(&cache, "sha256:1");
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_used_or_was_lately_stays() {
+    async fn used_and_recently_used_images_are_retained() {
         let temp = tempfile::tempdir().unwrap();
         let cache = cache(temp.path()).await;
         make(&cache, "sha256:1");
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_makes_and_others_wait() {
+    async fn one_caller_builds_and_others_wait() {
         let temp = tempfile::tempdir().unwrap();
         let cache = cache(temp.path()).await;
         let claim = cache.lock_image("a").await;

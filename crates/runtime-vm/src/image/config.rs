@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_configuration_says_how_it_is_run() {
+    fn run_settings_are_parsed_from_the_configuration() {
         let text = format!(
             r#"{{"architecture": "{}", "os": "linux", "config": {{"Entrypoint": ["/app"], "Cmd": null, "Env": ["A=1"],
                 "User": "ann", "WorkingDir": "/srv", "StopSignal": "SIGQUIT"}}, "rootfs": {{"type": "layers", "diff_ids": ["sha256:1"]}}}}"#,
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_run_here_is_refused() {
+    fn an_incompatible_image_is_rejected() {
         let other = ImageConfig::parse(br#"{"architecture": "s390x", "os": "linux", "rootfs": {"diff_ids": []}}"#).unwrap_err();
         assert!(other.contains("linux/s390x"), "{other}");
         assert!(ImageConfig::parse(br#"{"os": "windows", "rootfs": {}}"#).is_err());

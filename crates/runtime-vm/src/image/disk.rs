@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_went_wrong_is_said() {
+    async fn failures_have_a_reason() {
         let temp = tempfile::tempdir().unwrap();
         let failed = create_ext4(temp.path().to_owned(), Path::new("/no/such/dir/disk")).await.unwrap_err().to_string();
         assert!(failed.contains("mke2fs") && failed.contains("/no/such/dir/disk"), "{failed}");

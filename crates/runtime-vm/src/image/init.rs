@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_archive_is_one_that_others_read() {
+    fn other_tools_can_read_the_archive() {
         let dir = tempfile::tempdir().unwrap();
         let module = dir.path().join("virtio.ko");
         fs::write(&module, "no module").unwrap();
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_written_once_under_a_name_of_its_content() {
+    fn the_archive_is_written_once_and_named_by_content() {
         let dir = tempfile::tempdir().unwrap();
         let path = initramfs(dir.path(), &[]).unwrap();
         let written = fs::metadata(&path).unwrap().modified().unwrap();

@@ -272,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_of_registries_are_told_apart() {
+    fn answers_of_registries_are_distinguished() {
         let said = |code: &str| OciDistributionError::RegistryError {
             envelope: serde_json::from_str::<OciEnvelope>(&format!(r#"{{"errors": [{{"code": "{code}", "message": ""}}]}}"#))
                 .unwrap(),

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_read_takes_no_room_and_nothing_is_lost() {
+    fn consumed_output_is_deallocated_without_loss() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("console");
         let mut file = File::options().create(true).append(true).open(&path).unwrap();
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_goes_on_behind_what_was_given_back() {
+    fn a_reader_continues_after_a_punched_hole() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("console");
         let mut file = File::options().create(true).append(true).open(&path).unwrap();
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_panic_its_reason_is_told_and_no_registers() {
+    fn a_panic_is_reported_with_its_reason_and_without_registers() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("console");
         let registers = "RAX: 0 RBX: 1\r\n".repeat(40);

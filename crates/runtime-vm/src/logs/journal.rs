@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_twice_is_written_once() {
+    fn duplicate_output_is_written_once() {
         let dir = tempfile::tempdir().unwrap();
         let mut journal = Journal::open(dir.path(), LineEnding::Lf).unwrap();
         journal.append(AT, Stdout, 0, b"one\ntw");
@@ -167,7 +167,7 @@ mod tests {
 
     /// After a restart, the guest sends the output again from the offset in the log.
     #[test]
-    fn a_log_that_is_opened_again_goes_on_where_it_ends() {
+    fn a_log_that_is_opened_again_continues_where_it_ends() {
         let dir = tempfile::tempdir().unwrap();
         let all = [(Stderr, 0, &b"oh\n"[..]), (Stdout, 3, b"one\nha"), (Stderr, 9, b"no\n"), (Stdout, 12, b"lf\n")];
         let mut journal = Journal::open(dir.path(), LineEnding::Lf).unwrap();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_said() {
+    fn missing_output_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let mut journal = Journal::open(dir.path(), LineEnding::Lf).unwrap();
         journal.append(AT, Stdout, 0, b"half");
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_an_end_does_not_hold_up_the_other_output_for_ever() {
+    fn a_line_without_an_end_does_not_block_the_other_output_for_ever() {
         let dir = tempfile::tempdir().unwrap();
         let mut journal = Journal::open(dir.path(), LineEnding::Lf).unwrap();
         journal.append(AT, Stdout, 0, b"prompt: ");

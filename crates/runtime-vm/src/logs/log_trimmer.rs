@@ -106,14 +106,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_written_as_it_is_read() {
+    fn a_process_identity_round_trips() {
         let vmm = ProcessId { pid: 42, start: 98765 };
         assert_eq!(parse_process(&format_process(vmm)), Some(vmm));
         assert_eq!(parse_process(OsStr::new("42")), None);
     }
 
     #[test]
-    fn the_newest_bytes_stay_and_the_oldest_take_no_room() {
+    fn trimming_deallocates_the_oldest_bytes() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("console");
         let mut file = File::options().append(true).create(true).open(&path).unwrap();

@@ -80,7 +80,7 @@ mod tests {
     const AT: Timestamp = Timestamp(7);
 
     #[test]
-    fn writing_goes_on_behind_the_last_mark() {
+    fn writing_resumes_after_the_last_mark() {
         let dir = tempfile::tempdir().unwrap();
         let first = LogOffsets { stdout: 6, stderr: 0 };
         let mut writer = MarkedLog::open(dir.path()).unwrap();

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn places_do_not_overlap_and_end_with_the_range() {
+    fn slots_do_not_overlap_and_stay_within_the_range() {
         let range = net("10.1.2.0/28");
         let all: Vec<_> = (0..capacity(range)).map(|slot| addresses(range, slot).unwrap()).collect();
         assert_eq!(all.len(), 4);
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_given_out_in_turn_and_never_twice() {
+    fn slots_are_allocated_round_robin_and_never_twice() {
         let range = net("10.1.2.0/28");
         let taken = BTreeSet::from([0, 2]);
         assert_eq!(free_slot(range, &taken, 0, |_| true), Some(1));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_the_host_is_in_the_way_and_our_own_taps_are_not() {
+    fn host_networks_conflict_and_own_taps_do_not() {
         let range = net("10.214.0.0/16");
         let all = [used("192.0.2.0/24", 2), used("10.214.0.4/30", 7), used("10.0.0.0/8", 9)];
         assert_eq!(conflict(range, &all, &BTreeSet::from([7])), Some(&all[2]));

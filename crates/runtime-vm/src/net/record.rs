@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_is_read_back_and_what_was_cut_off_is_not() {
+    fn complete_records_are_loaded_and_truncated_ones_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let files = RecordFiles::new(&dir.path().join("net"));
         assert_eq!(files.open().unwrap(), (None, BTreeMap::new()));

@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn of_the_host_only_answers_dns_and_published_ports_are_open() {
+    fn the_host_allows_only_replies_dns_and_published_ports() {
         let lines = [
             "-A RING-RVM-IN ! -i rvm-+ -j RETURN",
             "-A RING-RVM-IN -m conntrack --ctstate RELATED,ESTABLISHED -j RETURN",
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_come_before_strangers_and_only_missing_jumps_are_made() {
+    fn peer_rules_come_first_and_only_missing_jumps_are_added() {
         let rules = rules();
         let text = rules.for_iptables(&rules.jumps()[1..2]);
         let at = |line: &str| text.find(line).unwrap_or_else(|| panic!("{line} is missing in {text}"));

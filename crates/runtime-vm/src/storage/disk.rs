@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_that_is_not_there_is_named() {
+    fn an_image_that_is_missing_is_named() {
         let refused = check(Path::new("/no/such/image.raw")).unwrap_err();
         assert!(refused.message.contains("/no/such/image.raw") && refused.message.contains("placement.nodes"), "{refused}");
         assert!(check(Path::new("/etc")).is_err());

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_is_told_with_all_its_causes() {
+    async fn a_rejection_is_reported_with_all_its_causes() {
         let dir = tempfile::tempdir().unwrap();
         let body = r#"["Error from API","The disk is locked"]"#;
         let answer = format!("HTTP/1.1 500 Internal Server Error\r\nContent-Length: {}\r\n\r\n{body}", body.len());
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_call_is_what_the_vmm_expects() {
+    async fn requests_match_the_vmm_api() {
         let dir = tempfile::tempdir().unwrap();
         let (api, serving) = serve(dir.path(), "HTTP/1.1 204 No Content\r\n\r\n");
         api.create(&serde_json::json!({"a": 1})).await.unwrap();
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_vmm_that_hangs_is_given_up() {
+    async fn a_request_to_a_hanging_vmm_times_out() {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("api");
         let _listener = UnixListener::bind(&socket).unwrap();
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_there_is_said_when_patience_ends() {
+    async fn a_missing_vmm_is_reported_after_the_timeout() {
         let dir = tempfile::tempdir().unwrap();
         let error = VmmApi::new(&dir.path().join("api"), SHORT).wait_ready().await.unwrap_err();
         assert!(matches!(error, VmmApiError::Unreachable { .. }), "{error}");

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn events_are_read_as_they_come_and_never_in_halves() {
+    fn only_complete_events_are_read() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("events");
         let mut events = Events::new(&path);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_goes_on_behind_what_was_given_back() {
+    fn a_reader_continues_after_a_punched_hole() {
         for event in [event, pretty] {
             behind_a_hole(event);
         }

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_booted_follows_the_image_and_the_host() {
+    fn the_boot_configuration_depends_on_image_and_host() {
         let image = BootSource::Disk(PathBuf::from("/images/web.raw"));
         let devices = Devices::default();
         let bare = VmConfig::new("/data");

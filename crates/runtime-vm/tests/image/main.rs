@@ -152,7 +152,7 @@ async fn a_token_server_with_a_fault_is_no_wrong_login() {
 }
 
 #[tokio::test]
-async fn policies_are_kept() {
+async fn pull_policies_are_respected() {
     let place = TestStore::new();
     place.registry.put("team/app", "1", &app());
     let images = place.images();
@@ -194,7 +194,7 @@ async fn policies_are_kept() {
 }
 
 #[tokio::test]
-async fn a_login_is_asked_for() {
+async fn a_private_registry_requires_a_login() {
     let place = TestStore::new();
     place.registry.put("team/app", "1", &app());
     place.registry.state().login = Some("ann:s3cret".to_owned());
@@ -224,7 +224,7 @@ async fn a_login_is_asked_for() {
 }
 
 #[tokio::test]
-async fn what_is_not_what_it_says_is_not_used() {
+async fn content_with_a_wrong_digest_is_rejected() {
     let place = TestStore::new();
     let images = place.images();
     let failed = async |tag: &str| images.ensure(&place.job(tag, PullPolicy::Always, None)).await.unwrap_err();
@@ -276,8 +276,8 @@ async fn what_is_not_what_it_says_is_not_used() {
 
 /// Runs in a separate process, because only the environment sets the path of the certificates.
 #[test]
-fn a_host_without_certificates_is_told_what_to_install() {
-    let name = "a_host_without_certificates_is_told_what_to_install";
+fn missing_ca_certificates_are_reported_with_advice() {
+    let name = "missing_ca_certificates_are_reported_with_advice";
     if std::env::var_os("SSL_CERT_FILE").is_none_or(|file| file != "/no/such/file") {
         let mut again = Command::new(std::env::current_exe().unwrap());
         again.args([name, "--exact"]).env("SSL_CERT_FILE", "/no/such/file").env("SSL_CERT_DIR", "/no/such/directory");
@@ -295,7 +295,7 @@ fn a_host_without_certificates_is_told_what_to_install() {
 }
 
 #[tokio::test]
-async fn what_nobody_waits_for_ends_and_leaves_nothing() {
+async fn a_cancelled_pull_leaves_no_files() {
     let place = TestStore::new();
     let app = app();
     place.registry.put("team/app", "1", &app);
@@ -325,7 +325,7 @@ async fn wait_requested(registry: &Registry, layer: &str) {
 }
 
 #[tokio::test]
-async fn what_is_not_used_goes() {
+async fn unused_images_are_removed() {
     let place = TestStore::new();
     place.registry.put("team/app", "1", &app());
     let images = place.images();

@@ -119,7 +119,7 @@ fn etc() -> Volume {
 
 /// Uses the simulated VMM. The instances have OCI images with shares, or disk images with a network.
 #[test]
-fn of_many_lives_with_a_stand_in_nothing_is_left() {
+fn life_cycles_with_a_simulated_vmm_leak_no_resources() {
     let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     if !is_root() {
         return;
@@ -169,7 +169,7 @@ fn disk(place: &Node, number: usize, script: &str) -> Workload {
 /// Uses the real VMM with a minimal guest and a network.
 #[cfg(target_arch = "x86_64")]
 #[test]
-fn of_many_lives_with_the_real_one_nothing_is_left() {
+fn life_cycles_with_the_real_vmm_leak_no_resources() {
     let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let (Some(short), Some(long)) = (real("rvm", "exit=42"), real("rvn", "exit=7 stay")) else { return };
     apart::apart(|| async {

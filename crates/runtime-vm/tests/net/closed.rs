@@ -98,7 +98,7 @@ fn a_guest_reaches_published_ports_and_dns_of_its_host_and_no_other_service() {
 }
 
 #[test]
-fn the_agent_asks_name_servers_in_closed_networks_for_its_guests() {
+fn the_agent_forwards_guest_dns_queries_to_closed_networks() {
     for_each_filter(async |config| {
         let world = outside().await;
         let closed = vec![format!("{OUTSIDE}/32").parse().unwrap()];

@@ -79,7 +79,7 @@ async fn connect_within(
 }
 
 #[test]
-fn a_guest_goes_out_as_its_host_and_nobody_comes_in() {
+fn outbound_traffic_is_masqueraded_and_inbound_traffic_is_blocked() {
     for_each_filter(async |config| {
         let world = outside().await;
         let network = Network::new(config).unwrap();
@@ -117,7 +117,7 @@ fn guests_of_a_namespace_reach_each_other_and_no_others() {
 }
 
 #[test]
-fn a_guest_cannot_call_itself_another() {
+fn a_guest_cannot_spoof_its_address() {
     for_each_filter(async |config| {
         let world = outside().await;
         let network = Network::new(config).unwrap();
@@ -186,7 +186,7 @@ fn all_rules(filter: PacketFilter) -> String {
 }
 
 #[test]
-fn with_the_last_guest_the_host_is_as_it_was() {
+fn the_host_is_restored_after_the_last_guest() {
     for_each_filter(async |config| {
         let filter = config.filter.expect("the test selects a filter");
         let _world = outside().await;
@@ -206,7 +206,7 @@ fn with_the_last_guest_the_host_is_as_it_was() {
 }
 
 #[test]
-fn rules_that_somebody_flushed_are_made_again_and_others_are_left_alone() {
+fn flushed_rules_are_restored_and_foreign_rules_are_unchanged() {
     host(|| async {
         if !available_filters().contains(&PacketFilter::Iptables) {
             return;

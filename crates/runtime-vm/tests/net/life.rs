@@ -16,7 +16,7 @@ fn taps() -> usize {
 }
 
 #[test]
-fn an_agent_that_is_started_again_finds_everything_as_it_was() {
+fn network_state_survives_an_agent_restart() {
     host(|| async {
         let dir = tempfile::tempdir().unwrap();
         let ports = [port(8080, 80, Protocol::Tcp)];
@@ -52,7 +52,7 @@ fn an_agent_that_is_started_again_finds_everything_as_it_was() {
 }
 
 #[test]
-fn what_nobody_has_is_cleaned_up() {
+fn orphaned_resources_are_removed() {
     host(|| async {
         let dir = tempfile::tempdir().unwrap();
         ip("tuntap add other0 mode tap");
@@ -76,7 +76,7 @@ fn what_nobody_has_is_cleaned_up() {
 }
 
 #[test]
-fn a_range_that_the_host_uses_is_not_taken() {
+fn a_range_that_the_host_uses_is_not_selected() {
     host(|| async {
         let dir = tempfile::tempdir().unwrap();
         ip("link add d0 type veth peer name d1");
@@ -100,7 +100,7 @@ fn a_range_that_the_host_uses_is_not_taken() {
 }
 
 #[test]
-fn a_full_range_says_so_and_part_of_it_that_came_into_use_is_left_alone() {
+fn a_full_range_is_reported_and_conflicting_slots_are_skipped() {
     host(|| async {
         let dir = tempfile::tempdir().unwrap();
         let small = NetworkConfig { range: Some("10.9.9.0/28".parse().unwrap()), ..config(dir.path()) };
@@ -123,7 +123,7 @@ fn a_full_range_says_so_and_part_of_it_that_came_into_use_is_left_alone() {
 }
 
 #[test]
-fn forwarding_stays_on_for_others_that_came_since() {
+fn forwarding_stays_enabled_for_later_users() {
     host(|| async {
         let dir = tempfile::tempdir().unwrap();
         let forwards = || output("cat /proc/sys/net/ipv4/ip_forward").trim() == "1";
@@ -141,7 +141,7 @@ fn forwarding_stays_on_for_others_that_came_since() {
 }
 
 #[test]
-fn two_hundred_lives_leave_nothing() {
+fn two_hundred_life_cycles_leak_no_resources() {
     host(|| async {
         let dir = tempfile::tempdir().unwrap();
         let files = || std::fs::read_dir("/proc/self/fd").unwrap().count();

@@ -44,7 +44,7 @@ async fn echo_after_the_end(space: &NetworkNamespace, port: u16) {
 }
 
 #[test]
-fn what_ends_one_way_goes_on_the_other() {
+fn a_half_closed_connection_stays_open_in_the_other_direction() {
     host(|| async {
         let dir = tempfile::tempdir().unwrap();
         let network = Network::new(config(dir.path())).unwrap();
@@ -148,7 +148,7 @@ fn a_port_that_is_taken_is_named_and_the_others_stay_free() {
 }
 
 #[test]
-fn datagrams_find_back_and_silent_clients_are_forgotten() {
+fn udp_replies_are_routed_and_idle_clients_expire() {
     host(|| async {
         let dir = tempfile::tempdir().unwrap();
         let network = Network::new(config(dir.path())).unwrap();

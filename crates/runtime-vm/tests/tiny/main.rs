@@ -68,7 +68,7 @@ fn start() -> ToGuest {
 }
 
 #[test]
-fn a_code_comes_over_vsock_and_the_machine_goes_off_when_it_is_safe() {
+fn the_exit_code_is_acknowledged_over_vsock_before_power_off() {
     for code in [0, 42] {
         let Some(mut vmm) = Vmm::boot(&format!("exit={code}")) else { return };
         let (mut host, state) = Host::accept(&vmm.listener);
@@ -84,7 +84,7 @@ fn a_code_comes_over_vsock_and_the_machine_goes_off_when_it_is_safe() {
 }
 
 #[test]
-fn an_end_that_was_not_acknowledged_is_told_again() {
+fn an_unacknowledged_exit_is_sent_again() {
     let Some(mut vmm) = Vmm::boot("exit=3") else { return };
     let (mut host, _) = Host::accept(&vmm.listener);
     host.send(&start());
@@ -98,7 +98,7 @@ fn an_end_that_was_not_acknowledged_is_told_again() {
 }
 
 #[test]
-fn a_guest_that_goes_off_without_a_word_says_nothing() {
+fn an_abrupt_power_off_sends_no_exit_status() {
     let Some(mut vmm) = Vmm::boot("mute") else { return };
     vmm.gone();
     vmm.listener.set_nonblocking(true).unwrap();

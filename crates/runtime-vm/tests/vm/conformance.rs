@@ -5,7 +5,7 @@ use ring_runtime::conformance;
 use crate::world::{Boots, World, is_root};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_every_driver_does_this_one_does() {
+async fn the_driver_passes_the_conformance_suite() {
     if !is_root() {
         return;
     }
@@ -19,7 +19,7 @@ async fn what_every_driver_does_this_one_does() {
 
 /// Uses a simulated virtiofsd and the real init.
 #[tokio::test(flavor = "multi_thread")]
-async fn mounts_are_as_with_every_driver() {
+async fn mounts_pass_the_conformance_suite() {
     if !is_root() {
         return;
     }

@@ -53,7 +53,7 @@ fn log_trimmers(world: &World) -> Vec<Pid> {
 
 /// The disk usage stays limited while no agent is running. The guest continues, and no new output is lost.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flood_that_nobody_reads_is_bounded_and_the_guest_goes_on() {
+async fn unread_console_output_is_bounded_and_does_not_block_the_guest() {
     let world = World::new(Boots::Nobody);
     let first = world.open().await;
     let job = flood(&world);
@@ -80,7 +80,7 @@ async fn a_flood_that_nobody_reads_is_bounded_and_the_guest_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_keeper_that_was_killed_is_replaced_by_the_next_agent() {
+async fn the_next_agent_replaces_a_killed_log_trimmer() {
     let world = World::new(Boots::Nobody);
     let first = world.open().await;
     let job = flood(&world);

@@ -21,7 +21,7 @@ fn image(world: &World, script: &str) -> (PathBuf, Workload) {
 
 /// Only a shutdown by the guest is a success. A reset, a panic and the loss of the VMM are not.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_end_is_what_the_vmm_saw() {
+async fn vmm_events_determine_the_exit_status() {
     let world = World::new(Boots::Nobody);
     let runtime = world.open().await;
     for (script, expected) in
@@ -50,7 +50,7 @@ async fn an_end_is_what_the_vmm_saw() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn its_console_is_its_output() {
+async fn the_console_is_the_instance_output() {
     let world = World::new(Boots::Nobody);
     let runtime = world.open().await;
     let (_, job) = image(&world, "printf 'one\\r\\ntwo\\r\\n'; echo three >&2; printf four");
@@ -60,7 +60,7 @@ async fn its_console_is_its_output() {
 
 /// Each instance writes to its own copy.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_image_stays_as_it_is() {
+async fn the_image_is_unchanged() {
     let world = World::new(Boots::Nobody);
     let runtime = world.open().await;
     let script = "echo '# written' >> \"$0\"; exit 0\n";
@@ -72,7 +72,7 @@ async fn the_image_stays_as_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_power_button_comes_before_the_plug() {
+async fn stop_uses_the_power_button_before_killing() {
     let world = World::new(Boots::Nobody);
     let runtime = world.open().await;
     let (_, polite) = image(&world, "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done");
@@ -88,7 +88,7 @@ async fn the_power_button_comes_before_the_plug() {
 
 /// One guest shuts down while no agent is running. The other one is still running when the next agent starts.
 #[tokio::test(flavor = "multi_thread")]
-async fn it_is_found_again() {
+async fn an_instance_is_adopted_after_a_restart() {
     let world = World::new(Boots::Nobody);
     let first = world.open().await;
     let (_, brief) = image(&world, "echo up; while [ ! -e \"$0.go\" ]; do sleep 0.01; done; echo done");
@@ -110,7 +110,7 @@ async fn it_is_found_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_vmm_that_refuses_to_boot_it_has_not_run_it() {
+async fn a_rejected_boot_counts_as_not_started() {
     let world = World::with(Boots::Nobody, &["refuse-boot"]);
     let runtime = world.open().await;
     let (_, job) = image(&world, "exit 0");
@@ -124,7 +124,7 @@ async fn a_vmm_that_refuses_to_boot_it_has_not_run_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_inside_runs_commands() {
+async fn exec_is_unsupported() {
     let world = World::new(Boots::Nobody);
     let runtime = world.open().await;
     let (_, job) = image(&world, "trap 'exit 0' TERM; while :; do sleep 0.05; done");
@@ -139,7 +139,7 @@ async fn nobody_inside_runs_commands() {
 
 /// Opens the complete runtime with the built-in init, and with images from engines and registries, which this test does not use.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_runtime_of_the_product_opens_and_opens_again() {
+async fn the_production_runtime_can_be_reopened() {
     let world = World::new(Boots::Nobody);
     for _ in 0..2 {
         let runtime = VmRuntime::new(world.config.clone()).await.unwrap();

@@ -11,7 +11,7 @@ const LOST: ExitOutcome = ExitOutcome::Unknown(UnknownExit::VmLost);
 
 /// If a guest ends without a reported exit status, the instance is lost. Its log contains the cause, and it never runs again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_that_is_gone_without_a_word_is_lost() {
+async fn a_guest_that_ends_without_an_exit_status_is_lost() {
     if !is_root() {
         return;
     }
@@ -42,7 +42,7 @@ async fn a_guest_that_is_gone_without_a_word_is_lost() {
 
 /// The same faults while no agent is running.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_that_was_lost_meanwhile_is_lost() {
+async fn a_guest_that_died_during_agent_downtime_is_lost() {
     if !is_root() {
         return;
     }
@@ -92,7 +92,7 @@ async fn a_vmm_that_cannot_boot_has_started_nothing() {
 
 /// A retry can succeed after a timeout of the VMM.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_failed_for_now_can_be_started_later() {
+async fn a_start_can_be_retried_after_a_transient_failure() {
     if !is_root() {
         return;
     }
@@ -108,7 +108,7 @@ async fn what_failed_for_now_can_be_started_later() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_vmm_that_stays_is_killed() {
+async fn a_vmm_that_does_not_exit_is_killed() {
     if !is_root() {
         return;
     }
@@ -124,7 +124,7 @@ async fn a_vmm_that_stays_is_killed() {
 
 /// A VMM that hangs can be stopped. The exit status shows that ring killed it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_vmm_that_hangs_is_stopped_all_the_same() {
+async fn a_hanging_vmm_is_stopped() {
     let world = World::new(Boots::Nobody);
     let job = world.shell("true");
     let runtime = Arc::new(world.open().await);
@@ -146,7 +146,7 @@ async fn a_vmm_that_hangs_is_stopped_all_the_same() {
 
 /// Sockets of an earlier VMM must not prevent a start.
 #[tokio::test(flavor = "multi_thread")]
-async fn stale_sockets_are_taken_away() {
+async fn stale_sockets_are_removed() {
     if !is_root() {
         return;
     }
@@ -163,7 +163,7 @@ async fn stale_sockets_are_taken_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_before_the_first_word_cancels_the_start() {
+async fn a_stop_before_the_handshake_cancels_the_start() {
     let world = World::new(Boots::Nobody);
     let job = world.shell("true");
     let runtime = Arc::new(world.open().await);
@@ -189,7 +189,7 @@ async fn a_stop_before_the_first_word_cancels_the_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_host_does_not_have_is_refused() {
+async fn workloads_with_unmet_host_requirements_are_rejected() {
     let mut world = World::new(Boots::Nobody);
     world.config.host.memory = Memory(1 << 30);
     world.config.host.cpus = 2;
@@ -214,7 +214,7 @@ async fn what_the_host_does_not_have_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn memory_is_given_out_once() {
+async fn memory_is_not_overcommitted() {
     if !is_root() {
         return;
     }
@@ -237,7 +237,7 @@ async fn memory_is_given_out_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_report_names_what_is_missing_and_what_to_do() {
+async fn the_report_lists_missing_requirements_with_advice() {
     let mut world = World::new(Boots::Nobody);
     let report = world.open().await.probe().await;
     assert!(report.version.starts_with("53.0.0"), "{report:?}");

@@ -104,7 +104,7 @@ async fn a_disk_image_has_shares_and_a_seed_disk_while_it_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_share_that_cannot_be_had_is_told_and_leaves_nothing() {
+async fn an_unavailable_share_is_reported_and_leaks_no_resources() {
     let world = world();
     let runtime = world.open().await;
     let place = world.dir.path().join("shown");
@@ -135,7 +135,7 @@ fn kill_share(world: &World, job: &Workload) {
 /// The guest would block on the missing share. So the instance is lost, and its log contains the cause. This also applies if no
 /// agent was running.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_whose_virtiofsd_dies_is_lost_with_a_word_on_why() {
+async fn a_guest_whose_virtiofsd_dies_is_lost_with_a_reason() {
     if !is_root() {
         return;
     }
@@ -189,7 +189,7 @@ fn is_free(port: u16) -> bool {
 }
 
 #[test]
-fn its_network_stays_over_a_restart_of_the_agent_and_ends_with_it() {
+fn the_network_survives_an_agent_restart_and_ends_with_the_instance() {
     apart(|| async {
         let mut world = world();
         world.config.network = Some(NetworkConfig::new(world.dir.path().join("net")));

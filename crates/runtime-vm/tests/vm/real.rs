@@ -23,7 +23,7 @@ fn world(cmdline: &str) -> Option<World> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_code_comes_through_and_nothing_is_left() {
+async fn the_exit_code_is_reported_and_no_resources_leak() {
     for code in [0, 42] {
         let Some(world) = world(&format!("exit={code}")) else { return };
         let runtime = world.open().await;
@@ -42,7 +42,7 @@ async fn a_code_comes_through_and_nothing_is_left() {
 
 /// The guest powers off or resets before it has connected.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_that_says_nothing_was_not_started() {
+async fn a_guest_that_never_connects_was_not_started() {
     for (cmdline, told) in [("mute", "the VMM exited"), ("reset", "the guest was reset")] {
         let Some(world) = world(cmdline) else { return };
         let runtime = world.open().await;
@@ -59,7 +59,7 @@ async fn a_guest_that_says_nothing_was_not_started() {
 
 /// The kernel boots the disk image, and the guest shuts down.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_image_that_goes_off_has_completed() {
+async fn a_disk_image_that_powers_off_has_completed() {
     let Some(world) = world("mute") else { return };
     let runtime = world.open().await;
     let mut job = world.shell("is not run");

@@ -14,7 +14,7 @@ use crate::world::{Boots, FOLLOW, FOREVER, World, is_root, launch, outcome, prin
 const LOST: ExitOutcome = ExitOutcome::Unknown(UnknownExit::VmLost);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_one_agent_prepared_the_next_starts() {
+async fn a_prepared_instance_starts_after_an_agent_restart() {
     let world = World::new(Boots::Nobody);
     let mut job = world.shell("true");
     job.environment.insert("KEY".to_owned(), "hunter-2".to_owned());
@@ -38,7 +38,7 @@ async fn what_one_agent_prepared_the_next_starts() {
 
 /// The VMM is running, but the guest has not connected. So nothing was executed, and the boot is repeated.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_boot_that_was_cut_off_is_begun_again() {
+async fn an_interrupted_boot_is_repeated() {
     let world = World::new(Boots::Nobody);
     let job = world.shell("true");
     let first = world.open().await;
@@ -87,7 +87,7 @@ async fn start_played(world: &World, job: &ring_runtime::Workload) -> (ring_runt
 
 /// The agent is killed after it has sent the workload. Only the same boot of the guest may receive it again.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_order_that_was_cut_off_goes_to_the_same_guest_or_to_none() {
+async fn an_interrupted_start_request_is_sent_only_to_the_same_guest() {
     for (boot, state) in [("a", WorkloadState::Waiting), ("a", WorkloadState::Started), ("b", WorkloadState::Waiting)] {
         let world = World::new(Boots::Nobody);
         let job = world.shell("true");
@@ -127,7 +127,7 @@ async fn an_order_that_was_cut_off_goes_to_the_same_guest_or_to_none() {
 
 /// The workload ends while no agent is running. The next agent must store the exit before it acknowledges it.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_end_while_no_agent_is_there_is_told_to_the_next() {
+async fn an_exit_during_agent_downtime_is_reported_after_the_restart() {
     let world = World::new(Boots::Nobody);
     let job = world.shell("true");
     let (first, guest) = started(&world, &job).await;
@@ -146,7 +146,7 @@ async fn an_end_while_no_agent_is_there_is_told_to_the_next() {
 
 /// The agent is killed after it has stored the exit, and before it has acknowledged it.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_end_that_is_known_is_not_asked_for_again() {
+async fn a_recorded_exit_is_not_requested_again() {
     let world = World::new(Boots::Nobody);
     let job = world.shell("true");
     let (first, guest) = started(&world, &job).await;
@@ -179,7 +179,7 @@ async fn every_byte_of_output_is_in_the_log_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_that_says_nonsense_is_hung_up_on_and_may_dial_again() {
+async fn a_guest_is_disconnected_after_invalid_data_and_may_reconnect() {
     let world = World::new(Boots::Nobody);
     let job = world.shell("true");
     let (runtime, mut guest) = started(&world, &job).await;
@@ -215,7 +215,7 @@ async fn a_guest_that_has_not_come_up_was_not_started() {
 
 /// Uses the real init. The workload writes output and ends while no agent is running.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_running_instance_is_found_again_with_its_output_its_commands_and_its_end() {
+async fn an_adopted_instance_supports_logs_exec_and_exit() {
     if !is_root() {
         return;
     }
@@ -242,7 +242,7 @@ async fn a_running_instance_is_found_again_with_its_output_its_commands_and_its_
 
 /// The agent is killed while it stops the instances.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_that_was_cut_off_is_finished_by_the_next() {
+async fn the_next_agent_completes_an_interrupted_stop() {
     if !is_root() {
         return;
     }
@@ -267,7 +267,7 @@ async fn a_stop_that_was_cut_off_is_finished_by_the_next() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_host_that_was_restarted_has_lost_what_ran() {
+async fn a_host_reboot_loses_running_instances() {
     let world = World::new(Boots::Nobody);
     let job = world.shell("true");
     let (first, guest) = started(&world, &job).await;

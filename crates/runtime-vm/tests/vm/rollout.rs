@@ -52,7 +52,7 @@ async fn the_old_instance_serves_until_the_new_one_is_ready() {
 
 /// Autoscaling needs the processor time of each instance. Other instances must not affect this value.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_busy_instance_is_told_from_an_idle_one() {
+async fn a_busy_instance_is_distinguished_from_an_idle_one() {
     if !is_root() {
         return;
     }

@@ -148,7 +148,7 @@ fn vm_lost() -> ExitOutcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_ends_with_its_own_code_and_both_outputs_come_apart() {
+async fn a_job_has_its_exit_code_and_separate_output_streams() {
     let Some(stock) = FullHost::new() else { return };
     let runtime = stock.open().await;
     let job = stock.shell("uname -r; pwd; echo $COLOUR; echo to the other >&2; exit 42");
@@ -169,7 +169,7 @@ async fn a_job_ends_with_its_own_code_and_both_outputs_come_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_and_a_want_of_memory_are_told() {
+async fn signals_and_oom_kills_are_reported() {
     let Some(stock) = FullHost::new() else { return };
     let runtime = stock.open().await;
     let job = stock.shell("kill -SEGV $$");
@@ -181,7 +181,7 @@ async fn a_signal_and_a_want_of_memory_are_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_runs_commands_goes_on_without_its_agent_and_is_stopped_in_its_grace() {
+async fn a_service_supports_exec_survives_its_agent_and_stops_gracefully() {
     let Some(stock) = FullHost::new() else { return };
     let runtime = stock.open().await;
     let mut service = stock.shell(FOREVER);
@@ -222,7 +222,7 @@ async fn a_service_runs_commands_goes_on_without_its_agent_and_is_stopped_in_its
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_port_is_published_and_the_way_out_is_open() {
+async fn published_ports_and_outbound_traffic_work() {
     let Some(stock) = FullHost::new() else { return };
     let runtime = stock.open().await;
     let outside = TcpListener::bind("0.0.0.0:0").unwrap();
@@ -281,7 +281,7 @@ fn page() -> std::io::Result<String> {
 
 /// The VM disappears while its workload is running.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_that_panics_begins_anew_or_is_killed_is_lost() {
+async fn a_guest_that_panics_reboots_or_is_killed_is_lost() {
     let Some(stock) = FullHost::new() else { return };
     let runtime = stock.open().await;
     for (key, told) in [("c", "panicked"), ("b", "reset")] {
@@ -301,7 +301,7 @@ async fn a_guest_that_panics_begins_anew_or_is_killed_is_lost() {
 
 /// The init reports missing features to the host, or on the console if vsock is missing.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_kernel_that_lacks_something_is_told_with_its_name() {
+async fn a_missing_kernel_feature_is_reported_by_name() {
     let Some(mut stock) = FullHost::new() else { return };
     let all = modules();
     let without = |name: &str| all.iter().filter(|path| !path.to_string_lossy().contains(name)).cloned().collect();
@@ -328,7 +328,7 @@ async fn a_kernel_that_lacks_something_is_told_with_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_every_driver_does_this_one_does_with_a_whole_kernel() {
+async fn the_driver_passes_the_conformance_suite_with_a_stock_kernel() {
     let Some(stock) = FullHost::new() else { return };
     let runtime = stock.open().await;
     conformance::check(&runtime, &|command| stock.workload(command)).await;
@@ -336,7 +336,7 @@ async fn what_every_driver_does_this_one_does_with_a_whole_kernel() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mounts_are_as_with_every_driver_with_a_real_virtiofsd() {
+async fn mounts_pass_the_conformance_suite_with_a_real_virtiofsd() {
     let Some(stock) = FullHost::new() else { return };
     if stock.world.config.shares.program.is_none() {
         crate::loud::skipped("virtiofsd is missing; set RING_TEST_VIRTIOFSD to its path");

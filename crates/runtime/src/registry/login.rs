@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_the_hosts_client_keeps_is_read() {
+    async fn stored_host_credentials_are_read() {
         let pair = |username: &str, password: &str| {
             Ok(LoginSecret::Password { username: username.to_owned(), password: password.to_owned() })
         };
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_missing_is_said() {
+    async fn missing_credentials_are_reported() {
         let none = asked("registry:5000", r#"{"auths": {}}"#).await.unwrap_err();
         assert!(none.contains("no login for 'registry:5000'"), "{none}");
         let helper = r#"{"credHelpers": {"registry:5000": "there-is-no-such"}}"#;

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_port_others_reach_listens_everywhere() {
+    fn an_advertised_cluster_port_listens_on_all_addresses() {
         let listen = |text: &str| cluster_listen(text.parse().unwrap()).to_string();
         assert_eq!(listen("10.0.0.1:3031"), "0.0.0.0:3031");
         assert_eq!(listen("127.0.0.1:4000"), "127.0.0.1:4000");
@@ -122,21 +122,21 @@ mod tests {
     }
 
     #[test]
-    fn a_host_for_itself_keeps_its_api_to_itself() {
+    fn a_single_host_serves_its_api_on_loopback() {
         let listen = |advertise: &str| api_listen(None, advertise.parse().unwrap()).to_string();
         assert_eq!(listen("127.0.0.1:3031"), "127.0.0.1:3030");
         assert_eq!(listen("10.0.0.1:3031"), "0.0.0.0:3030");
     }
 
     #[test]
-    fn an_api_that_listens_everywhere_is_reached_where_the_host_is() {
+    fn a_wildcard_api_address_uses_the_host_address() {
         let address = |listen: &str| api_address(listen.parse().unwrap(), "10.0.0.1:3031".parse().unwrap());
         assert_eq!(address("0.0.0.0:3030"), "10.0.0.1:3030");
         assert_eq!(address("10.0.0.9:80"), "10.0.0.9:80");
     }
 
     #[test]
-    fn the_address_towards_this_host_is_this_host() {
+    fn the_source_address_for_loopback_is_loopback() {
         assert!(route_address("127.0.0.1:9").unwrap().is_loopback());
     }
 

@@ -54,7 +54,7 @@ async fn a_token_for_accounts_cannot_become_an_administrator() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_gives_the_rights_it_has_itself() {
+async fn a_token_grants_only_its_own_permissions() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let kinds = ["deployments", "secrets", "configs", "volumes", "namespaces", "webhooks", "nodes", "cluster"];

@@ -8,7 +8,7 @@ use ring_types::ExitOutcome;
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_runs_and_its_code_is_told() {
+async fn a_job_runs_and_its_code_is_reported() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let host = Host::join("a1", &control).await;
@@ -23,7 +23,7 @@ async fn a_job_runs_and_its_code_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_whose_secret_is_missing_says_so_and_runs_when_it_is_there() {
+async fn a_job_reports_a_missing_secret_and_runs_once_it_exists() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let host = Host::join("a1", &control).await;
@@ -114,7 +114,7 @@ async fn an_agent_finds_another_control_node_and_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_followed_ends_with_the_token_that_asked_for_it() {
+async fn a_followed_stream_ends_with_its_token() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let host = Host::join("a1", &control).await;

@@ -17,7 +17,7 @@ async fn line(api: &Api, path: &str, action: &str, outcome: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn changes_are_recorded_with_who_and_from_where() {
+async fn changes_are_recorded_with_user_and_address() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     admin.post("/deployments", &job("shop", "one")).await.expect(200);
@@ -56,7 +56,7 @@ async fn changes_are_recorded_with_who_and_from_where() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refusals_are_recorded_where_they_reached_for() {
+async fn rejections_are_recorded_in_the_target_namespace() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     admin.post("/users", &json!({ "username": "eve", "password": "p", "role": "viewer" })).await.expect(200);

@@ -24,7 +24,7 @@ async fn three() -> [TestControlNode; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_control_nodes_answer_as_one_and_survive_one_another() {
+async fn three_control_nodes_are_consistent_and_survive_one_failure() {
     let [first, second, third] = three().await;
     let admin = first.admin().await;
     admin.post("/deployments", &job("ns", "one")).await.expect(200);
@@ -45,7 +45,7 @@ async fn three_control_nodes_answer_as_one_and_survive_one_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_quorum_writes_fail_by_name_and_stale_reads_work() {
+async fn without_a_quorum_writes_name_missing_members_and_stale_reads_work() {
     let [first, second, third] = three().await;
     let admin = first.admin().await;
     admin.post("/deployments", &job("ns", "one")).await.expect(200);
@@ -63,7 +63,7 @@ async fn without_a_quorum_writes_fail_by_name_and_stale_reads_work() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_token_is_good_for_stale_reads_at_once_everywhere() {
+async fn a_new_token_is_immediately_valid_for_stale_reads_on_all_nodes() {
     let [first, second, third] = three().await;
     let admin = first.admin().await;
     for round in 0..20 {
@@ -86,7 +86,7 @@ async fn a_new_token_is_good_for_stale_reads_at_once_everywhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_control_node_is_out() {
+async fn a_removed_control_node_is_rejected() {
     let [first, second, third] = three().await;
     let admin = first.admin().await;
     let members = admin.get("/cluster/members").await.expect(200);
@@ -110,7 +110,7 @@ async fn refusal(token: &str, role: JoinRole, members: &[SocketAddr]) -> String 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_wrong_token_is_refused_in_its_own_words() {
+async fn each_invalid_token_has_its_own_error() {
     let first = TestControlNode::first().await;
     let admin = first.admin().await;
     let at = [first.cluster];

@@ -194,7 +194,7 @@ async fn assert_unharmed(admin: &Api, running: InstanceId) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_claims_and_learns_what_is_bound_to_it_and_nothing_else() {
+async fn an_agent_claims_and_receives_only_its_own_instances() {
     let control = TestControlNode::first().await;
     let (admin, host, running) = start_victim(&control).await;
     let evil = CompromisedAgent::join(&control).await;
@@ -227,7 +227,7 @@ async fn it_claims_and_learns_what_is_bound_to_it_and_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_it_says_of_others_changes_nothing() {
+async fn reports_about_foreign_instances_are_ignored() {
     let control = TestControlNode::first().await;
     let (admin, host, running) = start_victim(&control).await;
     let evil = CompromisedAgent::join(&control).await;
@@ -275,7 +275,7 @@ fn denied<T>(what: &str, answer: Result<T, Status>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn services_of_control_nodes_are_closed_to_it() {
+async fn an_agent_cannot_call_control_node_services() {
     let control = TestControlNode::first().await;
     let (admin, _host, running) = start_victim(&control).await;
     let evil = CompromisedAgent::join(&control).await;
@@ -309,7 +309,7 @@ async fn services_of_control_nodes_are_closed_to_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_certificate_only_a_token_opens_anything() {
+async fn access_without_a_certificate_needs_a_token() {
     let control = TestControlNode::first().await;
     control.ready().await;
     let token: ring_server::pki::JoinTokenText = control.token(JoinRole::Agent).parse().unwrap();
@@ -377,7 +377,7 @@ async fn a_flood_ends_its_session_and_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_node_is_out_at_once() {
+async fn a_removed_node_is_rejected_immediately() {
     let control = TestControlNode::first().await;
     let (admin, _host, running) = start_victim(&control).await;
     let evil = CompromisedAgent::join(&control).await;

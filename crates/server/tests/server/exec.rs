@@ -81,7 +81,7 @@ async fn dropped(host: &Host, instance: InstanceId) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_speaks_against_it_is_said_before_the_upgrade() {
+async fn errors_are_returned_before_the_upgrade() {
     let Scene { control, admin, host, id, instance } = scene(FakeExec::Unsupported).await;
     let refused = async |api: &Api, path: &str| {
         let answer = api.get(path).await;
@@ -124,7 +124,7 @@ async fn what_speaks_against_it_is_said_before_the_upgrade() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_is_talked_to_through_a_control_node_without_the_session() {
+async fn exec_is_relayed_through_a_control_node_without_the_session() {
     let Scene { control: first, host, id, instance, .. } = scene(FakeExec::Echoes).await;
     let second = ControlNode::joined("c2", &first.token(JoinRole::Control), &[first.cluster]).await;
     let elsewhere = second.admin().await;
@@ -206,7 +206,7 @@ async fn send_frame(socket: &mut WebSocketStream<tokio::net::TcpStream>, frame: 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_comes_beyond_the_window_a_client_set() {
+async fn output_respects_the_client_window() {
     let scene = scene(FakeExec::Writes(600_000)).await;
     let mut socket = connect_raw(&scene, "window=2").await;
     let mut written = Vec::new();
@@ -241,7 +241,7 @@ async fn nothing_comes_beyond_the_window_a_client_set() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_in_the_protocol_ends_the_command() {
+async fn a_protocol_violation_ends_the_command() {
     let scene = scene(FakeExec::Hangs).await;
     let piece = || Message::Binary(Frame::Stdin(vec![b'x'; 1_000].into()).encode());
     let control = |control| Message::Binary(Frame::Control(control).encode());
@@ -268,7 +268,7 @@ async fn what_is_not_in_the_protocol_ends_the_command() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_is_silent_or_gone_ends_its_command() {
+async fn an_unresponsive_or_disconnected_client_ends_its_command() {
     let scene = scene(FakeExec::Hangs).await;
     drop(connect_raw(&scene, "").await);
     dropped(&scene.host, scene.instance).await;
@@ -327,7 +327,7 @@ async fn a_command_ends_with_its_deployment_its_agent_and_its_control_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_several_instances_one_is_chosen_and_said() {
+async fn one_of_several_instances_is_selected_and_reported() {
     let control = ControlNode::first().await;
     let admin = control.admin().await;
     let host = Host::join("a1", &control).await;

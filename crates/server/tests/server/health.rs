@@ -32,7 +32,7 @@ async fn kinds(api: &Api) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn health_is_replicated_and_its_history_is_had_through_any_control_node() {
+async fn health_is_replicated_and_every_control_node_serves_its_history() {
     let first = TestControlNode::first().await;
     let token = first.token(JoinRole::Control);
     let second = TestControlNode::joined("c2", &token, &[first.cluster]).await;
@@ -75,7 +75,7 @@ async fn health_is_replicated_and_its_history_is_had_through_any_control_node() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_instance_whose_node_cannot_be_asked_is_named() {
+async fn an_instance_on_an_unreachable_node_is_reported() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let (near, far) = (Host::join("a1", &control).await, Host::join("a2", &control).await);

@@ -60,7 +60,7 @@ fn own(dir: &Path, address: [u8; 4], lifetime: Duration) -> (ApiTlsMode, String)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_knows_the_authority_is_served() {
+async fn a_client_that_trusts_the_authority_connects() {
     let control = TestControlNode::first_with(settings(ApiTlsMode::Cluster)).await;
     let (_, authority) = HostFiles::new(control.dir.path()).certificates().unwrap();
     let pin = fingerprint(&authority);
@@ -81,7 +81,7 @@ async fn who_knows_the_authority_is_served() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_known_is_refused_with_what_was_seen() {
+async fn an_untrusted_certificate_is_rejected_with_its_details() {
     let control = TestControlNode::first_with(settings(ApiTlsMode::Cluster)).await;
     let seen = fingerprint(&HostFiles::new(control.dir.path()).certificates().unwrap().1);
     assert_eq!(failure(&over_tls(&control, Trust::System)).await, TlsFailure::Unknown(seen.clone()));
@@ -94,7 +94,7 @@ async fn what_is_not_known_is_refused_with_what_was_seen() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_own_certificate_is_served_and_judged() {
+async fn an_operator_certificate_is_served_and_verified() {
     let dir = tempfile::tempdir().unwrap();
     let (mode, authority) = own(dir.path(), [127, 0, 0, 1], Duration::from_hours(1));
     let control = TestControlNode::first_with(settings(mode)).await;
@@ -120,7 +120,7 @@ async fn an_own_certificate_is_served_and_judged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_that_is_none_keeps_a_cluster_from_being_made() {
+async fn an_invalid_certificate_prevents_cluster_creation() {
     let dir = tempfile::tempdir().unwrap();
     let (mode, _) = own(dir.path(), [127, 0, 0, 1], Duration::from_hours(1));
     std::fs::write(dir.path().join("api.key"), HostKey::generate().unwrap().to_pem()).unwrap();
@@ -189,7 +189,7 @@ async fn a_control_node_that_joins_is_trusted_by_the_same_pin() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_is_the_same_one_by_whatever_name_a_control_node_is_asked() {
+async fn request_identity_does_not_depend_on_the_host_name() {
     let control = TestControlNode::first_with(settings(ApiTlsMode::Cluster)).await;
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let http = reqwest::Client::builder().tls_danger_accept_invalid_certs(true).build().unwrap();

@@ -49,7 +49,7 @@ async fn trickle(api: SocketAddr, text: &str, more: &[u8]) -> (String, Duration)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_head_that_trickles_in_is_ended() {
+async fn slow_request_headers_time_out() {
     let control = TestControlNode::first_with(with_connection_limits(ConnectionLimits {
         header_timeout: SHORT,
         ..ConnectionLimits::default()
@@ -63,7 +63,7 @@ async fn a_head_that_trickles_in_is_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tls_handshake_that_does_not_come_is_ended() {
+async fn a_missing_tls_handshake_times_out() {
     let connections = ConnectionLimits { handshake_timeout: SHORT, ..ConnectionLimits::default() };
     let api = ApiSettings { tls: ApiTlsMode::Cluster, connections, ..ApiSettings::default() };
     let control = TestControlNode::first_with(Settings { api, ..Settings::default() }).await;
@@ -74,7 +74,7 @@ async fn a_tls_handshake_that_does_not_come_is_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn heads_that_are_too_large_are_refused() {
+async fn oversized_headers_are_rejected() {
     let control = TestControlNode::first().await;
     let lines = (0..200).map(|n| format!("x-{n}: y")).collect::<Vec<_>>().join("\r\n") + "\r\n";
     let (answer, _) = trickle(control.api, &format!("GET /healthz HTTP/1.1\r\nhost: x\r\n{lines}\r\n"), b"").await;
@@ -94,7 +94,7 @@ fn post(token: &str, length: usize) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_trickles_in_is_ended_and_one_that_comes_on_is_not() {
+async fn a_slow_body_times_out_and_a_steady_body_does_not() {
     let limits = CallerLimits { body_timeout: SHORT * 3, body_idle_timeout: SHORT, ..CallerLimits::default() };
     let control = TestControlNode::first_with(with_callers(limits)).await;
     let admin = control.admin().await;
@@ -123,7 +123,7 @@ async fn a_body_that_trickles_in_is_ended_and_one_that_comes_on_is_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_has_so_many_connections() {
+async fn connections_are_limited_per_address() {
     let control = TestControlNode::first_with(with_connection_limits(ConnectionLimits {
         connections_per_address: 3,
         ..ConnectionLimits::default()
@@ -154,7 +154,7 @@ async fn an_address_has_so_many_connections() {
 
 /// With TLS, or above the number of concurrent 503 replies, a connection is closed without a reply.
 #[tokio::test(flavor = "multi_thread")]
-async fn over_tls_a_connection_too_many_is_closed_without_a_word() {
+async fn an_excess_tls_connection_is_closed_without_a_response() {
     let connections = ConnectionLimits { connections_per_address: 1, ..ConnectionLimits::default() };
     let api = ApiSettings { tls: ApiTlsMode::Cluster, connections, ..ApiSettings::default() };
     let control = TestControlNode::first_with(Settings { api, ..Settings::default() }).await;
@@ -183,7 +183,7 @@ async fn admitted(api: &Api, path: &str, count: usize) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_makes_so_many_requests_and_others_are_not_in_its_way() {
+async fn requests_are_rate_limited_per_token() {
     let limits = CallerLimits { requests_per_second: 2, ..CallerLimits::default() };
     let control = TestControlNode::first_with(with_callers(limits)).await;
     let admin = control.admin().await;
@@ -199,7 +199,7 @@ async fn a_token_makes_so_many_requests_and_others_are_not_in_its_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_makes_so_many_requests_without_a_token() {
+async fn anonymous_requests_are_rate_limited_per_address() {
     let limits = CallerLimits { anonymous_per_second: 4, ..CallerLimits::default() };
     let control = TestControlNode::first_with(with_callers(limits)).await;
     let admin = control.admin().await;
@@ -212,7 +212,7 @@ async fn an_address_makes_so_many_requests_without_a_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_has_so_many_streams() {
+async fn streams_are_limited_per_token() {
     let control =
         TestControlNode::first_with(with_callers(CallerLimits { streams_per_token: 2, ..CallerLimits::default() })).await;
     let admin = control.admin().await;

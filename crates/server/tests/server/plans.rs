@@ -11,7 +11,7 @@ fn worker(image: &str, more: Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plan_tells_what_would_change_and_changes_nothing() {
+async fn a_plan_lists_changes_without_applying_them() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let mut manifest = worker("a:1", json!({ "environment": { "URL": { "secretRef": "url" } } }));
@@ -40,7 +40,7 @@ async fn a_plan_tells_what_would_change_and_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plan_says_how_a_change_would_come_about() {
+async fn a_plan_shows_the_update_strategy() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let check =

@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_login_gives_a_token_that_works_until_it_is_given_up() {
+async fn a_login_token_is_valid_until_logout() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let me = admin.get("/users/me").await.expect(200);
@@ -18,7 +18,7 @@ async fn a_login_gives_a_token_that_works_until_it_is_given_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failed_logins_say_nothing_and_are_limited() {
+async fn failed_logins_reveal_no_details_and_are_limited() {
     let control = TestControlNode::first().await;
     control.ready().await;
     let caller = control.anonymous();
@@ -35,7 +35,7 @@ async fn failed_logins_say_nothing_and_are_limited() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_route_that_is_not_open_wants_a_token() {
+async fn every_protected_route_requires_a_token() {
     let control = TestControlNode::first().await;
     control.ready().await;
     let caller = control.anonymous();
@@ -68,7 +68,7 @@ async fn every_route_that_is_not_open_wants_a_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn roles_and_scopes_bound_what_a_caller_may() {
+async fn roles_and_scopes_limit_permissions() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     for role in ["viewer", "operator"] {
@@ -138,7 +138,7 @@ async fn the_last_admin_stays_and_a_new_role_ends_tokens() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repeated_request_is_one_request() {
+async fn a_repeated_request_is_applied_once() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let again = [("idempotency-key", "k1")];
@@ -193,7 +193,7 @@ async fn ten_mistakes_are_ten_violations_and_nothing_is_applied() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_no_host_can_run_waits_with_a_reason_and_a_missing_secret_is_warned_of() {
+async fn an_unplaceable_deployment_waits_and_a_missing_secret_is_a_warning() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let manifest = json!({ "deployments": { "j": {
@@ -212,7 +212,7 @@ async fn what_no_host_can_run_waits_with_a_reason_and_a_missing_secret_is_warned
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_secret_goes_in_and_never_comes_out() {
+async fn a_secret_value_is_never_returned() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let body = |value: &str| json!({ "namespace": "ns", "name": "db", "value": value });
@@ -251,7 +251,7 @@ async fn a_deleted_deployment_leaves_its_name_free() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_are_followed_to_the_end_and_taken_up_where_they_were() {
+async fn event_streams_are_complete_and_resumable() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let id = admin.post("/deployments", &job("ns", "one")).await.expect(200)["deployments"][0]["id"].clone();
@@ -267,7 +267,7 @@ async fn events_are_followed_to_the_end_and_taken_up_where_they_were() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_read_says_so() {
+async fn malformed_requests_are_reported() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let raw = |body: String| {
@@ -285,7 +285,7 @@ async fn what_cannot_be_read_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reads_say_what_they_reflect() {
+async fn reads_include_their_revision() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let revision = admin.post("/namespaces", &json!({ "name": "n" })).await.expect(200)["revision"].as_u64().unwrap();
@@ -301,7 +301,7 @@ async fn reads_say_what_they_reflect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_starts_again_knows_everything() {
+async fn a_restarted_node_retains_its_state() {
     let control = TestControlNode::first().await;
     control.admin().await.post("/deployments", &job("ns", "one")).await.expect(200);
     let kept = control.stop().await;

@@ -30,7 +30,7 @@ async fn replace(api: &Api, id: &str, what: &str, key: &str) -> crate::support::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_update_is_a_child_until_it_is_called_off() {
+async fn an_update_is_a_child_until_it_is_cancelled() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let (old, _) = apply(&admin, &web("v1", 2)).await;
@@ -61,7 +61,7 @@ async fn an_update_is_a_child_until_it_is_called_off() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restart_is_done_once_however_often_it_is_asked_for() {
+async fn a_repeated_restart_request_is_applied_once() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let (old, _) = apply(&admin, &web("v1", 1)).await;
@@ -86,7 +86,7 @@ async fn a_restart_is_done_once_however_often_it_is_asked_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_deadline_of_the_server_is_that_of_the_update() {
+async fn an_update_uses_the_deadline_of_the_server() {
     let control = TestControlNode::first_with(Settings { rollout_deadline: Span(300), ..Settings::default() }).await;
     let admin = control.admin().await;
     let (old, _) = apply(&admin, &web("v1", 1)).await;
@@ -111,7 +111,7 @@ async fn the_deadline_of_the_server_is_that_of_the_update() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_not_write_may_not_restart() {
+async fn a_restart_requires_write_permission() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let (id, _) = apply(&admin, &web("v1", 1)).await;

@@ -60,7 +60,7 @@ async fn a_host_of_another_authority_is_refused_on_both_sides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_has_to_be_the_member_that_was_meant() {
+async fn a_peer_must_be_the_expected_member() {
     let control = TestControlNode::first().await;
     let (dialer, _) = own(&control);
     let address = control.cluster.to_string();
@@ -72,7 +72,7 @@ async fn a_peer_has_to_be_the_member_that_was_meant() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agents_certificate_opens_nothing_of_the_control_nodes() {
+async fn an_agent_certificate_cannot_access_control_node_services() {
     let control = TestControlNode::first().await;
     control.ready().await;
     let dir = tempfile::tempdir().unwrap();
@@ -99,7 +99,7 @@ async fn an_agents_certificate_opens_nothing_of_the_control_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_password_is_reset_to_what_is_a_hash_and_nothing_else() {
+async fn a_password_reset_accepts_only_a_hash() {
     let control = TestControlNode::first().await;
     control.ready().await;
     let (dialer, _) = own(&control);

@@ -50,7 +50,7 @@ async fn an_expired_token_is_not_rotated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_last_use_is_told_and_costs_no_entry_for_each_request() {
+async fn the_last_use_is_recorded_without_an_entry_per_request() {
     let settings = Settings { token_use_interval: Duration::from_millis(300), ..Settings::default() };
     let control = TestControlNode::first_with(settings).await;
     let admin = control.admin().await;
@@ -74,7 +74,7 @@ async fn the_last_use_is_told_and_costs_no_entry_for_each_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_gathered_is_told_when_a_control_node_stops() {
+async fn pending_token_uses_are_recorded_at_shutdown() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let made = admin.post("/tokens", &json!({ "name": "ci", "scopes": ["admin"] })).await.expect(200);

@@ -69,7 +69,7 @@ async fn call_route(world: &World, (who, api): &(Caller, Api), route: &Route, qu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_route_lets_through_whom_the_specification_says_and_nobody_else() {
+async fn every_route_enforces_its_specified_permissions() {
     let world = World::start().await;
     let routes = world.routes().await;
     assert!(routes.len() > 60, "{}", routes.len());
@@ -136,7 +136,7 @@ async fn invalid_callers(world: &World) -> Vec<(&'static str, Api)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_proves_nothing_reaches_nothing() {
+async fn unauthenticated_requests_are_rejected() {
     let world = World::start().await;
     let strangers = invalid_callers(&world).await;
     let before = world.everything().await;
@@ -171,7 +171,7 @@ fn namespaces(value: &Value, found: &mut Vec<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lists_show_a_bound_token_what_is_in_its_namespaces() {
+async fn lists_are_filtered_by_the_namespaces_of_the_token() {
     let world = World::start().await;
     let user = world.user("bound", Role::Admin).await;
     let who = Caller { role: Role::Admin, scopes: vec!["admin".to_owned()], namespaces: vec![HERE] };
@@ -196,7 +196,7 @@ async fn lists_show_a_bound_token_what_is_in_its_namespaces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_ends_with_the_secret_it_was_begun_with() {
+async fn a_stream_ends_when_its_token_secret_is_invalidated() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let id = admin.post("/deployments", &job("ns", "one")).await.expect(200)["deployments"][0]["id"].clone();

@@ -79,7 +79,7 @@ async fn settled(api: &Api, path: &str, wanted: impl Fn(&Value) -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_arrive_signed_with_the_secret_that_was_given_or_made() {
+async fn events_are_signed_with_the_provided_or_generated_secret() {
     let control = TestControlNode::first_with(settings(3)).await;
     let admin = control.admin().await;
     let own = Receiver::new("a secret of my own").await;
@@ -131,7 +131,7 @@ fn files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_fails_is_a_dead_letter_with_its_error_until_it_is_sent_anew() {
+async fn a_failed_delivery_is_a_dead_letter_until_redelivery() {
     let control = TestControlNode::first_with(settings(2)).await;
     let admin = control.admin().await;
     let receiver = Receiver::new("s").await;
@@ -174,7 +174,7 @@ async fn what_fails_is_a_dead_letter_with_its_error_until_it_is_sent_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_may_not_cannot_and_all_that_is_wrong_is_said_at_once() {
+async fn permissions_are_enforced_and_all_violations_are_reported() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let wrong = json!({ "url": "http://user@169.254.169.254/", "events": ["*", "deployment.scale"], "secret": "" });

@@ -120,7 +120,7 @@ async fn test(admin: &Api, receiver: &Receiver, scheme: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_receiver_is_believed_by_its_authority_name_and_dates_and_by_nothing_else() {
+async fn a_receiver_is_verified_by_authority_name_and_validity() {
     let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
     let control = TestControlNode::first_with(settings(&ours)).await;
     let admin = control.admin().await;
@@ -159,7 +159,7 @@ async fn letter(admin: &Api, path: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_does_not_speak_tls_is_told_so() {
+async fn a_receiver_without_tls_is_reported() {
     let ours = Authority::new("ours");
     let control = TestControlNode::first_with(settings(&ours)).await;
     let admin = control.admin().await;
@@ -172,7 +172,7 @@ async fn what_does_not_speak_tls_is_told_so() {
 }
 
 #[test]
-fn a_file_of_authorities_has_one_at_least_and_each_can_be_used() {
+fn a_ca_file_must_be_nonempty_and_valid() {
     let mut options = WebhookOptions::default();
     let (first, second) = (Authority::new("a").pem, Authority::new("b").pem);
     options.trust(format!("{first}\n{second}").as_bytes()).unwrap();

@@ -96,7 +96,7 @@ async fn a_pull_secret_is_read_in_every_form_and_the_hosts_login_is_left_to_the_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_missing_is_named_heals_and_never_blocks_a_delete() {
+async fn missing_references_are_reported_recover_and_never_block_deletion() {
     let (control, admin, host) = start().await;
     let volume = |kind: &str, source: &str| json!({ "type": kind, "source": source, "key": "k", "destination": "/x" });
     let nfs = json!({ "type": "volume", "driver": "nfs", "source": "films", "destination": "/x" });
@@ -146,7 +146,7 @@ async fn what_is_missing_is_named_heals_and_never_blocks_a_delete() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pull_secret_that_cannot_be_read_says_so_and_heals() {
+async fn an_invalid_pull_secret_is_reported_until_it_is_corrected() {
     let (control, admin, host) = start().await;
     secret(&admin, "pull", "hush-hush").await;
     let mut wanted = manifest("j", json!({ "config": { "image_pull_secret": "pull" } }));
@@ -179,7 +179,7 @@ fn assert_nowhere(dir: &std::path::Path, words: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_registry_password_is_kept_sealed_compared_and_copied_and_never_comes_back() {
+async fn a_registry_password_is_sealed_compared_copied_and_never_returned() {
     let (control, admin, host) = start().await;
     let with = |password: &str, image: &str| {
         manifest("j", json!({ "image": image, "config": { "username": "robot", "password": password } }))
@@ -213,7 +213,7 @@ async fn a_registry_password_is_kept_sealed_compared_and_copied_and_never_comes_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_volume_ties_its_deployments_to_the_node_with_its_data() {
+async fn a_volume_binds_its_deployments_to_its_node() {
     let (control, admin, host) = start().await;
     let second = Host::join_with("a2", &control, RuntimeKind::Docker).await;
     second.runtime.script_default(FakeScript { start: FakeStart::Ends(ExitOutcome::Code(0)), ..FakeScript::default() });
@@ -251,7 +251,7 @@ async fn a_volume_ties_its_deployments_to_the_node_with_its_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn volumes_are_made_shown_and_forgotten_and_a_file_server_reaches_the_runtime() {
+async fn volumes_are_created_listed_and_deleted_and_nfs_reaches_the_runtime() {
     let (control, admin, host) = start().await;
     let body = |fields: Value| {
         let mut body = json!({ "namespace": "ns", "name": "films" });
@@ -354,7 +354,7 @@ async fn a_config_that_changes_is_seen_by_the_next_instance() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_that_is_wrong_comes_in_one_reply_and_nothing_is_applied() {
+async fn all_violations_are_in_one_reply_and_nothing_is_applied() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let cases: Vec<Value> = serde_json::from_str(include_str!("../../../api/testdata/rejected.json")).unwrap();

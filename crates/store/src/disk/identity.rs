@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_one_members_and_one_process_s() {
+    fn a_directory_belongs_to_one_member_and_one_process() {
         let root = tempfile::tempdir().unwrap();
         let dir = DataDir::lock(root.path()).unwrap();
         assert!(matches!(DataDir::lock(root.path()), Err(StoreError::Locked { .. })));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unfinished_cluster_is_begun_again() {
+    fn an_unfinished_cluster_creation_is_restarted() {
         let root = tempfile::tempdir().unwrap();
         let dir = DataDir::lock(root.path()).unwrap();
         dir.begin_cluster(cluster(1), MemberId(1)).unwrap();
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn data_without_a_name_is_not_touched() {
+    fn data_without_an_identity_is_not_modified() {
         let root = tempfile::tempdir().unwrap();
         let dir = DataDir::lock(root.path()).unwrap();
         fs::create_dir(dir.database()).unwrap();
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_whose_database_is_gone_does_not_begin_with_an_empty_one() {
+    fn a_missing_database_is_not_replaced_by_an_empty_one() {
         let root = tempfile::tempdir().unwrap();
         let dir = DataDir::lock(root.path()).unwrap();
         dir.claim(cluster(1), MemberId(2)).unwrap();

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_says_the_last_number_or_nothing() {
+    fn the_marker_returns_the_last_sequence_or_none() {
         let root = tempfile::tempdir().unwrap();
         let mark = SyncMarker::open(root.path()).unwrap();
         assert_eq!(mark.read().unwrap(), None);

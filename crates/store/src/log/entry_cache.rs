@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn it_has_the_end_of_the_log() {
+    fn the_cache_holds_the_newest_entries() {
         let mut tail = EntryCache::default();
         for index in 5..10 {
             tail.push(entry(index, 100));
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_bounded() {
+    fn the_cache_is_bounded() {
         let mut tail = EntryCache::default();
         for index in 0..100 {
             tail.push(entry(index, 1 << 20));

@@ -182,7 +182,7 @@ mod tests {
 
     /// Later releases must be able to read these bytes.
     #[test]
-    fn the_stored_form_stays() {
+    fn the_stored_format_is_stable() {
         let golden = "0157a6180b0a04080310071207636f6d6d616e64";
         assert_eq!(hex::encode(frame_entry(&entry())), golden);
     }

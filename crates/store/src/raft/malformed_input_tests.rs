@@ -75,7 +75,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
     #[test]
-    fn an_entry_whose_checksum_is_right_may_still_be_none(message in damaged(entry().encode_to_vec())) {
+    fn an_entry_with_a_valid_checksum_may_be_malformed(message in damaged(entry().encode_to_vec())) {
         if let Ok(entry) = codec::unframe_entry(7, Bytes::from(codec::frame_bytes(7, &message))) {
             // An accepted entry stays the same after encoding and decoding.
             let again = codec::unframe_entry(7, codec::frame_entry(&entry).into());
@@ -84,7 +84,7 @@ proptest! {
     }
 
     #[test]
-    fn what_another_control_node_sends_is_read_or_refused(message in damaged(append().encode_to_vec())) {
+    fn peer_messages_are_decoded_or_rejected(message in damaged(append().encode_to_vec())) {
         if let Ok(request) = codec::decode::<wire::AppendRequest>("a request", message.as_slice()) {
             let _ = codec::vote_from(request.vote);
             for entry in request.entries {
@@ -101,7 +101,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
     #[test]
-    fn frames_of_which_one_is_damaged_are_no_snapshot(
+    fn a_damaged_frame_invalidates_the_snapshot(
         first in damaged(header().encode_to_vec()),
         second in damaged(rows().encode_to_vec()),
         last in damaged(end().encode_to_vec()),
@@ -112,7 +112,7 @@ proptest! {
 }
 
 #[test]
-fn a_length_without_its_bytes_takes_no_more_than_a_frame_may_have() {
+fn a_length_prefix_allocates_at_most_the_frame_limit() {
     let mut file = frames(&[]);
     file.extend(u32::MAX.to_le_bytes());
     file.extend([0; 4]);

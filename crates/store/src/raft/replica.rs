@@ -297,7 +297,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_follower_stands_after_the_silence_that_was_asked_for() {
+    fn a_follower_campaigns_after_the_configured_timeout() {
         let timing = Timing::default();
         let (min, max) = election_timeouts(&timing);
         let lease = max;

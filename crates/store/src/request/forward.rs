@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_has_a_size() {
+    fn message_size_is_limited() {
         let (forwards, _answered): (VecDeque<_>, Vec<_>) =
             [MAX_BYTES + 1, 10, MAX_BYTES, 10, 10].map(forward).into_iter().unzip();
         let mut waiting = forwards;
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_given_up_is_not_sent() {
+    fn cancelled_commands_are_not_sent() {
         let (forwards, mut answered): (VecDeque<_>, VecDeque<_>) = [1, 2, 3].map(forward).into_iter().unzip();
         let mut waiting = forwards;
         drop(answered.remove(1));

@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn the_refusal_says_where() {
+    fn the_error_locates_the_damage() {
         let good = bytes();
         let mut bad = good.clone();
         bad[30] ^= 4;

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn another_clusters_is_refused() {
+    fn a_snapshot_of_another_cluster_is_rejected() {
         let (_folder, file, _) = written();
         let other = ClusterId(uuid::Uuid::from_u128(8));
         assert!(matches!(read_snapshot(&file, other, |_, _| Ok(())), Err(SnapshotError::Cluster { .. })));

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn each_is_woken_when_its_entry_is_there() {
+    async fn waiters_wake_when_their_entry_is_applied() {
         let applied = AppliedIndex::new(4);
         assert!(applied.wait_for(4).now_or_never().is_some(), "the entry is already applied");
         let mut waits = [5, 6, 6, 9].map(|index| Box::pin(applied.wait_for(index)));
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_gives_up_leaves_nothing_behind() {
+    async fn cancelled_waiters_are_removed() {
         let applied = AppliedIndex::new(0);
         assert!(applied.wait_for(7).now_or_never().is_none(), "the task is cancelled while it waits");
         assert!(applied.0.lock().waiting.is_empty());

@@ -73,7 +73,7 @@ mod tests {
     const LATEST: Timestamp = Timestamp(1_000_000);
 
     #[test]
-    fn it_is_the_clock_of_the_host_while_that_is_ahead_of_the_log() {
+    fn time_follows_the_host_clock_while_it_is_ahead_of_the_log() {
         let (time, begun) = (ClusterTime::default(), Instant::now());
         assert_eq!(time.at(Timestamp(1_000_500), begun, LATEST), Timestamp(1_000_500));
         assert_eq!(time.at(LATEST, begun, LATEST), Timestamp(1_000_500), "the time never goes back");
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn with_the_log_ahead_it_goes_on_slower_until_the_clock_has_caught_up() {
+    fn time_slows_until_the_host_clock_reaches_the_log() {
         let (time, begun) = (ClusterTime::default(), Instant::now());
         // The clock is five minutes behind. Each step takes one second, and the latest entry has the previous time.
         let mut latest = LATEST;
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_right_again_does_not_take_it_back() {
+    fn a_clock_correction_does_not_reverse_time() {
         let (time, begun) = (ClusterTime::default(), Instant::now());
         assert_eq!(time.at(Timestamp(0), begun, LATEST), LATEST);
         let later = begun + Duration::from_secs(80);

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_falls_behind_gets_the_state() {
+    async fn a_lagging_watcher_gets_the_full_state() {
         let view = View::new(state(0), Some(log_id(1, 0)));
         let mut watch = view.watch();
         let last = CHANGES_KEPT as u64 + 10;
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_snapshot_is_given_as_a_whole() {
+    async fn a_snapshot_is_delivered_as_the_full_state() {
         let view = View::new(state(1), Some(log_id(1, 1)));
         let mut watch = view.watch();
         view.replace(&state(9), Some(log_id(1, 9)));

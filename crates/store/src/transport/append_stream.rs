@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_more_than_a_window_is_open() {
+    async fn requests_in_flight_are_limited_to_the_window() {
         let mut rig = Rig::after_first();
         (2..9).for_each(|index| rig.put(Some(index), 0));
         for _ in 0..WINDOW {
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_commit_goes_with_the_next_entries() {
+    async fn a_commit_is_sent_with_the_next_entries() {
         let mut rig = Rig::busy();
         rig.put(None, 2);
         assert!(rig.ready().is_none());
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_commit_goes_alone_when_nothing_follows() {
+    async fn a_commit_is_sent_alone_without_further_entries() {
         let mut rig = Rig::busy();
         rig.put(None, 2);
         assert_eq!(rig.output.next().await.map(|sent| sent.entries.len()), Some(0));
@@ -297,14 +297,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_commit_of_a_write_by_itself_goes_at_once() {
+    async fn the_commit_of_an_isolated_write_is_sent_immediately() {
         let mut rig = Rig::after_first();
         rig.put(None, 1);
         assert!(rig.ready().is_some());
     }
 
     #[test]
-    fn entries_are_close_when_they_come_within_a_time() {
+    fn entries_within_the_interval_count_as_a_burst() {
         let (mut pace, begin) = (EntryPace::default(), Instant::now());
         let close = [0, 3, 7, 30].map(|millis| {
             pace.record_entries(begin + Duration::from_millis(millis));
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_commit_goes_at_once_when_somebody_waits_for_it() {
+    async fn an_awaited_commit_is_sent_immediately() {
         let mut rig = Rig::busy();
         rig.hurry.flush_now();
         rig.put(None, 1);
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_that_was_asked_for_is_not_left_alone() {
+    async fn a_pending_request_is_read_while_the_window_is_full() {
         let mut rig = Rig::busy();
         rig.put(Some(2), 1);
         assert!(rig.ready().is_some());
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_requests_end_when_nobody_reads_the_answers() {
+    async fn requests_end_when_the_response_stream_is_dropped() {
         let mut rig = Rig::after_first();
         let reader = rig.window.close_guard();
         (2..9).for_each(|index| rig.put(Some(index), 0));
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_comes_to_wait_releases_a_commit() {
+    async fn a_new_waiter_flushes_a_commit() {
         let mut rig = Rig::busy();
         rig.put(None, 1);
         assert!(rig.ready().is_none());

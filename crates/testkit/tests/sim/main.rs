@@ -44,7 +44,7 @@ fn simulate(seeds: &[u64]) -> Vec<Summary> {
 }
 
 #[test]
-fn every_history_keeps_every_promise_and_heals() {
+fn random_histories_keep_all_invariants_and_converge() {
     let some = || {
         let first = number("RING_SIM_FIRST").unwrap_or(0);
         (first..first + number("RING_SIM_SEEDS").unwrap_or(SEEDS)).collect()
@@ -109,7 +109,7 @@ fn an_agent_that_starts_before_its_claim_is_committed_is_found() {
 }
 
 #[test]
-fn an_agent_that_takes_sent_for_committed_is_found() {
+fn an_agent_that_treats_sent_as_committed_is_found() {
     finds(Mutation::AckOnSend, "did not recover");
 }
 
@@ -119,7 +119,7 @@ fn an_agent_that_guesses_an_exit_status_is_found() {
 }
 
 #[test]
-fn an_agent_that_believes_any_generation_is_found() {
+fn an_agent_that_accepts_any_generation_is_found() {
     finds(Mutation::AcceptAnyGeneration, "accepts an older generation");
 }
 
@@ -129,12 +129,12 @@ fn an_agent_that_loses_its_ledger_silently_is_found() {
 }
 
 #[test]
-fn what_gives_way_before_another_serves_is_found() {
+fn a_stop_before_the_replacement_is_ready_is_found() {
     finds(Mutation::StopBeforeReplacement, "was stopped too early");
 }
 
 #[test]
-fn an_update_that_makes_too_many_at_once_is_found() {
+fn an_update_that_creates_too_many_instances_is_found() {
     finds(Mutation::TooManyAtOnce, "may run");
 }
 
@@ -144,21 +144,21 @@ fn an_update_that_is_completed_early_is_found() {
 }
 
 #[test]
-fn an_update_that_is_never_over_is_found() {
+fn an_update_that_never_completes_is_found() {
     finds(Mutation::NeverEndRollout, "an update has not ended");
 }
 
 #[test]
-fn what_begins_before_what_it_depends_on_is_found() {
+fn a_start_before_its_dependency_is_found() {
     finds(Mutation::IgnoreDependencies, "starts before");
 }
 
 #[test]
-fn a_load_that_leads_beyond_its_bounds_is_found() {
+fn scaling_beyond_the_bounds_is_found() {
     finds(Mutation::ScaleBeyondBounds, "beyond");
 }
 
 #[test]
-fn finds_what_runs_on_without_contact() {
+fn an_agent_that_ignores_stop_on_disconnect_is_found() {
     finds(Mutation::IgnoreDisconnect, "is marked as lost while it still runs");
 }

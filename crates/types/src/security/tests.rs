@@ -39,7 +39,7 @@ fn fields(spec: &DeploymentSpec, level: SecurityLevel, allowed: &HostPaths) -> V
 }
 
 #[test]
-fn every_runtime_is_held_to_the_level() {
+fn the_security_level_applies_to_every_runtime() {
     use RuntimeKind::{CloudHypervisor, Docker, Podman, Process};
     use SecurityLevel::{Baseline, Privileged, Restricted};
     let none = HostPaths::default();
@@ -111,7 +111,7 @@ fn a_volume_on_a_file_server_is_allowed_by_its_export() {
 }
 
 #[test]
-fn a_health_check_asks_the_instance_alone() {
+fn a_health_check_may_target_only_the_instance() {
     let mut spec = spec(RuntimeKind::Docker);
     let inside = ["http://localhost", "http://Localhost:80/a?b", "https://127.0.0.1:8443/", "http://[::1]:81/"];
     let outside = ["http://db:1/", "http://192.0.2.1/", "http://localhost@192.0.2.1/", "http://localhost:80@192.0.2.1/"];

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_variables_are_free() {
+    fn variable_names_are_unrestricted() {
         let mut spec = spec();
         for name in ["discovery.type", "1A", "a-b", "ä b", "npm_config_//r.example/:_authToken"] {
             spec.environment.insert(name.into(), EnvValue::Plain("x".into()));

@@ -50,7 +50,7 @@ fn the_threshold_counts_failures_in_a_row() {
 }
 
 #[test]
-fn the_first_failure_that_counts_is_what_is_told() {
+fn the_first_counted_failure_is_reported() {
     let mut checks = Checks::new(&[spec(false)], Span::ZERO, None);
     for message in ["one", "two", "three", "four"] {
         checks.record_probe(0, (Span::ZERO, Span::ZERO), &CheckResult { healthy: false, message: message.into() });
@@ -72,7 +72,7 @@ fn failures_that_began_in_the_start_period_do_not_count() {
 }
 
 #[test]
-fn the_start_period_does_not_keep_what_is_not_fit_for_use_ready() {
+fn the_start_period_does_not_keep_a_failing_instance_ready() {
     let check = HealthCheck { start_period: Span::seconds(100), min_healthy_time: Span::ZERO, ..spec(true) };
     let mut checks = Checks::new(&[check], Span::ZERO, None);
     assert!(probe(&mut checks, 1_000, true).ready);
@@ -94,7 +94,7 @@ fn readiness_needs_health_without_a_break() {
 }
 
 #[test]
-fn readiness_is_lost_at_the_threshold_and_won_back() {
+fn readiness_is_lost_at_the_threshold_and_regained() {
     let check = HealthCheck { min_healthy_time: Span::seconds(3), ..spec(true) };
     let mut checks = Checks::new(&[check], Span::ZERO, None);
     probe(&mut checks, 0, true);
@@ -122,7 +122,7 @@ fn every_readiness_check_has_to_pass_and_others_do_not_matter() {
 }
 
 #[test]
-fn what_was_told_holds_until_probes_say_otherwise() {
+fn reported_health_is_retained_until_probes_change_it() {
     let specs = [spec(true), spec(false)];
     let now = Span::seconds(1_000);
     let mut checks = Checks::new(&specs, now, Some(&held(true, &[1])));
@@ -161,7 +161,7 @@ fn each_check_has_its_own_interval_and_one_probe_at_a_time() {
 }
 
 #[test]
-fn a_runtime_that_probes_by_itself_is_believed() {
+fn native_health_results_are_accepted() {
     let mut checks = Checks::new(&[spec(true)], Span::ZERO, Some(&held(true, &[])));
     checks.mark_failing(0, "exit code 1");
     assert_eq!(

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_says_where_and_what() {
+    fn a_url_is_parsed_into_address_and_path() {
         let target = |url: &str| Target::parse(url).unwrap();
         let plain = target("http://localhost:8080/health?full=1#x");
         assert_eq!((plain.tls, plain.port, plain.path.as_str()), (false, 8080, "/health?full=1"));

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_new_is_taken_and_the_verdict_stands() {
+    fn only_new_results_are_recorded_and_the_native_status_applies() {
         let probe = |at, code| NativeProbe {
             started_at: Timestamp(at),
             finished_at: Timestamp(at + 5),

@@ -90,7 +90,7 @@ async fn the_status_decides_and_no_redirect_is_followed() {
 }
 
 #[tokio::test]
-async fn what_is_no_answer_is_a_failure_with_its_reason() {
+async fn an_invalid_response_fails_with_a_reason() {
     let subject = subject(RuntimeKind::Process, NetworkMode::Bridge, None);
     let (address, _asked) = server("this is no HTTP\r\n\r\n").await;
     let garbage = says(&subject, CheckKind::Http { url: format!("http://{address}/") }).await;
@@ -110,7 +110,7 @@ async fn what_is_no_answer_is_a_failure_with_its_reason() {
 }
 
 #[tokio::test]
-async fn a_certificate_nobody_signed_is_taken() {
+async fn an_untrusted_certificate_is_accepted() {
     let subject = subject(RuntimeKind::Docker, NetworkMode::Host, None);
     let certified = rcgen::generate_simple_self_signed(["other".to_owned()]).unwrap();
     let key = PrivateKeyDer::try_from(certified.signing_key.serialize_der()).unwrap();
@@ -132,7 +132,7 @@ async fn a_certificate_nobody_signed_is_taken() {
 }
 
 #[test]
-fn the_instance_is_at_its_own_address_unless_it_shares_the_hosts() {
+fn probes_use_the_instance_address_except_on_the_host_network() {
     let at = |runtime, network, address| {
         subject(runtime, network, address).addresses(80).map(|all| all.iter().map(ToString::to_string).collect::<Vec<_>>())
     };
@@ -145,7 +145,7 @@ fn the_instance_is_at_its_own_address_unless_it_shares_the_hosts() {
 }
 
 #[test]
-fn what_an_instance_writes_becomes_one_short_line() {
+fn probe_output_is_reduced_to_one_short_line() {
     assert_eq!(single_line(b" a\n\tb \xff"), "a b \u{fffd}");
     assert_eq!(single_line("ü".repeat(1_000).as_bytes()).chars().count(), MAX_OUTPUT_CHARS);
 }

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_stands_for_its_manifests() {
+    fn a_directory_expands_to_its_manifests() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path();
         for name in ["b.yaml", "a.json", "c.yml", "notes.md", ".hidden.yaml"] {

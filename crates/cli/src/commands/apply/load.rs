@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ci_is_what_ci_systems_set() {
+    fn ci_is_detected_from_the_environment() {
         for (value, ci) in [("true", true), ("1", true), ("woodpecker", true), ("", false), ("0", false), ("False", false)] {
             assert_eq!(is_ci(Some(OsStr::new(value))), ci, "{value}");
         }

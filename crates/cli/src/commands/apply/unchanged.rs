@@ -105,7 +105,7 @@ mod tests {
     use crate::commands::fixtures::{job, worker};
 
     #[test]
-    fn an_old_result_is_not_told_as_a_new_one() {
+    fn an_old_result_is_not_reported_as_new() {
         let completed = Deployment { status: DeploymentStatus::Completed, ..job() };
         let text = skipped_note(&completed);
         assert!(

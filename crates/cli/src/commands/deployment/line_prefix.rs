@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn one_instance_is_bare_until_another_comes() {
+    fn lines_have_no_prefix_until_a_second_instance_appears() {
         let mut margin = LinePrefix::new("web", false, false);
         assert_eq!(margin.for_line(&line(0x1a2b, "host-1")), "");
         assert_eq!(margin.for_line(&line(0x3c4d, "host-10")), "web/3c4d host-10 | ");
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_of_ids_that_are_alike_become_longer() {
+    fn ambiguous_id_suffixes_are_extended() {
         let mut margin = LinePrefix::new("web", true, false);
         assert_eq!(margin.for_line(&line(0x1111_1a2b, "h")), "web/1a2b h | ");
         assert_eq!(margin.for_line(&line(0x2222_1a2b, "h")), "web/22221a2b h | ");

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_out_of_reach_is_told_once_until_it_is_heard_again() {
+    fn an_unreachable_instance_is_reported_once_per_outage() {
         let mut gaps = Gaps::default();
         let text = "no output of instance 00000000-0000-0000-0000-000000000001 on node 'host-2': its node is not connected";
         assert_eq!(gaps.record_gap(&gap(1)).as_deref(), Some(text));
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_at_all_is_an_error() {
+    fn gaps_without_any_output_are_an_error() {
         assert!(Gaps::default().finish().is_ok());
         let mut gaps = Gaps::default();
         gaps.record_gap(&gap(1));

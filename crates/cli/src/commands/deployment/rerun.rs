@@ -129,7 +129,7 @@ mod tests {
     use crate::commands::fixtures;
 
     #[test]
-    fn a_job_as_it_is_shown_is_a_manifest_of_the_same_job() {
+    fn a_job_converts_to_an_equivalent_manifest() {
         let job = Deployment {
             timeout: Some(Span::seconds(90)),
             retries: 2,

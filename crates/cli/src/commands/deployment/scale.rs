@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_as_it_is_shown_is_the_specification_of_the_same_worker() {
+    fn a_worker_converts_to_an_equivalent_specification() {
         let mut specification = rerun::specification(&worker());
         specification.insert("replicas".to_owned(), 5.into());
         let text = json!({ "deployments": { "api": specification } }).to_string();

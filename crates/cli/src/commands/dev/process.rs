@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_known_by_its_id_and_start_time() {
+    fn a_process_is_identified_by_its_id_and_start_time() {
         let address = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 1);
         let id = std::process::id();
         let this = NodeProcess { api: address, cluster: address, id, started: start_time(id).unwrap() };

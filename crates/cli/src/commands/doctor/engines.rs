@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_engine_is_known_by_its_answer() {
+    fn an_engine_is_identified_by_its_response() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("docker.sock");
         let listener = UnixListener::bind(&path).unwrap();

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn apply_returns_when_it_started_or_needs_somebody() {
+    fn apply_returns_when_a_deployment_starts_or_needs_intervention() {
         use DeploymentStatus as S;
         for (status, reason, verdict) in [
             (S::Pending, "", GoalState::Pending),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn another_final_status_misses_the_wanted_one() {
+    fn another_final_status_fails_the_wait() {
         let completed = at(job(), DeploymentStatus::Completed, "");
         assert_eq!(check_goal(Until::Status(DeploymentStatus::Running), &completed), GoalState::Failed);
         assert_eq!(check_goal(Until::Status(DeploymentStatus::Completed), &completed), GoalState::Reached);

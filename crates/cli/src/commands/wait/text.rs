@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_counts_what_is_ready() {
+    fn the_state_text_counts_ready_instances() {
         let mut worker = worker();
         (worker.ready_replicas, worker.reason) = (Some(1), Some("not_ready".into()));
         assert_eq!(state_summary(&worker), "running, 1 of 3 ready: not_ready");
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_tells_how_it_ended() {
+    fn a_summary_contains_the_outcome() {
         let mut job = job();
         assert_eq!(summary(&job), "failed: exit code 7 after 3.2s on host-1");
         let exit = job.exit_status.as_mut().unwrap();

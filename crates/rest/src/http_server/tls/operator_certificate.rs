@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_is_read_and_what_is_none_is_refused() {
+    fn a_valid_pair_is_loaded_and_an_invalid_one_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let files = pair(dir.path());
         assert!(files.open().is_ok());
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn new_files_are_shown_without_a_restart_and_broken_ones_are_not() {
+    async fn only_valid_files_are_reloaded() {
         let dir = tempfile::tempdir().unwrap();
         let files = pair(dir.path());
         let tls = Arc::new(files.open().unwrap());

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn the_deepest_field_that_differs_is_told() {
+    fn the_deepest_field_that_differs_is_reported() {
         let from =
             json!({ "image": "a:1", "environment": { "A": "1", "B": "2" }, "config": { "user": { "id": 1 } }, "replicas": 1 });
         let to =
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_words_are_told_whole_and_lists_of_objects_by_place() {
+    fn scalar_lists_are_compared_whole_and_object_lists_by_index() {
         let from = json!({ "command": ["a", "b"], "ports": [{ "published": 80, "target": 80 }] });
         let to = json!({ "command": ["a"], "ports": [{ "published": 81, "target": 80 }, { "published": 90, "target": 9 }] });
         let expected = [
@@ -97,12 +97,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_nothing_however_it_is_written() {
+    fn all_empty_forms_are_equal() {
         assert_eq!(all(&json!({ "a": null, "b": [], "c": {} }), &json!({ "d": { "e": null } })), Vec::<String>::new());
     }
 
     #[test]
-    fn of_something_new_every_field_is_told() {
+    fn a_new_object_reports_every_field() {
         let paths: Vec<_> = added(&json!({ "data": { "a": "1", "b": "2" }, "labels": {} })).into_iter().map(|c| c.path).collect();
         assert_eq!(paths, ["data.a", "data.b"]);
     }

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_begins_again_repeats_nothing_and_loses_nothing() {
+    fn a_resumed_stream_has_no_duplicates_or_gaps() {
         let all = [1, 2, 2, 2, 3].map(line);
         for seen in 0..all.len() {
             let mut cursor = Cursor::default();
@@ -177,7 +177,7 @@ mod tests {
 
     /// A delayed instance sends lines that are older than the positions of the others.
     #[test]
-    fn what_one_of_many_wrote_while_it_was_away_is_not_passed_over() {
+    fn output_written_during_a_disconnection_is_not_skipped() {
         let mut cursors = Cursors::default();
         (0..20).for_each(|n| cursors.advance(id(n), 10));
         for away in [id(5), id(50)] {

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_instance_is_waited_for_no_longer_than_the_window() {
+    fn an_idle_instance_delays_output_for_at_most_the_window() {
         let (mut merge, now) = (LogMerger::default(), Instant::now());
         let both = BTreeSet::from([id(1), id(2)]);
         merge.push(line(1, 10), now);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn one_instance_keeps_its_own_order_whatever_its_clock_says() {
+    fn lines_of_one_instance_keep_their_order_with_any_timestamps() {
         let (mut merge, now) = (LogMerger::default(), Instant::now());
         for at in [30, 10, 20] {
             merge.push(line(1, at), now);

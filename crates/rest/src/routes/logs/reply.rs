@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_lines_stay_and_the_first_says_that_older_ones_are_left_out() {
+    fn the_newest_lines_are_retained_with_a_truncation_marker() {
         let mut newest = NewestLines::new(2);
         (1..=2).for_each(|number| newest.push(line(number.to_string())));
         assert!(!newest.lines[0].gap);

@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn directories_that_are_of_no_use_are_named_with_what_to_do() {
+    async fn unusable_directories_are_reported_with_advice() {
         let dir = tempfile::tempdir().unwrap();
         let sockets = || dir.path().join("s");
         assert_eq!(of(dir.path(), sockets()).await, None);

@@ -20,7 +20,7 @@ fn of<'a>(all: &'a [Requirement], name: &str) -> &'a Requirement {
 }
 
 #[tokio::test]
-async fn a_host_without_anything_is_told_what_and_how() {
+async fn missing_requirements_are_reported_with_advice() {
     let dir = tempfile::tempdir().unwrap();
     let all = requirements(&wanted(dir.path())).await;
     let obstacle = blocking_problem(&all).unwrap();
@@ -35,7 +35,7 @@ async fn a_host_without_anything_is_told_what_and_how() {
 }
 
 #[tokio::test]
-async fn a_program_is_judged_by_what_it_says() {
+async fn a_program_is_checked_by_its_output() {
     let dir = tempfile::tempdir().unwrap();
     let wanted = wanted(dir.path());
     program_that_says(&wanted.binary, "cloud-hypervisor v53.0-3-gabcdef");
@@ -46,7 +46,7 @@ async fn a_program_is_judged_by_what_it_says() {
 }
 
 #[tokio::test]
-async fn a_kernel_is_known_by_its_beginning() {
+async fn a_kernel_is_identified_by_its_header() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("vmlinuz");
     let wanted = RequirementPaths { kernel: Some(path.clone()), ..wanted(dir.path()) };
@@ -65,7 +65,7 @@ async fn a_kernel_is_known_by_its_beginning() {
 }
 
 #[tokio::test]
-async fn what_the_configuration_names_is_a_fault_when_it_is_not_there() {
+async fn a_missing_configured_path_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let nowhere = dir.path().join("nowhere");
     let bare = RequirementPaths { shares: SharesConfig::new(nowhere.clone()), ..wanted(dir.path()) };
@@ -87,7 +87,7 @@ async fn what_the_configuration_names_is_a_fault_when_it_is_not_there() {
 }
 
 #[tokio::test]
-async fn guests_without_a_network_need_none_of_what_it_takes() {
+async fn guests_without_a_network_have_no_network_requirements() {
     let dir = tempfile::tempdir().unwrap();
     let named = |all: &[Requirement]| all.iter().map(|one| one.name).collect::<Vec<_>>();
     let with = named(&requirements(&wanted(dir.path())).await);

@@ -94,7 +94,7 @@ impl UnpackDir {
 }
 
 #[test]
-fn a_whiteout_takes_away_what_is_below() {
+fn a_whiteout_removes_files_of_lower_layers() {
     let place = UnpackDir::new();
     let lower = layer(&[
         ("a/x", FILE, "1"),
@@ -122,7 +122,7 @@ fn a_whiteout_takes_away_what_is_below() {
 }
 
 #[test]
-fn a_later_layer_replaces_what_an_earlier_has() {
+fn a_later_layer_replaces_earlier_files() {
     let place = UnpackDir::new();
     let lower = layer(&[
         ("file", FILE, "1"),
@@ -176,7 +176,7 @@ fn attributes_are_those_of_the_image() {
 }
 
 #[test]
-fn what_leads_out_leads_nowhere() {
+fn paths_cannot_escape_the_root() {
     let refused = |layers: &[Vec<u8>]| {
         let place = UnpackDir::new();
         let error = place.unpack(layers).unwrap_err().to_string();
@@ -208,7 +208,7 @@ fn what_leads_out_leads_nowhere() {
 }
 
 #[test]
-fn there_is_a_limit_and_a_way_to_stop() {
+fn unpacking_is_limited_and_cancellable() {
     let place = UnpackDir::new();
     let mut unpacker = Unpacker::new(&place.tree, 10, StopFlag::default()).unwrap();
     unpacker.layer(layer(&[("a", FILE, "123456")]).as_slice()).unwrap();
@@ -234,7 +234,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_an_image_says_nothing_outside_changes(
+    fn no_image_changes_files_outside_the_root(
         entries in proptest::collection::vec((name(), 0..5_usize, name()), 1..12),
         split in any::<prop::sample::Index>(),
     ) {

@@ -88,7 +88,7 @@ impl io::Seek for ReadOnly {
 }
 
 #[tokio::test]
-async fn a_seed_disk_says_what_it_was_told_and_user_data_has_no_secret() {
+async fn a_seed_disk_has_its_settings_and_user_data_has_no_secret() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let path = written(dir.path()).await;
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
@@ -115,7 +115,7 @@ async fn a_seed_disk_says_what_it_was_told_and_user_data_has_no_secret() {
 }
 
 #[tokio::test]
-async fn other_tools_read_it_too() {
+async fn other_tools_can_read_the_disk() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let path = written(dir.path()).await;
     if Command::new("mdir").arg("--version").output().is_err() {
@@ -137,7 +137,7 @@ async fn other_tools_read_it_too() {
 }
 
 #[tokio::test]
-async fn disks_come_go_and_are_written_again() {
+async fn disks_are_created_removed_and_rewritten() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let seeds = ConfigDisks::new(Some(dir.path().to_owned()));
     let large = MountedFile { destination: "/x".to_owned(), content: vec![7; 3 << 20].into(), secret: true };
@@ -154,7 +154,7 @@ async fn disks_come_go_and_are_written_again() {
 }
 
 #[test]
-fn the_environment_file_has_what_pam_reads_whole() {
+fn the_environment_file_has_only_values_that_pam_supports() {
     let of = |pairs: &[(&str, &str)]| pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let all: BTreeMap<String, String> = of(&[
         ("BACK", r"a\b"),
@@ -225,7 +225,7 @@ async fn the_script_puts_everything_in_its_place_and_a_second_run_changes_nothin
 }
 
 #[test]
-fn a_value_that_only_shells_take_reaches_them() {
+fn shell_only_values_reach_shells() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let environment = BTreeMap::from([("COLOR".to_owned(), "#ff0000".to_owned())]);
     for (name, content) in files(&GuestConfig { environment, files: Vec::new(), mounts: Vec::new(), ..seed() }).unwrap() {

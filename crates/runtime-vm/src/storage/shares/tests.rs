@@ -139,7 +139,7 @@ async fn every_kind_of_volume_becomes_a_share_and_configs_and_secrets_do_not() {
 }
 
 #[tokio::test]
-async fn what_stands_in_the_way_is_named() {
+async fn share_errors_name_their_cause() {
     let world = TestHost::new("echo 'no such luck' >&2; exit 1");
     let of = |volume| spec(vec![volume]);
     let read = Permission::ReadOnly;
@@ -200,7 +200,7 @@ async fn options_of(version: &str) -> (Vec<String>, usize) {
 }
 
 #[tokio::test]
-async fn a_program_is_asked_once_and_gets_the_options_of_its_version() {
+async fn the_version_is_queried_once_and_selects_the_options() {
     if !rustix::process::geteuid().is_root() {
         println!("NOT RUN: mount namespaces need root");
         return;
@@ -224,7 +224,7 @@ async fn the_older_program_of_the_same_name_is_refused() {
 }
 
 #[tokio::test]
-async fn one_that_nobody_wrote_down_is_ended_too() {
+async fn an_unrecorded_daemon_is_stopped() {
     if !rustix::process::geteuid().is_root() {
         println!("NOT RUN: mount namespaces need root");
         return;
@@ -239,7 +239,7 @@ async fn one_that_nobody_wrote_down_is_ended_too() {
 }
 
 #[tokio::test]
-async fn the_real_one_serves_what_it_was_told_and_nothing_else() {
+async fn the_real_virtiofsd_serves_only_its_share() {
     let Some(world) = TestHost::real().await else { return };
     let spec = spec(vec![
         volume(VolumeKind::Bind, &world.host(""), "/host", Permission::ReadWrite),

@@ -31,7 +31,7 @@ fn broken(text: &str) -> RuntimeError {
 }
 
 #[tokio::test]
-async fn an_instance_is_executed_once_whatever_is_asked() {
+async fn an_instance_is_executed_at_most_once() {
     let runtime = FakeRuntime::new(RuntimeKind::Docker);
     runtime.prepare(&workload()).await.unwrap();
     runtime.start(*ONE).await.unwrap();
@@ -44,7 +44,7 @@ async fn an_instance_is_executed_once_whatever_is_asked() {
 }
 
 #[tokio::test]
-async fn a_lost_reply_still_ran() {
+async fn a_start_with_a_lost_reply_is_executed() {
     let runtime = FakeRuntime::new(RuntimeKind::Docker);
     runtime.script(*ONE, FakeScript { start: FakeStart::RunsReplyLost(broken("gone")), ..FakeScript::default() });
     runtime.prepare(&workload()).await.unwrap();
@@ -72,7 +72,7 @@ async fn preparing_waits_to_be_released_and_fails_as_scripted() {
 }
 
 #[tokio::test]
-async fn a_problem_fails_every_verb_and_leaves_what_runs() {
+async fn an_outage_fails_every_call_and_keeps_instances_running() {
     let runtime = FakeRuntime::new(RuntimeKind::Docker);
     runtime.prepare(&workload()).await.unwrap();
     runtime.start(*ONE).await.unwrap();
@@ -84,7 +84,7 @@ async fn a_problem_fails_every_verb_and_leaves_what_runs() {
 }
 
 #[tokio::test]
-async fn stopping_kills_what_ignores_the_signal() {
+async fn stop_kills_an_instance_that_ignores_the_signal() {
     let runtime = FakeRuntime::new(RuntimeKind::Docker);
     runtime.script(*ONE, FakeScript { ignores_term: true, ..FakeScript::default() });
     runtime.prepare(&workload()).await.unwrap();
@@ -98,7 +98,7 @@ async fn stopping_kills_what_ignores_the_signal() {
 }
 
 #[tokio::test]
-async fn followed_output_ends_with_the_instance_and_hints_tell_of_it() {
+async fn an_exit_ends_followed_output_and_sends_a_hint() {
     let runtime = FakeRuntime::new(RuntimeKind::Docker);
     let mut hints = runtime.hints();
     assert_eq!(hints.next().await, Some(Hint::Everything));

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_system_loses_what_was_not_synced_and_fails_on_demand() {
+    fn the_file_system_loses_unsynced_data_and_fails_on_demand() {
         if let Some(reason) = super::super::unsupported(false) {
             return crate::report::skipped("faulty disk", &reason);
         }

@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_synced_is_lost() {
+    fn unsynced_data_is_lost() {
         let mut tree = Tree::new();
         let dir = tree.make(ROOT, name("dir"), true).unwrap();
         let file = tree.make(dir, name("file"), false).unwrap();
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_safe_with_its_directory_only() {
+    fn a_file_name_is_durable_only_after_a_directory_sync() {
         let mut tree = Tree::new();
         let file = tree.make(ROOT, name("new"), false).unwrap();
         tree.write(file, 0, b"new").unwrap();
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_cut_short_is_whole_again_without_a_sync() {
+    fn an_unsynced_truncation_is_reverted() {
         let mut tree = Tree::new();
         let file = tree.make(ROOT, name("f"), false).unwrap();
         tree.write(file, 0, b"0123456789").unwrap();
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_write_is_there_in_part() {
+    fn a_torn_write_is_partially_stored() {
         let mut seen = BTreeSet::new();
         for seed in 0..50 {
             let mut tree = Tree::new();
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_kept_of_what_is_gone() {
+    fn deleted_files_are_freed() {
         let mut tree = Tree::new();
         let file = tree.make(ROOT, name("f"), false).unwrap();
         tree.open(file).unwrap();

@@ -35,7 +35,7 @@ fn parts_are_one_line_and_nothing_comes_between_them() {
 }
 
 #[test]
-fn the_name_of_the_instance_stands_before_a_line_and_not_before_its_parts() {
+fn the_instance_prefix_is_printed_once_per_line() {
     let printer = Printer::new(Some(LinePrefix::new("web", true, false)), false);
     assert_eq!(all(printer, ["a1+", "a2"].map(line)), b"web/0061 n | a1a2\n");
 }
@@ -57,7 +57,7 @@ fn a_character_that_is_cut_between_two_parts_is_whole_on_a_terminal() {
 }
 
 #[test]
-fn a_line_without_an_end_holds_up_others_only_to_a_limit() {
+fn a_line_without_an_end_blocks_others_only_to_a_limit() {
     let mut printer = quiet();
     printer.line(line("a1+")).unwrap();
     printer.line(line("b1")).unwrap();
