@@ -98,7 +98,7 @@ impl LoadTarget {
         Self { whole, target: (whole.saturating_mul(u64::from(bounds.target_cpu)) / 100).max(1) }
     }
 
-    /// Returns the number of instances for a load of `total`, measured on `count` of `wanted` instances. None if the load is
+    /// Returns the number of instances for a load of `total`, measured on `count` of `desired` instances. None if the load is
     /// close to the target or not known well enough.
     fn needed(&self, total: u64, count: u64, desired: u64) -> Option<u32> {
         if count == 0 {

@@ -102,7 +102,7 @@ impl Client {
         RuntimeError::new(RuntimeErrorKind::Unavailable, message)
     }
 
-    /// Converts an error of the engine. `doing` names the failed operation.
+    /// Converts an error of the engine. `operation` names the failed operation.
     pub(crate) fn error(&self, kind: RuntimeErrorKind, operation: &str, error: &Error) -> RuntimeError {
         if is_broken(error) {
             return self.unavailable(error);

@@ -103,11 +103,11 @@ async fn forward_events(containers: &Containers, since: Duration, sender: &mpsc:
                 }
             },
             _ = ping.tick() => {
-                let asked = now();
+                let checked_at = now();
                 if !matches!(client.request(|docker| async move { docker.ping().await }).await, Ok(Ok(_))) {
                     return Some(last_event_at);
                 }
-                last_event_at = asked;
+                last_event_at = checked_at;
             }
         }
     }

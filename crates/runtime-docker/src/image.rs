@@ -36,7 +36,7 @@ pub(crate) struct ImageRequest {
 }
 
 impl ImageRequest {
-    /// Whether a registry is contacted, which can take long. `here` is the local image.
+    /// Whether a registry is contacted, which can take long. `local` is the local image.
     pub(crate) fn needs_pull(&self, local: Option<&LocalImage>) -> bool {
         match self.policy {
             PullPolicy::Always => local.is_none() || !self.is_by_digest(),
@@ -84,7 +84,7 @@ pub(crate) struct Images<'a> {
 }
 
 impl Images<'_> {
-    /// Provides the image according to the pull policy. `here` is the local image, as returned by [`Self::local_image`].
+    /// Provides the image according to the pull policy. `local` is the local image, as returned by [`Self::local_image`].
     ///
     /// An image with a digest is pulled only when the host does not have it. After a failed pull, a local image replaces it only
     /// when it was built or loaded on this host: see [`PullError::allows_local_image`].

@@ -290,7 +290,7 @@ impl Network {
         self.state.lock().await.records.keys().copied().collect()
     }
 
-    /// Removes the networks of all instances except `living`, and taps without a record. Returns their number.
+    /// Removes the networks of all instances except `live`, and taps without a record. Returns their number.
     pub async fn clean(&self, live: &BTreeSet<InstanceId>) -> Result<usize, RuntimeError> {
         let mut removed = 0;
         for instance in self.leftovers().await.into_iter().filter(|instance| !live.contains(instance)) {

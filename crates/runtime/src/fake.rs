@@ -119,7 +119,7 @@ impl FakeRuntime {
         self.world().observed(instance)
     }
 
-    /// Waits for a call that satisfies `wanted`. Earlier calls count too.
+    /// Waits for a call that satisfies `predicate`. Earlier calls count too.
     pub async fn called(&self, predicate: impl Fn(&FakeCall) -> bool + Send + Sync) {
         self.wait(|world| world.calls.iter().any(&predicate)).await;
     }

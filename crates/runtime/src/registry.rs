@@ -55,7 +55,7 @@ pub struct PullError {
 }
 
 impl PullError {
-    /// Creates the error for an answer of a registry. `said` is the message of the registry or its client.
+    /// Creates the error for an answer of a registry. `detail` is the message of the registry or its client.
     pub fn new(image: &str, answer: RegistryAnswer, login: Option<&Login>, detail: &str) -> Self {
         let message = match answer {
             RegistryAnswer::Denied => format!("{}: {detail}", login_message(image, login)),

@@ -83,7 +83,7 @@ impl Checks {
         }
     }
 
-    /// Records the result of a probe that ran from `begun` to `now`.
+    /// Records the result of a probe that ran from `started_at` to `now`.
     pub(crate) fn record_probe(&mut self, place: usize, (started_at, now): (Age, Age), seen: &CheckResult) {
         let Some(check) = self.checks.get_mut(place) else { return };
         if seen.healthy {
@@ -100,7 +100,7 @@ impl Checks {
         check.update_status(message);
     }
 
-    /// Records the end of the probe that began at `begun`, and schedules the next one.
+    /// Records the end of the probe that began at `started_at`, and schedules the next one.
     pub(crate) fn finish_probe(&mut self, place: usize, started_at: Age, now: Age) {
         if let Some(check) = self.checks.get_mut(place) {
             check.next = Some(Span((started_at.0 + interval(&check.spec).0).max(now.0)));

@@ -70,7 +70,7 @@ impl StreamSender {
 }
 
 impl Streams {
-    /// Creates a set of at most `most` streams that send to `out`. `full` is the error message beyond that limit.
+    /// Creates a set of at most `limit` streams that send to `out`. `full` is the error message beyond that limit.
     pub(super) fn new(out: mpsc::Sender<AgentMessage>, limit: usize, full: &'static str) -> Self {
         Self { out, limit: (limit, full), open: BTreeMap::new() }
     }

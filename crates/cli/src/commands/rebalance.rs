@@ -51,10 +51,10 @@ pub(crate) async fn run(client: &Client, args: Rebalance) -> Result<Reply, CliEr
         return Ok(list(started.under_way, format, "instances are spread evenly: nothing moves"));
     }
     // The command also waits for the remaining migrations of an earlier rebalance.
-    let reason: BTreeMap<_, _> = started.moves.iter().map(|one| (one.instance, one.why.clone())).collect();
+    let reasons: BTreeMap<_, _> = started.moves.iter().map(|one| (one.instance, one.why.clone())).collect();
     let mut moves = started.under_way;
     for one in &mut moves {
-        one.why = reason.get(&one.instance).cloned().flatten();
+        one.why = reasons.get(&one.instance).cloned().flatten();
     }
     match wait(client, args.timeout, moves.len()).await {
         Ok(Some(())) => Ok(result_reply(determine_results(client, moves).await?, format)),

@@ -14,7 +14,7 @@ pub(super) fn unknown_keys(file: &Table) -> Vec<String> {
     found
 }
 
-/// `shown` is the path in the file, and `known` the same path in the reference, where each context is called `NAME`.
+/// `display_path` is the path in the file, and `known` the same path in the reference, where each context is called `NAME`.
 fn visit(table: &Table, display_path: &str, known: &str, found: &mut Vec<String>) {
     let join = |path: &str, key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
     for (key, value) in table {

@@ -82,7 +82,7 @@ impl<'a> Placer<'a> {
         self.failures.clear();
     }
 
-    /// Calls `ask` as if these instances had ended, and counts them again afterwards.
+    /// Calls `query` as if these instances had ended, and counts them again afterwards.
     pub(crate) fn without_instances<T>(&mut self, others: &[&Instance], query: impl FnOnce(&mut Self) -> T) -> T {
         let others: Vec<_> = others.iter().filter(|i| i.uses_resources() && !self.released.contains(&i.id)).collect();
         for other in &others {
@@ -120,7 +120,7 @@ impl<'a> Placer<'a> {
         self.state.nodes().any(|node| self.rejection(node, self.usage(node.id), deployment, counts).is_none())
     }
 
-    /// Returns true if the node of `gone` would accept another instance after `gone` has ended.
+    /// Returns true if the node of `stopping` would accept another instance after `stopping` has ended.
     pub(crate) fn fits_without(&mut self, deployment: &Deployment, counts: &InstanceCounts, stopping: &Instance) -> bool {
         let Some(node) = self.state.node(stopping.node) else { return false };
         let usage = self.usage(node.id);

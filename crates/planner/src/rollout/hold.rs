@@ -16,7 +16,7 @@ pub(crate) fn held_instance<'a>(state: &'a State, child: &Deployment) -> Option<
     state.instances_of(child.id).map(AsRef::as_ref).find(held)
 }
 
-/// Returns true if an instance on hold has enough capacity without the instances in `gone`.
+/// Returns true if an instance on hold has enough capacity without the instances in `stopping`.
 pub(crate) fn has_capacity<'a>(state: &'a State, placer: &mut Placer<'a>, held: &Instance, stopping: &[&Instance]) -> bool {
     let Some(deployment) = state.deployment(held.deployment) else { return false };
     let views: Vec<InstanceView<'_>> =

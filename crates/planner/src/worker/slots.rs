@@ -113,7 +113,7 @@ fn removal_rank(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> u8 {
     }
 }
 
-/// Returns instances for free slots below `wanted`. A slot with a stopping instance becomes free when this instance has ended.
+/// Returns instances for free slots below `desired`. A slot with a stopping instance becomes free when this instance has ended.
 pub(super) fn free_slots(views: &[InstanceView<'_>], desired: u32) -> Vec<NewInstance> {
     let slots = slots(views);
     let used = slots.iter().filter(|slot| slot.in_use()).count() as u32;

@@ -25,7 +25,7 @@ pub(crate) struct StreamPermit {
 }
 
 impl StreamLimiter {
-    /// Creates a limiter for `most` streams of each token. 0 disables the limit.
+    /// Creates a limiter for `limit` streams of each token. 0 disables the limit.
     pub(super) fn new(limit: u32) -> Self {
         let limit = if limit == 0 { usize::MAX } else { limit as usize };
         Self { limit, open: Arc::default() }

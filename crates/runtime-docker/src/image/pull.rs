@@ -42,7 +42,7 @@ pub(super) async fn fetch(
     pulls.join(key, move |slot| async move { pull(&client, &request, timeout, slot).await }).await
 }
 
-/// `patience` is the timeout for the first message of the registry. Later, the pull continues as long as it makes progress.
+/// `time_limit` is the timeout for the first message of the registry. Later, the pull continues as long as it makes progress.
 async fn pull(
     client: &Client,
     request: &ImageRequest,

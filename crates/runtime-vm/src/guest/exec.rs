@@ -117,7 +117,7 @@ fn exec_error(what: &str) -> RuntimeError {
     RuntimeError::new(RuntimeErrorKind::Other, format!("command in an instance: {what}"))
 }
 
-/// Creates the session of a requested command. `asks` sends requests to its machine.
+/// Creates the session of a requested command. `requests` sends requests to its machine.
 pub(crate) fn session(opened: OpenedExec, requests: mpsc::Sender<MachineRequest>, stdin: bool, terminal: bool) -> ExecSession {
     let OpenedExec { id, events, input_credit } = opened;
     let listening = EventReceiver { id, events, requests: requests.clone(), ended: false };

@@ -88,7 +88,7 @@ async fn trim_until_exit(run: &Path, vmm: ProcessId) {
     }
 }
 
-/// Frees all complete blocks before the last `kept` bytes.
+/// Frees all complete blocks before the last `keep_bytes` bytes.
 fn trim(path: &Path, keep_bytes: u64) -> io::Result<()> {
     let file = File::options().write(true).open(path)?;
     let until = file.metadata()?.len().saturating_sub(keep_bytes) / HOLE_SIZE * HOLE_SIZE;

@@ -298,7 +298,7 @@ impl Tx<'_> {
     }
 }
 
-/// Returns `wanted`, or the first free name of `wanted-2`, `wanted-3` and so on.
+/// Returns `requested`, or the first free name of `requested-2`, `requested-3` and so on.
 fn free_name(requested: &Name, is_used: impl Fn(&Name) -> bool) -> Name {
     let numbered = (2..).filter_map(|n: u32| {
         let text = format!("{requested}-{n}");

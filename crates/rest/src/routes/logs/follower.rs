@@ -237,7 +237,7 @@ impl InstanceReader {
         }
     }
 
-    /// Reports an unreachable instance. `silent` is the number of failed attempts without a new line.
+    /// Reports an unreachable instance. `failures` is the number of failed attempts without a new line.
     async fn report_failure(&self, failures: u32, gap: model::LogGap) {
         // A send fails only if the client has disconnected.
         if failures == 1 {
