@@ -1,4 +1,4 @@
-//! Global options and the tree of commands.
+//! The tree of commands.
 
 use std::path::PathBuf;
 
@@ -10,6 +10,7 @@ use crate::commands::{
 };
 use crate::completion::{NamesOf, names};
 use crate::format::{ListArgs, OutputArgs};
+use crate::globals::Globals;
 use crate::node::{AgentCommand, NodeCommand, ServerCommand};
 
 /// Run containers, processes and micro-VMs on one or more hosts
@@ -20,18 +21,6 @@ pub(crate) struct Cli {
     pub(crate) globals: Globals,
     #[command(subcommand)]
     pub(crate) command: Command,
-}
-
-/// Options of all commands.
-#[derive(Clone, Debug, Default, Args)]
-pub(crate) struct Globals {
-    // Not global, because `deployment logs` uses `-c` for an instance.
-    /// Context to use instead of the current one; must precede the command
-    #[arg(short = 'c', long, value_name = "NAME")]
-    pub(crate) context: Option<String>,
-    /// Configuration file [env: RING_CONFIG_FILE; default: config.toml in the configuration directory]
-    #[arg(long, global = true, value_name = "FILE", display_order = 900)]
-    pub(crate) config: Option<PathBuf>,
 }
 
 /// Position of the command in the words after the program. Only global options can precede it.

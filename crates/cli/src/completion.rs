@@ -14,9 +14,10 @@ use clap_complete::env::{CompleteEnv, EnvCompleter};
 use ring_api::client::Client;
 use ring_api::query::DeploymentQuery;
 
-use crate::args::{Cli, Globals, command_index};
+use crate::args::{Cli, command_index};
 use crate::context::{Context, single_attempt};
 use crate::error::CliError;
+use crate::globals::Globals;
 use crate::resolve::Named;
 
 /// The environment variable with the name of the shell.

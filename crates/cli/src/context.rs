@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use ring_api::client::{BY_HOST, Client, ClientTimeouts, Hosts, Trust};
 
-use crate::args::Globals;
 use crate::config::{ApiSection, ConfigFile, Credential, Credentials, Paths};
 use crate::control_nodes::ControlNodes;
 use crate::error::CliError;
+use crate::globals::Globals;
 
 /// Timeouts of a single attempt. The first answer or error ends the request.
 pub(crate) const fn single_attempt(limit: Duration) -> ClientTimeouts {

@@ -13,6 +13,7 @@ mod control_nodes;
 mod error;
 mod foreign_command;
 mod format;
+mod globals;
 mod host_checks;
 mod next_step;
 mod node;
@@ -26,6 +27,7 @@ mod suggest;
 mod terminal;
 mod text;
 mod time;
+mod value_parsers;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -56,7 +58,7 @@ pub enum Invocation {
 /// A client command that is ready to run.
 #[derive(Debug)]
 pub struct ClientCommand {
-    globals: args::Globals,
+    globals: globals::Globals,
     command: args::Command,
 }
 

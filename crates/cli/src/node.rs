@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Serialize;
 
-use crate::args::Globals;
 use crate::config::{ConfigFile, Paths};
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
+use crate::globals::Globals;
 use crate::output::{ObjectView, View as _, print_data, stdout_info};
+use crate::value_parsers::key_value;
 
 /// A command that needs the server or the agent.
 #[derive(Clone, Debug)]
@@ -277,24 +277,6 @@ fn trim_value(text: &str) -> Result<String, std::convert::Infallible> {
 fn cluster_address(text: &str) -> Result<SocketAddr, String> {
     let with_port = text.parse().or_else(|_| text.parse().map(|ip| SocketAddr::new(ip, ring_api::CLUSTER_PORT)));
     with_port.map_err(|_| "expected an IP address with an optional port".to_owned())
-}
-
-/// Parses one of a fixed set of values. For an unknown value, clap suggests the closest one.
-pub(crate) fn enum_parser<T: Copy + Send + Sync + 'static>(
-    all: &'static [T],
-    name: fn(T) -> &'static str,
-) -> impl TypedValueParser<Value = T> {
-    let possible = all.iter().map(|value| PossibleValue::new(name(*value))).collect::<Vec<_>>();
-    let parse = move |text: String| all.iter().copied().find(|value| name(*value) == text).ok_or("unknown");
-    PossibleValuesParser::new(possible).try_map(parse)
-}
-
-/// Parses `key=value`.
-pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("expected KEY=VALUE".to_owned()),
-    }
 }
 
 /// A description of a snapshot.

@@ -39,10 +39,11 @@ pub(crate) mod webhook;
 use deployment::DeploymentCommand;
 use node::NodeCommandArgs;
 
-use crate::args::{Command, Globals, StatusArgs};
+use crate::args::{Command, StatusArgs};
 use crate::context::Context;
 use crate::control_nodes;
 use crate::error::CliError;
+use crate::globals::Globals;
 use crate::host_checks::HostChecks;
 use crate::output::{ObjectView, Reply};
 

@@ -79,7 +79,7 @@ pub(crate) struct Label {
 }
 
 fn parse_label_change(text: &str) -> Result<(String, Option<String>), String> {
-    if let Ok((key, value)) = crate::node::key_value(text) {
+    if let Ok((key, value)) = crate::value_parsers::key_value(text) {
         return Ok((key, Some(value)));
     }
     match text.strip_suffix('-') {

@@ -9,9 +9,9 @@ use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::format::OutputArgs;
-use crate::node::key_value;
 use crate::output::{ObjectView, Reply, print_note};
 use crate::resolve::{Named, resolve};
+use crate::value_parsers::key_value;
 
 /// `ring volume`
 #[derive(Debug, Subcommand)]

@@ -13,10 +13,10 @@ use super::watch::show_list;
 use crate::context::Context;
 use crate::error::{CliError, did_you_mean};
 use crate::format::{ListArgs, OutputArgs};
-use crate::node::enum_parser;
 use crate::output::{ListView, ObjectView, Reply};
 use crate::resolve::resolve;
 use crate::suggest::closest_name;
+use crate::value_parsers::enum_parser;
 
 /// `ring webhook`
 #[derive(Debug, Subcommand)]

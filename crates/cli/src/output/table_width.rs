@@ -18,12 +18,12 @@ const MIN_TEXT_WIDTH: usize = 10;
 const GAP: usize = 2;
 
 /// Headers and rows of a table. All rows have the same number of cells.
-pub(super) struct Grid {
+pub(super) struct TableCells {
     pub(super) headers: Vec<&'static str>,
     pub(super) rows: Vec<Vec<Cell>>,
 }
 
-impl Grid {
+impl TableCells {
     /// Removes these columns if no row has a value.
     pub(super) fn drop_empty_columns(&mut self, names: &[&str]) {
         for name in names {
@@ -144,7 +144,7 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_776_000_090_000);
 
-    fn grid() -> Grid {
+    fn grid() -> TableCells {
         let row = |id: &str, image: &str| {
             vec![Cell::id(id), Cell::time(Timestamp(1_776_000_000_000)), Cell::time(NOW), Cell::keep_end(image), "web".into()]
         };
@@ -152,7 +152,7 @@ mod tests {
             row("11111111-aaaa-7000-8000-000000000001", "registry/team/web:1"),
             row("11111111-bbbb-7000-8000-000000000002", "web:2"),
         ];
-        Grid { headers: vec!["Id", "Created", "Updated", "Image", "Name"], rows }
+        TableCells { headers: vec!["Id", "Created", "Updated", "Image", "Name"], rows }
     }
 
     fn shown(width: usize) -> Vec<String> {

@@ -8,7 +8,7 @@ use ring_api::manifest::{Node, Value};
 use ring_types::{RestartPolicy, Timestamp};
 use serde::Serialize;
 
-use super::table_width::Grid;
+use super::table_width::TableCells;
 use crate::error::CliError;
 use crate::format::Format;
 use crate::time::{format_time, now};
@@ -179,7 +179,7 @@ impl<T: Row> ListView<T> {
         let keep = |i: usize| visible.get(i).copied().unwrap_or(false);
         let headers = T::COLUMNS.iter().enumerate().filter(|(i, _)| keep(*i)).map(|(_, (name, _))| *name).collect();
         let cells = |item: &T| item.cells().into_iter().enumerate().filter(|(i, _)| keep(*i)).map(|(_, cell)| cell).collect();
-        let mut grid = Grid { headers, rows: self.0.iter().map(cells).collect() };
+        let mut grid = TableCells { headers, rows: self.0.iter().map(cells).collect() };
         if !wide {
             grid.drop_empty_columns(T::OMIT_EMPTY);
         }
@@ -192,7 +192,7 @@ impl<T: Row> ListView<T> {
     }
 }
 
-fn draw(grid: Grid, colour: bool) -> String {
+fn draw(grid: TableCells, colour: bool) -> String {
     let mut table = Table::new();
     table.load_preset(NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     table.set_header(grid.headers);

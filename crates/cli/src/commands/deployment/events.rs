@@ -8,9 +8,9 @@ use ring_api::query::EventQuery;
 use super::DeploymentArg;
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
-use crate::node::enum_parser;
 use crate::output::{ListView, Reply, print_data};
 use crate::time::format_time;
+use crate::value_parsers::enum_parser;
 
 #[derive(Debug, Args)]
 pub(crate) struct Events {

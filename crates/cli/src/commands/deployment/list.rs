@@ -11,8 +11,8 @@ use crate::commands::watch::watch;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::format::ListArgs;
-use crate::node::{enum_parser, key_value};
 use crate::output::{ListView, Reply};
+use crate::value_parsers::{enum_parser, key_value};
 
 #[derive(Debug, Args)]
 pub(crate) struct List {

@@ -7,10 +7,10 @@ use ring_types::{DeploymentStatus, Span};
 use super::DeploymentArg;
 use crate::commands::wait::{Until, Wait, summary};
 use crate::error::CliError;
-use crate::node::enum_parser;
 use crate::output::Reply;
 use crate::resolve::Named;
 use crate::time::parse_duration;
+use crate::value_parsers::enum_parser;
 
 #[derive(Debug, Args)]
 pub(crate) struct WaitFor {
