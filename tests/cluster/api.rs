@@ -83,3 +83,23 @@ fn every_control_node_answers_and_shows_the_cluster() {
     let unknown = cluster.cli().run(["node", "inspect", "nobody"]).unwrap();
     assert_eq!((unknown.code, unknown.stderr.contains("node 'nobody' not found")), (Some(4), true), "{}", unknown.stderr);
 }
+
+#[test]
+fn a_label_filter_without_a_value_selects_all_values() {
+    let cluster = Cluster::loopback(1, 0).unwrap();
+    for (name, labels) in [("a", json!({ "team": "shop" })), ("b", json!({ "team": "", "tier": "db" })), ("c", json!({}))] {
+        let worker = json!({ "name": name, "namespace": "labels", "image": "web:1", "replicas": 0, "labels": labels });
+        let request = cluster.control(0).http("POST", "/deployments").bearer(cluster.token());
+        let reply = request.json(&json!({ "deployments": { name: worker } })).send().unwrap();
+        assert!(reply.status < 300, "{}", reply.body);
+    }
+    let names = |filter: &[&str]| -> String {
+        let list = cluster.cli().ok([&["deployment", "list", "-o", "json"], filter].concat()).unwrap();
+        let list: Vec<serde_json::Value> = serde_json::from_str(&list).unwrap();
+        list.iter().map(|deployment| deployment["name"].as_str().unwrap()).collect()
+    };
+    assert_eq!(names(&["-l", "team"]), "ab");
+    assert_eq!(names(&["-l", "team="]), "b");
+    assert_eq!(names(&["-l", "team", "-l", "tier=db"]), "b");
+    assert_eq!(names(&["-l", "tier", "-l", "team=shop"]), "");
+}

@@ -19,3 +19,9 @@ pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
         _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
+
+/// Parses `key` or `key=value`.
+pub(crate) fn key_and_optional_value(text: &str) -> Result<(String, Option<String>), String> {
+    let (key, value) = text.split_once('=').map_or((text, None), |(key, value)| (key, Some(value.to_owned())));
+    if key.is_empty() { Err("expected KEY or KEY=VALUE".to_owned()) } else { Ok((key.to_owned(), value)) }
+}

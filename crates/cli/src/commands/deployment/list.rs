@@ -12,7 +12,7 @@ use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::format::ListArgs;
 use crate::output::{ListView, Reply};
-use crate::value_parsers::{enum_parser, key_value};
+use crate::value_parsers::{enum_parser, key_and_optional_value};
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
@@ -26,8 +26,8 @@ pub(crate) struct List {
     #[arg(long = "type", value_name = "worker|job", value_parser = enum_parser(Kind::ALL, Kind::as_str), hide_possible_values = true)]
     kind: Option<Kind>,
     /// Only deployments with this label; if repeated, with all of the labels
-    #[arg(short, long = "label", value_name = "KEY=VALUE", value_parser = key_value)]
-    labels: Vec<(String, String)>,
+    #[arg(short, long = "label", value_name = "KEY[=VALUE]", value_parser = key_and_optional_value)]
+    labels: Vec<(String, Option<String>)>,
     /// Only deployments with an instance on this node
     #[arg(long, add = names(NamesOf::Nodes))]
     node: Option<String>,
@@ -40,17 +40,23 @@ pub(crate) async fn run(client: &Client, args: List) -> Result<Reply, CliError> 
         namespaces: args.namespaces,
         statuses: args.statuses,
         kind: args.kind,
-        labels: args.labels,
+        labels: args.labels.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect(),
         node: args.node,
         name: None,
+    };
+    // The REST API filters only by labels with a value.
+    let select = |mut deployments: Vec<Deployment>| {
+        deployments
+            .retain(|deployment| args.labels.iter().all(|(key, value)| value.is_some() || deployment.labels.contains_key(key)));
+        sorted(deployments)
     };
     if args.output.watch {
         let mut seen = Seen::default();
         let next =
-            async || client.changed_deployments(&query, &mut seen).await.map(|found| found.map(|list| ListView(sorted(list))));
+            async || client.changed_deployments(&query, &mut seen).await.map(|found| found.map(|list| ListView(select(list))));
         return watch(args.output.format(), next).await;
     }
-    let found = sorted(client.deployments(&query).await?);
+    let found = select(client.deployments(&query).await?);
     let warnings = if found.is_empty() { unknown(client, &query).await } else { Vec::new() };
     Ok(Reply::view(ListView(found), args.output.format()).warn(warnings))
 }
