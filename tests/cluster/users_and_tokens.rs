@@ -169,3 +169,23 @@ fn a_rotated_secret_is_immediately_invalid_on_every_control_node() {
     let twice = [0, 1].map(|_| cluster.post(leader, &path, &json!({}), &replay).unwrap().body);
     assert_eq!(twice[0], twice[1], "a repeated request must get the same secret");
 }
+
+#[test]
+fn an_update_without_a_user_changes_the_own_password() {
+    let cluster = Cluster::loopback(1, 0).unwrap();
+    let node = cluster.control(0);
+    let logged_in = |name: &str, role: &str| {
+        cluster.cli().ok(["user", "create", "--username", name, "--password", "first password", "--role", role]).unwrap();
+        let cli = RingCli::new().unwrap().env("RING_HOST", format!("http://{}", node.api()));
+        cli.ok(["login", "--username", name, "--password", "first password"]).unwrap();
+        cli
+    };
+    let admin = logged_in("second-admin", "admin");
+    admin.ok(["user", "update", "--password", "second password"]).unwrap();
+    assert_eq!(login(node, "second-admin", "second password").status, 200);
+    assert!(admin.ok(["user", "list"]).unwrap().contains("second-admin"), "the stored login must still work");
+
+    let rejected = logged_in("reader", "viewer").run(["user", "update", "--password", "second password"]).unwrap();
+    assert!(rejected.code == Some(1) && rejected.stderr.contains("ring user change-password"), "{rejected:?}");
+    assert_eq!(login(node, "reader", "first password").status, 200);
+}

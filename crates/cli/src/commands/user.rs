@@ -49,8 +49,8 @@ pub(crate) struct Create {
 
 #[derive(Debug, Args)]
 pub(crate) struct Update {
-    /// Id of the user, a unique prefix of the id, or the name
-    user: String,
+    /// Id of the user, a unique prefix of the id, or the name [default: your own user]
+    user: Option<String>,
     /// New name
     #[arg(short, long)]
     username: Option<String>,
@@ -58,7 +58,7 @@ pub(crate) struct Update {
     #[arg(short, long)]
     password: Option<String>,
     /// New role; this revokes the tokens of the user
-    #[arg(short, long)]
+    #[arg(short, long, requires = "user")]
     role: Option<Role>,
     /// Also revoke the API tokens of the user; only with --password
     #[arg(long, requires = "password")]
@@ -97,20 +97,7 @@ pub(crate) async fn run(context: &Context, command: UserCommand) -> Result<Reply
             Ok(Reply::line(format!("user {} created (id {}, role {})", created.username, created.id, created.role)))
         }
         UserCommand::List(args) => show_list(args, async || client.users().await).await,
-        UserCommand::Update(args) => {
-            let users = client.users().await?;
-            let user = resolve(&users, &args.user)?;
-            let password = match args.password.as_deref() {
-                Some("-") => Some(read_password(&user.username)?),
-                _ => args.password,
-            };
-            let update = ChangeUser { username: args.username, password, role: args.role, revoke_tokens: args.revoke_tokens };
-            if update == ChangeUser::default() {
-                return Err(CliError::Usage("nothing to change: use --username, --password or --role".to_owned()));
-            }
-            let changed = client.change_user(user.id, &update).await?.object;
-            Ok(Reply::line(format!("user {} updated (role {})", changed.username, changed.role)))
-        }
+        UserCommand::Update(args) => update(context, &client, args).await,
         UserCommand::ChangePassword(args) => change_password(context, &client, &args).await,
         UserCommand::ResetPassword(_) => Err(CliError::Usage("run this command on the host of a control node".to_owned())),
         UserCommand::Delete(args) => {
@@ -119,6 +106,32 @@ pub(crate) async fn run(context: &Context, command: UserCommand) -> Result<Reply
             client.delete_user(user.id).await?;
             Ok(Reply::line(format!("user {} deleted", user.username)))
         }
+    }
+}
+
+async fn update(context: &Context, client: &Client, args: Update) -> Result<Reply, CliError> {
+    let user = match &args.user {
+        Some(name) => resolve(&client.users().await?, name)?.clone(),
+        None => client.me().await?,
+    };
+    let own_password = args.user.is_none() && args.password.is_some();
+    if own_password && user.role != Role::Admin {
+        let message = format!("user {}: a new password needs the current one: use `ring user change-password`", user.username);
+        return Err(CliError::Usage(message));
+    }
+    let password = match args.password.as_deref() {
+        Some("-") => Some(read_password(&user.username)?),
+        _ => args.password,
+    };
+    let update = ChangeUser { username: args.username, password, role: args.role, revoke_tokens: args.revoke_tokens };
+    if update == ChangeUser::default() {
+        return Err(CliError::Usage("nothing to change: use --username, --password or --role".to_owned()));
+    }
+    let changed = client.change_user(user.id, &update).await?.object;
+    let reply = Reply::line(format!("user {} updated (role {})", changed.username, changed.role));
+    match update.password.filter(|_| own_password) {
+        Some(password) => Ok(reply.note(log_in_again(context, &changed.username, password).await?)),
+        None => Ok(reply),
     }
 }
 
@@ -131,11 +144,7 @@ async fn change_password(context: &Context, client: &Client, args: &ChangePasswo
     };
     client.change_password(&change).await?;
     let reply = Reply::line(format!("password of {username} changed"));
-    Ok(if log_in_again(context, &username, change.new_password).await? {
-        reply.note("your other login sessions have ended")
-    } else {
-        reply.note("your login sessions have ended; log in again with: ring login")
-    })
+    Ok(reply.note(log_in_again(context, &username, change.new_password).await?))
 }
 
 fn read_or_prompt(file: Option<&Path>, label: &str, username: &str) -> Result<String, CliError> {
@@ -146,14 +155,16 @@ fn read_or_prompt(file: Option<&Path>, label: &str, username: &str) -> Result<St
     read_password(username)
 }
 
-/// Replaces the stored login session, which the new password has ended. Returns false if no session of this user was stored.
-async fn log_in_again(context: &Context, username: &str, password: String) -> Result<bool, CliError> {
+/// Replaces the stored login session, which the new password has ended. Returns a note for the user.
+async fn log_in_again(context: &Context, username: &str, password: String) -> Result<&'static str, CliError> {
     let (target, path) = (context.target()?, context.paths.credentials());
     let mut credentials = Credentials::load(&path)?;
-    let Some(before) = credentials.get(&target.context).filter(|one| one.username == username).cloned() else { return Ok(false) };
+    let Some(before) = credentials.get(&target.context).filter(|one| one.username == username).cloned() else {
+        return Ok("your login sessions have ended; log in again with: ring login");
+    };
     let login = LoginRequest { username: username.to_owned(), password };
     let token = target.client(None)?.login(&login).await?.token;
     credentials.set(&target.context, Credential { token, ..before });
     credentials.save(&path)?;
-    Ok(true)
+    Ok("your other login sessions have ended")
 }
