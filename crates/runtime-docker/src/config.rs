@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use ring_runtime::registry::HostClient;
-use ring_types::{Memory, NodeId, RuntimeKind};
+use ring_types::{Memory, Name, NodeId, RuntimeKind};
 
 /// Type of the engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,6 +59,8 @@ pub struct DockerConfig {
     pub log_max_size: Memory,
     /// Number of log files that the engine keeps for each container, at least one.
     pub log_max_files: u32,
+    /// Volumes as `NAMESPACE/NAME` whose data is in the existing volume `NAME` of the engine.
+    pub external_volumes: Vec<String>,
 }
 
 impl Default for DockerConfig {
@@ -71,6 +73,7 @@ impl Default for DockerConfig {
             logins: None,
             log_max_size: Memory(10 << 20),
             log_max_files: 3,
+            external_volumes: Vec::new(),
         }
     }
 }
@@ -83,6 +86,11 @@ impl DockerConfig {
             Some(path) if path.starts_with('/') => format!("unix://{path}"),
             Some(host) => host.to_owned(),
         }
+    }
+
+    /// Whether a volume is one of [`Self::external_volumes`].
+    pub(crate) fn is_external_volume(&self, namespace: &Name, name: &str) -> bool {
+        self.external_volumes.iter().any(|listed| listed.split_once('/') == Some((namespace.as_str(), name)))
     }
 
     /// Whether the engine runs on this host. Only then does the boot time of this host apply to its containers.

@@ -156,6 +156,11 @@ impl Runtime for DockerRuntime {
     }
 
     async fn delete_volume(&self, volume: &StoredVolume) -> Result<(), RuntimeError> {
+        if self.containers.config.is_external_volume(&volume.namespace, volume.name.as_str()) {
+            let message =
+                format!("the volume is in external_volumes; delete its data with `{} volume rm {}`", self.kind(), volume.name);
+            return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
+        }
         volumes::delete(&self.containers.client, volume).await
     }
 

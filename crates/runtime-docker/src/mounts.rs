@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `bind` | path of the host | kept |
 //! | `volume` with a name | engine volume `ring_<id>`, or `ring_<namespace>_<name>` without an id | kept |
+//! | `volume` in `external_volumes` of the configuration | existing engine volume of the same name | kept |
 //! | `volume` with driver `nfs`, source `server:/path` | `ring_<namespace>_nfs_<digest>`, mounted by the engine | kept |
 //! | `volume` without a source | anonymous volume | deleted |
 //! | `config`, `secret` | one file on an in-memory file system, read-only | deleted |
@@ -16,20 +17,24 @@ use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
 use ring_types::{Name, Permission, StartFailure, Volume, VolumeDriver, VolumeKind};
 use sha2::{Digest, Sha256};
 
-use crate::client::{Client, error_message};
+use crate::client::{Client, error_message, status};
+use crate::config::DockerConfig;
 use crate::volumes::{self, NAMESPACE, VOLUME};
 
 /// Length in bytes of the digest that identifies the path of a file server.
 const DIGEST_BYTES: usize = 8;
 
 /// The mounts of a workload. `files` are the paths of its files, in the same order.
-pub(crate) fn mounts(workload: &Workload, files: &[PathBuf]) -> Result<Vec<Mount>, RuntimeError> {
-    workload.spec.volumes.iter().map(|volume| mount(workload, volume, files)).collect()
+pub(crate) fn mounts(config: &DockerConfig, workload: &Workload, files: &[PathBuf]) -> Result<Vec<Mount>, RuntimeError> {
+    workload.spec.volumes.iter().map(|volume| mount(config, workload, volume, files)).collect()
 }
 
-fn mount(workload: &Workload, volume: &Volume, files: &[PathBuf]) -> Result<Mount, RuntimeError> {
+fn mount(config: &DockerConfig, workload: &Workload, volume: &Volume, files: &[PathBuf]) -> Result<Mount, RuntimeError> {
     let (typ, source, read_only) = match volume.kind {
         VolumeKind::Bind => (MountType::BIND, Some(volume.source.clone()), volume.permission == Permission::ReadOnly),
+        VolumeKind::Volume if is_external(config, workload, volume) => {
+            (MountType::VOLUME, Some(volume.source.clone()), volume.permission == Permission::ReadOnly)
+        }
         VolumeKind::Volume => {
             let name = request(workload, volume)?.and_then(|request| request.name);
             (MountType::VOLUME, name, volume.permission == Permission::ReadOnly)
@@ -58,13 +63,31 @@ fn file(workload: &Workload, volume: &Volume, files: &[PathBuf]) -> Result<Strin
 }
 
 /// Creates the missing named volumes of a workload. Existing data stays unchanged.
-pub(crate) async fn ensure_volumes(client: &Client, workload: &Workload) -> Result<(), RuntimeError> {
+pub(crate) async fn ensure_volumes(client: &Client, config: &DockerConfig, workload: &Workload) -> Result<(), RuntimeError> {
     for volume in &workload.spec.volumes {
-        if let Some(request) = request(workload, volume)? {
+        if is_external(config, workload, volume) {
+            check_exists(client, volume).await?;
+        } else if let Some(request) = request(workload, volume)? {
             ensure(client, &workload.spec.namespace, volume, request).await?;
         }
     }
     Ok(())
+}
+
+fn is_external(config: &DockerConfig, workload: &Workload, volume: &Volume) -> bool {
+    (volume.kind, volume.driver) == (VolumeKind::Volume, VolumeDriver::Local)
+        && config.is_external_volume(&workload.spec.namespace, &volume.source)
+}
+
+/// The engine would create a missing volume, and the instance would start without its data.
+async fn check_exists(client: &Client, volume: &Volume) -> Result<(), RuntimeError> {
+    match client.request(|docker| async move { docker.inspect_volume(&volume.source).await }).await? {
+        Ok(_) => Ok(()),
+        Err(error) if status(&error) == Some(404) => {
+            Err(volume_error(volume, "the engine has no such volume; create it, or remove it from external_volumes of the node"))
+        }
+        Err(error) => Err(volume_error(volume, &error_message(&error))),
+    }
 }
 
 /// Creates a volume, or checks the owner of an existing one. Two namespaces can produce the same volume name (`a_b` and `c`, `a`

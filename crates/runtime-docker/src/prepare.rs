@@ -22,7 +22,7 @@ const DIGEST: &str = "ring_image_digest";
 /// Creates the container of a workload, unless it exists.
 pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Result<Prepared, RuntimeError> {
     let (config, spec) = (&containers.config, &*workload.spec);
-    let mounts = mounts::mounts(workload, &files(containers, workload)?)?;
+    let mounts = mounts::mounts(config, workload, &files(containers, workload)?)?;
     let client = &containers.client;
     // These requests change nothing, so they run concurrently.
     let (image, images) = (workload.image(), Images { client, pulls: &containers.pulls, engine: config.engine });
@@ -46,7 +46,7 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
         let _one_at_a_time = containers.networks.lock().await;
         network::ensure(client, &labels::network_name(&spec.namespace)).await?;
     }
-    mounts::ensure_volumes(client, workload).await?;
+    mounts::ensure_volumes(client, config, workload).await?;
     containers.files.write(workload.instance, &workload.files).await?;
     let prepared = image.prepared();
     let mut body = create::container(workload, config.node, mounts);

@@ -30,6 +30,7 @@ async fn mounts_and_a_real_daemon() {
     check(&daemon.runtime(), &workload, temp.path()).await;
     volumes_stay_or_go(&daemon).await;
     two_namespaces_that_spell_the_same_name(&daemon).await;
+    external_volumes_keep_their_names(&daemon).await;
     a_file_server(&daemon).await;
     secrets_reach_no_disk_and_outlive_the_agent(&mut daemon).await;
 }
@@ -67,6 +68,28 @@ async fn two_namespaces_that_spell_the_same_name(daemon: &Daemon) {
     assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::FileSystem));
     assert!(refused.message.contains("namespace 'a_b'"), "{refused}");
     runtime.remove(first.instance).await.unwrap();
+}
+
+async fn external_volumes_keep_their_names(daemon: &Daemon) {
+    let runtime = daemon.runtime_with(|config| config.external_volumes = vec!["shop/db-data".to_owned()]);
+    let reader = |namespace: &str| {
+        let mut job = workload(&["test", "-e", "/data/rows"]);
+        let spec = Arc::make_mut(&mut job.spec);
+        spec.namespace = ring_types::Name::new(namespace).unwrap();
+        spec.volumes = vec![volume(VolumeKind::Volume, "db-data", Path::new("/data"), Permission::ReadWrite)];
+        job
+    };
+    let job = reader("shop");
+    let missing = runtime.prepare(&job).await.unwrap_err();
+    assert!(missing.message.contains("the engine has no such volume"), "{missing}");
+    daemon.docker(&["run", "--rm", "--network", "none", "-v", "db-data:/data", &job.spec.image, "touch", "/data/rows"]);
+    let kept = runtime.delete_volume(&job.stored_volume(ring_types::Name::new("db-data").unwrap())).await.unwrap_err();
+    assert!(kept.message.contains("docker volume rm db-data"), "{kept}");
+    for (job, code) in [(job, 0), (reader("other"), 1)] {
+        launch(&runtime, &job).await;
+        assert_eq!(outcome(&runtime, job.instance).await, ExitOutcome::Code(code), "only the listed namespace gets the data");
+        runtime.remove(job.instance).await.unwrap();
+    }
 }
 
 /// Checks only the request to the engine. Whether the mount succeeds depends on the kernel and the server.

@@ -8,7 +8,7 @@ use ring_types::{Memory, SecurityLevel, Span};
 use serde::{Deserialize, Serialize};
 
 use super::unknown_keys::unknown_keys;
-use super::values::{port, span, word_or_bool};
+use super::values::{namespaced_names, port, span, word_or_bool};
 use crate::error::CliError;
 use crate::suggest::closest_name;
 
@@ -174,6 +174,9 @@ pub struct DockerSection {
     pub log_max_size: Option<Memory>,
     /// Number of log files that a container keeps.
     pub log_max_files: Option<u32>,
+    /// Volumes as `NAMESPACE/NAME` whose data is in the existing volume `NAME` of the engine.
+    #[serde(deserialize_with = "namespaced_names")]
+    pub external_volumes: Vec<String>,
 }
 
 /// `[server.runtime.cloud_hypervisor]`

@@ -96,6 +96,20 @@ const KEYS: &[Key] = &[
     key("server.runtime.podman.log_max_size", "bytes, or a size like `20Mi`", "10Mi", "the same for Podman", "\"20Mi\""),
     key("server.runtime.podman.log_max_files", "integer", "3", "the same for Podman", "5"),
     key(
+        "server.runtime.docker.external_volumes",
+        "list of `NAMESPACE/NAME`",
+        "",
+        "volumes whose data is in the existing Docker volume `NAME`; ring never creates or deletes these Docker volumes",
+        "[\"production/db-data\"]",
+    ),
+    key(
+        "server.runtime.podman.external_volumes",
+        "list of `NAMESPACE/NAME`",
+        "",
+        "the same for Podman",
+        "[\"production/db-data\"]",
+    ),
+    key(
         "server.runtime.process.enabled",
         "boolean",
         "true",

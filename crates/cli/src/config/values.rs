@@ -1,6 +1,6 @@
 //! Deserializers for configuration values with more than one notation.
 
-use ring_types::Span;
+use ring_types::{Name, Span};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
@@ -15,6 +15,17 @@ pub(super) fn span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<
     match Written::deserialize(deserializer)? {
         Written::Seconds(seconds) => Ok(Some(Span::seconds(seconds))),
         Written::Text(text) => text.parse().map(Some).map_err(Error::custom),
+    }
+}
+
+/// A list of `NAMESPACE/NAME`.
+pub(super) fn namespaced_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let names = Vec::<String>::deserialize(deserializer)?;
+    let is_valid =
+        |text: &str| text.split_once('/').is_some_and(|(namespace, name)| Name::new(namespace).and(Name::new(name)).is_ok());
+    match names.iter().find(|text| !is_valid(text)) {
+        Some(text) => Err(Error::custom(format!("'{text}' is invalid: write NAMESPACE/NAME, such as production/db-data"))),
+        None => Ok(names),
     }
 }
 

@@ -46,6 +46,7 @@ fn config(engine: Engine, address: Option<String>, section: &DockerSection, host
         node: Some(host.node),
         log_max_size: section.log_max_size.unwrap_or(defaults.log_max_size),
         log_max_files: section.log_max_files.unwrap_or(defaults.log_max_files),
+        external_volumes: section.external_volumes.clone(),
         ..defaults
     }
 }

@@ -35,7 +35,7 @@ fn each_kind_is_mounted_as_documented() {
     ]);
     Arc::make_mut(&mut workload.spec).volumes[2].permission = Permission::ReadWrite;
     workload.files = vec![MountedFile { destination: "/run/key".to_owned(), content: "k".into(), secret: true }];
-    let made = mounts(&workload, &["/run/ring-files/1/0".into()]).unwrap();
+    let made = mounts(&DockerConfig::default(), &workload, &["/run/ring-files/1/0".into()]).unwrap();
     let told: Vec<_> = made.iter().map(|m| (m.typ.unwrap(), m.source.as_deref(), m.read_only.unwrap())).collect();
     let expected = [
         (MountType::BIND, Some("/srv"), true),
@@ -48,7 +48,7 @@ fn each_kind_is_mounted_as_documented() {
 
 #[test]
 fn an_undelivered_file_is_a_missing_config() {
-    let refused = mounts(&with(vec![volume(VolumeKind::Config, "app", "/etc/app")]), &[]).unwrap_err();
+    let refused = mounts(&DockerConfig::default(), &with(vec![volume(VolumeKind::Config, "app", "/etc/app")]), &[]).unwrap_err();
     assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::Config));
     assert!(refused.message.contains("config 'app'"), "{refused}");
 }
@@ -66,7 +66,7 @@ fn data_is_stored_under_the_id_of_its_volume() {
     let mut workload = with(vec![volume(VolumeKind::Volume, "pages", "/pages")]);
     let id = "00000000-0000-0000-0000-000000000007";
     workload.volume_ids.insert("pages".to_owned(), id.parse().unwrap());
-    let made = mounts(&workload, &[]).unwrap();
+    let made = mounts(&DockerConfig::default(), &workload, &[]).unwrap();
     assert_eq!(made[0].source.as_deref(), Some(&*format!("ring_{id}")));
     let labels = request(&workload, &workload.spec.volumes[0]).unwrap().unwrap().labels.unwrap();
     assert_eq!((labels["ring_volume"].as_str(), labels["ring_volume_id"].as_str()), ("pages", id));
