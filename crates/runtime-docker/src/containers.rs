@@ -78,8 +78,8 @@ impl Containers {
     async fn inspect_container(&self, id: &str) -> Result<Result<ContainerInspectResponse, Error>, RuntimeError> {
         let deadline = Instant::now() + CLEANUP_TIMEOUT;
         loop {
-            let asked = self.client.request(|docker| async move { docker.inspect_container(id, None).await }).await?;
-            match asked {
+            let request = self.client.request(|docker| async move { docker.inspect_container(id, None).await }).await?;
+            match request {
                 Err(Error::JsonDataError { .. }) if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
                 answer => return Ok(answer),
             }

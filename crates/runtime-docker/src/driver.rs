@@ -109,8 +109,9 @@ impl Runtime for DockerRuntime {
 
     async fn list(&self) -> Result<Vec<FoundInstance>, RuntimeError> {
         let listed = self.containers.list(labels::node_filter(self.containers.config.node)).await?;
-        let looked = stream::iter(listed).map(|summary| self.containers.inspect_listed(summary)).buffer_unordered(MAX_CONCURRENT);
-        let mut found: Vec<FoundInstance> = looked.try_filter_map(|found| async move { Ok(found) }).try_collect().await?;
+        let inspections =
+            stream::iter(listed).map(|summary| self.containers.inspect_listed(summary)).buffer_unordered(MAX_CONCURRENT);
+        let mut found: Vec<FoundInstance> = inspections.try_filter_map(|found| async move { Ok(found) }).try_collect().await?;
         found.sort_unstable_by_key(|found| found.instance);
         Ok(found)
     }
@@ -119,10 +120,10 @@ impl Runtime for DockerRuntime {
         let Some(id) = self.containers.id(instance).await? else { return Ok(()) };
         let seconds = i32::try_from(grace.0.div_ceil(1000)).unwrap_or(i32::MAX);
         let options = StopContainerOptions { t: Some(seconds), signal: None };
-        let patience = Duration::from_secs(seconds.unsigned_abs().into()) + STOP_TIMEOUT;
+        let time_limit = Duration::from_secs(seconds.unsigned_abs().into()) + STOP_TIMEOUT;
         let client = &self.containers.client;
-        let asked = client.request_within(patience, |docker| async move { docker.stop_container(&id, Some(options)).await });
-        match asked.await? {
+        let request = client.request_within(time_limit, |docker| async move { docker.stop_container(&id, Some(options)).await });
+        match request.await? {
             Ok(()) => Ok(()),
             Err(error) if matches!(status(&error), Some(304 | 404)) => Ok(()),
             Err(error) => Err(client.error(RuntimeErrorKind::Other, &format!("cannot stop instance {instance}"), &error)),
@@ -136,9 +137,9 @@ impl Runtime for DockerRuntime {
         while let Some(id) = self.containers.id(instance).await? {
             let options = RemoveContainerOptions { v: true, force: false, link: false };
             let client = &self.containers.client;
-            let asked =
+            let request =
                 client.request_within(FILES_TIMEOUT, |docker| async move { docker.remove_container(&id, Some(options)).await });
-            match asked.await? {
+            match request.await? {
                 Ok(()) => {}
                 Err(error) if status(&error) == Some(404) => {}
                 // Another client is removing the container. Retry until it has finished.

@@ -93,12 +93,12 @@ async fn check_exists(client: &Client, volume: &Volume) -> Result<(), RuntimeErr
 /// Creates a volume, or checks the owner of an existing one. Two namespaces can produce the same volume name (`a_b` and `c`, `a`
 /// and `b_c`). The second one is rejected.
 async fn ensure(client: &Client, namespace: &Name, volume: &Volume, request: VolumeCreateRequest) -> Result<(), RuntimeError> {
-    let failed = |why: &str| volume_error(volume, why);
-    let made = client.request(|docker| async move { docker.create_volume(request).await }).await?;
-    let made = made.map_err(|error| failed(&error_message(&error)))?;
-    match made.labels.get(NAMESPACE) {
+    let failed = |reason: &str| volume_error(volume, reason);
+    let created = client.request(|docker| async move { docker.create_volume(request).await }).await?;
+    let created = created.map_err(|error| failed(&error_message(&error)))?;
+    match created.labels.get(NAMESPACE) {
         Some(owner) if owner != namespace.as_str() => {
-            Err(failed(&format!("the engine's volume '{}' belongs to namespace '{owner}'", made.name)))
+            Err(failed(&format!("the engine's volume '{}' belongs to namespace '{owner}'", created.name)))
         }
         _ => Ok(()),
     }
@@ -133,8 +133,8 @@ fn request(workload: &Workload, volume: &Volume) -> Result<Option<VolumeCreateRe
     }))
 }
 
-fn volume_error(volume: &Volume, why: &str) -> RuntimeError {
-    let message = format!("volume '{}' at '{}': {why}", volume.source, volume.destination);
+fn volume_error(volume: &Volume, reason: &str) -> RuntimeError {
+    let message = format!("volume '{}' at '{}': {reason}", volume.source, volume.destination);
     RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
 }
 

@@ -113,7 +113,7 @@ pub(crate) fn is_missing(refused: &RuntimeError) -> bool {
 /// Creates the missing networks of a container. Returns false when it has none.
 pub(crate) async fn restore(containers: &Containers, instance: InstanceId) -> Result<bool, RuntimeError> {
     let networks = containers.inspect(instance).await?.as_ref().map(container_networks).unwrap_or_default();
-    let _turn = containers.networks.lock().await;
+    let _lock = containers.networks.lock().await;
     for name in &networks {
         ensure(&containers.client, name).await?;
     }
@@ -131,7 +131,7 @@ pub(crate) async fn remove_unused(containers: &Containers, names: &[String]) {
 }
 
 async fn remove(containers: &Containers, name: &str) -> Result<(), RuntimeError> {
-    let _turn = containers.networks.lock().await;
+    let _lock = containers.networks.lock().await;
     let Some(_removing) = containers.networks.remove(name) else { return Ok(()) };
     if is_used(containers, name).await? {
         return Ok(());
@@ -242,11 +242,11 @@ mod tests {
         drop(one);
         assert!(networks.remove("a").is_none() && networks.remove("b").is_some());
         drop(two);
-        let turn = networks.lock().await;
+        let lock = networks.lock().await;
         let removing = networks.remove("a").unwrap();
         let mut needed = Box::pin(networks.acquire("a".to_owned()));
         assert!(futures::poll!(&mut needed).is_pending(), "the network is being removed");
-        drop((removing, turn));
+        drop((removing, lock));
         needed.await;
     }
 

@@ -26,10 +26,10 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     let client = &containers.client;
     // These requests change nothing, so they run concurrently.
     let (image, images) = (workload.image(), Images { client, pulls: &containers.pulls, engine: config.engine });
-    let (there, here, network_there) =
+    let (existing, local_image, network_exists) =
         join!(containers.inspect(workload.instance), images.local_image(&image), has_network(containers, spec));
-    if let Some(there) = there? {
-        return Ok(earlier_result(there));
+    if let Some(existing) = existing? {
+        return Ok(earlier_result(existing));
     }
     if config.engine == Engine::Podman && containers.is_local() {
         mounts::missing_local_path(workload, &host(containers)).map_or(Ok(()), |message| Err(path_error(message)))?;
@@ -38,12 +38,12 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     let login = login(workload, registry, config.engine.client(), config.logins.as_deref()).await?;
     let policy = spec.config.image_pull_policy;
     let wanted = ImageRequest { image: image.into_owned(), original_name: spec.image.clone(), policy, login };
-    let here = here?;
+    let local_image = local_image?;
     // An unused network may be removed during a long pull, so it is checked again.
-    let fetches = wanted.needs_pull(here.as_ref());
-    let image = images.ensure(wanted, here).await?;
-    if !network_there? || fetches && spec.network == NetworkMode::Bridge {
-        let _one_at_a_time = containers.networks.lock().await;
+    let fetches = wanted.needs_pull(local_image.as_ref());
+    let image = images.ensure(wanted, local_image).await?;
+    if !network_exists? || fetches && spec.network == NetworkMode::Bridge {
+        let _lock = containers.networks.lock().await;
         network::ensure(client, &labels::network_name(&spec.namespace)).await?;
     }
     mounts::ensure_volumes(client, config, workload).await?;
@@ -54,11 +54,11 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
         body.labels.get_or_insert_default().insert(DIGEST.to_owned(), digest);
     }
     body.image = Some(image.reference(&spec.image));
-    let made = make(containers, workload, body).await;
-    if matches!(&made, Err(error) if !error.retryable()) {
+    let created = create_container(containers, workload, body).await;
+    if matches!(&created, Err(error) if !error.retryable()) {
         containers.files.remove(workload.instance).await?;
     }
-    made.map(|()| prepared)
+    created.map(|()| prepared)
 }
 
 /// The result of an earlier preparation, from an existing container.
@@ -86,7 +86,7 @@ fn files(containers: &Containers, workload: &Workload) -> Result<Vec<std::path::
     containers.files.paths(workload.instance, workload.files.len())
 }
 
-async fn make(
+async fn create_container(
     containers: &Containers,
     workload: &Workload,
     body: bollard::models::ContainerCreateBody,
@@ -94,10 +94,11 @@ async fn make(
     let options = CreateContainerOptions { name: Some(labels::container_name(workload)), ..CreateContainerOptions::default() };
     let client = &containers.client;
     let body = fit(containers, workload.spec.config.user, body).await?;
-    let asked = client.request_within(FILES_TIMEOUT, |docker| async move { docker.create_container(Some(options), body).await });
-    match asked.await? {
-        Ok(made) => {
-            containers.remember_new(workload.instance, made.id);
+    let request =
+        client.request_within(FILES_TIMEOUT, |docker| async move { docker.create_container(Some(options), body).await });
+    match request.await? {
+        Ok(created) => {
+            containers.remember_new(workload.instance, created.id);
             Ok(())
         }
         Err(error) if status(&error) == Some(409) => adopt(containers, workload, &error).await,
@@ -108,10 +109,10 @@ async fn make(
 /// Handles an occupied container name. If the container belongs to this instance, an earlier answer was lost, and it is used.
 async fn adopt(containers: &Containers, workload: &Workload, conflict: &Error) -> Result<(), RuntimeError> {
     let name = labels::container_name(workload);
-    let asked = containers.client.request(|docker| async move { docker.inspect_container(&name, None).await }).await?;
-    let there = asked.map_err(|error| containers.failed("cannot inspect the existing container", &error))?;
-    let labels = there.config.and_then(|config| config.labels).unwrap_or_default();
-    match (labels::instance(&labels), there.id) {
+    let request = containers.client.request(|docker| async move { docker.inspect_container(&name, None).await }).await?;
+    let existing = request.map_err(|error| containers.failed("cannot inspect the existing container", &error))?;
+    let labels = existing.config.and_then(|config| config.labels).unwrap_or_default();
+    match (labels::instance(&labels), existing.id) {
         (Some(instance), Some(id)) if instance == workload.instance => {
             containers.remember(workload.instance, id);
             Ok(())

@@ -72,8 +72,9 @@ async fn start_once(containers: &Containers, instance: InstanceId) -> Result<(),
                 return Ok(());
             }
             // Podman stores no state for a command that it could not execute.
-            let told = error_message(&error);
-            let kind = command_error(&told).map_or_else(|| RuntimeErrorKind::Start(cause(&told)), RuntimeErrorKind::Command);
+            let message = error_message(&error);
+            let kind =
+                command_error(&message).map_or_else(|| RuntimeErrorKind::Start(cause(&message)), RuntimeErrorKind::Command);
             Err(client.error(kind, "the engine cannot start the container", &error))
         }
     }

@@ -34,16 +34,16 @@ pub(crate) fn labels(volume: &StoredVolume) -> HashMap<String, String> {
 
 /// Deletes the engine volume with its data. Succeeds when there is none or when it belongs to another namespace.
 pub(crate) async fn delete(client: &Client, volume: &StoredVolume) -> Result<(), RuntimeError> {
-    let engines = &name(volume);
+    let engine_name = &name(volume);
     let failed = |error| client.error(RuntimeErrorKind::Other, &format!("cannot delete the data of volume '{volume}'"), &error);
-    let found = match client.request(|docker| async move { docker.inspect_volume(engines).await }).await? {
+    let found = match client.request(|docker| async move { docker.inspect_volume(engine_name).await }).await? {
         Err(error) if status(&error) == Some(404) => return Ok(()),
         found => found.map_err(failed)?,
     };
     if found.labels.get(NAMESPACE).is_some_and(|owner| owner != volume.namespace.as_str()) {
         return Ok(());
     }
-    match client.request(|docker| async move { docker.remove_volume(engines, None::<RemoveVolumeOptions>).await }).await? {
+    match client.request(|docker| async move { docker.remove_volume(engine_name, None::<RemoveVolumeOptions>).await }).await? {
         Err(error) if status(&error) != Some(404) => Err(failed(error)),
         _ => Ok(()),
     }
