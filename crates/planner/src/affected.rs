@@ -35,22 +35,19 @@ fn is_pending(deployment: &Deployment) -> bool {
 pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut PendingDeployments) -> BTreeSet<DeploymentId> {
     let mut found = BTreeSet::new();
     let (mut capacity_changed, mut moves) = (false, false);
+    let mut changed = BTreeSet::new();
     for key in keys {
         match key {
             RowKey::Deployment(id) => {
                 pending.update(*id, state);
                 found.insert(*id);
-                add_same_name(before, state, *id, &mut found);
-                add_dependents(before, state, *id, &mut found);
+                changed.insert(*id);
             }
             RowKey::Instance(id) => {
                 let (old, new) = (before.instance(*id), state.instance(*id));
                 capacity_changed |= old.is_some_and(|old| old.uses_resources()) && !new.is_some_and(|new| new.uses_resources());
                 moves |= old.is_some_and(|old| old.moving.is_some());
-                if let Some(instance) = new.or(old) {
-                    add_same_name(before, state, instance.deployment, &mut found);
-                    add_dependents(before, state, instance.deployment, &mut found);
-                }
+                changed.extend(new.or(old).map(|instance| instance.deployment));
             }
             RowKey::Node(id) => {
                 let (old, new) = (before.node(*id), state.node(*id));
@@ -80,6 +77,10 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
             }
             _ => {}
         }
+    }
+    for id in changed {
+        add_same_name(before, state, id, &mut found);
+        add_dependents(before, state, id, &mut found);
     }
     if capacity_changed {
         // Includes the other versions, because one of them may have to stop an instance first.

@@ -139,10 +139,10 @@ impl DeploymentPlanner<'_, '_> {
     pub(crate) fn mark_lost(&mut self) -> bool {
         let waits = self.deployment.spec.on_node_loss == OnNodeLoss::Wait;
         let mut any = false;
-        for view in self.views.iter_mut().filter(|view| view.is_live()) {
+        for view in self.views.iter_mut().filter(|view| view.is_live() && view::node_is_gone(self.state, view.node)) {
             let removed = self.state.node(view.node).is_none();
             let can_release = removed || !waits || view.state == InstanceState::Assigned;
-            if can_release && view::node_is_gone(self.state, view.node) {
+            if can_release {
                 any |= view::mark_lost(self.state, view, (self.leading_since, self.now), self.out);
             }
         }

@@ -180,8 +180,8 @@ pub(crate) fn mark_lost(
 pub(crate) fn forget(state: &State, views: &mut [InstanceView<'_>], all: bool, out: &mut PlanBuilder) {
     for view in views.iter_mut().filter(|view| !view.forgotten) {
         let is_removed = view.goal == Goal::Remove && !view.is_live() && node_is_gone(state, view.node);
-        let nothing_left = all || view.was_withdrawn() || state.node(view.node).is_none();
-        if view.state == InstanceState::Removed || (is_removed && nothing_left) {
+        let nothing_left = || all || view.was_withdrawn() || state.node(view.node).is_none();
+        if view.state == InstanceState::Removed || (is_removed && nothing_left()) {
             view.forgotten = out.push(Action::ForgetInstance { instance: view.id });
         }
     }

@@ -58,7 +58,10 @@ pub(super) fn slots(views: &[InstanceView<'_>]) -> Vec<Slot> {
     let mut slots: Vec<Slot> = Vec::new();
     for (index, view) in views.iter().enumerate().filter(|(_, view)| !view.forgotten) {
         let number = view.slot;
-        let position = slots.binary_search_by_key(&number, |slot| slot.number).unwrap_or_else(|position| {
+        // Recorded instances are sorted by slot, so most of them need no search.
+        let is_next = slots.last().is_none_or(|last| last.number < number);
+        let found = if is_next { Err(slots.len()) } else { slots.binary_search_by_key(&number, |slot| slot.number) };
+        let position = found.unwrap_or_else(|position| {
             slots.insert(position, Slot { number, state: SlotState::Free, ended: None, stopping: false });
             position
         });
@@ -88,8 +91,10 @@ pub(super) fn remove_surplus(planner: &mut DeploymentPlanner<'_, '_>, cause: Sto
     let desired = planner.desired;
     let slots = slots(&planner.views);
     let mut used: Vec<_> = slots.iter().filter(|slot| slot.in_use()).collect();
-    used.sort_by_key(|slot| (removal_rank(planner, slot), Reverse(slot.number)));
     let surplus = used.len().saturating_sub(desired as usize);
+    if surplus > 0 {
+        used.sort_by_cached_key(|slot| (removal_rank(planner, slot), Reverse(slot.number)));
+    }
     let dead_beyond = |slot: &&&Slot| slot.state == SlotState::Ended && slot.number >= desired;
     let mut surplus_slots: BTreeSet<u32> = used[..surplus].iter().map(|slot| slot.number).collect();
     surplus_slots.extend(used[surplus..].iter().filter(dead_beyond).map(|slot| slot.number));
@@ -117,8 +122,11 @@ fn removal_rank(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> u8 {
 pub(super) fn free_slots(views: &[InstanceView<'_>], desired: u32) -> Vec<NewInstance> {
     let slots = slots(views);
     let used = slots.iter().filter(|slot| slot.in_use()).count() as u32;
-    let occupied: BTreeSet<u32> = slots.iter().filter(|slot| slot.in_use()).map(|slot| slot.number).collect();
     let short = desired.saturating_sub(used) as usize;
+    if short == 0 {
+        return Vec::new();
+    }
+    let occupied: BTreeSet<u32> = slots.iter().filter(|slot| slot.in_use()).map(|slot| slot.number).collect();
     let stopping: BTreeSet<u32> = slots.iter().filter(|slot| slot.stopping).map(|slot| slot.number).collect();
     let free = (0..desired).filter(|number| !occupied.contains(number)).take(short).filter(|number| !stopping.contains(number));
     free.map(|slot| NewInstance { slot, attempt: next_attempt(views, slot), restart: false }).collect()
