@@ -21,13 +21,6 @@ use crate::work_queue::WorkQueue;
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 /// Delay for deployments after two plans in a row with skipped actions.
 const SKIPPED_DELAY: Span = Span::seconds(1);
-/// The planner pauses this many times as long as the last plan took. So it uses a limited share of the processor while agents
-/// report without interruption, and it plans all changes of a pause together.
-const PAUSE_FACTOR: u32 = 4;
-/// Longest pause after a plan.
-const MAX_PAUSE: Duration = Duration::from_millis(100);
-/// Shorter pauses are omitted, because timers are not that exact.
-const MIN_PAUSE: Duration = Duration::from_millis(1);
 
 #[derive(Clone)]
 pub(crate) struct PlannerController {
@@ -87,8 +80,7 @@ impl<C: Cluster> PlannerLoop<C> {
         let mut sweeps = interval_at(Instant::now() + sweep_every, sweep_every);
         sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let Ok(pause) = self.plan_batch().await else { return };
-            if self.collect_changes(pause).await.is_err() {
+            if self.plan_batch().await.is_err() {
                 return;
             }
             if !self.queue.is_idle() {
@@ -113,35 +105,34 @@ impl<C: Cluster> PlannerLoop<C> {
         self.queue.apply_update(Update::Lagged { state });
     }
 
-    /// Applies pending changes, plans one batch and waits until the plan is committed. Returns the length of the following pause.
-    async fn plan_batch(&mut self) -> Result<Duration, StoreClosed> {
+    /// Applies pending changes, plans one batch and waits until the plan is committed.
+    async fn plan_batch(&mut self) -> Result<(), StoreClosed> {
         self.apply_pending().await?;
         let now = self.cluster.now();
         self.check_clock(now);
         let batch = self.queue.next_batch(now);
         if batch.is_empty() {
-            return Ok(Duration::ZERO);
+            return Ok(());
         }
         let when = PlanTime { now, leading_since: self.leading_since };
         let begun = Instant::now();
         let plan = plan_blocking(self.queue.view.clone(), batch.clone(), when).await;
-        // A plan that reached its size limit continues without a pause.
-        let pause = if plan.remaining.is_empty() { (begun.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE) } else { Duration::ZERO };
         self.queue.record_plan(&plan);
+        self.queue.pause_large(&batch, begun.elapsed(), self.cluster.now());
         if !plan.actions.is_empty() {
             self.commit(plan, batch).await?;
         }
-        Ok(pause)
+        Ok(())
     }
 
     /// Restarts all timers after a change of the system clock. The times in the state come from the previous clock setting.
     fn check_clock(&mut self, now: Timestamp) {
-        let look = ClockSample::now();
-        if let Some(ClockJump::ClockAdjusted { millis }) = self.clock_sample.detect_jump(&look, CLOCK_TOLERANCE) {
+        let sample = ClockSample::now();
+        if let Some(ClockJump::ClockAdjusted { millis }) = self.clock_sample.detect_jump(&sample, CLOCK_TOLERANCE) {
             tracing::warn!(millis, "system clock changed; timers restarted");
             self.leading_since = now;
         }
-        self.clock_sample = look;
+        self.clock_sample = sample;
     }
 
     async fn commit(&mut self, plan: Plan, batch: BTreeSet<DeploymentId>) -> Result<(), StoreClosed> {
@@ -173,22 +164,6 @@ impl<C: Cluster> PlannerLoop<C> {
         self.queue.requeue_at(&repeated, self.cluster.now() + SKIPPED_DELAY);
         self.queue.requeue(first);
         self.last_skipped = batch;
-    }
-
-    /// Applies the changes that arrive during a pause.
-    async fn collect_changes(&mut self, pause: Duration) -> Result<(), StoreClosed> {
-        if pause < MIN_PAUSE {
-            return Ok(());
-        }
-        let end = sleep(pause);
-        tokio::pin!(end);
-        loop {
-            tokio::select! {
-                biased;
-                () = &mut end => return Ok(()),
-                update = self.changes.next() => self.queue.apply_update(update.ok_or(StoreClosed)?),
-            }
-        }
     }
 
     /// Waits until the local view contains `revision`. An older view would lead to the same plan again.

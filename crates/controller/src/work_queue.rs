@@ -1,16 +1,24 @@
 //! The queue of deployments that the planner has to check.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use ring_planner::{PendingDeployments, Plan, affected};
 use ring_state::State;
 use ring_store::Update;
-use ring_types::{DeploymentId, Timestamp};
+use ring_types::{DeploymentId, Span, Timestamp};
 
 use crate::timers::Timers;
 
 /// Highest number of deployments in one batch. Changed deployments come before the rest of a sweep.
 const BATCH_SIZE: usize = 512;
+/// A plan reads all instances of a deployment, even if only one has changed. So the changes of deployments with this many
+/// replicas accumulate during a pause. Smaller deployments never wait.
+const LARGE_REPLICAS: u32 = 100;
+/// The pause is this many times as long as the last plan for large deployments, which limits their share of the processor.
+const PAUSE_FACTOR: u32 = 20;
+/// Longest pause.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// The work queue of the planner. It is a cache, and a sweep builds it again.
 pub(crate) struct WorkQueue {
@@ -20,6 +28,8 @@ pub(crate) struct WorkQueue {
     /// Deployments of a sweep that are not checked yet. Changed deployments come first.
     sweep: BTreeSet<DeploymentId>,
     waiting: PendingDeployments,
+    /// End of the pause for large deployments.
+    paused_until: Timestamp,
     timers: Timers,
 }
 
@@ -27,7 +37,14 @@ impl WorkQueue {
     /// Creates a queue that contains all deployments.
     pub(crate) fn new(view: State) -> Self {
         let waiting = PendingDeployments::from_state(&view);
-        let mut queue = Self { view, dirty: BTreeSet::new(), sweep: BTreeSet::new(), waiting, timers: Timers::default() };
+        let mut queue = Self {
+            view,
+            dirty: BTreeSet::new(),
+            sweep: BTreeSet::new(),
+            waiting,
+            paused_until: Timestamp(0),
+            timers: Timers::default(),
+        };
         queue.sweep();
         queue
     }
@@ -42,10 +59,27 @@ impl WorkQueue {
         match update {
             Update::Change(change) => {
                 let found = affected(&self.view, &change.keys, &change.state, &mut self.waiting);
-                self.dirty.extend(found);
                 self.view = change.state;
+                for id in found {
+                    if self.is_large(id) {
+                        self.timers.set_earlier(id, self.paused_until);
+                    } else {
+                        self.dirty.insert(id);
+                    }
+                }
             }
             Update::Lagged { state } => *self = Self { timers: std::mem::take(&mut self.timers), ..Self::new(state) },
+        }
+    }
+
+    fn is_large(&self, id: DeploymentId) -> bool {
+        self.view.deployment(id).is_some_and(|deployment| deployment.desired_replicas() >= LARGE_REPLICAS)
+    }
+
+    /// Starts a pause if a planned batch contained a large deployment. Incomplete plans and timers continue during the pause.
+    pub(crate) fn pause_large(&mut self, batch: &BTreeSet<DeploymentId>, plan_time: Duration, now: Timestamp) {
+        if batch.iter().any(|id| self.is_large(*id)) {
+            self.paused_until = now + Span::from((plan_time * PAUSE_FACTOR).min(MAX_PAUSE));
         }
     }
 
@@ -89,5 +123,37 @@ impl WorkQueue {
     /// The time of the next timer.
     pub(crate) fn next_timer(&self) -> Option<Timestamp> {
         self.timers.first()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring_state::RowKey;
+    use ring_store::Change;
+
+    use super::*;
+    use crate::tests::fake::{FakeCluster, worker};
+
+    #[test]
+    fn a_pause_delays_only_changes_of_large_deployments() {
+        let (fake, now) = (FakeCluster::with_nodes(1), Timestamp(1_000));
+        let ids = [("small", 3), ("large", LARGE_REPLICAS), ("incomplete", LARGE_REPLICAS)]
+            .map(|(name, replicas)| fake.create(worker(name, replicas)));
+        let [small, large, incomplete] = ids;
+        let mut queue = WorkQueue::new(fake.state());
+        let batch = queue.next_batch(now);
+        queue.record_plan(&Plan { remaining: BTreeSet::from([incomplete]), ..Plan::default() });
+        queue.pause_large(&batch, Duration::from_hours(1), now);
+
+        let state = fake.state();
+        queue.apply_update(Update::Change(Change {
+            revision: state.revision(),
+            keys: ids.map(RowKey::Deployment).into(),
+            state,
+        }));
+        assert_eq!(queue.next_batch(now), BTreeSet::from([small, incomplete]));
+        let end = now + Span::from(MAX_PAUSE);
+        assert_eq!((queue.is_idle(), queue.next_timer()), (true, Some(end)));
+        assert_eq!(queue.next_batch(end), BTreeSet::from([large]));
     }
 }
