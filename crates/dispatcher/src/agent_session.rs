@@ -17,6 +17,7 @@ use tonic::Streaming;
 
 use super::assignments::AssignmentSet;
 use super::change_notifier::{ChangeSet, Subscription, Topic};
+use super::claim_window::{Slot, SlotRequest};
 use super::claims;
 use super::control_addresses;
 use super::drain_on_stop;
@@ -67,10 +68,16 @@ struct Registration {
     /// The newest cluster version that the agent supports.
     level: ClusterVersion,
     guard: SessionGuard,
-    claims: mpsc::Sender<ring_proto::agent::v1::ClaimRequest>,
+    claims: mpsc::Sender<(ring_proto::agent::v1::ClaimRequest, Option<Slot>)>,
     reports: mpsc::Sender<ring_proto::agent::v1::ReportRequest>,
     infos: mpsc::Sender<NodeInfo>,
     leaves: mpsc::Sender<ring_proto::agent::v1::LeaveRequest>,
+}
+
+/// The data that the agent has received in this session.
+struct SentState {
+    assignments: AssignmentSet,
+    authorities: Authorities,
 }
 
 impl AgentSession {
@@ -92,23 +99,23 @@ impl AgentSession {
         claims::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
         self.context.heartbeats.record(self.node, epoch, Vec::new());
         let changes = self.context.notifier.subscribe([Topic::Cluster, Topic::Node(self.node)]);
-        let told = self.send_initial_state(epoch).await?;
+        let sent = self.send_initial_state(epoch).await?;
         tracing::info!(node = %self.node, epoch = epoch.0, "the agent's session is open");
         let mut workers = JoinSet::new();
         let registered = self.spawn_workers((epoch, boot, level), &mut workers);
-        self.event_loop(incoming, changes, told, registered).await
+        self.event_loop(incoming, changes, sent, registered).await
     }
 
     /// Sends the first messages of every session. The state is dropped at the end, because a long session would keep all old
     /// rows in memory.
-    async fn send_initial_state(&self, epoch: Epoch) -> Result<(AssignmentSet, Authorities), SessionEnd> {
+    async fn send_initial_state(&self, epoch: Epoch) -> Result<SentState, SessionEnd> {
         let state = self.context.store.local_state();
-        let (mut told, mut trusted) = (AssignmentSet::new(self.node), Authorities::default());
+        let mut sent = SentState { assignments: AssignmentSet::new(self.node), authorities: Authorities::default() };
         self.check_node_active(&state, epoch)?;
         self.send(Message::Welcome(self.welcome(&state, epoch))).await?;
-        self.send(Message::Assignments(told.complete(&state))).await?;
-        self.send_authorities(&state, &mut trusted).await?;
-        Ok((told, trusted))
+        self.send(Message::Assignments(sent.assignments.complete(&state))).await?;
+        self.send_authorities(&state, &mut sent.authorities).await?;
+        Ok(sent)
     }
 
     async fn hello(&self, incoming: &mut Streaming<AgentMessage>) -> Result<Hello, SessionEnd> {
@@ -151,8 +158,10 @@ impl AgentSession {
     /// Starts tasks that commit claims, reports and changes of the host, each in the order of arrival. All end with the
     /// session.
     fn spawn_workers(&self, (epoch, boot, level): (Epoch, RequestId, ClusterVersion), workers: &mut JoinSet<()>) -> Registration {
-        let claims = self.spawn_replier(workers, |context, node, request| async move {
-            Message::Claim(claims::claim(&context, node, &request).await)
+        let claims = self.spawn_replier(workers, |context, node, (request, slot)| async move {
+            let reply = claims::claim(&context, node, &request).await;
+            drop(slot);
+            Message::Claim(reply)
         });
         let reports = self.spawn_replier(workers, move |context, node, request| async move {
             Message::Report(claims::report(&context, (node, epoch), request).await)
@@ -170,8 +179,8 @@ impl AgentSession {
                 }
             }
         });
-        let seat = self.context.sessions.register(node, self.out.clone());
-        Registration { epoch, boot, level, guard: seat, claims, reports, infos, leaves }
+        let guard = self.context.sessions.register(node, self.out.clone());
+        Registration { epoch, boot, level, guard, claims, reports, infos, leaves }
     }
 
     /// Starts a task that answers requests of one kind in the order of arrival.
@@ -200,38 +209,44 @@ impl AgentSession {
         &self,
         mut incoming: Streaming<AgentMessage>,
         mut changes: Subscription,
-        mut told: (AssignmentSet, Authorities),
+        mut sent: SentState,
         registered: Registration,
     ) -> Result<SessionEnd, SessionEnd> {
         let context = &self.context;
-        let isolated = context.heartbeats.wait_leader_lost();
-        tokio::pin!(isolated);
+        let (isolated, stopping) = (context.heartbeats.wait_leader_lost(), context.stop.cancelled());
+        tokio::pin!(isolated, stopping);
+        let (mut slot_request, mut slot) = (SlotRequest::default(), None);
         tracing::debug!(node = %self.node, boot = %registered.boot, "registered");
         loop {
             tokio::select! {
                 message = incoming.message() => match message {
-                    Ok(Some(message)) => self.receive(message, &registered).await?,
+                    Ok(Some(message)) => self.receive(message, &registered, &mut slot).await?,
                     Ok(None) | Err(_) => return Ok(SessionEnd::Closed),
                 },
-                news = changes.next() => {
-                    let Some(news) = news else { return Ok(SessionEnd::goodbye("this control node is stopping")) };
-                    self.send_changes(news, &mut told, &registered).await?;
+                change = changes.next() => {
+                    let Some(change) = change else { return Ok(SessionEnd::goodbye("this control node is stopping")) };
+                    self.send_changes(change, &mut sent, &registered).await?;
+                    if sent.assignments.has_unsent() {
+                        slot_request.enqueue(&context.claim_window);
+                    }
+                }
+                granted = slot_request.granted() => {
+                    let unsent = sent.assignments.take_unsent(&context.store.local_state());
+                    if let Some(assignments) = unsent {
+                        slot = granted;
+                        self.send(Message::Assignments(assignments)).await?;
+                    }
                 }
                 () = registered.guard.session.replaced() => return Ok(SessionEnd::goodbye("the agent opened another session")),
-                () = context.stop.cancelled() => return Ok(SessionEnd::goodbye("this control node is stopping")),
+                () = &mut stopping => return Ok(SessionEnd::goodbye("this control node is stopping")),
                 () = &mut isolated => return Ok(SessionEnd::goodbye("this control node has no contact with a leader")),
             }
         }
     }
 
-    async fn send_changes(
-        &self,
-        news: ChangeSet,
-        (told, trusted): &mut (AssignmentSet, Authorities),
-        registered: &Registration,
-    ) -> Result<(), SessionEnd> {
+    async fn send_changes(&self, change: ChangeSet, sent: &mut SentState, registered: &Registration) -> Result<(), SessionEnd> {
         let state = self.context.store.local_state();
-        let rows = if let ChangeSet::Rows(rows) = news { Some(rows) } else { None };
+        let rows = if let ChangeSet::Rows(rows) = change { Some(rows) } else { None };
         let concerns = |decides: fn(&RowKey) -> bool| rows.as_ref().is_none_or(|rows| rows.iter().any(decides));
         if concerns(|key| matches!(key, RowKey::Node(_))) {
             self.check_node_active(&state, registered.epoch)?;
@@ -243,11 +258,11 @@ impl AgentSession {
             self.announce_version(&state, registered).await?;
         }
         if concerns(affects_trust) {
-            self.send_authorities(&state, trusted).await?;
+            self.send_authorities(&state, &mut sent.authorities).await?;
         }
         let assignments = match &rows {
-            Some(rows) => told.change(&state, rows),
-            None => Some(told.complete(&state)),
+            Some(rows) => sent.assignments.change(&state, rows),
+            None => Some(sent.assignments.complete(&state)),
         };
         match assignments {
             Some(assignments) => self.send(Message::Assignments(assignments)).await,
@@ -271,14 +286,14 @@ impl AgentSession {
     }
 
     /// Sends the trusted certificate authorities if they have changed. They change in each phase of a rotation.
-    async fn send_authorities(&self, state: &State, said: &mut Authorities) -> Result<(), SessionEnd> {
+    async fn send_authorities(&self, state: &State, sent: &mut Authorities) -> Result<(), SessionEnd> {
         let trusted = trusted_authorities(state).map_err(|e| SessionEnd::goodbye(e.to_string()))?;
         let fingerprints = trusted.fingerprints().iter().map(ToString::to_string).collect();
         let now = Authorities { fingerprints, confirm: state.ca_rotation().is_some() };
-        if now == *said {
+        if now == *sent {
             return Ok(());
         }
-        *said = now.clone();
+        *sent = now.clone();
         self.send(Message::Authorities(now)).await
     }
 
@@ -292,14 +307,14 @@ impl AgentSession {
         }
     }
 
-    async fn receive(&self, message: AgentMessage, registered: &Registration) -> Result<(), SessionEnd> {
+    async fn receive(&self, message: AgentMessage, registered: &Registration, slot: &mut Option<Slot>) -> Result<(), SessionEnd> {
         use agent_message::Message as Incoming;
         match message.message {
             Some(Incoming::Heartbeat(Heartbeat { sequence, usage })) => {
                 self.context.heartbeats.record(self.node, registered.epoch, usage);
                 self.send(Message::Heartbeat(HeartbeatReply { sequence })).await
             }
-            Some(Incoming::Claim(request)) => enqueue(&registered.claims, request),
+            Some(Incoming::Claim(request)) => enqueue(&registered.claims, (request, slot.take())),
             Some(Incoming::Report(request)) => enqueue(&registered.reports, request),
             Some(Incoming::Leave(request)) => enqueue(&registered.leaves, request),
             Some(Incoming::Info(update)) => enqueue(&registered.infos, parse_info(update.info)?),

@@ -13,44 +13,63 @@ use uuid::Uuid;
 pub(super) struct AssignmentSet {
     node: NodeId,
     instances: BTreeMap<InstanceId, Generation>,
+    /// New instances that wait for a slot of the claim window.
+    unsent: BTreeSet<InstanceId>,
     /// Instances whose assignments had no image digest and can still get one, sorted by deployment.
     without_digest: BTreeSet<(DeploymentId, InstanceId)>,
 }
 
 impl AssignmentSet {
     pub(super) fn new(node: NodeId) -> Self {
-        Self { node, instances: BTreeMap::new(), without_digest: BTreeSet::new() }
+        Self { node, instances: BTreeMap::new(), unsent: BTreeSet::new(), without_digest: BTreeSet::new() }
     }
 
     /// Returns all assignments of the node. The agent removes instances that are not in this list.
     pub(super) fn complete(&mut self, state: &State) -> Assignments {
         self.instances.clear();
+        self.unsent.clear();
         self.without_digest.clear();
         let assignments = state.instances_on(self.node).filter_map(|i| self.add(state, i)).collect();
         Assignments { revision: state.revision().0, complete: true, assignments, removed: Vec::new() }
     }
 
-    /// Returns the assignments that changed with these rows, or None without a change for the node.
+    /// Returns the assignments that changed with these rows, or None without a change for the node. New instances wait for
+    /// [`Self::take_unsent`].
     pub(super) fn change(&mut self, state: &State, keys: &BTreeSet<RowKey>) -> Option<Assignments> {
-        let mut news = Assignments { revision: state.revision().0, ..Assignments::default() };
+        let mut message = Assignments { revision: state.revision().0, ..Assignments::default() };
         let resolved = keys.iter().filter_map(|key| self.newly_resolved(state, key)).flatten();
         let changed = keys.iter().filter_map(|key| if let RowKey::Instance(id) = key { Some(*id) } else { None });
         let all: BTreeSet<InstanceId> = resolved.chain(changed).collect();
         for id in all {
+            self.unsent.remove(&id);
             match state.instance(id).filter(|i| i.node == self.node) {
-                Some(instance) if self.is_changed(state, instance) => news.assignments.extend(self.add(state, instance)),
+                Some(instance) if instance.goal == Goal::Run && !self.instances.contains_key(&id) => {
+                    self.unsent.insert(id);
+                }
+                Some(instance) if self.is_changed(state, instance) => message.assignments.extend(self.add(state, instance)),
                 Some(instance) if instance.state >= InstanceState::Starting => {
                     self.without_digest.remove(&(instance.deployment, id));
                 }
                 Some(_) => {}
                 None if self.instances.remove(&id).is_some() => {
                     self.without_digest.retain(|(_, instance)| *instance != id);
-                    news.removed.push(id.to_string());
+                    message.removed.push(id.to_string());
                 }
                 None => {}
             }
         }
-        (!news.assignments.is_empty() || !news.removed.is_empty()).then_some(news)
+        (!message.assignments.is_empty() || !message.removed.is_empty()).then_some(message)
+    }
+
+    pub(super) fn has_unsent(&self) -> bool {
+        !self.unsent.is_empty()
+    }
+
+    /// Returns the assignments of the new instances, or None if all of them were deleted.
+    pub(super) fn take_unsent(&mut self, state: &State) -> Option<Assignments> {
+        let unsent = std::mem::take(&mut self.unsent);
+        let assignments: Vec<_> = unsent.into_iter().filter_map(|id| self.add(state, state.instance(id)?)).collect();
+        (!assignments.is_empty()).then(|| Assignments { revision: state.revision().0, assignments, ..Assignments::default() })
     }
 
     /// Returns the instances that wait for the image digest of a changed deployment.
@@ -69,15 +88,15 @@ impl AssignmentSet {
 
     fn add(&mut self, state: &State, instance: &Instance) -> Option<Assignment> {
         self.instances.insert(instance.id, instance.generation);
-        let told = assignment(state, instance)?;
-        let waits = told.image_digest.is_none() && instance.state < InstanceState::Starting;
+        let assignment = assignment(state, instance)?;
+        let waits = assignment.image_digest.is_none() && instance.state < InstanceState::Starting;
         let place = (instance.deployment, instance.id);
         if waits {
             self.without_digest.insert(place);
         } else {
             self.without_digest.remove(&place);
         }
-        Some(told)
+        Some(assignment)
     }
 }
 

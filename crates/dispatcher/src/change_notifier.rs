@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
-use ring_state::{RowKey, State};
+use ring_state::{RowKey, State, limits};
 use ring_store::{Change, Store, Update, Watch};
 use ring_types::{DeploymentId, InstanceId, Name, NodeId, TokenId, UserId};
 use tokio::sync::Notify;
@@ -15,6 +16,9 @@ use ring_ca::pki::affects_trust;
 
 #[cfg(test)]
 mod tests;
+
+/// A change with this many new instances comes from a plan that probably reached its size limit.
+const FULL_PLAN: usize = limits::ACTIONS_PER_PLAN * 9 / 10;
 
 /// The rows that a subscriber follows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -66,6 +70,7 @@ struct Inner {
     subscribers: HashMap<Topic, HashMap<u64, Arc<Mailbox>>>,
     /// The number of subscriptions to lists of deployments.
     lists: usize,
+    last_full_plan: Option<Instant>,
     has_ended: bool,
 }
 
@@ -123,8 +128,16 @@ impl ChangeNotifier {
         subscription
     }
 
+    pub(crate) fn time_since_full_plan(&self) -> Option<Duration> {
+        lock(&self.inner).last_full_plan.map(|at| at.elapsed())
+    }
+
     fn notify_change(&self, before: &State, change: &Change) {
-        let inner = lock(&self.inner);
+        let mut inner = lock(&self.inner);
+        let is_new = |key: &&RowKey| matches!(key, RowKey::Instance(id) if before.instance(*id).is_none());
+        if change.keys.len() >= FULL_PLAN && change.keys.iter().filter(is_new).count() >= FULL_PLAN {
+            inner.last_full_plan = Some(Instant::now());
+        }
         if inner.subscribers.is_empty() {
             return;
         }
@@ -231,7 +244,7 @@ impl Subscription {
         loop {
             match self.take() {
                 Err(StoreClosed) => return None,
-                Ok(Some(news)) => return Some(news),
+                Ok(Some(change)) => return Some(change),
                 Ok(None) => {}
             }
             self.mailbox.wake.notified().await;

@@ -67,10 +67,10 @@ impl HeartbeatForwarder {
             self.record_in_sink(node, epoch, me, wall_clock(), &usage);
             return;
         }
-        let mut heard = self.lock();
-        let before = heard.insert(node, UnsentHeartbeat { epoch, at: Instant::now(), usage });
+        let mut unsent = self.lock();
+        let before = unsent.insert(node, UnsentHeartbeat { epoch, at: Instant::now(), usage });
         // Most heartbeats have no measurements. They must not replace measurements that were not sent yet.
-        if let (Some(now), Some(before)) = (heard.get_mut(&node), before)
+        if let (Some(now), Some(before)) = (unsent.get_mut(&node), before)
             && now.usage.is_empty()
             && before.usage.len() < MAX_UNSENT_USAGE
         {
@@ -140,10 +140,10 @@ impl HeartbeatForwarder {
 
     /// Sends the collected heartbeats to the local sink. The leader has leader contact as long as a quorum follows it.
     fn check_quorum(&self) {
-        let kept = std::mem::take(&mut *self.lock());
+        let batch = std::mem::take(&mut *self.lock());
         let me = self.store.status();
-        for (node, heard) in kept {
-            self.record_in_sink(node, heard.epoch, me.id, wall_clock() - Span::from(heard.at.elapsed()), &heard.usage);
+        for (node, unsent) in batch {
+            self.record_in_sink(node, unsent.epoch, me.id, wall_clock() - Span::from(unsent.at.elapsed()), &unsent.usage);
         }
         if let Some(at) = me.quorum_ack_age.and_then(|age| Instant::now().checked_sub(age)) {
             self.record_leader_contact(at);
@@ -159,13 +159,13 @@ impl HeartbeatForwarder {
     }
 
     async fn report_to_leader(&self, leader: MemberId) -> Result<(), String> {
-        let kept = std::mem::take(&mut *self.lock());
-        let contacts = kept.iter().map(|(node, heard)| heartbeat_message(*node, heard)).collect();
+        let batch = std::mem::take(&mut *self.lock());
+        let contacts = batch.iter().map(|(node, unsent)| heartbeat_message(*node, unsent)).collect();
         let request = ContactsRequest { member_id: self.store.status().id.0, contacts };
         let sent = tokio::time::timeout(ANSWER_TIMEOUT, self.send(leader, request)).await;
         let result = sent.map_err(|_| "no answer in time".to_owned()).and_then(|r| r);
         if result.is_err() {
-            self.requeue(kept);
+            self.requeue(batch);
         }
         result
     }
@@ -176,10 +176,10 @@ impl HeartbeatForwarder {
     }
 
     /// Keeps unsent heartbeats for the next message, unless a newer one has arrived.
-    fn requeue(&self, kept: BTreeMap<NodeId, UnsentHeartbeat>) {
-        let mut heard = self.lock();
-        for (node, contact) in kept {
-            heard.entry(node).or_insert(contact);
+    fn requeue(&self, batch: BTreeMap<NodeId, UnsentHeartbeat>) {
+        let mut unsent = self.lock();
+        for (node, contact) in batch {
+            unsent.entry(node).or_insert(contact);
         }
     }
 
@@ -188,7 +188,7 @@ impl HeartbeatForwarder {
     }
 }
 
-fn heartbeat_message(node: NodeId, heard: &UnsentHeartbeat) -> Contact {
-    let silent_ms = u64::try_from(heard.at.elapsed().as_millis()).unwrap_or(u64::MAX);
-    Contact { node_id: node.to_string(), epoch: heard.epoch.0, silent_ms, usage: heard.usage.clone() }
+fn heartbeat_message(node: NodeId, unsent: &UnsentHeartbeat) -> Contact {
+    let silent_ms = u64::try_from(unsent.at.elapsed().as_millis()).unwrap_or(u64::MAX);
+    Contact { node_id: node.to_string(), epoch: unsent.epoch.0, silent_ms, usage: unsent.usage.clone() }
 }

@@ -9,6 +9,7 @@ mod agent_request;
 mod agent_session;
 mod assignments;
 mod change_notifier;
+mod claim_window;
 mod claims;
 mod control;
 mod drain_on_stop;
@@ -30,6 +31,7 @@ mod session_registry;
 
 pub use agent_request::{AgentClient, AgentRequestError};
 pub use change_notifier::{ChangeNotifier, ChangeSet, Subscription, Topic};
+pub use claim_window::ClaimWindow;
 pub use claims::wait_applied;
 pub use control::ControlApi;
 pub use exec::{ExecClient, ExecEvents, ExecSender, RunningExec};

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::agent_session::{AgentSession, SessionEnd};
-use super::{ChangeNotifier, ForeignReports, HeartbeatForwarder, PeerAuthorizer, SecurityPolicy, SessionRegistry};
+use super::{ChangeNotifier, ClaimWindow, ForeignReports, HeartbeatForwarder, PeerAuthorizer, SecurityPolicy, SessionRegistry};
 
 /// Highest number of messages that wait to be sent to one agent.
 const MAX_OUTGOING: usize = 256;
@@ -24,6 +24,8 @@ pub struct SessionContext {
     pub store: Store,
     /// Reports changes of the state.
     pub notifier: ChangeNotifier,
+    /// Limits the agents that receive new instances at the same time.
+    pub claim_window: ClaimWindow,
     /// Decrypts secrets.
     pub secret: SecretKey,
     /// Limits the access of instances to the host.

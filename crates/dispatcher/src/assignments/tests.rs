@@ -1,7 +1,9 @@
-//! Tests of the image digests in assignments.
+//! Tests of the assignments that a session sends.
+
+use ring_state::{Action, Command};
 
 use super::*;
-use crate::fixtures::{NODE, cluster, instance, report};
+use crate::fixtures::{NODE, cluster, instance, report, run};
 
 /// Returns the instances and image digests of a message.
 fn sent_digests(message: Option<Assignments>) -> Vec<(String, Option<String>)> {
@@ -10,15 +12,45 @@ fn sent_digests(message: Option<Assignments>) -> Vec<(String, Option<String>)> {
 
 #[test]
 fn only_waiting_instances_receive_the_digest() {
-    let (mut state, mut told) = (cluster(), AssignmentSet::new(NODE));
-    assert_eq!(sent_digests(Some(told.complete(&state))), [(instance(0).to_string(), None), (instance(1).to_string(), None)]);
+    let (mut state, mut sent) = (cluster(), AssignmentSet::new(NODE));
+    assert_eq!(sent_digests(Some(sent.complete(&state))), [(instance(0).to_string(), None), (instance(1).to_string(), None)]);
     // Only the state of the instance changed, and the agent already knows that.
     let keys = report(&mut state, 1, InstanceState::Running, None);
-    assert!(sent_digests(told.change(&state, &keys)).is_empty());
+    assert!(sent_digests(sent.change(&state, &keys)).is_empty());
     let keys = report(&mut state, 0, InstanceState::Preparing, Some("sha256:a"));
     let digest = Some("sha256:a".to_owned());
-    assert_eq!(sent_digests(told.change(&state, &keys)), [(instance(0).to_string(), digest.clone())]);
-    assert!(sent_digests(told.change(&state, &keys)).is_empty(), "each digest is sent once");
+    assert_eq!(sent_digests(sent.change(&state, &keys)), [(instance(0).to_string(), digest.clone())]);
+    assert!(sent_digests(sent.change(&state, &keys)).is_empty(), "each digest is sent once");
     let complete = AssignmentSet::new(NODE).complete(&state);
     assert!(complete.assignments.iter().all(|assignment| assignment.image_digest == digest));
+}
+
+fn changed(numbers: &[u32]) -> BTreeSet<RowKey> {
+    numbers.iter().map(|number| RowKey::Instance(instance(*number))).collect()
+}
+
+#[test]
+fn new_instances_of_several_changes_share_one_message() {
+    let (state, mut sent) = (cluster(), AssignmentSet::new(NODE));
+    assert_eq!((sent.change(&state, &changed(&[0])), sent.change(&state, &changed(&[1]))), (None, None));
+    assert_eq!(sent_digests(sent.take_unsent(&state)), [(instance(0).to_string(), None), (instance(1).to_string(), None)]);
+    assert_eq!((sent.change(&state, &changed(&[0, 1])), sent.has_unsent()), (None, false), "each instance is sent once");
+}
+
+#[test]
+fn a_stop_does_not_wait_for_the_claim_window() {
+    let (mut state, mut sent) = (cluster(), AssignmentSet::new(NODE));
+    assert_eq!(sent.change(&state, &changed(&[0, 1])), None);
+    let stop = Action::SetGoal { instance: instance(0), goal: Goal::Stop, cause: None };
+    let keys = run(&mut state, Command::Plan { actions: vec![stop] });
+    assert_eq!(sent_digests(sent.change(&state, &keys)), [(instance(0).to_string(), None)]);
+    assert_eq!(sent_digests(sent.take_unsent(&state)), [(instance(1).to_string(), None)]);
+}
+
+#[test]
+fn a_complete_list_includes_the_waiting_instances() {
+    let (state, mut sent) = (cluster(), AssignmentSet::new(NODE));
+    assert_eq!(sent.change(&state, &changed(&[0])), None);
+    assert_eq!(sent.complete(&state).assignments.len(), 2);
+    assert_eq!(sent.take_unsent(&state), None);
 }

@@ -9,8 +9,8 @@ use ring_ca::pki::{CertificateIssuer, HostFiles, HostRecord, IssueError, MemberR
 use ring_ca::tls::{Dialer, HostTls, accept, run_renewal};
 use ring_controller::{ControllerOptions, Controllers, Heartbeats};
 use ring_dispatcher::{
-    AgentApi, AgentClient, ChangeNotifier, ControlApi, ExecClient, ForeignReports, HeartbeatForwarder, LogClient, PeerAuthorizer,
-    Peers, SessionContext, SessionRegistry, control_addresses,
+    AgentApi, AgentClient, ChangeNotifier, ClaimWindow, ControlApi, ExecClient, ForeignReports, HeartbeatForwarder, LogClient,
+    PeerAuthorizer, Peers, SessionContext, SessionRegistry, control_addresses,
 };
 use ring_proto::agent::v1::agent_service_server::AgentServiceServer;
 use ring_proto::cluster::v1::cluster_service_server::ClusterServiceServer;
@@ -165,6 +165,7 @@ impl ControlNodeBuilder {
         let session = Arc::new(SessionContext {
             store: components.store.clone(),
             notifier: components.notifier.clone(),
+            claim_window: ClaimWindow::new(components.notifier.clone()),
             secret: self.secret.clone(),
             security: self.settings.security.clone(),
             heartbeats: components.heartbeats.clone(),
