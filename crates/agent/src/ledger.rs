@@ -1,12 +1,13 @@
 //! Persistent records of the instances on this node: a small, append-only file that survives a kill at any point.
 //!
-//! One thread writes. It combines all waiting changes into one frame and one fsync.
+//! One task writes. It combines all waiting changes into one frame and one fsync.
 
 mod file;
 mod frame;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::iter::{from_fn, once};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -58,7 +59,7 @@ pub enum LedgerError {
         /// Reason.
         cause: String,
     },
-    /// The writer thread has stopped.
+    /// The writer has stopped.
     #[error("the ledger is closed")]
     Closed,
 }
@@ -76,7 +77,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Opens the ledger of `node` in `dir`, or creates it, and returns its records.
+    /// Opens the ledger of `node` in `dir`, or creates it, and returns its records. Needs a Tokio runtime.
     ///
     /// # Errors
     /// [`LedgerError`] when the ledger cannot be read or belongs to another node.
@@ -84,12 +85,7 @@ impl Ledger {
         let file = LedgerFile::open(dir, node)?;
         let records = file.records().clone();
         let (jobs, queue) = mpsc::channel(QUEUE);
-        let thread = std::thread::Builder::new().name("ring-ledger".into());
-        thread.spawn(move || write_all(file, queue)).map_err(|cause| LedgerError::Io {
-            action: "start the writer of",
-            path: dir.to_owned(),
-            cause: Arc::new(cause),
-        })?;
+        tokio::spawn(write_all(file, queue));
         Ok((Self { jobs }, records))
     }
 
@@ -124,18 +120,17 @@ impl Ledger {
     }
 }
 
-/// The writer thread: takes all waiting changes, writes them together and sends the results.
-fn write_all(mut file: LedgerFile, mut queue: mpsc::Receiver<WriteRequest>) {
-    while let Some(first) = queue.blocking_recv() {
-        let mut batch = vec![first];
-        while batch.len() < QUEUE
-            && let Ok(job) = queue.try_recv()
-        {
-            batch.push(job);
-        }
+/// The writer: takes all waiting changes, writes them together and sends the results.
+async fn write_all(mut file: LedgerFile, mut queue: mpsc::Receiver<WriteRequest>) {
+    while let Some(first) = queue.recv().await {
+        // Instances of one assignment write at the same moment. They should all share this fsync.
+        tokio::task::yield_now().await;
+        let batch: Vec<_> = once(first).chain(from_fn(|| queue.try_recv().ok())).take(QUEUE).collect();
         let sync = batch.iter().any(|job| job.durability == Durability::Fsync);
         let (changes, waiting): (Vec<_>, Vec<_>) = batch.into_iter().map(|job| (job.change, job.done)).unzip();
-        let result = file.append(changes, sync);
+        let append = tokio::task::spawn_blocking(move || (file.append(changes, sync), file));
+        let Ok((result, returned)) = append.await else { return };
+        file = returned;
         for done in waiting {
             // The caller may have stopped waiting. The record is written in any case.
             let _ = done.send(result.clone());

@@ -92,11 +92,12 @@ impl InstanceTask {
                     self.wait(Some(time)).await;
                     continue;
                 }
-                Step::Forget => match self.forget().await {
+                Step::Forget => match Box::pin(self.forget()).await {
                     Ok(()) if finish() => return,
                     result => result,
                 },
-                step => self.perform(step).await,
+                // The future of a step is large, and a waiting instance should not keep its memory.
+                step => Box::pin(self.perform(step)).await,
             };
             match result {
                 Ok(()) if self.failing.is_some_and(|(failing, _)| failing == name) => self.failing = None,

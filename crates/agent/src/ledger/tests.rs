@@ -28,18 +28,18 @@ async fn records_survive_reopening() {
     ledger.write(instance(3), record(Phase::Claiming), Durability::Fsync).await.unwrap();
     ledger.forget(instance(3)).await.unwrap();
     drop(ledger);
-    let records = reopen(dir.path());
+    let records = reopen(dir.path()).await;
     assert_eq!(records.len(), 2);
     assert_eq!(records[&instance(1)], record(Phase::Started));
     assert_eq!(records[&instance(2)], record(Phase::Exited));
 }
 
 /// Retries, because the writer closes the file shortly after the last handle is dropped.
-fn reopen(dir: &std::path::Path) -> std::collections::BTreeMap<InstanceId, crate::Record> {
+async fn reopen(dir: &std::path::Path) -> std::collections::BTreeMap<InstanceId, crate::Record> {
     loop {
         match Ledger::open(dir, NODE) {
             Ok((_, records)) => return records,
-            Err(LedgerError::InUse(_)) => std::thread::yield_now(),
+            Err(LedgerError::InUse(_)) => tokio::task::yield_now().await,
             Err(other) => panic!("{other}"),
         }
     }

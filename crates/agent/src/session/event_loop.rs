@@ -138,7 +138,11 @@ impl SessionLoop {
             let result = tokio::select! {
                 message = inbound.next() => self.handle_message(message, addresses),
                 _ = ticks.tick() => self.tick(),
-                () = context.outbox.changed() => Ok(()),
+                () = context.outbox.changed() => {
+                    // Other instances that are ready to run add their claims and reports to the same message.
+                    tokio::task::yield_now().await;
+                    Ok(())
+                }
                 () = context.drain_on_stop.requested(), if leaving.is_none() => {
                     leaving = Some(Instant::now());
                     Ok(())
