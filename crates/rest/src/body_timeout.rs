@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::body::{Body, BodyDataStream, HttpBody as _};
 use axum::extract::Request;
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, stream};
 use ring_api::errors::ErrorCode;
 use tokio::time::Instant;
 
@@ -102,6 +102,12 @@ fn with_timeout(body: Body, limits: CallerLimits, late: Arc<Mutex<Option<&'stati
 }
 
 async fn next_event(data: &mut BodyDataStream, idle_timeout: Duration, end: Instant) -> Option<BodyEvent> {
+    // Most bodies arrive with their headers, and need no timers.
+    if Instant::now() < end
+        && let Some(bytes) = data.next().now_or_never()
+    {
+        return bytes.map(BodyEvent::Bytes);
+    }
     tokio::select! {
         bytes = data.next() => bytes.map(BodyEvent::Bytes),
         () = tokio::time::sleep(idle_timeout) => Some(BodyEvent::TimedOut("the request body paused for too long")),

@@ -54,9 +54,10 @@ impl Api {
         request.extensions_mut().insert(body_timeout.clone());
         let guarded = AssertUnwindSafe(self.handle_with_limits(request)).catch_unwind();
         tokio::select! {
-            result = guarded => result.unwrap_or_else(|_| ApiError::internal("a handler panicked").into_response()),
-            () = body_timeout.wait_elapsed(HANDLER_TIMEOUT) => ApiError::new(ErrorCode::RequestTimeout, "no reply in time").into_response(),
-        }
+        biased;
+                    result = guarded => result.unwrap_or_else(|_| ApiError::internal("a handler panicked").into_response()),
+                    () = body_timeout.wait_elapsed(HANDLER_TIMEOUT) => ApiError::new(ErrorCode::RequestTimeout, "no reply in time").into_response(),
+                }
     }
 
     /// Applies the rate limit, and counts rejections of all limits.

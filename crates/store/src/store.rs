@@ -91,7 +91,7 @@ impl Store {
     /// # Errors
     /// [`ProposeError::NoQuorum`] if the command has no effect, [`ProposeError::Unknown`] if the result is unknown.
     pub async fn propose(&self, request: RequestId, command: Command) -> Result<Committed, ProposeError> {
-        self.replica.propose(request, command).await
+        Box::pin(self.replica.propose(request, command)).await
     }
 
     /// The state of this member. It can be older than that of the cluster.
@@ -112,7 +112,8 @@ impl Store {
     /// # Errors
     /// [`ReadError::NoQuorum`] if the latest state is unknown.
     pub async fn read(&self) -> Result<State, ReadError> {
-        self.replica.read().await
+        // Boxed, because writes contain this large future and rarely use it.
+        Box::pin(self.replica.read()).await
     }
 
     /// Writes a backup of the local state at this moment. The store continues to work, and rows are encoded one by one. The call

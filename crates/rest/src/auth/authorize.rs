@@ -58,9 +58,9 @@ async fn handle_change(app: &App, rule: AccessRule, seen: &StateView, request: R
     if !is_early_rejection(&response) {
         return response;
     }
-    match retry_request(app, rule, seen, (again, buffer)).await {
+    match Box::pin(retry_request(app, rule, seen, (again, buffer))).await {
         Ok(None) => response,
-        Ok(Some(request)) => next.run(request).await,
+        Ok(Some(request)) => Box::pin(next.run(request)).await,
         Err(error) => error.into_response(),
     }
 }

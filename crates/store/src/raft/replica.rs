@@ -20,6 +20,7 @@ use crate::log::LogStore;
 use crate::raft::dead_leader;
 use crate::raft::types::{DataMetrics, Metrics, Peer, Raft, ServerMetrics, Types, index_of, node_id};
 use crate::request::forward::Forwarder;
+use crate::request::write_queue::WriteQueue;
 use crate::snapshot::Snapshots;
 use crate::state::state_machine::StateMachine;
 use crate::state::time::ClusterTime;
@@ -37,6 +38,7 @@ pub(crate) struct Replica {
     pub(crate) raft: Raft,
     pub(crate) peers: Arc<Peers>,
     pub(crate) forwarder: Forwarder,
+    pub(crate) writes: WriteQueue,
     pub(crate) view: Arc<View>,
     pub(crate) snapshots: Arc<Snapshots>,
     pub(crate) leadership: watch::Receiver<Leadership>,
@@ -153,6 +155,7 @@ impl Replica {
         let (leader_closed, notices) = mpsc::channel(1);
         let replica = Arc::new(Self {
             config,
+            writes: WriteQueue::start(raft.clone()),
             raft,
             forwarder: Forwarder::new(Arc::clone(&peers)),
             peers,

@@ -5,3 +5,4 @@ pub(crate) mod propose;
 mod read;
 pub(crate) mod retry;
 mod revocation;
+pub(crate) mod write_queue;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::join_all;
-use openraft::errors::{ClientWriteError, RaftError};
+use openraft::errors::ClientWriteError;
 use ring_proto::Wire;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::refused::Reason;
@@ -13,7 +13,7 @@ use tonic::Status;
 use uuid::Uuid;
 
 use crate::raft::replica::Replica;
-use crate::raft::types::EncodedEntry;
+use crate::raft::types::{EncodedEntry, Peer};
 use crate::request::retry::{AttemptError, CurrentLeader, refused};
 use crate::{Committed, ProposeError, StoreError};
 
@@ -43,8 +43,8 @@ impl Replica {
                 self.wait_for_index(committed.revision.0, Instant::now() + self.config.retry_timeout).await;
                 Ok(committed)
             }
-            Err(up) if up.uncertain => Err(ProposeError::Unknown { missing: up.missing }),
-            Err(up) => Err(ProposeError::NoQuorum { missing: up.missing }),
+            Err(timeout) if timeout.uncertain => Err(ProposeError::Unknown { missing: timeout.missing }),
+            Err(timeout) => Err(ProposeError::NoQuorum { missing: timeout.missing }),
         }
     }
 
@@ -55,7 +55,7 @@ impl Replica {
         }
         self.view.state().check_version(command)?;
         // The local state may be outdated.
-        self.read().await.ok().unwrap_or_else(|| self.view.state()).check_version(command)
+        Box::pin(self.read()).await.ok().unwrap_or_else(|| self.view.state()).check_version(command)
     }
 
     async fn try_propose(&self, request: RequestId, command: &Command, hops: u32, deadline: Instant) -> ProposeResult {
@@ -63,45 +63,52 @@ impl Replica {
             return Err(AttemptError::Permanent(stopped(error)));
         }
         match self.leader() {
-            CurrentLeader::Local => self.write(request, command.clone(), deadline).await,
+            CurrentLeader::Local => self.write(request, command, deadline).await,
+            // Boxed, so that the future of each write on the leader stays small.
             CurrentLeader::Remote(id, peer) if hops < MAX_HOPS => {
-                let encoded = command.encode();
-                check_size(encoded.len())?;
-                let message = wire::ProposeRequest {
-                    request: Bytes::copy_from_slice(request.0.as_bytes()),
-                    command: encoded.into(),
-                    hops: hops + 1,
-                };
-                let leader = (id, &peer);
-                // Such a change waits for other members. A separate message keeps it from delaying other commands.
-                let alone = command.revokes_access();
-                let sent = if alone {
-                    self.forwarder.send_alone(leader, message, deadline).await
-                } else {
-                    self.forwarder.send(leader, message, deadline).await
-                };
-                convert_reply(sent?)
+                Box::pin(self.forward((id, &peer), request, command, hops + 1, deadline)).await
             }
             CurrentLeader::Remote(..) | CurrentLeader::Unknown => Err(AttemptError::Retry),
         }
     }
 
+    async fn forward(
+        &self,
+        leader: (u64, &Peer),
+        request: RequestId,
+        command: &Command,
+        hops: u32,
+        deadline: Instant,
+    ) -> ProposeResult {
+        let encoded = command.encode();
+        check_size(encoded.len())?;
+        let message =
+            wire::ProposeRequest { request: Bytes::copy_from_slice(request.0.as_bytes()), command: encoded.into(), hops };
+        // Such a change waits for other members. A separate message keeps it from delaying other commands.
+        let sent = if command.revokes_access() {
+            Box::pin(self.forwarder.send_alone(leader, message, deadline)).await
+        } else {
+            self.forwarder.send(leader, message, deadline).await
+        };
+        convert_reply(sent?)
+    }
+
     /// Writes a log entry as the leader.
-    async fn write(&self, request: RequestId, command: Command, deadline: Instant) -> ProposeResult {
+    async fn write(&self, request: RequestId, command: &Command, deadline: Instant) -> ProposeResult {
         let access = command.revokes_access();
-        let entry = Entry { at: self.now(), request, command }.encode();
+        let entry = Entry { at: self.now(), request, command: command.clone() }.encode();
         check_size(entry.len())?;
-        let written = timeout_at(deadline, self.raft.client_write(EncodedEntry(entry.into()))).await;
+        let written = timeout_at(deadline, self.writes.write(EncodedEntry(entry.into()))).await;
         match written.map_err(|_| AttemptError::Uncertain)? {
-            Ok(response) => {
+            Ok(Ok(applied)) => {
                 if access {
-                    self.wait_applied(response.log_id.index, deadline).await;
+                    Box::pin(self.wait_applied(applied.log_id.index, deadline)).await;
                 }
-                response.data.0.ok_or(AttemptError::Uncertain)
+                applied.response.0.ok_or(AttemptError::Uncertain)
             }
-            Err(RaftError::Fatal(fatal)) => Err(AttemptError::Permanent(stopped(self.fatal(&fatal)))),
-            Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => Err(AttemptError::Uncertain),
-            Err(RaftError::APIError(error)) => {
+            Err(fatal) => Err(AttemptError::Permanent(stopped(self.fatal(&fatal)))),
+            Ok(Err(ClientWriteError::LogEntryDiscarded(_))) => Err(AttemptError::Uncertain),
+            Ok(Err(error)) => {
                 tracing::debug!(%error, "this member could not write the command");
                 Err(AttemptError::Retry)
             }

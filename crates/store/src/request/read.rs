@@ -21,7 +21,7 @@ impl Replica {
             let index = self.read_index(deadline).await?;
             if self.wait_for_index(index, deadline).await { Ok(self.view.state()) } else { Err(AttemptError::Retry) }
         });
-        read.await.unwrap_or_else(|up| Err(ReadError::NoQuorum { missing: up.missing }))
+        read.await.unwrap_or_else(|timeout| Err(ReadError::NoQuorum { missing: timeout.missing }))
     }
 
     /// Waits until this member has applied `index`. Returns false if the deadline passes first.

@@ -78,7 +78,7 @@ impl Replica {
             let wait = pause.mul_f64(rand::rng().random_range(0.5..1.0));
             // An attempt without enough time would only make the result uncertain.
             if now + wait + SHORTEST_TRY >= deadline {
-                let missing = self.peers.unresponsive_voters(&self.metrics()).await;
+                let missing = Box::pin(async { self.peers.unresponsive_voters(&self.metrics()).await }).await;
                 return Err(RetryTimeout { uncertain, missing });
             }
             tokio::select! {

@@ -76,11 +76,14 @@ impl StateMachine {
 
     /// Writes the changed rows, publishes the new state and then sends the replies.
     fn commit(&mut self, round: PendingBatch) -> io::Result<()> {
-        let PendingBatch { rows, answers, entries } = round;
+        let PendingBatch { mut rows, answers, entries } = round;
         if entries == 0 {
             return Ok(());
         }
         let mut batch = WriteBatch::default();
+        // A large plan creates more events than a deployment keeps. Those that never reached the disk need no deletion.
+        let stored = self.view.state();
+        rows.retain(|key, row| row.is_some() || !matches!(key, RowKey::Event(..)) || stored.row(key).is_some());
         for (key, row) in &rows {
             self.disk.put_row(&mut batch, key, row.as_ref());
         }
