@@ -15,6 +15,10 @@ use ring_benches::table::Table;
 use ring_benches::{etcd::Etcd, failover, jobs, memory, out, start, swarm};
 use tokio::runtime::Runtime;
 
+/// The agents of the fleet run in this process, so it uses the allocator of `ring`.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// A measurement, or a group of measurements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Figure {
@@ -43,15 +47,18 @@ struct Arguments {
     /// Numbers of concurrent clients
     #[arg(long, value_delimiter = ',', default_value = "1,64,1000")]
     clients: Vec<usize>,
-    /// Seconds of each measurement of commits, after two seconds of warm-up
+    /// Seconds of each measurement of commits and of idle agents
     #[arg(long, default_value_t = 8)]
     seconds: u64,
-    /// Number of measurements of commits and of the cases with Swarm; the median counts
+    /// Number of measurements of commits, fleets and the cases with Swarm; the median counts
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Do not measure etcd
     #[arg(long)]
     no_etcd: bool,
+    /// Also measure the JSON interface of etcd
+    #[arg(long)]
+    etcd_json: bool,
     /// Encrypt the connections between the members of etcd, as ring does
     #[arg(long)]
     etcd_peer_tls: bool,
@@ -113,12 +120,18 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Failover => vec![failover::measure(runtime, arguments.kills)?],
         Figure::Jobs => vec![jobs::measure(runtime, arguments.jobs)?],
         Figure::Swarm => swarm::measure(runtime, arguments.rounds)?.into_iter().collect(),
-        Figure::Fleet => fleet::measure(runtime, &fleet_options(arguments))?,
+        Figure::Fleet => vec![fleet::measure(runtime, &fleet_options(arguments))?],
     })
 }
 
 fn fleet_options(arguments: &Arguments) -> FleetOptions {
-    FleetOptions { agents: arguments.agents.clone(), instances: arguments.instances, jobs: arguments.fleet_jobs }
+    FleetOptions {
+        agents: arguments.agents.clone(),
+        instances: arguments.instances,
+        jobs: arguments.fleet_jobs,
+        idle: Duration::from_secs(arguments.seconds),
+        rounds: arguments.rounds,
+    }
 }
 
 fn commit_options(arguments: &Arguments) -> commits::Options {
@@ -127,6 +140,7 @@ fn commit_options(arguments: &Arguments) -> commits::Options {
         durations: LoadDurations { warm_up: Duration::from_secs(2), measured: Duration::from_secs(arguments.seconds) },
         rounds: arguments.rounds,
         etcd: !arguments.no_etcd,
+        etcd_json: arguments.etcd_json,
         etcd_peer_tls: arguments.etcd_peer_tls,
     }
 }

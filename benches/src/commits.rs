@@ -25,6 +25,8 @@ pub struct Options {
     pub rounds: usize,
     /// Whether to measure etcd too.
     pub etcd: bool,
+    /// Whether to measure the slower JSON interface of etcd too.
+    pub etcd_json: bool,
     /// Whether the members of etcd encrypt their connections, as those of ring always do.
     pub etcd_peer_tls: bool,
 }
@@ -110,7 +112,8 @@ pub fn measure(runtime: &Runtime, options: &Options) -> Result<Table> {
 fn lines(options: &Options) -> Vec<Line> {
     let mut systems = vec![System::Ring];
     if options.etcd {
-        systems.extend([System::EtcdGrpc, System::EtcdJson]);
+        systems.push(System::EtcdGrpc);
+        systems.extend(options.etcd_json.then_some(System::EtcdJson));
     }
     let mut lines = Vec::new();
     for &clients in &options.clients {
@@ -172,14 +175,12 @@ fn table(lines: &[Line]) -> Table {
         "server CPU per commit",
         "failed",
         "ring is",
-        "target",
         "CPU of others",
     ]);
     for line in lines {
         let typical = line.median_round();
         let ring = lines.iter().find(|other| other.system == System::Ring && other.same_load(line));
         let ratio = ring.filter(|_| line.system != System::Ring).map(|ring| format!("{:.2} times", ring.ratio_to(line)));
-        let aim = (line.system == System::EtcdGrpc).then(|| format!("{} times", if line.clients == 1 { 1.5 } else { 2.0 }));
         table.row([
             line.clients.to_string(),
             line.target.name().to_owned(),
@@ -190,7 +191,6 @@ fn table(lines: &[Line]) -> Table {
             format!("{:.0} µs", typical.server_cpu_us()),
             line.failures(),
             ratio.unwrap_or_default(),
-            aim.unwrap_or_default(),
             format!("{:.0} %", 100.0 * typical.cpu.others),
         ]);
     }

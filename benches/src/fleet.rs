@@ -3,6 +3,7 @@
 mod agents;
 
 use std::collections::BTreeMap;
+use std::iter::once;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -18,19 +19,17 @@ use crate::cpu::Reading;
 use crate::failover::write_until_success;
 use crate::out;
 use crate::ring::{ConfigObject, NAMESPACE, NO_LIMITS, RingWriter};
-use crate::stats::ms;
+use crate::stats::median;
 use crate::table::Table;
 use agents::Fleet;
 
 const DEADLINE: Duration = Duration::from_mins(5);
 /// Pause between two requests for the progress.
-const PAUSE: Duration = Duration::from_millis(50);
+const PAUSE: Duration = Duration::from_millis(100);
 /// Replicas of one deployment.
 const REPLICAS: usize = 1_000;
 /// Jobs in one request.
 const JOBS: usize = 1_000;
-/// Time for which an idle cluster is measured, after an equally long pause.
-const IDLE: Duration = Duration::from_secs(10);
 
 /// The extent of the measurements.
 #[derive(Debug, Clone)]
@@ -41,27 +40,46 @@ pub struct FleetOptions {
     pub instances: usize,
     /// Number of jobs.
     pub jobs: usize,
+    /// Time for which an idle cluster is measured.
+    pub idle: Duration,
+    /// Number of clusters for each number of agents. The table shows the medians.
+    pub rounds: usize,
 }
 
-/// Runs the measurements for each number of agents. Returns the tables for throughput, idle clusters and leader failures.
-pub fn measure(runtime: &Runtime, options: &FleetOptions) -> Result<Vec<Table>> {
-    let mut throughput =
-        Table::new(&["agents", "instances/s", "jobs/s", "µs of CPU for an instance: leader", "each follower", "its agent"]);
-    let mut idle =
-        Table::new(&["idle agents", "leader", "each follower", "leader, heap and stacks", "each follower, heap and stacks"]);
-    let mut failover = Table::new(&["agents, leader killed", "next write", "all sessions open again"]);
-    for &count in &options.agents {
-        out::progress(&format!("starting {count} agents"));
-        let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS))?;
-        let fleet = runtime.block_on(Fleet::start(&cluster, count))?;
-        let run = Run { cluster: &cluster, runtime, fleet: &fleet };
-        run.wait_for_count("ring_nodes", "ready", count)?;
-        idle.row(run.idle(count)?);
-        throughput.row(run.throughput(count, options).with_context(|| cluster.log_tails())?);
-        failover.row(run.failover(count).with_context(|| cluster.log_tails())?);
-        runtime.block_on(fleet.stop());
+/// A measured value with its title.
+type Figure = (&'static str, f64);
+
+/// Runs the measurements. Returns a table with one column for each number of agents.
+pub fn measure(runtime: &Runtime, options: &FleetOptions) -> Result<Table> {
+    let mut columns = vec![Vec::new(); options.agents.len()];
+    for _ in 0..options.rounds {
+        for (&count, rounds) in options.agents.iter().zip(&mut columns) {
+            rounds.push(measure_cluster(runtime, count, options)?);
+        }
     }
-    Ok(vec![throughput, idle, failover])
+    let counts: Vec<String> = options.agents.iter().map(|count| format!("{count} agents")).collect();
+    let mut table = Table::new(&once("median").chain(counts.iter().map(String::as_str)).collect::<Vec<_>>());
+    let first = columns.iter().flatten().next().context("--agents and --rounds select no measurement")?;
+    for (row, (title, _)) in first.iter().enumerate() {
+        let values = columns.iter().map(|rounds| median(rounds.iter().map(|figures| figures[row].1)));
+        let cells = values.map(|value| format!("{value:.0$}", usize::from(value < 20.0)));
+        table.row(once((*title).to_owned()).chain(cells));
+    }
+    Ok(table)
+}
+
+fn measure_cluster(runtime: &Runtime, count: usize, options: &FleetOptions) -> Result<Vec<Figure>> {
+    out::progress(&format!("starting {count} agents"));
+    let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS))?;
+    let fleet = runtime.block_on(Fleet::start(&cluster, count))?;
+    let run = Run { cluster: &cluster, runtime, fleet: &fleet, leader: cluster.leader()? };
+    run.wait_for_count("ring_nodes", "ready", count)?;
+    let idle = run.idle(count, options.idle)?;
+    let throughput = run.throughput(count, options).with_context(|| cluster.log_tails())?;
+    ensure!(cluster.leader()? == run.leader, "the leader changed during the measurement");
+    let failover = run.failover().with_context(|| cluster.log_tails())?;
+    runtime.block_on(fleet.stop());
+    Ok([throughput, idle, failover].concat())
 }
 
 /// A cluster with its agents.
@@ -69,6 +87,8 @@ struct Run<'a> {
     cluster: &'a Cluster,
     runtime: &'a Runtime,
     fleet: &'a Fleet,
+    /// Index of the leader. A request for it computes the state digest, which would disturb the measurement.
+    leader: usize,
 }
 
 /// Processor time of the leader, of an average follower, and of this process.
@@ -82,10 +102,11 @@ struct Cpu {
 struct Readings(Vec<Reading>);
 
 impl Run<'_> {
-    fn throughput(&self, count: usize, options: &FleetOptions) -> Result<[String; 6]> {
+    fn throughput(&self, count: usize, options: &FleetOptions) -> Result<Vec<Figure>> {
         let workers: Vec<Value> = (0..options.instances.div_ceil(REPLICAS))
             .map(|number| deployment(&format!("worker-{number}"), "worker", REPLICAS.min(options.instances - number * REPLICAS)))
             .collect();
+        out::progress(&format!("{count} agents: starting {} instances", options.instances));
         let (begin, before) = (Instant::now(), self.readings()?);
         self.apply(&workers)?;
         self.wait_for_count("ring_instances", "running", options.instances)?;
@@ -101,26 +122,39 @@ impl Run<'_> {
         }
         self.wait_for_count("ring_deployments", "completed", options.jobs)?;
         let jobs = options.jobs as f64 / begin.elapsed().as_secs_f64();
-        let each = |seconds: f64| format!("{:.0}", seconds * 1e6 / options.instances as f64);
-        Ok([count.to_string(), format!("{rate:.0}"), format!("{jobs:.0}"), each(cpu.leader), each(cpu.follower), each(cpu.own)])
+        let each = |seconds: f64| seconds * 1e6 / options.instances as f64;
+        Ok(vec![
+            ("instances/s", rate),
+            ("jobs/s", jobs),
+            ("CPU per instance: leader, µs", each(cpu.leader)),
+            ("CPU per instance: each follower, µs", each(cpu.follower)),
+            ("CPU per instance: agent, µs", each(cpu.own)),
+        ])
     }
 
-    fn idle(&self, count: usize) -> Result<[String; 5]> {
-        std::thread::sleep(IDLE);
+    fn idle(&self, count: usize, time: Duration) -> Result<Vec<Figure>> {
+        // The work of the registrations must not count.
+        std::thread::sleep(time / 2);
         let before = self.readings()?;
-        std::thread::sleep(IDLE);
+        std::thread::sleep(time);
         let used = self.used_since(&before)?;
-        let leader = self.cluster.leader()?;
-        let memory: Vec<u64> = self.cluster.controls().iter().map(|node| Ok(node.memory()?.own)).collect::<Result<_>>()?;
-        let followers: u64 = memory.iter().enumerate().filter(|(index, _)| *index != leader).map(|(_, own)| own).sum();
-        let share = |seconds: f64| format!("{:.1} % of a core", seconds * 100.0 / IDLE.as_secs_f64());
-        let mb = |bytes: u64| format!("{:.1} MB", bytes as f64 / 1e6);
-        let others = memory.len().max(2) as u64 - 1;
-        Ok([count.to_string(), share(used.leader), share(used.follower), mb(memory[leader]), mb(followers / others)])
+        let percent = |seconds: f64| seconds * 100.0 / time.as_secs_f64();
+        let megabytes =
+            self.cluster.controls().iter().map(|node| Ok(node.memory()?.own as f64 / 1e6)).collect::<Result<Vec<_>>>()?;
+        let (followers, thousands) = (megabytes.len() as f64 - 1.0, count as f64 / 1e3);
+        Ok(vec![
+            ("idle leader: % of a core", percent(used.leader)),
+            ("idle leader: private memory, MB", megabytes[self.leader]),
+            (
+                "all idle control nodes, per 1,000 agents: % of a core",
+                percent(used.leader + followers * used.follower) / thousands,
+            ),
+            ("all idle control nodes, per 1,000 agents: MB", megabytes.iter().sum::<f64>() / thousands),
+        ])
     }
 
-    fn failover(&self, count: usize) -> Result<[String; 3]> {
-        let index = self.cluster.leader()?;
+    fn failover(&self) -> Result<Vec<Figure>> {
+        let index = self.leader;
         let (leader, cluster) = (self.cluster.control(index), self.cluster);
         let others: Vec<SocketAddr> = cluster.controls().iter().map(RingNode::api).filter(|&api| api != leader.api()).collect();
         let objects = self.runtime.block_on(ConfigObject::make(leader.api(), cluster.token(), others.len()))?;
@@ -132,14 +166,17 @@ impl Run<'_> {
         self.runtime.block_on(write_until_success(&mut writers, 1, begin))?;
         let written = begin.elapsed();
         self.runtime.block_on(async { tokio::time::timeout(DEADLINE, self.fleet.wait_connected_without(&gone)).await })?;
-        Ok([count.to_string(), ms(written), ms(begin.elapsed())])
+        Ok(vec![
+            ("leader killed: next write, ms", written.as_secs_f64() * 1e3),
+            ("leader killed: all sessions open, ms", begin.elapsed().as_secs_f64() * 1e3),
+        ])
     }
 
     fn apply(&self, deployments: &[Value]) -> Result<()> {
         let named: BTreeMap<&str, &Value> = deployments.iter().filter_map(|one| Some((one["name"].as_str()?, one))).collect();
         let body = json!({ "deployments": named }).to_string();
         self.runtime.block_on(async {
-            let mut connection = Connection::open(self.leader()?).await?.bearer(self.cluster.token());
+            let mut connection = Connection::open(self.leader_api()).await?.bearer(self.cluster.token());
             connection.send(Method::POST, "/deployments", body).await?.success()
         })
     }
@@ -148,7 +185,7 @@ impl Run<'_> {
     fn wait_for_count(&self, figure: &str, label: &str, wanted: usize) -> Result<()> {
         let begin = Instant::now();
         self.runtime.block_on(async {
-            let mut connection = Connection::open(self.leader()?).await?;
+            let mut connection = Connection::open(self.leader_api()).await?;
             loop {
                 let text = connection.send(Method::GET, "/metrics", "").await?.body;
                 let found = metric_value(&String::from_utf8_lossy(&text), figure, label);
@@ -161,8 +198,8 @@ impl Run<'_> {
         })
     }
 
-    fn leader(&self) -> Result<SocketAddr> {
-        Ok(self.cluster.control(self.cluster.leader()?).api())
+    fn leader_api(&self) -> SocketAddr {
+        self.cluster.control(self.leader).api()
     }
 
     fn readings(&self) -> Result<Readings> {
@@ -171,7 +208,7 @@ impl Run<'_> {
     }
 
     fn used_since(&self, before: &Readings) -> Result<Cpu> {
-        let leader = self.cluster.leader()?;
+        let leader = self.leader;
         let used: Vec<_> = self.readings()?.0.iter().zip(&before.0).map(|(now, before)| now.since(before)).collect();
         let followers: f64 = used.iter().enumerate().filter(|(index, _)| *index != leader).map(|(_, used)| used.servers).sum();
         let others = used.len().max(2) as f64 - 1.0;

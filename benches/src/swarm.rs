@@ -3,6 +3,7 @@
 //! The services of Swarm run in the default bridge network and in an overlay network. Like containers of ring, those in an
 //! overlay network find each other by name. The events of the engine show when containers start, end and disappear.
 
+use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
@@ -23,18 +24,21 @@ use crate::{docker_api, out};
 const DEADLINE: Duration = Duration::from_mins(2);
 const SERVICE: [&str; 3] = ["sh", "-c", "trap 'exit 0' TERM; sleep 3600 & wait"];
 const JOB: [&str; 1] = ["true"];
+/// A bridge network with name resolution, like the networks of ring.
+const NAMED: &str = "figures-named";
 const OVERLAY: &str = "figures-overlay";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum System {
-    Docker,
+    DockerBridge,
+    DockerNamed,
     Ring,
     SwarmBridge,
     SwarmOverlay,
 }
 
 impl System {
-    const ALL: [Self; 4] = [Self::Docker, Self::Ring, Self::SwarmBridge, Self::SwarmOverlay];
+    const ALL: [Self; 5] = [Self::DockerBridge, Self::DockerNamed, Self::Ring, Self::SwarmBridge, Self::SwarmOverlay];
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -84,28 +88,30 @@ pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Option<Table>> {
         return Ok(None);
     }
     let lab = Lab::builder("swarm").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start()?;
-    let site = TestBed::new(runtime, &lab)?;
-    let titles = ["start / removal, median", "Docker API, in parallel", "ring", "Swarm, bridge", "Swarm, overlay"];
+    let bed = TestBed::new(runtime, &lab)?;
+    let titles =
+        ["start / removal, median", "Docker API, bridge", "Docker API, with names", "ring", "Swarm, bridge", "Swarm, overlay"];
     let mut table = Table::new(&titles);
+    // The first container of each system fills caches. It does not count.
+    for system in System::ALL {
+        runtime.block_on(bed.run(Case::Replicas(1), system, 0))?;
+    }
     for case in Case::ALL {
         let mut times = vec![(Vec::new(), Vec::new()); System::ALL.len()];
-        // The first round creates networks and fills caches. It does not count.
-        for round in 0..=rounds {
+        for round in 1..=rounds {
             for (system, (started, removed)) in System::ALL.into_iter().zip(&mut times) {
-                let (there, gone) = runtime.block_on(site.run(case, system, round)).with_context(|| site.cluster.log_tails())?;
-                out::progress(&format!("{}, {system:?}: {} / {}", case.title(), ms(there), ms(gone)));
-                if round > 0 {
-                    started.push(there);
-                    removed.push(gone);
-                }
+                let (ready, removal) = runtime.block_on(bed.run(case, system, round)).with_context(|| bed.cluster.log_tails())?;
+                out::progress(&format!("{}, {system:?}: {} / {}", case.title(), ms(ready), ms(removal)));
+                started.push(ready);
+                removed.push(removal);
             }
         }
         let cells = times
             .into_iter()
             .map(|(started, removed)| format!("{} / {}", ms(Times::new(started).median()), ms(Times::new(removed).median())));
-        let [docker, ring, bridge, overlay]: [String; 4] =
+        let [docker, named, ring, bridge, overlay]: [String; 5] =
             cells.collect::<Vec<_>>().try_into().map_err(|_| anyhow::anyhow!("one cell for each system is required"))?;
-        table.row([case.title(), docker, ring, bridge, overlay]);
+        table.row([case.title(), docker, named, ring, bridge, overlay]);
     }
     Ok(Some(table))
 }
@@ -113,6 +119,8 @@ pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Option<Table>> {
 /// A cluster, and a Docker engine that is also a one-node Swarm.
 struct TestBed<'a> {
     cluster: Cluster,
+    /// The search for the leader starts processes, so it must not be part of a measurement.
+    leader: SocketAddr,
     docker: &'a Docker,
     events: Process,
     /// Id of the image. For an image name, Swarm would send requests to a registry.
@@ -125,13 +133,15 @@ impl<'a> TestBed<'a> {
         let docker = lab.docker("a1");
         docker.ok(["swarm", "init", "--advertise-addr", &lab.host("a1").ip().to_string()])?;
         docker.ok(["network", "create", "--driver", "overlay", "--attachable", OVERLAY])?;
+        docker.ok(["network", "create", NAMED])?;
         let image_id = docker.ok(["image", "inspect", "--format", "{{.Id}}", IMAGE])?;
         let format = "{{.TimeNano}} {{.Action}} {{.Actor.Attributes.name}}";
         let events = ["events", "--since", "1", "--filter", "type=container", "--format", format];
         let events = Process::spawn("events", docker.command(events), &lab.host("a1").dir().join("events.log"))?;
         // The API has to be available before the first measurement.
         runtime.block_on(async { Connection::open(cluster.control(0).api()).await })?;
-        Ok(Self { cluster, docker, events, image_id })
+        let leader = cluster.control(cluster.leader()?).api();
+        Ok(Self { cluster, leader, docker, events, image_id })
     }
 
     /// Returns the time until all containers are ready, and the time until they are removed again.
@@ -142,33 +152,38 @@ impl<'a> TestBed<'a> {
             format!("{system:?}").to_lowercase(),
             format!("{case:?}").replace(['(', ')'], "").to_lowercase()
         );
-        let began = now()?;
-        let made = self.create(case, system, &name).await?;
-        let there = self.event_time(case.last_event(), &name, case.count())?;
-        let leaving = now()?;
-        self.remove(system, &made).await?;
-        let gone = self.event_time("destroy", &name, case.count())?;
+        let start = now()?;
+        let ids = self.create(case, system, &name).await?;
+        let ready = self.event_time(case.last_event(), &name, case.count())?;
+        let removal_start = now()?;
+        self.remove(system, &ids).await?;
+        if matches!((case, system), (Case::Jobs(_), System::SwarmBridge | System::SwarmOverlay)) {
+            // Swarm keeps the containers of completed jobs after the removal of their service.
+            self.daemon().await?.send(Method::POST, "/containers/prune", "").await?.success()?;
+        }
+        let removal = self.event_time("destroy", &name, case.count())?;
         let span = |from: u128, to: u128| Duration::from_nanos(u64::try_from(to.saturating_sub(from)).unwrap_or(u64::MAX));
-        Ok((span(began, there), span(leaving, gone)))
+        Ok((span(start, ready), span(removal_start, removal)))
     }
 
     /// Returns the ids or names of the objects that the caller has to remove.
     async fn create(&self, case: Case, system: System, name: &str) -> Result<Vec<String>> {
         match system {
-            System::Docker => {
+            System::DockerBridge | System::DockerNamed => {
+                let network = if system == System::DockerNamed { NAMED } else { "bridge" };
                 let names: Vec<_> = (0..case.count()).map(|number| format!("{name}{number}")).collect();
                 try_join_all(names.iter().map(async |name| {
                     let mut daemon = self.daemon().await?;
-                    docker_api::create_and_start(&mut daemon, name, (IMAGE, case.command()), "bridge").await
+                    docker_api::create_and_start(&mut daemon, name, (IMAGE, case.command()), network).await
                 }))
                 .await?;
                 Ok(names)
             }
             System::Ring => {
                 let mut ring = self.ring().await?;
-                let answer = ring.send(Method::POST, "/deployments", manifest(case, name).to_string()).await?.json()?;
-                let made = answer["deployments"].as_array().context("the reply contains no deployments")?;
-                Ok(made.iter().filter_map(|one| one["id"].as_str()).map(str::to_owned).collect())
+                let reply = ring.send(Method::POST, "/deployments", manifest(case, name).to_string()).await?.json()?;
+                let ids = reply["deployments"].as_array().context("the reply contains no deployments")?;
+                Ok(ids.iter().filter_map(|one| one["id"].as_str()).map(str::to_owned).collect())
             }
             System::SwarmBridge | System::SwarmOverlay => {
                 let services = match case {
@@ -176,21 +191,21 @@ impl<'a> TestBed<'a> {
                     Case::Replicas(_) => 1,
                 };
                 let mut daemon = self.daemon().await?;
-                let mut made = Vec::new();
+                let mut ids = Vec::new();
                 for number in 0..services {
                     let body = self.service(case, system, &format!("{name}{number}")).to_string();
-                    let answer = daemon.send(Method::POST, "/services/create", body).await?.json()?;
-                    made.push(answer["ID"].as_str().context("the reply contains no id of the service")?.to_owned());
+                    let reply = daemon.send(Method::POST, "/services/create", body).await?.json()?;
+                    ids.push(reply["ID"].as_str().context("the reply contains no id of the service")?.to_owned());
                 }
-                Ok(made)
+                Ok(ids)
             }
         }
     }
 
-    async fn remove(&self, system: System, made: &[String]) -> Result<()> {
+    async fn remove(&self, system: System, ids: &[String]) -> Result<()> {
         match system {
-            System::Docker => {
-                let removed = made.iter().map(async |name| {
+            System::DockerBridge | System::DockerNamed => {
+                let removed = ids.iter().map(async |name| {
                     let mut daemon = self.daemon().await?;
                     daemon.send(Method::DELETE, &format!("/containers/{name}?force=true"), "").await?.success()
                 });
@@ -198,14 +213,14 @@ impl<'a> TestBed<'a> {
             }
             System::Ring => {
                 let mut ring = self.ring().await?;
-                for id in made {
+                for id in ids {
                     ring.send(Method::DELETE, &format!("/deployments/{id}"), "").await?.success()?;
                 }
                 Ok(())
             }
             System::SwarmBridge | System::SwarmOverlay => {
                 let mut daemon = self.daemon().await?;
-                for id in made {
+                for id in ids {
                     daemon.send(Method::DELETE, &format!("/services/{id}"), "").await?.success()?;
                 }
                 Ok(())
@@ -218,8 +233,7 @@ impl<'a> TestBed<'a> {
     }
 
     async fn ring(&self) -> Result<Connection> {
-        let leader = self.cluster.control(self.cluster.leader()?).api();
-        Ok(Connection::open(leader).await?.bearer(self.cluster.token()))
+        Ok(Connection::open(self.leader).await?.bearer(self.cluster.token()))
     }
 
     fn service(&self, case: Case, system: System, name: &str) -> Value {

@@ -18,9 +18,10 @@ impl Table {
     ///
     /// # Panics
     /// If the row does not have one cell for each heading.
-    pub fn row<const N: usize>(&mut self, cells: [String; N]) {
-        assert_eq!(N, self.rows[0].len(), "a row needs one cell for each heading");
-        self.rows.push(cells.into());
+    pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
+        let cells: Vec<String> = cells.into_iter().collect();
+        assert_eq!(cells.len(), self.rows[0].len(), "a row needs one cell for each heading");
+        self.rows.push(cells);
     }
 
     /// Returns the text, without a line ending after the last row.

@@ -15,9 +15,10 @@ use ring_testkit::Cluster;
 use ring_testkit::flags::Role;
 use ring_types::{Cpu, ExitOutcome, Memory, NodeCapacity, RuntimeKind};
 use tempfile::TempDir;
+use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Number of agents that join at the same time.
 const PARALLEL_JOINS: usize = 16;
@@ -32,6 +33,7 @@ pub(super) struct Fleet {
     connections: Vec<watch::Receiver<Connection>>,
     running: JoinSet<()>,
     stop: CancellationToken,
+    _threads: DropGuard,
 }
 
 impl Fleet {
@@ -64,8 +66,19 @@ impl Fleet {
             }
         });
         let hosts: Vec<AgentHost> = joining.buffer_unordered(PARALLEL_JOINS).try_collect().await?;
-        let mut fleet = Self { _dir: dir, runtimes: Vec::new(), connections: Vec::new(), running: JoinSet::new(), stop };
-        for host in hosts {
+        let dropped = CancellationToken::new();
+        let threads: Vec<Handle> =
+            (0..std::thread::available_parallelism()?.get()).map(|_| start_thread(dropped.clone())).collect::<Result<_>>()?;
+        let mut fleet = Self {
+            _dir: dir,
+            runtimes: Vec::new(),
+            connections: Vec::new(),
+            running: JoinSet::new(),
+            stop,
+            _threads: dropped.drop_guard(),
+        };
+        for (host, thread) in hosts.into_iter().zip(threads.iter().cycle()) {
+            let _context = thread.enter();
             fleet.run(host)?;
         }
         Ok(fleet)
@@ -120,4 +133,13 @@ impl Fleet {
         self.stop.cancel();
         while self.running.join_next().await.is_some() {}
     }
+}
+
+/// Starts an async runtime with one thread. A real agent has its own runtime, which runs the tasks of one assignment together.
+/// A shared runtime with several threads would mix them with the tasks of thousands of other agents.
+fn start_thread(stop: CancellationToken) -> Result<Handle> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let handle = runtime.handle().clone();
+    std::thread::spawn(move || runtime.block_on(stop.cancelled()));
+    Ok(handle)
 }
