@@ -95,7 +95,7 @@ fn a_label_filter_without_a_value_selects_all_values() {
     }
     let names = |filter: &[&str]| -> String {
         let list = cluster.cli().ok([&["deployment", "list", "-o", "json"], filter].concat()).unwrap();
-        let list: Vec<serde_json::Value> = serde_json::from_str(&list).unwrap();
+        let list: Vec<Value> = serde_json::from_str(&list).unwrap();
         list.iter().map(|deployment| deployment["name"].as_str().unwrap()).collect()
     };
     assert_eq!(names(&["-l", "team"]), "ab");
