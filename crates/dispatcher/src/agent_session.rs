@@ -17,7 +17,7 @@ use tonic::Streaming;
 
 use super::assignments::AssignmentSet;
 use super::change_notifier::{ChangeSet, Subscription, Topic};
-use super::claim_window::{Slot, SlotRequest};
+use super::claim_window::{Ticket, TicketRequest};
 use super::claims;
 use super::control_addresses;
 use super::drain_on_stop;
@@ -68,7 +68,7 @@ struct Registration {
     /// The newest cluster version that the agent supports.
     level: ClusterVersion,
     guard: SessionGuard,
-    claims: mpsc::Sender<(ring_proto::agent::v1::ClaimRequest, Option<Slot>)>,
+    claims: mpsc::Sender<(ring_proto::agent::v1::ClaimRequest, Option<Ticket>)>,
     reports: mpsc::Sender<ring_proto::agent::v1::ReportRequest>,
     infos: mpsc::Sender<NodeInfo>,
     leaves: mpsc::Sender<ring_proto::agent::v1::LeaveRequest>,
@@ -158,9 +158,9 @@ impl AgentSession {
     /// Starts tasks that commit claims, reports and changes of the host, each in the order of arrival. All end with the
     /// session.
     fn spawn_workers(&self, (epoch, boot, level): (Epoch, RequestId, ClusterVersion), workers: &mut JoinSet<()>) -> Registration {
-        let claims = self.spawn_replier(workers, |context, node, (request, slot)| async move {
+        let claims = self.spawn_replier(workers, |context, node, (request, ticket)| async move {
             let reply = claims::claim(&context, node, &request).await;
-            drop(slot);
+            drop(ticket);
             Message::Claim(reply)
         });
         let reports = self.spawn_replier(workers, move |context, node, request| async move {
@@ -215,25 +215,25 @@ impl AgentSession {
         let context = &self.context;
         let (isolated, stopping) = (context.heartbeats.wait_leader_lost(), context.stop.cancelled());
         tokio::pin!(isolated, stopping);
-        let (mut slot_request, mut slot) = (SlotRequest::default(), None);
+        let (mut ticket_request, mut ticket) = (TicketRequest::default(), None);
         tracing::debug!(node = %self.node, boot = %registered.boot, "registered");
         loop {
             tokio::select! {
                 message = incoming.message() => match message {
-                    Ok(Some(message)) => self.receive(message, &registered, &mut slot).await?,
+                    Ok(Some(message)) => self.receive(message, &registered, &mut ticket).await?,
                     Ok(None) | Err(_) => return Ok(SessionEnd::Closed),
                 },
                 change = changes.next() => {
                     let Some(change) = change else { return Ok(SessionEnd::goodbye("this control node is stopping")) };
                     self.send_changes(change, &mut sent, &registered).await?;
                     if sent.assignments.has_unsent() {
-                        slot_request.enqueue(&context.claim_window);
+                        ticket_request.enqueue(&context.claim_window);
                     }
                 }
-                granted = slot_request.granted() => {
+                granted = ticket_request.granted() => {
                     let unsent = sent.assignments.take_unsent(&context.store.local_state());
                     if let Some(assignments) = unsent {
-                        slot = granted;
+                        ticket = granted;
                         self.send(Message::Assignments(assignments)).await?;
                     }
                 }
@@ -307,14 +307,19 @@ impl AgentSession {
         }
     }
 
-    async fn receive(&self, message: AgentMessage, registered: &Registration, slot: &mut Option<Slot>) -> Result<(), SessionEnd> {
+    async fn receive(
+        &self,
+        message: AgentMessage,
+        registered: &Registration,
+        ticket: &mut Option<Ticket>,
+    ) -> Result<(), SessionEnd> {
         use agent_message::Message as Incoming;
         match message.message {
             Some(Incoming::Heartbeat(Heartbeat { sequence, usage })) => {
                 self.context.heartbeats.record(self.node, registered.epoch, usage);
                 self.send(Message::Heartbeat(HeartbeatReply { sequence })).await
             }
-            Some(Incoming::Claim(request)) => enqueue(&registered.claims, (request, slot.take())),
+            Some(Incoming::Claim(request)) => enqueue(&registered.claims, (request, ticket.take())),
             Some(Incoming::Report(request)) => enqueue(&registered.reports, request),
             Some(Incoming::Leave(request)) => enqueue(&registered.leaves, request),
             Some(Incoming::Info(update)) => enqueue(&registered.infos, parse_info(update.info)?),

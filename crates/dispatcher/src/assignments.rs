@@ -13,7 +13,7 @@ use uuid::Uuid;
 pub(super) struct AssignmentSet {
     node: NodeId,
     instances: BTreeMap<InstanceId, Generation>,
-    /// New instances that wait for a slot of the claim window.
+    /// New instances that wait for a ticket of the claim window.
     unsent: BTreeSet<InstanceId>,
     /// Instances whose assignments had no image digest and can still get one, sorted by deployment.
     without_digest: BTreeSet<(DeploymentId, InstanceId)>,

@@ -1,6 +1,6 @@
 //! Limits the number of agents that have received new instances and have not claimed them yet.
 //!
-//! Messages and log entries cost more than the instances in them. While an agent waits for a slot, its new instances accumulate
+//! Messages and log entries cost more than the instances in them. While an agent waits for a ticket, its new instances accumulate
 //! and then share one message, one claim and one report. See docs/design/0035-claim-window.md.
 
 use std::sync::Arc;
@@ -10,18 +10,18 @@ use tokio::sync::{Mutex, Semaphore, oneshot};
 
 use crate::ChangeNotifier;
 
-/// Number of slots on each control node.
-const SLOTS: usize = 16;
-/// Number of slots while the planner has a backlog. An agent that waits now receives more instances in its message.
-const BACKLOG_SLOTS: usize = 2;
+/// Number of tickets on each control node.
+const TICKETS: usize = 16;
+/// Number of tickets while the planner has a backlog. An agent that waits now receives more instances in its message.
+const BACKLOG_TICKETS: usize = 2;
 /// The planner counts as having a backlog for this time after a full plan.
 const BACKLOG_TIME: Duration = Duration::from_millis(300);
 /// A backlog delays a session at most this long.
 const MAX_BACKLOG_WAIT: Duration = Duration::from_secs(2);
-/// A slot becomes free after this time, so that slow or disconnected agents cannot block the others.
-const SLOT_TIMEOUT: Duration = Duration::from_millis(100);
+/// A ticket becomes free after this time, so that slow or disconnected agents cannot block the others.
+const TICKET_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The slots of one control node. Sessions get them in the order of their requests.
+/// The tickets of one control node. Sessions get them in the order of their requests.
 #[derive(Clone)]
 pub struct ClaimWindow {
     /// The first session of the queue holds the lock.
@@ -33,53 +33,53 @@ pub struct ClaimWindow {
 impl ClaimWindow {
     /// Creates a window whose size depends on the plans that `notifier` sees.
     pub fn new(notifier: ChangeNotifier) -> Self {
-        Self { permits: Arc::new(Mutex::new(Arc::new(Semaphore::new(SLOTS)))), notifier, timeout: SLOT_TIMEOUT }
+        Self { permits: Arc::new(Mutex::new(Arc::new(Semaphore::new(TICKETS)))), notifier, timeout: TICKET_TIMEOUT }
     }
 }
 
-/// The permits for one slot, after the given wait in the queue and time since the last full plan.
-fn slot_cost(waited: Duration, since_full_plan: Option<Duration>) -> usize {
+/// The permits for one ticket, after the given wait in the queue and time since the last full plan.
+fn ticket_cost(waited: Duration, since_full_plan: Option<Duration>) -> usize {
     let has_backlog = since_full_plan.is_some_and(|time| time < BACKLOG_TIME);
-    if has_backlog && waited < MAX_BACKLOG_WAIT { SLOTS / BACKLOG_SLOTS } else { 1 }
+    if has_backlog && waited < MAX_BACKLOG_WAIT { TICKETS / BACKLOG_TICKETS } else { 1 }
 }
 
-/// A slot of the window. Dropping it frees the slot.
-pub(super) struct Slot {
+/// A ticket of the window. Dropping it frees the ticket.
+pub(super) struct Ticket {
     _release: oneshot::Sender<()>,
 }
 
-/// The request of one session for a slot.
+/// The request of one session for a ticket.
 #[derive(Default)]
-pub(super) struct SlotRequest(Option<oneshot::Receiver<Slot>>);
+pub(super) struct TicketRequest(Option<oneshot::Receiver<Ticket>>);
 
-impl SlotRequest {
+impl TicketRequest {
     /// Joins the queue of the window, unless this request already waits.
     pub(super) fn enqueue(&mut self, window: &ClaimWindow) {
         self.0.get_or_insert_with(|| {
             let (grant, granted) = oneshot::channel();
             // A separate task enforces the timeout even if the session is blocked.
-            tokio::spawn(lend_slot(window.clone(), grant));
+            tokio::spawn(lend_ticket(window.clone(), grant));
             granted
         });
     }
 
-    /// Waits for the slot, or forever without a request. A cancelled call keeps its place in the queue.
-    pub(super) async fn granted(&mut self) -> Option<Slot> {
+    /// Waits for the ticket, or forever without a request. A cancelled call keeps its place in the queue.
+    pub(super) async fn granted(&mut self) -> Option<Ticket> {
         let Some(granted) = &mut self.0 else { return std::future::pending().await };
-        let slot = granted.await.ok();
+        let ticket = granted.await.ok();
         self.0 = None;
-        slot
+        ticket
     }
 }
 
-async fn lend_slot(window: ClaimWindow, grant: oneshot::Sender<Slot>) {
+async fn lend_ticket(window: ClaimWindow, grant: oneshot::Sender<Ticket>) {
     let queued = Instant::now();
     let permits = window.permits.lock().await;
-    let cost = slot_cost(queued.elapsed(), window.notifier.time_since_full_plan());
+    let cost = ticket_cost(queued.elapsed(), window.notifier.time_since_full_plan());
     let _permit = Arc::clone(&permits).acquire_many_owned(cost as u32).await;
     drop(permits);
     let (release, released) = oneshot::channel();
-    if grant.send(Slot { _release: release }).is_ok() {
+    if grant.send(Ticket { _release: release }).is_ok() {
         let _ = tokio::time::timeout(window.timeout, released).await;
     }
 }
@@ -90,46 +90,46 @@ mod tests {
 
     use super::*;
 
-    fn request(window: &ClaimWindow) -> SlotRequest {
-        let mut request = SlotRequest::default();
+    fn request(window: &ClaimWindow) -> TicketRequest {
+        let mut request = TicketRequest::default();
         request.enqueue(window);
         request
     }
 
-    async fn wait_for_slot(mut request: SlotRequest) -> Option<Slot> {
-        tokio::time::timeout(Duration::from_mins(1), request.granted()).await.expect("no slot became free")
+    async fn wait_for_ticket(mut request: TicketRequest) -> Option<Ticket> {
+        tokio::time::timeout(Duration::from_mins(1), request.granted()).await.expect("no ticket became free")
     }
 
-    async fn take_all_slots(window: &ClaimWindow) -> Vec<Option<Slot>> {
-        futures::future::join_all((0..SLOTS).map(|_| wait_for_slot(request(window)))).await
+    async fn take_all_tickets(window: &ClaimWindow) -> Vec<Option<Ticket>> {
+        futures::future::join_all((0..TICKETS).map(|_| wait_for_ticket(request(window)))).await
     }
 
     #[test]
     fn a_backlog_narrows_the_window_for_a_limited_time() {
-        let slots = |waited, since_full_plan| SLOTS / slot_cost(waited, since_full_plan);
-        assert_eq!(slots(Duration::ZERO, None), SLOTS);
-        assert_eq!(slots(Duration::ZERO, Some(Duration::ZERO)), BACKLOG_SLOTS);
-        assert_eq!(slots(Duration::ZERO, Some(BACKLOG_TIME)), SLOTS);
-        assert_eq!(slots(MAX_BACKLOG_WAIT, Some(Duration::ZERO)), SLOTS);
+        let tickets = |waited, since_full_plan| TICKETS / ticket_cost(waited, since_full_plan);
+        assert_eq!(tickets(Duration::ZERO, None), TICKETS);
+        assert_eq!(tickets(Duration::ZERO, Some(Duration::ZERO)), BACKLOG_TICKETS);
+        assert_eq!(tickets(Duration::ZERO, Some(BACKLOG_TIME)), TICKETS);
+        assert_eq!(tickets(MAX_BACKLOG_WAIT, Some(Duration::ZERO)), TICKETS);
     }
 
     #[tokio::test]
-    async fn a_freed_slot_goes_to_the_oldest_open_session() {
+    async fn a_freed_ticket_goes_to_the_oldest_open_session() {
         let window = ClaimWindow { timeout: Duration::from_hours(1), ..ClaimWindow::new(ChangeNotifier::default()) };
-        let mut slots = take_all_slots(&window).await;
+        let mut tickets = take_all_tickets(&window).await;
         let [closed, mut first, mut second] = [(); 3].map(|()| request(&window));
         tokio::task::yield_now().await;
         assert!(first.granted().now_or_never().is_none(), "the window is full");
         first.enqueue(&window);
-        drop((closed, slots.pop()));
-        let slot = wait_for_slot(first).await;
-        assert!(slot.is_some() && second.granted().now_or_never().is_none());
+        drop((closed, tickets.pop()));
+        let ticket = wait_for_ticket(first).await;
+        assert!(ticket.is_some() && second.granted().now_or_never().is_none());
     }
 
     #[tokio::test]
-    async fn agents_that_never_claim_lose_their_slots() {
+    async fn agents_that_never_claim_lose_their_tickets() {
         let window = ClaimWindow::new(ChangeNotifier::default());
-        let _slots = take_all_slots(&window).await;
-        assert!(wait_for_slot(request(&window)).await.is_some());
+        let _tickets = take_all_tickets(&window).await;
+        assert!(wait_for_ticket(request(&window)).await.is_some());
     }
 }

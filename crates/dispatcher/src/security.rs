@@ -34,8 +34,8 @@ impl SecurityPolicy {
     /// # Errors
     /// The violations, separated by semicolons.
     pub(super) fn check(&self, state: &State, spec: &DeploymentSpec) -> Result<(), String> {
-        let told: Vec<_> =
+        let messages: Vec<_> =
             self.violations(state, spec).into_iter().map(|one| format!("{}: {}", one.property_path, one.message)).collect();
-        if told.is_empty() { Ok(()) } else { Err(told.join("; ")) }
+        if messages.is_empty() { Ok(()) } else { Err(messages.join("; ")) }
     }
 }

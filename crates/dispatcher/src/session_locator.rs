@@ -26,15 +26,15 @@ impl SessionLocator {
 
     /// Returns the other control node that has the session of `node`. It asks all of them at the same time.
     pub(super) async fn find(&self, node: NodeId) -> Option<MemberId> {
-        let asked = self.peers.others().into_iter().map(|member| {
+        let lookups = self.peers.others().into_iter().map(|member| {
             let locator = self.clone();
             Box::pin(async move { locator.has_session(member, node).await.then_some(member).ok_or(()) })
         });
-        let asked: Vec<_> = asked.collect();
-        if asked.is_empty() {
+        let lookups: Vec<_> = lookups.collect();
+        if lookups.is_empty() {
             return None;
         }
-        futures::future::select_ok(asked).await.ok().map(|(member, _)| member)
+        futures::future::select_ok(lookups).await.ok().map(|(member, _)| member)
     }
 
     async fn has_session(&self, member: MemberId, node: NodeId) -> bool {

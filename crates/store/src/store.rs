@@ -46,7 +46,7 @@ impl Store {
         dir.begin_cluster(config.cluster, config.member)?;
         let root = config.data_dir.clone();
         let replica = Replica::start(dir, config, connector).await?;
-        let made = async {
+        let bootstrapped = async {
             replica.initialise().await?;
             let first = replica.propose(RequestId::NONE, bootstrap).await;
             match first.map_err(|e| StoreError::Bootstrap { cause: e.to_string() })?.reply {
@@ -54,7 +54,7 @@ impl Store {
                 _ => DataDir::finish_cluster(&root),
             }
         };
-        match made.await {
+        match bootstrapped.await {
             Ok(()) => Ok(Self { replica }),
             Err(error) => {
                 replica.stop().await;

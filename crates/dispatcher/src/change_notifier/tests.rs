@@ -87,13 +87,13 @@ async fn a_subscriber_is_woken_and_is_forgotten_when_it_is_dropped() {
     let (dispatcher, state) = (ChangeNotifier::default(), cluster());
     let mut subscription = dispatcher.subscribe([Topic::Node(NODE)]);
     let waiting = tokio::spawn(async move {
-        let news = subscription.next().await;
-        (subscription, news)
+        let change_set = subscription.next().await;
+        (subscription, change_set)
     });
     tokio::task::yield_now().await;
     dispatch(&dispatcher, &state, &state, [RowKey::Node(NODE)]);
-    let (subscription, news) = waiting.await.unwrap();
-    assert_eq!(news, Some(ChangeSet::Rows([RowKey::Node(NODE)].into())));
+    let (subscription, change_set) = waiting.await.unwrap();
+    assert_eq!(change_set, Some(ChangeSet::Rows([RowKey::Node(NODE)].into())));
     drop(subscription);
     assert!(lock(&dispatcher.inner).subscribers.is_empty());
 }

@@ -110,8 +110,8 @@ mod tests {
         uses.record(&token(2, "known", Some(40_000)), Timestamp(90_000));
         uses.record(&token(3, "long ago", Some(30_000)), Timestamp(90_000));
         uses.record(&token(4, "", None), Timestamp(90_000));
-        let told: Vec<_> = uses.take_pending().iter().map(|used| (used.token.0.as_u128(), used.at.0)).collect();
-        assert_eq!(told, [(1, 90_000), (3, 90_000)]);
+        let recorded: Vec<_> = uses.take_pending().iter().map(|used| (used.token.0.as_u128(), used.at.0)).collect();
+        assert_eq!(recorded, [(1, 90_000), (3, 90_000)]);
         assert!(uses.take_pending().is_empty());
     }
 }

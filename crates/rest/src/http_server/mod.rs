@@ -151,7 +151,7 @@ struct RejectionLog {
 impl RejectionLog {
     fn count(&mut self, address: SocketAddr, why: &str) {
         self.count += 1;
-        if self.last_logged.is_some_and(|told| told.elapsed() < LOG_INTERVAL) {
+        if self.last_logged.is_some_and(|at| at.elapsed() < LOG_INTERVAL) {
             return;
         }
         tracing::warn!(%address, count = self.count, "rejected a connection from {address}: {why}");

@@ -31,7 +31,7 @@ impl ApiRuntime {
             return;
         };
         // A socket belongs to the runtime that registered it. So it is registered again in the new runtime.
-        let _there = threads.enter();
+        let _context = threads.enter();
         match tcp.into_std().and_then(TcpStream::from_std) {
             Ok(tcp) => drop(open.spawn_on(serve(tcp), threads)),
             Err(error) => tracing::warn!("failed to move a connection to the API runtime: {error}"),
@@ -73,7 +73,7 @@ mod tests {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (server, _) = listener.accept().await.unwrap();
-        let (tell, mut told) = mpsc::unbounded_channel();
+        let (sender, mut names) = mpsc::unbounded_channel();
         let open = TaskTracker::new();
         let _others: Vec<_> = (0..others).map(|_| open.token()).collect();
         runtime.spawn(server, &open, |mut tcp| async move {
@@ -81,11 +81,11 @@ mod tests {
             let mut byte = [0];
             tcp.read_exact(&mut byte).await.unwrap();
             tcp.write_all(&byte).await.unwrap();
-            tell.send(std::thread::current().name().unwrap_or_default().to_owned()).unwrap();
+            sender.send(std::thread::current().name().unwrap_or_default().to_owned()).unwrap();
         });
         client.write_all(b"x").await.unwrap();
         assert_eq!(client.read_u8().await.unwrap(), b'x');
-        told.recv().await.unwrap()
+        names.recv().await.unwrap()
     }
 
     #[tokio::test]

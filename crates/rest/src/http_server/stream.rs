@@ -35,13 +35,13 @@ pub(super) struct ClientStream {
 
 impl ClientStream {
     /// `patience` is the longest time without progress of a write.
-    pub(super) fn new(wire: Transport, permit: ConnectionPermit, patience: Duration) -> Self {
+    pub(super) fn new(wire: Transport, permit: ConnectionPermit, time_limit: Duration) -> Self {
         Self {
             transport: wire,
             _permit: permit,
-            write_timer: Box::pin(sleep(patience)),
+            write_timer: Box::pin(sleep(time_limit)),
             write_pending: false,
-            write_timeout: patience,
+            write_timeout: time_limit,
         }
     }
 

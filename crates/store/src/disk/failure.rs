@@ -18,12 +18,12 @@ impl Failure {
     /// Reports a failure. Later ones are consequences and are ignored.
     pub(crate) fn report(&self, error: StoreError) {
         self.0.send_if_modified(|first| {
-            let news = first.is_none();
-            if news {
+            let is_first = first.is_none();
+            if is_first {
                 tracing::error!(%error, "the store has failed");
                 *first = Some(error);
             }
-            news
+            is_first
         });
     }
 

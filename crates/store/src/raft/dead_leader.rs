@@ -78,12 +78,12 @@ impl Replica {
         let leader = metrics.current_leader.filter(|leader| *leader != me && !self.stopping())?;
         let membership = &metrics.membership_config;
         let candidates: BTreeSet<u64> = membership.voter_ids().filter(|id| *id != leader).collect();
-        let turn = candidates.iter().position(|id| *id == me)?;
+        let rank = candidates.iter().position(|id| *id == me)?;
         let address = self.peers.member_address(leader, &membership.get_node(&leader)?.address);
         if reachable != Some(address.as_str()) || !is_port_closed(&address).await {
             return None;
         }
-        sleep(CANDIDATE_DELAY * u32::try_from(turn).ok()?).await;
+        sleep(CANDIDATE_DELAY * u32::try_from(rank).ok()?).await;
         // The request is rejected if this member has voted for another candidate since.
         let request = TransferLeaderRequest::new(metrics.vote, me, None);
         let begun = self.raft.handle_transfer_leader(request).await.ok()?;

@@ -122,10 +122,10 @@ impl Replica {
     ) -> Result<Arc<Self>, StoreError> {
         let raft_config = raft_config(&config)?;
         let failure = Failure::new();
-        let (told, reports) = (config.clone(), failure.clone());
+        let (own_config, reports) = (config.clone(), failure.clone());
         let opened = tokio::task::spawn_blocking(move || {
             let mut closing = None;
-            (open(dir, &told, &reports, &mut closing), closing)
+            (open(dir, &own_config, &reports, &mut closing), closing)
         });
         let (opened, closing) = opened.await.map_err(|e| StoreError::Raft { cause: e.to_string() })?;
         let opened = match (opened, closing) {
@@ -140,7 +140,7 @@ impl Replica {
         let generation = opened.view.state().meta().map_or(config.generation, |meta| meta.generation);
         let peers = Peers::new(config.member, (config.cluster, generation), connector, Arc::clone(&opened.view));
         let me = node_id(config.member);
-        let network = Network { me, peers: Arc::clone(&peers), patience: config.timing.election_max };
+        let network = Network { me, peers: Arc::clone(&peers), reply_timeout: config.timing.election_max };
         let raft = Raft::new(me, raft_config, network, opened.log, opened.machine).await;
         let raft = match raft {
             Ok(raft) => raft,
@@ -149,9 +149,9 @@ impl Replica {
                 return Err(stop_error(&failure, &fatal));
             }
         };
-        let (news, leadership) = watch::channel(Leadership::default());
+        let (leadership_sender, leadership) = watch::channel(Leadership::default());
         let stopping = Arc::new(AtomicBool::new(false));
-        tokio::spawn(watch_raft(raft.clone(), me, news, failure.clone(), Arc::clone(&stopping)));
+        tokio::spawn(watch_raft(raft.clone(), me, leadership_sender, failure.clone(), Arc::clone(&stopping)));
         let (leader_closed, notices) = mpsc::channel(1);
         let replica = Arc::new(Self {
             config,
@@ -264,19 +264,25 @@ fn stop_error(failure: &Failure, fatal: &Fatal<Types>) -> StoreError {
 /// Watches openraft for leader changes and failures.
 ///
 /// Some metrics change with every log entry. They are only needed until a new leader has applied its first entry.
-async fn watch_raft(raft: Raft, me: u64, news: watch::Sender<Leadership>, failure: Failure, stopping: Arc<AtomicBool>) {
+async fn watch_raft(
+    raft: Raft,
+    me: u64,
+    leadership_sender: watch::Sender<Leadership>,
+    failure: Failure,
+    stopping: Arc<AtomicBool>,
+) {
     let (all, mut server, mut data) = (raft.metrics(), raft.server_metrics(), raft.data_metrics());
     drop(raft);
     loop {
         let now = leadership(&server.borrow_and_update(), &data.borrow_and_update(), me);
-        news.send_if_modified(|before| std::mem::replace(before, now) != now);
+        leadership_sender.send_if_modified(|before| std::mem::replace(before, now) != now);
         let settled = now.is_me || now.leader != Some(MemberId(me));
-        let goes_on = tokio::select! {
+        let is_running = tokio::select! {
             changed = server.changed() => changed.is_ok(),
             changed = data.changed(), if !settled => changed.is_ok(),
         };
-        if !goes_on {
-            let _ = news.send_replace(Leadership { leader: None, is_me: false, ..now });
+        if !is_running {
+            let _ = leadership_sender.send_replace(Leadership { leader: None, is_me: false, ..now });
             break;
         }
     }

@@ -206,9 +206,9 @@ fn check_end(mut rest: impl Read, sum: Sha256, at: u64) -> Result<[u8; BACKUP_CH
 fn summary(header: wire::SnapshotHeader, counts: Vec<(Table, u64)>) -> Result<(BackupSummary, LogId), String> {
     let cluster = uuid::Uuid::from_slice(&header.cluster).map(ClusterId).map_err(|e| e.to_string())?;
     let last = header.last_log.ok_or("the header contains no log entry")?;
-    let said: BTreeMap<u32, u64> = header.counts.into_iter().collect();
+    let header_counts: BTreeMap<u32, u64> = header.counts.into_iter().collect();
     let found: BTreeMap<u32, u64> = counts.iter().map(|(table, count)| (*table as u32, *count)).collect();
-    if said != found {
+    if header_counts != found {
         return Err("the rows do not match the header".to_owned());
     }
     let summary = BackupSummary {

@@ -66,8 +66,8 @@ impl View {
 
     /// The state with its last log entry.
     pub(crate) fn state_with_position(&self) -> (State, Option<LogId>) {
-        let shown = self.state.load();
-        (shown.state.clone(), shown.last)
+        let published = self.state.load();
+        (published.state.clone(), published.last)
     }
 
     /// Time of the latest log entry.

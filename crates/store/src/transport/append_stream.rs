@@ -90,11 +90,11 @@ impl CommitUrgency {
 }
 
 /// The requests of `input` in the order and at the time in which they are sent.
-pub(crate) fn append_requests<S>(input: S, window: Arc<Window>, hurry: Arc<CommitUrgency>) -> impl Stream<Item = Rpc> + Send
+pub(crate) fn append_requests<S>(input: S, window: Arc<Window>, urgency: Arc<CommitUrgency>) -> impl Stream<Item = Rpc> + Send
 where
     S: Stream<Item = Rpc> + Unpin + Send,
 {
-    AppendStream { input: Some(input), read_pending: false, window, hurry, pace: EntryPace::default() }.requests()
+    AppendStream { input: Some(input), read_pending: false, window, urgency, pace: EntryPace::default() }.requests()
 }
 
 struct AppendStream<S> {
@@ -104,7 +104,7 @@ struct AppendStream<S> {
     /// to this member until then.
     read_pending: bool,
     window: Arc<Window>,
-    hurry: Arc<CommitUrgency>,
+    urgency: Arc<CommitUrgency>,
     pace: EntryPace,
 }
 
@@ -135,7 +135,7 @@ impl<S: Stream<Item = Rpc> + Unpin> AppendStream<S> {
     async fn next(&mut self) -> Option<Rpc> {
         let mut rpc = self.next_in_window().await?;
         // The first request also checks whether the log of the follower matches, so it never waits.
-        if rpc.entries.is_empty() && self.window.sent() > 0 && self.pace.is_burst && !self.hurry.is_urgent() {
+        if rpc.entries.is_empty() && self.window.sent() > 0 && self.pace.is_burst && !self.urgency.is_urgent() {
             rpc = self.wait_for_entries(rpc).await;
         }
         if !rpc.entries.is_empty() {
@@ -150,14 +150,14 @@ impl<S: Stream<Item = Rpc> + Unpin> AppendStream<S> {
         // The end of the stream does not need a free slot.
         self.input.as_ref()?;
         let window = Arc::clone(&self.window);
-        let (slot, asked) = if self.read_pending {
+        let (slot, started_read) = if self.read_pending {
             let (slot, rpc) = futures::join!(window.slots.acquire(), self.input());
             (slot, Some(rpc))
         } else {
             (window.slots.acquire().await, None)
         };
         slot.ok()?.forget();
-        match asked {
+        match started_read {
             Some(rpc) => rpc,
             None => self.input().await,
         }
@@ -176,11 +176,11 @@ impl<S: Stream<Item = Rpc> + Unpin> AppendStream<S> {
 
     /// Returns the next request, which also contains the commit index. If none arrives in time, it returns `commit` alone.
     async fn wait_for_entries(&mut self, commit: Rpc) -> Rpc {
-        let hurry = Arc::clone(&self.hurry);
+        let urgency = Arc::clone(&self.urgency);
         tokio::select! {
             biased;
             next = self.input() => next.unwrap_or(commit),
-            () = hurry.waits.notified() => commit,
+            () = urgency.waits.notified() => commit,
             () = sleep(COMMIT_DELAY) => commit,
         }
     }
@@ -211,7 +211,7 @@ mod tests {
         input: mpsc::UnboundedSender<Rpc>,
         taken: Arc<AtomicU64>,
         window: Arc<Window>,
-        hurry: Arc<CommitUrgency>,
+        urgency: Arc<CommitUrgency>,
         output: stream::BoxStream<'static, Rpc>,
     }
 
@@ -230,22 +230,22 @@ mod tests {
 
         fn after(pace: EntryPace) -> Self {
             let (input, requests) = mpsc::unbounded_channel();
-            let (window, hurry) = (Window::new(), CommitUrgency::new());
+            let (window, urgency) = (Window::new(), CommitUrgency::new());
             let taken = Arc::<AtomicU64>::default();
             let takes = Arc::clone(&taken);
             let requests = UnboundedReceiverStream::new(requests).inspect(move |_| {
                 takes.fetch_add(1, Ordering::Relaxed);
             });
-            let (requests, asked) = (Some(requests), false);
+            let (requests, started_read) = (Some(requests), false);
             let outgoing = AppendStream {
                 input: requests,
-                read_pending: asked,
+                read_pending: started_read,
                 window: Arc::clone(&window),
-                hurry: Arc::clone(&hurry),
+                urgency: Arc::clone(&urgency),
                 pace,
             };
             let output = outgoing.requests().boxed();
-            let mut rig = Self { input, taken, window, hurry, output };
+            let mut rig = Self { input, taken, window, urgency, output };
             rig.put(Some(1), 0);
             assert!(rig.ready().is_some());
             rig.window.answered();
@@ -316,7 +316,7 @@ mod tests {
     #[tokio::test]
     async fn an_awaited_commit_is_sent_immediately() {
         let mut rig = Rig::busy();
-        rig.hurry.flush_now();
+        rig.urgency.flush_now();
         rig.put(None, 1);
         assert!(rig.ready().is_some());
     }
@@ -328,7 +328,7 @@ mod tests {
         assert!(rig.ready().is_some());
         rig.put(None, 1);
         assert!(rig.ready().is_none(), "the commit waits for the next request");
-        rig.hurry.flush_now();
+        rig.urgency.flush_now();
         assert!(rig.ready().is_some());
         rig.put(Some(3), 1);
         assert!(rig.ready().is_none(), "the window is full");
@@ -355,7 +355,7 @@ mod tests {
         let mut rig = Rig::busy();
         rig.put(None, 1);
         assert!(rig.ready().is_none());
-        rig.hurry.flush_now();
+        rig.urgency.flush_now();
         assert!(rig.ready().is_some());
     }
 }

@@ -39,18 +39,18 @@ pub(crate) struct Network {
     pub(crate) me: u64,
     pub(crate) peers: Arc<Peers>,
     /// Time without a response after which a stream with pending requests fails.
-    pub(crate) patience: Duration,
+    pub(crate) reply_timeout: Duration,
 }
 
 impl Network {
-    fn link(&self, target: u64, peer: &Peer, lane: ChannelKind) -> PeerConnection {
+    fn link(&self, target: u64, peer: &Peer, channel_kind: ChannelKind) -> PeerConnection {
         PeerConnection {
             me: self.me,
             peers: Arc::clone(&self.peers),
             target,
             address: peer.address.clone(),
-            lane,
-            patience: self.patience,
+            channel_kind,
+            reply_timeout: self.reply_timeout,
         }
     }
 }
@@ -77,13 +77,13 @@ pub(crate) struct PeerConnection {
     peers: Arc<Peers>,
     target: u64,
     address: String,
-    lane: ChannelKind,
-    patience: Duration,
+    channel_kind: ChannelKind,
+    reply_timeout: Duration,
 }
 
 impl PeerConnection {
-    async fn client(&self, lane: ChannelKind) -> Result<Client, RpcError> {
-        self.peers.client(self.target, &self.address, lane).await.map_err(|e| Unreachable::new(&e).into())
+    async fn client(&self, channel_kind: ChannelKind) -> Result<Client, RpcError> {
+        self.peers.client(self.target, &self.address, channel_kind).await.map_err(|e| Unreachable::new(&e).into())
     }
 
     fn timeout_error(&self, action: RPCTypes, timeout: Duration) -> RpcError {
@@ -91,9 +91,9 @@ impl PeerConnection {
     }
 
     /// All errors except timeouts become `Unreachable`, so that openraft waits before it retries.
-    fn request_error(&self, lane: ChannelKind, status: &Status) -> RpcError {
+    fn request_error(&self, channel_kind: ChannelKind, status: &Status) -> RpcError {
         if status.code() == Code::Unavailable {
-            self.peers.disconnect(self.target, lane);
+            self.peers.disconnect(self.target, channel_kind);
         }
         Unreachable::new(status).into()
     }
@@ -101,14 +101,14 @@ impl PeerConnection {
     /// One request with a time limit that includes the connection setup.
     async fn call<T>(
         &self,
-        lane: ChannelKind,
+        channel_kind: ChannelKind,
         action: RPCTypes,
         within: Duration,
         call: impl AsyncFnOnce(Client) -> Result<tonic::Response<T>, Status>,
     ) -> Result<T, RpcError> {
         let called = async {
-            let client = self.client(lane).await?;
-            call(client).await.map(tonic::Response::into_inner).map_err(|status| self.request_error(lane, &status))
+            let client = self.client(channel_kind).await?;
+            call(client).await.map(tonic::Response::into_inner).map_err(|status| self.request_error(channel_kind, &status))
         };
         timeout(within, called).await.unwrap_or_else(|_| Err(self.timeout_error(action, within)))
     }
@@ -136,17 +136,17 @@ impl PeerConnection {
         let requests = append_requests(input, open, Arc::clone(&self.peers.commit_urgency)).map(|rpc| append_to(&rpc));
         let message = self.peers.addressed_request(self.target, requests);
         let call = async move |mut client: Client| client.append_stream(message).await;
-        self.call(self.lane, RPCTypes::AppendEntries, self.patience, call).await
+        self.call(self.channel_kind, RPCTypes::AppendEntries, self.reply_timeout, call).await
     }
 
     /// The next reply of a stream. Missing replies are an error only while requests are pending.
     async fn next_reply(&self, open: &mut OpenStream) -> Option<Result<StreamAppendResult<Types>, RpcError>> {
         loop {
-            match timeout(self.patience, open.replies.next()).await {
+            match timeout(self.reply_timeout, open.replies.next()).await {
                 Ok(None) => {
                     // The stream ended without an error. Connect again, because the member may have restarted.
                     if open.window.sent() > open.received {
-                        self.peers.disconnect(self.target, self.lane);
+                        self.peers.disconnect(self.target, self.channel_kind);
                     }
                     return None;
                 }
@@ -155,9 +155,9 @@ impl PeerConnection {
                     open.window.answered();
                     return Some(append_result(reply).map_err(unreadable));
                 }
-                Ok(Some(Err(status))) => return Some(Err(self.request_error(self.lane, &status))),
+                Ok(Some(Err(status))) => return Some(Err(self.request_error(self.channel_kind, &status))),
                 Err(_) if open.window.sent() == open.received => {}
-                Err(_) => return Some(Err(self.timeout_error(RPCTypes::AppendEntries, self.patience))),
+                Err(_) => return Some(Err(self.timeout_error(RPCTypes::AppendEntries, self.reply_timeout))),
             }
         }
     }
@@ -262,7 +262,7 @@ impl RaftNetworkV2<Types> for PeerConnection {
         let last = rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id);
         let message = self.peers.addressed_request(self.target, append_to(&rpc));
         let call = async move |mut client: Client| client.append(message).await;
-        let reply = self.call(self.lane, RPCTypes::AppendEntries, option.soft_ttl(), call).await?;
+        let reply = self.call(self.channel_kind, RPCTypes::AppendEntries, option.soft_ttl(), call).await?;
         Ok(match append_result(reply).map_err(unreadable)? {
             Ok(matched) if matched == last => AppendEntriesResponse::Success,
             Ok(matched) => AppendEntriesResponse::PartialSuccess(matched),
@@ -279,7 +279,7 @@ impl RaftNetworkV2<Types> for PeerConnection {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        if self.lane != ChannelKind::Append {
+        if self.channel_kind != ChannelKind::Append {
             return stream_append_sequential(self, input, option);
         }
         let link: &'s Self = self;

@@ -99,15 +99,16 @@ impl Peers {
         self.found_addresses.lock().insert(member, address.to_owned());
     }
 
-    pub(crate) async fn client(&self, to: u64, joined_at: &str, lane: ChannelKind) -> Result<Client, ConnectError> {
+    pub(crate) async fn client(&self, to: u64, joined_at: &str, channel_kind: ChannelKind) -> Result<Client, ConnectError> {
         let address = self.member_address(to, joined_at);
-        let known = self.channels.lock().get(&(to, lane)).filter(|(at, _)| *at == address).map(|(_, channel)| channel.clone());
+        let known =
+            self.channels.lock().get(&(to, channel_kind)).filter(|(at, _)| *at == address).map(|(_, channel)| channel.clone());
         let channel = if let Some(channel) = known {
             channel
         } else {
             let connected = self.connector.connect(MemberId(to), &address).await;
             let channel = connected.inspect_err(|_| self.forget_address(to, &address))?;
-            self.channels.lock().insert((to, lane), (address, channel.clone()));
+            self.channels.lock().insert((to, channel_kind), (address, channel.clone()));
             channel
         };
         Ok(Client::new(channel).max_decoding_message_size(MESSAGE_LIMIT).max_encoding_message_size(MESSAGE_LIMIT))
@@ -121,8 +122,8 @@ impl Peers {
     }
 
     /// Closes a channel. The next request connects again, because the address or the certificate may have changed.
-    pub(crate) fn disconnect(&self, to: u64, lane: ChannelKind) {
-        self.channels.lock().remove(&(to, lane));
+    pub(crate) fn disconnect(&self, to: u64, channel_kind: ChannelKind) {
+        self.channels.lock().remove(&(to, channel_kind));
     }
 
     pub(crate) fn disconnect_all(&self) {
@@ -195,12 +196,12 @@ impl Peers {
 
     /// The highest cluster version that a member supports. None if the member does not respond in time.
     async fn ping(&self, id: u64, address: &str) -> Option<ClusterVersion> {
-        let asked = async {
+        let pending_reply = async {
             let mut client = self.client(id, address, ChannelKind::Control).await.ok()?;
             let answer = client.ping(self.addressed_request(id, wire::PingRequest {})).await.ok()?;
             Some(ClusterVersion::of(answer.into_inner().level))
         };
-        timeout(PING, asked).await.ok().flatten()
+        timeout(PING, pending_reply).await.ok().flatten()
     }
 }
 

@@ -43,15 +43,15 @@ impl ApiTls {
     /// [`PkiError::Tls`] when the key does not belong to the certificate.
     pub(super) fn new(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Result<Self, PkiError> {
         let provider = Arc::new(default_provider());
-        let shown = CertifiedKey::from_der(chain, key, &provider).map_err(PkiError::Tls)?;
-        let shown = Arc::new(CurrentCertificate(ArcSwap::from_pointee(shown)));
+        let served = CertifiedKey::from_der(chain, key, &provider).map_err(PkiError::Tls)?;
+        let served = Arc::new(CurrentCertificate(ArcSwap::from_pointee(served)));
         let mut server = ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .map_err(PkiError::Tls)?
             .with_no_client_auth()
-            .with_cert_resolver(shown.clone());
+            .with_cert_resolver(served.clone());
         server.alpn_protocols = ALPN.map(<[u8]>::to_vec).to_vec();
-        Ok(Self { provider, current: shown, server: Arc::new(server) })
+        Ok(Self { provider, current: served, server: Arc::new(server) })
     }
 
     /// Replaces the certificate for new connections.
@@ -59,8 +59,8 @@ impl ApiTls {
     /// # Errors
     /// [`PkiError::Tls`] when the key does not belong to the certificate. The old certificate then stays.
     pub(super) fn replace(&self, chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Result<(), PkiError> {
-        let shown = CertifiedKey::from_der(chain, key, &self.provider).map_err(PkiError::Tls)?;
-        self.current.0.store(Arc::new(shown));
+        let served = CertifiedKey::from_der(chain, key, &self.provider).map_err(PkiError::Tls)?;
+        self.current.0.store(Arc::new(served));
         Ok(())
     }
 

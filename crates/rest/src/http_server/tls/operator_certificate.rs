@@ -59,7 +59,7 @@ fn parse((certificate, key): &Content) -> Result<(Vec<CertificateDer<'static>>, 
 /// Checks the files in the interval `every` until `stop`, and uses a changed certificate. An invalid certificate is logged and
 /// ignored.
 pub(crate) async fn reload_certificate(tls: Arc<ApiTls>, files: CertificateFiles, every: Duration, stop: CancellationToken) {
-    let mut shown = files.read().ok();
+    let mut served = files.read().ok();
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
@@ -67,14 +67,14 @@ pub(crate) async fn reload_certificate(tls: Arc<ApiTls>, files: CertificateFiles
         }
         // The two files are written one after the other. A pair that does not match is checked again.
         let found = files.read().ok();
-        if found == shown {
+        if found == served {
             continue;
         }
         let Some(content) = &found else { continue };
         match parse(content).and_then(|(chain, key)| tls.replace(chain, key)) {
             Ok(()) => {
                 tracing::info!("the REST API now uses the new certificate in {}", files.certificate.display());
-                shown = found;
+                served = found;
             }
             Err(error) => tracing::warn!(
                 "cannot use the new certificate in {}; keeping the old one: {}",
