@@ -97,6 +97,9 @@ fn api_step(error: &ClientError) -> String {
             "replace the token in RING_TOKEN, or unset the variable to use the token of `ring login`"
         }
         ClientError::Problem(problem) => return problem_step(problem),
+        ClientError::Unreachable(failures) if matches!(&failures[..], [only] if only.host.contains("127.0.0.1:")) => {
+            "start a local node with `ring dev` or `ring server start`, or set RING_HOST to your control nodes, comma separated"
+        }
         ClientError::Unreachable(_) => {
             "check that a control node runs there, or set RING_HOST to other control nodes, comma separated"
         }
