@@ -2,7 +2,8 @@
 //!
 //! `iptables` is preferred, because container engines use it. Only a rule in the same place can accept packets that the engines
 //! drop. The rules are in separate chains. One commented jump leads to them from each of `raw PREROUTING`, `filter FORWARD`,
-//! `filter INPUT`, `nat PREROUTING` and `nat POSTROUTING`. With `nft`, the rules are in a separate table.
+//! `filter INPUT`, `nat PREROUTING` and `nat POSTROUTING`. Hosts without `iptables` need `nft`. There, the rules are in a separate
+//! table.
 //!
 //! `nft` replaces all rules atomically, and `iptables-restore` replaces each kernel table atomically. Existing connections
 //! continue.
