@@ -73,7 +73,7 @@ async fn two_namespaces_that_spell_the_same_name(daemon: &Daemon) {
 async fn external_volumes_keep_their_names(daemon: &Daemon) {
     let runtime = daemon.runtime_with(|config| config.external_volumes = vec!["shop/db-data".to_owned()]);
     let reader = |namespace: &str| {
-        let mut job = workload(&["test", "-e", "/data/rows"]);
+        let mut job = workload(&["sh", "-c", "test -e /data/rows"]);
         let spec = Arc::make_mut(&mut job.spec);
         spec.namespace = ring_types::Name::new(namespace).unwrap();
         spec.volumes = vec![volume(VolumeKind::Volume, "db-data", Path::new("/data"), Permission::ReadWrite)];
@@ -82,7 +82,7 @@ async fn external_volumes_keep_their_names(daemon: &Daemon) {
     let job = reader("shop");
     let missing = runtime.prepare(&job).await.unwrap_err();
     assert!(missing.message.contains("the engine has no such volume"), "{missing}");
-    daemon.docker(&["run", "--rm", "--network", "none", "-v", "db-data:/data", &job.spec.image, "touch", "/data/rows"]);
+    daemon.docker(&["run", "--rm", "--network", "none", "-v", "db-data:/data", &job.spec.image, "sh", "-c", ": >/data/rows"]);
     let kept = runtime.delete_volume(&job.stored_volume(ring_types::Name::new("db-data").unwrap())).await.unwrap_err();
     assert!(kept.message.contains("docker volume rm db-data"), "{kept}");
     for (job, code) in [(job, 0), (reader("other"), 1)] {
