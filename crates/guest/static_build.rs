@@ -24,12 +24,12 @@ const DEBUG: &[&str] = &["opt-level=0", "debug=false", "package.'*'.opt-level=0"
 
 /// Builds the init for `target` in `dir` and returns its path. `manifest` is the manifest of this crate.
 ///
-/// The build is offline, because the outer build already needs all crates of the lock file. `dir` must differ from the target
-/// directory of the outer build, which is locked.
+/// The build may download crates, because `cargo install` ignores the lock file in the outer build. `dir` must differ from the
+/// target directory of the outer build, which is locked.
 pub(crate) fn build(manifest: &Path, target: &str, dir: &Path, whom: For) -> Result<PathBuf, String> {
     let cargo = env::var_os("CARGO").unwrap_or_else(|| OsString::from("cargo"));
     let mut command = Command::new(cargo);
-    command.args(["build", "--locked", "--offline", "--bin", NAME, "--target", target]);
+    command.args(["build", "--locked", "--bin", NAME, "--target", target]);
     let (profile, folder, settings) = match whom {
         For::Release => ("release", "release", RELEASE),
         For::Debug => ("dev", "debug", DEBUG),
