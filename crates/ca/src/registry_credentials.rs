@@ -14,8 +14,8 @@ use crate::{keyring, secrets};
 const DEFAULT_REGISTRY: &str = "docker.io";
 const DEFAULT_REGISTRY_ALIASES: [&str; 3] = ["index.docker.io", "registry-1.docker.io", "registry.hub.docker.com"];
 
-/// The encryption context of a password. It has no deployment id, because each new version of a deployment copies the
-/// password.
+/// The encryption context of a password. It has no deployment id, because new versions and the runs of a schedule
+/// copy the password.
 fn context(namespace: &Name, name: &Name) -> String {
     format!("ring/registry/{namespace}/{name}")
 }
@@ -31,9 +31,9 @@ pub fn seal(key: &SecretKey, state: &State, spec: &DeploymentSpec, password: &st
 
 /// Returns a password, encrypted with the current data key.
 pub(crate) fn rekey(key: &SecretKey, state: &State, id: DeploymentId, digest: &[u8; 32]) -> Result<Vec<u8>, SealError> {
-    let spec = &state.deployment(id).ok_or(SealError::Open)?.spec;
+    let deployment = state.deployment(id).ok_or(SealError::Open)?;
     let stored = state.registry_password(id, digest, state.current_key_id()).ok_or(SealError::Open)?;
-    let context = context(&spec.namespace, &spec.name);
+    let context = context(&deployment.spec.namespace, deployment.manifest_name());
     let clear = keyring::open(key, state, stored.key, &context, &stored.sealed)?;
     Ok(keyring::seal(key, state, &context, &clear)?.1)
 }
@@ -54,7 +54,7 @@ pub fn login(key: &SecretKey, state: &State, deployment: &Deployment) -> Result<
 }
 
 fn manifest_password(key: &SecretKey, state: &State, deployment: &Deployment) -> Result<String, String> {
-    let (namespace, name) = (&deployment.spec.namespace, &deployment.spec.name);
+    let (namespace, name) = (&deployment.spec.namespace, deployment.manifest_name());
     let fault = |reason: &str| format!("config.password of deployment '{namespace}/{name}' {reason}: apply its manifest again");
     let stored = deployment.registry_password.as_ref().ok_or_else(|| fault("is not stored"))?;
     let clear =

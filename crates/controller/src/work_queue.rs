@@ -73,7 +73,10 @@ impl WorkQueue {
     }
 
     fn is_large(&self, id: DeploymentId) -> bool {
-        self.view.deployment(id).is_some_and(|deployment| deployment.desired_replicas() >= LARGE_REPLICAS)
+        let Some(deployment) = self.view.deployment(id) else { return false };
+        // Only the deletion of a parallel job reads all its indexes.
+        let indexes = deployment.spec.parallel.filter(|_| deployment.deleting).map(|parallel| parallel.completions);
+        indexes.unwrap_or_else(|| deployment.desired_replicas()) >= LARGE_REPLICAS
     }
 
     /// Starts a pause if a planned batch contained a large deployment. Incomplete plans and timers continue during the pause.

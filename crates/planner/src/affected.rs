@@ -1,9 +1,12 @@
 //! Finds the deployments that the planner must check after a change of the state.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ring_state::{Deployment, Instance, Node, RowKey, State};
 use ring_types::{DeploymentId, Name};
+
+use crate::job::queue;
 
 /// The highest number of pending deployments to plan when capacity becomes free. The next full reconciliation finds the others.
 const MAX_WOKEN: usize = 256;
@@ -78,6 +81,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
             _ => {}
         }
     }
+    add_waiting_jobs(state, changed.iter().filter_map(|id| state.deployment(*id).or_else(|| before.deployment(*id))), &mut found);
     for id in changed {
         add_same_name(before, state, id, &mut found);
         add_dependents(before, state, id, &mut found);
@@ -90,6 +94,24 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
         found.extend(next_migrations(state));
     }
     found
+}
+
+/// Adds the schedules of changed runs, and the jobs that may have waited for a changed job.
+fn add_waiting_jobs<'a>(state: &State, changed: impl Iterator<Item = &'a Arc<Deployment>>, found: &mut BTreeSet<DeploymentId>) {
+    let (mut schedules, mut groups) = (BTreeSet::new(), BTreeSet::new());
+    for job in changed {
+        let namespace = &job.spec.namespace;
+        schedules
+            .extend(job.run.as_ref().filter(|_| job.deleting || job.is_finished_job()).map(|run| (namespace, &run.schedule)));
+        groups.extend(job.spec.concurrency.as_ref().map(|concurrency| (namespace, &concurrency.group)));
+    }
+    for (namespace, name) in schedules {
+        found.extend(state.deployment_named(namespace, name).map(|job| job.id));
+        found.extend(state.runs_of(namespace, name).filter(|run| state.is_unfinished(run)).map(|run| run.id));
+    }
+    for (namespace, group) in groups {
+        found.extend(queue::admitted(state, namespace, group));
+    }
 }
 
 /// Returns deployments with migrations that may have waited for capacity or for an earlier migration.

@@ -44,10 +44,15 @@ pub use preview::{Preview, PreviewInstance, preview};
 pub use rebalance::{PlannedMove, rebalance};
 pub use rollout::outdated::outdated_workers;
 
-/// Creates ids for new instances, because the planner has no randomness.
+/// Creates ids for new instances and runs, because the planner has no randomness.
 pub trait IdSource {
     /// Returns a new unique id.
     fn instance(&mut self) -> InstanceId;
+
+    /// Returns a new unique id for a run of a schedule.
+    fn deployment(&mut self) -> DeploymentId {
+        DeploymentId(self.instance().0)
+    }
 }
 
 /// The actions to propose, and the times of the next runs.

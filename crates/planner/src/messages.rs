@@ -66,6 +66,11 @@ pub(crate) fn never_completes(name: &str) -> String {
     format!("dependency '{name}' is a worker and never completes: set condition to running")
 }
 
+/// The dependency is a scheduled job.
+pub(crate) fn dependency_is_scheduled(name: &str) -> String {
+    format!("dependency '{name}' has a schedule and never completes: remove it from depends_on")
+}
+
 /// The dependency has failed.
 pub(crate) fn dependency_failed(found: &Deployment, condition: DependencyCondition) -> String {
     let reason = if found.message.is_empty() { String::new() } else { format!(" ({})", found.message) };
@@ -221,6 +226,7 @@ fn describe_rejection(one: &RejectedNodes) -> String {
         RejectionReason::Constraint(text) => format!("constraint {text} not met {on}"),
         RejectionReason::Cpu(gap) => format!("insufficient cpu {on} ({} short)", Cpu(*gap)),
         RejectionReason::Memory(gap) => format!("insufficient memory {on} ({} short)", Memory(*gap)),
+        RejectionReason::Gpus(gap) => format!("insufficient GPUs {on} ({gap} short)"),
         RejectionReason::AgentTooOld => format!("agent release too old {on}"),
         RejectionReason::Full => format!("instance limit reached {on}"),
         RejectionReason::Port(port) => format!("port {port} in use {on}"),

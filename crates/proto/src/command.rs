@@ -3,7 +3,7 @@
 use ring_state::{
     Action, ApplyConfig, ApplyDeployment, AuditedCommand, Bootstrap, CaConfirm, CaStep, Command, CreateVolume, EnrolMember,
     EnrolNode, Entry, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlacementNote, Rebalance,
-    Rekey, RekeyedValue, ReplaceDeployment, SealedValue, TokenRotation, TokenUse, UserUpdate,
+    Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation, TokenUse, UserUpdate,
 };
 
 message! {
@@ -16,6 +16,7 @@ message! {
     ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes }
     CreateVolume => CreateVolume { id, namespace, name, driver, source, labels, node }
     ReplaceDeployment => Succession { id, successor, rollout_deadline }
+    RunSchedule => RunSchedule { id, run, environment }
     EnrolNode => EnrolNode { token, node, name, member, labels }
     EnrolMember => EnrolMember { token, name, address, api_address }
     UserUpdate => UserUpdate { id, username, password_hash, role, revoke_tokens }
@@ -41,10 +42,12 @@ oneof! {
         values {
             Bootstrap, UpdateUser, CreateToken, CreateJoinToken, EnrolNode, EnrolMember, UpdateNode, CreateVolume,
             Audited, BeginGeneration, ConfirmCa, Hook, Rebalance, Reseal, RestartDeployment, RollbackDeployment, RotateCa, RotateDataKey, RotateToken, StepCa,
+            RerunFailed, RunSchedule,
         }
         records {
             Apply { namespaces, configs, deployments, force, rollout_deadline },
             DeleteDeployments { ids },
+            SuspendSchedule { id, suspended },
             Prune { namespace, all },
             CreateNamespace { name },
             DeleteNamespace { name },
@@ -92,6 +95,8 @@ oneof! {
             NoteRollout { deployment, ready },
             EndRollout { deployment, phase, reason, message },
             ForgetDeployment { deployment },
+            AdvanceSchedule { deployment, time, run, missed },
+            ExpireRun { deployment },
             Autoscale { deployment, from, replicas, message },
         }
         tuples {}

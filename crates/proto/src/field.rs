@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use ring_state::{AuditedCommand, Command, Migration};
 use ring_types::{
-    ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, Cpu, DeploymentId, Epoch, EventFilter, ExitStatus, Generation,
-    Health, InstanceId, JoinTokenId, KeyId, MemberId, Memory, Name, NodeId, RequestId, Revision, SecretId, Span, Timestamp,
-    TokenId, UserId, VolumeId, WebhookId,
+    ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, ContainerOptions, Cpu, DeploymentId, Epoch, EventFilter, ExitStatus,
+    Generation, Health, InstanceId, JoinTokenId, KeyId, MemberId, Memory, Name, NodeId, RequestId, Revision, SecretId, Span,
+    Timestamp, TokenId, UserId, VolumeId, WebhookId,
 };
 
 use crate::state::v1::Labels;
@@ -192,7 +192,7 @@ macro_rules! boxed {
     )*};
 }
 
-boxed! { ExitStatus Health Migration }
+boxed! { ContainerOptions ExitStatus Health Migration }
 
 /// Types that are one number, text or byte string: `Type as Form: |value| to form, |form, at| from form`.
 macro_rules! scalars {
@@ -218,6 +218,7 @@ macro_rules! scalars {
 scalars! {
     bool as bool: |v| *v, |v, _| Ok(v);
     i32 as i32: |v| *v, |v, _| Ok(v);
+    i64 as i64: |v| *v, |v, _| Ok(v);
     u32 as u32: |v| *v, |v, _| Ok(v);
     u64 as u64: |v| *v, |v, _| Ok(v);
     u16 as u32: |v| u32::from(*v), |v, at| u16::try_from(v).map_err(|_| at.unknown(v));

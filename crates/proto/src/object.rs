@@ -4,7 +4,7 @@ use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, CaPhase, CaRotation, Clock, ClusterMeta,
     ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, Instance, JoinRole, JoinToken, Member,
     MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion, RegistryPassword, RejectedNodes,
-    RejectionReason, Role, Rollout, RolloutPhase, Scale, Secret, Volume,
+    RejectionReason, Role, Rollout, RolloutPhase, Run, Scale, ScheduleProgress, Secret, Volume,
 };
 use ring_types::{Condition, DeploymentStatus};
 
@@ -17,7 +17,10 @@ message! {
     Deployment => Deployment {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
+        schedule, run, order, completed_before,
     }
+    ScheduleProgress => ScheduleProgress { handled_until, suspended }
+    Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
     Rollout => Rollout { phase, deadline, progress_at, ready, at_once }
     PreviousVersion => Previous { spec, registry_password }
     Scale => Scale { replicas, at }
@@ -29,7 +32,7 @@ message! {
     RejectedNodes => Unplaced { reason, nodes }
     Instance => Instance {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
-        stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, version,
+        stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {
@@ -55,7 +58,7 @@ message! {
 
 oneof! {
     RejectionReason => UnplacedReason in unplaced_reason {
-        values { RuntimeMissing, Constraint, Cpu, Memory, Port }
+        values { RuntimeMissing, Constraint, Cpu, Memory, Port, Gpus }
         records { NoNodes {}, NotReady {}, Cordoned {}, Full {}, Volume { volume, node }, AgentTooOld {} }
         tuples {}
     }
@@ -76,6 +79,6 @@ enumeration! {
     EventKind => EventKind {
         Created, Scaled, Deleting, StatusChanged, InstanceAssigned, InstanceStarted, InstanceExited, InstanceLost, ExitCorrected,
         NotPlaced, HealthCheckFailed, HealthCheckRecovered, InstanceReady, InstanceStopping, RolloutStarted, RolloutCompleted,
-        RolloutFailed, RestartRequested, Autoscaled, Retried,
+        RolloutFailed, RestartRequested, Autoscaled, Retried, RunCreated, RunSkipped,
     }
 }

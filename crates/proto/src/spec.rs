@@ -1,17 +1,26 @@
 //! Conversion of deployment specifications.
 
 use ring_types::{
-    Autoscale, CheckAction, CheckKind, Constraint, Dependency, DependencyCondition, DeploymentSpec, EnvValue, HealthCheck,
-    ImageConfig, Kind, NetworkMode, OnNodeLoss, Permission, Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources,
-    RestartPolicy, RuntimeKind, SecurityLevel, Spread, UserConfig, Volume, VolumeDriver, VolumeKind,
+    Autoscale, CheckAction, CheckKind, Concurrency, Constraint, ContainerOptions, Dependency, DependencyCondition,
+    DeploymentSpec, Device, EnvValue, HealthCheck, ImageConfig, Kind, NetworkMode, OnNodeLoss, Overlap, Parallel, Permission,
+    Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, RuntimeKind, Schedule, SecurityLevel,
+    Spread, Ulimit, UserConfig, Volume, VolumeDriver, VolumeKind,
 };
 
 message! {
     DeploymentSpec => DeploymentSpec {
         namespace, name, kind, runtime, image, replicas, command, environment, ports, volumes, labels, resources, health_checks,
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
-        stop_on_disconnect,
+        stop_on_disconnect, schedule, parallel, concurrency, container,
     }
+    Schedule => Schedule { cron, timezone, overlap, catch_up, keep }
+    Parallel => Parallel { completions, parallelism, max_failed }
+    Concurrency => Concurrency { group, limit }
+    ContainerOptions => ContainerOptions {
+        gpus, devices, cap_add, cap_drop, ulimits, shm_size, sysctls, extra_hosts, tmpfs, read_only,
+    }
+    Device => Device { source, destination, permissions }
+    Ulimit => Ulimit { soft, hard }
     Port => Port { published, target, host_ip, protocol }
     Volume => Volume { kind, source, destination, key, driver, permission, rollout_on_change }
     Resources => Resources { limits, requests }
@@ -57,6 +66,7 @@ enumeration! {
     RuntimeKind => RuntimeKind { Docker, Podman, CloudHypervisor, Process }
     NetworkMode => NetworkMode { Bridge, Host }
     OnNodeLoss => OnNodeLoss { Reschedule, Wait, Fail }
+    Overlap => Overlap { Skip, Allow, Replace, Queue }
     Protocol => Protocol { Tcp, Udp }
     VolumeKind => VolumeKind { Bind, Volume, Config, Secret }
     VolumeDriver => VolumeDriver { Local, Nfs }

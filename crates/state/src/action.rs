@@ -1,6 +1,6 @@
 //! Actions: the decisions that controllers of the leader propose.
 
-use ring_types::{Condition, DeploymentId, DeploymentStatus, ExitStatus, Goal, InstanceId, NodeId, StopCause};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, ExitStatus, Goal, InstanceId, NodeId, StopCause, Timestamp};
 
 use crate::{PlacementNote, RolloutPhase};
 
@@ -105,6 +105,24 @@ pub enum Action {
     /// Deletes a deployment that is marked for deletion and has no instances.
     ForgetDeployment {
         /// The deployment.
+        deployment: DeploymentId,
+    },
+    /// Records that a scheduled job has handled all times up to `time`. Requires cluster version 4.
+    ///
+    /// The action is skipped if this time was handled already, or if the schedule is suspended.
+    AdvanceSchedule {
+        /// The scheduled job.
+        deployment: DeploymentId,
+        /// The scheduled time.
+        time: Timestamp,
+        /// Id of the run for this time. None skips the run. The state machine also skips it if `overlap` requires this.
+        run: Option<DeploymentId>,
+        /// Text of an event about missed runs. Empty if there are none.
+        missed: String,
+    },
+    /// Marks a finished run of a schedule for deletion. Requires cluster version 4.
+    ExpireRun {
+        /// The run.
         deployment: DeploymentId,
     },
     /// Changes the number of instances of a deployment with autoscaling.

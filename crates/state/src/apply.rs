@@ -15,7 +15,9 @@ mod keys;
 mod migration;
 mod named_objects;
 mod plan;
+mod rerun;
 mod rollouts;
+mod schedules;
 mod volumes;
 mod webhook_events;
 mod webhooks;
@@ -103,6 +105,9 @@ impl<'a> Tx<'a> {
             }
             Command::RestartDeployment(replacement) => self.restart_deployment(replacement),
             Command::RollbackDeployment(replacement) => self.rollback_deployment(replacement),
+            Command::RerunFailed(replacement) => self.rerun_failed(replacement),
+            Command::RunSchedule(request) => self.run_schedule(request),
+            Command::SuspendSchedule { id, suspended } => self.suspend_schedule(*id, *suspended),
             Command::DeleteDeployments { ids } => self.delete_deployments(ids),
             Command::Prune { namespace, all } => self.prune(namespace, *all),
             Command::CreateNamespace { name } => self.create_namespace(name),

@@ -1,6 +1,6 @@
 //! The outcome of one attempt of a job. It depends only on stored facts, so all leaders decide the same way.
 
-use ring_types::{DeploymentSpec, ExitOutcome, ExitStatus, InstanceState, Span, StopCause};
+use ring_types::{DeploymentSpec, ExitOutcome, ExitStatus, Goal, InstanceState, Span, StartFailure, StopCause};
 
 use crate::Instance;
 
@@ -33,6 +33,12 @@ impl AttemptOutcome {
 }
 
 impl Instance {
+    /// The instance has certainly never started and never will.
+    pub(crate) fn never_ran(&self) -> bool {
+        let Some(ExitOutcome::NotStarted { cause, .. }) = self.exit.as_deref().map(|exit| &exit.outcome) else { return false };
+        self.state >= InstanceState::Exited && (*cause != StartFailure::Cancelled || self.goal > Goal::Run)
+    }
+
     /// The outcome of this attempt. None if the instance has not ended or has never started.
     pub fn attempt_outcome(&self, spec: &DeploymentSpec) -> Option<AttemptOutcome> {
         if self.state < InstanceState::Lost {
@@ -59,8 +65,8 @@ impl Instance {
 
 #[cfg(test)]
 mod tests {
-    use ring_types::{DeploymentId, Epoch, Generation, Goal, InstanceId, Kind, Name, NodeId, OnNodeLoss, Revision, RuntimeKind};
-    use ring_types::{StartFailure, Timestamp, UnknownExit};
+    use ring_types::{DeploymentId, Epoch, Generation, InstanceId, Kind, Name, NodeId, OnNodeLoss, Revision, RuntimeKind};
+    use ring_types::{Timestamp, UnknownExit};
     use uuid::Uuid;
 
     use super::*;
@@ -100,6 +106,7 @@ mod tests {
             start_failures: 0,
             hold: false,
             prepared: false,
+            gpus: Vec::new(),
             version: Revision(1),
         }
     }

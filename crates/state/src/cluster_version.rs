@@ -17,7 +17,8 @@ use crate::{
 /// 3. Rules for delayed data. Reports contain the epoch of their node ([`Command::Report::epoch`]). Nodes keep the time of their
 ///    last contact ([`RECORDS_LAST_CONTACT`]). Finished jobs receive no more instances ([`FINISHED_JOBS_ARE_FINAL`]).
 /// 4. Security levels of namespaces. Restart counts for each slot. Instances that are prepared before the old ones stop. One
-///    image digest for each deployment. Configs with binary contents. Volumes that are stored by id.
+///    image digest for each deployment. Configs with binary contents. Volumes that are stored by id. Schedules, parallel jobs,
+///    concurrency groups, GPUs and container options.
 pub const SUPPORTED_VERSION: ClusterVersion = ClusterVersion(4);
 
 /// From this version on, reports contain the epoch of their node.
@@ -50,6 +51,8 @@ pub(crate) type RequiredVersion = (ClusterVersion, &'static str);
 /// The command exists since the first version.
 pub(crate) const ANY: RequiredVersion = (ClusterVersion::FIRST, "");
 pub(crate) const SECURITY: RequiredVersion = (ClusterVersion(4), "the security level of a namespace");
+pub(crate) const SCHEDULE: RequiredVersion = (ClusterVersion(4), "a schedule");
+pub(crate) const PARALLEL: RequiredVersion = (ClusterVersion(4), "a parallel job");
 const BINARY_CONFIG: RequiredVersion = (ClusterVersion(4), "a config with binary contents");
 const ON_HOLD: RequiredVersion = (ClusterVersion(4), "preparing instances before the old ones stop");
 
@@ -71,6 +74,14 @@ pub(crate) fn of_manifest(configs: &[ApplyConfig], deployments: &[ApplyDeploymen
         BINARY_CONFIG
     } else if any(|spec| spec.volumes.iter().any(|volume| volume.rollout_on_change)) {
         (ClusterVersion(4), "on_change: rollout")
+    } else if any(|spec| spec.schedule.is_some()) {
+        SCHEDULE
+    } else if any(|spec| spec.parallel.is_some()) {
+        PARALLEL
+    } else if any(|spec| spec.concurrency.is_some()) {
+        (ClusterVersion(4), "a concurrency group")
+    } else if any(|spec| spec.container.is_some()) {
+        (ClusterVersion(4), "a container option such as gpus, devices or cap_add")
     } else {
         only_if(any(|spec| spec.stop_on_disconnect.is_some()), 2, "stop_on_disconnect")
     }
@@ -85,6 +96,9 @@ pub(crate) fn of_user_update(update: &UserUpdate) -> RequiredVersion {
 }
 
 pub(crate) fn of_agent(info: &NodeInfo) -> RequiredVersion {
+    if !info.gpus.is_empty() {
+        return (ClusterVersion(4), "a node with GPUs");
+    }
     (info.level.min(ClusterVersion(2)), "the level of an agent")
 }
 
@@ -121,6 +135,7 @@ impl Action {
     fn required_version(&self) -> RequiredVersion {
         match self {
             Self::CreateInstance { hold: true, .. } | Self::ReleaseInstance { .. } | Self::ForgiveInstance { .. } => ON_HOLD,
+            Self::AdvanceSchedule { .. } | Self::ExpireRun { .. } => SCHEDULE,
             Self::CreateInstance { hold: false, .. }
             | Self::SetGoal { .. }
             | Self::LoseInstance { .. }

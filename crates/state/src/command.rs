@@ -11,8 +11,8 @@ use ring_types::{
 
 use crate::{
     Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, JoinToken, NewCa, NewDataKey,
-    NewIncarnation, NodeChange, NodeUpdate, Rebalance, RegistryPassword, Rekey, ReplaceDeployment, Role, TokenRotation, TokenUse,
-    UserUpdate,
+    NewIncarnation, NodeChange, NodeUpdate, Rebalance, RegistryPassword, Rekey, ReplaceDeployment, Role, RunSchedule,
+    TokenRotation, TokenUse, UserUpdate,
 };
 
 /// A log entry: a command with the time of the leader.
@@ -48,6 +48,17 @@ pub enum Command {
     RestartDeployment(ReplaceDeployment),
     /// Returns to the previous specification. Cancels a running update, or creates a new record from the previous one.
     RollbackDeployment(ReplaceDeployment),
+    /// Replaces a failed parallel job by one that omits the completed indexes. Requires cluster version 4.
+    RerunFailed(ReplaceDeployment),
+    /// Starts a manual run of a scheduled job. Requires cluster version 4.
+    RunSchedule(RunSchedule),
+    /// Suspends or resumes a scheduled job. Requires cluster version 4.
+    SuspendSchedule {
+        /// The scheduled job.
+        id: DeploymentId,
+        /// False resumes the schedule.
+        suspended: bool,
+    },
     /// Marks deployments for deletion.
     DeleteDeployments {
         /// The deployments.

@@ -7,7 +7,7 @@ use ring_types::{ConfigId, DeploymentId, MemberId, Name, NodeId, SecretId, Token
 
 use crate::cluster_version::{self as version, RequiredVersion};
 use crate::webhook::origin;
-use crate::{ApplyConfig, ApplyDeployment, Command, HookCommand, MigrationRequest};
+use crate::{ApplyConfig, ApplyDeployment, Command, HookCommand, MigrationRequest, RunSchedule};
 
 /// The properties of a command that its application does not show.
 pub(crate) struct Properties<'c> {
@@ -82,6 +82,10 @@ impl Command {
             }
             Self::RestartDeployment(request) | Self::RollbackDeployment(request) => {
                 (ANY, Unchanged, Anytime, Objects::Deployments(from_ref(&request.id)))
+            }
+            Self::RerunFailed(request) => (version::PARALLEL, Unchanged, Anytime, Objects::Deployments(from_ref(&request.id))),
+            Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => {
+                (version::SCHEDULE, Unchanged, Anytime, Objects::Deployments(from_ref(id)))
             }
             Self::DeleteDeployments { ids } => (ANY, Unchanged, Anytime, Objects::Deployments(ids)),
             Self::Prune { namespace, .. } => (ANY, Unchanged, Anytime, Objects::Namespace(namespace)),

@@ -33,6 +33,11 @@ impl State {
         deployment.status.is_final() || (too_large && (deployment.spec.kind == Kind::Job || !self.supports_worker_recovery()))
     }
 
+    /// An instance of the job runs, or can still be created.
+    pub fn is_unfinished(&self, job: &Deployment) -> bool {
+        !(job.deleting || job.is_finished_job()) || self.startable_count(job.id) > 0
+    }
+
     /// The deployment has a running instance that was not stopped.
     pub fn has_running_instance(&self, deployment: &Deployment) -> bool {
         let runs = |i: &Arc<crate::Instance>| i.goal == Goal::Run && i.state == InstanceState::Running;

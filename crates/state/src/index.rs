@@ -1,9 +1,11 @@
 //! Changes of rows together with the indexes that are derived from them.
 
-use imbl::OrdMap;
-use ring_types::{ClusterVersion, InstanceId, WebhookId};
+use std::sync::Arc;
 
-use crate::{Delivery, Instance, Row, RowKey, State, may_start};
+use imbl::OrdMap;
+use ring_types::{ClusterVersion, DeploymentId, InstanceId, WebhookId};
+
+use crate::{Delivery, Deployment, IndexProgress, Instance, Row, RowKey, State, may_start};
 
 impl State {
     /// Writes a row and updates its indexes. Returns whether the key existed.
@@ -15,16 +17,7 @@ impl State {
                 false
             }
             Row::Namespace(o) => self.namespaces.insert(o.name.clone(), o).is_some(),
-            Row::Deployment(o) => {
-                self.deployment_names.insert((o.spec.namespace.clone(), o.spec.name.clone(), o.id));
-                if let Some(old) = o.replaces {
-                    self.replacements.insert((old, o.id));
-                }
-                for dependency in &o.spec.depends_on {
-                    self.dependents.insert((o.spec.namespace.clone(), dependency.deployment.clone(), o.id));
-                }
-                self.deployments.insert(o.id, o).is_some()
-            }
+            Row::Deployment(o) => self.put_deployment(o),
             Row::Instance(o) => self.put_instance(o),
             Row::Node(o) => self.nodes.insert(o.id, o).is_some(),
             Row::Secret(o) => {
@@ -83,17 +76,7 @@ impl State {
             RowKey::Meta => self.meta = None,
             RowKey::Clock => self.clock = crate::Clock::default(),
             RowKey::Namespace(name) => drop(self.namespaces.remove(name)),
-            RowKey::Deployment(id) => {
-                if let Some(o) = self.deployments.remove(id) {
-                    self.deployment_names.remove(&(o.spec.namespace.clone(), o.spec.name.clone(), o.id));
-                    if let Some(old) = o.replaces {
-                        self.replacements.remove(&(old, o.id));
-                    }
-                    for dependency in &o.spec.depends_on {
-                        self.dependents.remove(&(o.spec.namespace.clone(), dependency.deployment.clone(), o.id));
-                    }
-                }
-            }
+            RowKey::Deployment(id) => self.delete_deployment(*id),
             RowKey::Instance(id) => self.delete_instance(*id),
             RowKey::Node(id) => drop(self.nodes.remove(id)),
             RowKey::Secret(id) => {
@@ -142,7 +125,49 @@ impl State {
         }
     }
 
-    fn put_instance(&mut self, new: std::sync::Arc<Instance>) -> bool {
+    fn put_deployment(&mut self, new: Arc<Deployment>) -> bool {
+        let old = self.deployments.insert(new.id, new.clone());
+        self.deployment_names.insert((new.spec.namespace.clone(), new.spec.name.clone(), new.id));
+        self.replacements.extend(new.replaces.map(|replaced| (replaced, new.id)));
+        for dependency in &new.spec.depends_on {
+            self.dependents.insert((new.spec.namespace.clone(), dependency.deployment.clone(), new.id));
+        }
+        if let Some(old) = &old {
+            self.remove_job_keys(old);
+        }
+        self.runs.extend(new.run_key());
+        self.queues.extend(new.queue_key());
+        // `completed_before` is set in the log entry that creates the job, so no instance exists yet.
+        let is_new = old.as_ref().is_none_or(|old| old.completed_before != new.completed_before);
+        if let Some(options) = new.spec.parallel.filter(|_| is_new && new.schedule.is_none()) {
+            self.index_progress.insert(new.id, Arc::new(IndexProgress::new(options, &new.completed_before)));
+        }
+        old.is_some()
+    }
+
+    fn delete_deployment(&mut self, id: DeploymentId) {
+        let Some(old) = self.deployments.remove(&id) else { return };
+        self.deployment_names.remove(&(old.spec.namespace.clone(), old.spec.name.clone(), id));
+        if let Some(replaced) = old.replaces {
+            self.replacements.remove(&(replaced, id));
+        }
+        for dependency in &old.spec.depends_on {
+            self.dependents.remove(&(old.spec.namespace.clone(), dependency.deployment.clone(), id));
+        }
+        self.remove_job_keys(&old);
+        self.index_progress.remove(&id);
+    }
+
+    fn remove_job_keys(&mut self, job: &Deployment) {
+        if let Some(key) = job.run_key() {
+            self.runs.remove(&key);
+        }
+        if let Some(key) = job.queue_key() {
+            self.queues.remove(&key);
+        }
+    }
+
+    fn put_instance(&mut self, new: Arc<Instance>) -> bool {
         let old = self.instances.insert(new.id, new.clone());
         if old.is_none() {
             self.deployment_instances.insert((new.deployment, new.id));
@@ -163,6 +188,7 @@ impl State {
         } else if old.is_some_and(|old| old.moving.is_some()) {
             self.migrating.remove(&new.id);
         }
+        self.update_index_progress(new.deployment, new.slot);
         existed
     }
 
@@ -180,9 +206,10 @@ impl State {
         if o.uses_resources() {
             self.update_usage(&o, false);
         }
+        self.update_index_progress(o.deployment, o.slot);
     }
 
-    fn put_delivery(&mut self, new: std::sync::Arc<Delivery>) -> bool {
+    fn put_delivery(&mut self, new: Arc<Delivery>) -> bool {
         let old = self.deliveries.insert((new.webhook, new.number), new.clone());
         if let Some(old) = &old {
             self.index_delivery(old, false);
@@ -230,15 +257,23 @@ impl State {
                 tables.published.remove(&held);
             }
         }
+        let gpus = instance.gpus.len() as u32;
+        if gpus > 0 && add {
+            tables.gpu_users.insert((instance.node, instance.id));
+        } else if gpus > 0 {
+            tables.gpu_users.remove(&(instance.node, instance.id));
+        }
         let (cpu, memory) = deployment.spec.resources.reserved();
         edit_value(&mut tables.usage, instance.node, |usage| {
             if add {
                 usage.cpu.0 += cpu.0;
                 usage.memory.0 += memory.0;
+                usage.gpus += gpus;
                 usage.instances += 1;
             } else {
                 usage.cpu.0 = usage.cpu.0.saturating_sub(cpu.0);
                 usage.memory.0 = usage.memory.0.saturating_sub(memory.0);
+                usage.gpus = usage.gpus.saturating_sub(gpus);
                 usage.instances = usage.instances.saturating_sub(1);
             }
         });

@@ -15,20 +15,25 @@ mod authority;
 mod cluster_version;
 mod command;
 mod command_properties;
+mod concurrency;
 mod dependencies;
 mod disconnect;
+mod event;
 mod finished;
+mod gpus;
 mod incarnation;
 mod index;
 mod keys;
 mod migration;
 mod node_change;
 mod object;
+mod parallel;
 mod refusal;
 mod reply;
 mod rollout;
 mod row;
 mod scale;
+mod schedule;
 mod state;
 mod switchover;
 mod volume;
@@ -43,19 +48,22 @@ pub use authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};
 pub use cluster_version::{ClusterVersionRow, REPORTS_WITH_EPOCH, RESTARTS_PER_SLOT, SUPPORTED_VERSION};
 pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, InstanceReport};
 pub use dependencies::dependency_cycle;
+pub use event::{Event, EventKind, EventLevel};
 pub use incarnation::{MEMBER_ID_STEP, NewIncarnation};
 pub use keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue, Secret};
 pub use migration::{Migration, MigrationRequest, Rebalance};
 pub use node_change::{NodeChange, NodeUpdate};
 pub use object::{
-    Clock, ClusterMeta, Config, Deployment, Drain, Event, EventKind, EventLevel, Instance, JoinRole, JoinToken, Member,
-    MemberState, Namespace, Node, PastRequest, PlacementFailure, PlacementNote, RejectedNodes, RejectionReason,
+    Clock, ClusterMeta, Config, Deployment, Drain, Instance, JoinRole, JoinToken, Member, MemberState, Namespace, Node,
+    PastRequest, PlacementFailure, PlacementNote, RejectedNodes, RejectionReason,
 };
+pub use parallel::IndexProgress;
 pub use refusal::{Refusal, RefusalCode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
 pub use rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, may_run, parent_replicas};
 pub use row::{Row, RowChange, RowKey, Table};
 pub use scale::Scale;
+pub use schedule::{Run, RunSchedule, ScheduleProgress};
 pub use state::{LoadError, State, Usage};
 pub use switchover::may_start;
 pub use volume::{CreateVolume, RegistryPassword, Volume};
@@ -100,6 +108,8 @@ pub mod limits {
     pub const DEAD_LETTER_AGE: ring_types::Span = ring_types::Span::seconds(7 * 24 * 3600);
     /// Results of delivery attempts in one log entry.
     pub const RESULTS_PER_ENTRY: usize = 500;
+    /// Runs of one schedule that have not ended. Further runs are skipped.
+    pub const UNFINISHED_RUNS: usize = 100;
     /// Ended instances that each slot of a worker keeps for their logs.
     pub const ENDED_PER_SLOT: usize = 1;
 }

@@ -9,7 +9,7 @@ use ring_types::{
     Revision, SecurityLevel, Span, StopCause, Timestamp,
 };
 
-use crate::{Migration, PreviousVersion, RegistryPassword, Reply, Rollout, Scale};
+use crate::{Migration, PreviousVersion, RegistryPassword, Reply, Rollout, Run, Scale, ScheduleProgress};
 
 /// Properties of the whole cluster. There is one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,12 +91,20 @@ pub struct Deployment {
     pub rollout: Option<Rollout>,
     /// The previous version, for a rollback.
     pub previous: Option<Arc<PreviousVersion>>,
-    /// All dependencies were met once. They are not checked again.
+    /// The dependencies and the concurrency group have allowed the first instance. They are not checked again.
     pub released: bool,
     /// The number of instances that autoscaling has chosen.
     pub scale: Option<Scale>,
     /// The password of `spec.config.username`. A later version of the deployment with the same registry account receives a copy.
     pub registry_password: Option<RegistryPassword>,
+    /// The progress of `spec.schedule`.
+    pub schedule: Option<ScheduleProgress>,
+    /// The schedule that has created this job.
+    pub run: Option<Run>,
+    /// Sorts runs and the jobs of concurrency groups by their creation. 0 for other deployments.
+    pub order: u64,
+    /// One bit for each index that completed in a predecessor and does not run again. The lowest bit comes first.
+    pub completed_before: Vec<u8>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }
@@ -156,8 +164,10 @@ pub enum RejectionReason {
         /// Name of the node with the data. None if that node was removed from the cluster.
         node: Option<String>,
     },
-    /// The agent is too old to stop instances when it loses contact.
+    /// The agent does not support a field of the specification.
     AgentTooOld,
+    /// Too few free GPUs. The value is the largest gap.
+    Gpus(u32),
 }
 
 /// One instance. It is bound to one node and starts at most once.
@@ -211,6 +221,8 @@ pub struct Instance {
     pub hold: bool,
     /// The agent has reported that image, secrets and mounts are ready. It reports this only for instances on hold.
     pub prepared: bool,
+    /// Ids of the GPUs that the instance reserves.
+    pub gpus: Vec<String>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }
@@ -384,83 +396,6 @@ pub struct Member {
     pub joined_at: Timestamp,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
-}
-
-/// Severity of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum EventLevel {
-    /// Normal operation.
-    Info,
-    /// A possible problem.
-    Warning,
-    /// A failure.
-    Error,
-}
-
-/// The kind of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum EventKind {
-    /// The deployment was created.
-    Created,
-    /// The number of replicas changed.
-    Scaled,
-    /// Deletion was requested.
-    Deleting,
-    /// The status changed.
-    StatusChanged,
-    /// An instance was placed on a node.
-    InstanceAssigned,
-    /// The process of an instance started.
-    InstanceStarted,
-    /// An instance ended.
-    InstanceExited,
-    /// The node of an instance was lost.
-    InstanceLost,
-    /// The real exit status of a lost instance arrived.
-    ExitCorrected,
-    /// The planner found no node.
-    NotPlaced,
-    /// A health check of an instance reached its failure threshold.
-    HealthCheckFailed,
-    /// All health checks of an instance pass again.
-    HealthCheckRecovered,
-    /// An instance passed its readiness checks.
-    InstanceReady,
-    /// A stop of an instance was requested.
-    InstanceStopping,
-    /// A rolling update started.
-    RolloutStarted,
-    /// A rolling update completed. The new version has replaced the old one.
-    RolloutCompleted,
-    /// A rolling update failed. The old version stays.
-    RolloutFailed,
-    /// A restart was requested.
-    RestartRequested,
-    /// Autoscaling changed the number of replicas.
-    Autoscaled,
-    /// A job started another attempt.
-    Retried,
-}
-
-/// An event of a deployment.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Event {
-    /// Event number. It grows across the whole cluster.
-    pub id: u64,
-    /// The deployment.
-    pub deployment: DeploymentId,
-    /// Time of the event.
-    pub at: Timestamp,
-    /// Severity.
-    pub level: EventLevel,
-    /// The kind of the event.
-    pub kind: EventKind,
-    /// Text for users.
-    pub message: String,
-    /// The affected instance.
-    pub instance: Option<InstanceId>,
-    /// The affected node.
-    pub node: Option<NodeId>,
 }
 
 /// A completed request with its reply. A repeated request receives the same reply.

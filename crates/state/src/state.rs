@@ -9,9 +9,10 @@ use ring_types::{
     RequestId, Revision, SecretId, Timestamp, TokenId, UserId, VolumeId, WebhookId,
 };
 
+use crate::concurrency::QueueKey;
 use crate::{
     Account, ApiToken, AuditEntry, Backlog, CaRotation, Clock, ClusterMeta, Config, DataKey, Delivery, Deployment, Event,
-    Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Row, Secret, Volume, Webhook,
+    IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Row, Secret, Volume, Webhook,
 };
 
 /// Resources that the instances of a node reserve.
@@ -21,6 +22,8 @@ pub struct Usage {
     pub cpu: Cpu,
     /// Memory.
     pub memory: Memory,
+    /// Number of GPUs.
+    pub gpus: u32,
     /// Number of instances that reserve resources.
     pub instances: u32,
 }
@@ -75,6 +78,10 @@ pub struct Tables {
     pub(crate) user_tokens: OrdSet<(UserId, TokenId)>,
     pub(crate) replacements: OrdSet<(DeploymentId, DeploymentId)>,
     pub(crate) dependents: OrdSet<(Name, String, DeploymentId)>,
+    pub(crate) runs: OrdSet<(Name, Name, u64, DeploymentId)>,
+    pub(crate) queues: OrdSet<QueueKey>,
+    pub(crate) index_progress: OrdMap<DeploymentId, Arc<IndexProgress>>,
+    pub(crate) gpu_users: OrdSet<(NodeId, InstanceId)>,
     pub(crate) pending: OrdSet<(WebhookId, u64)>,
     pub(crate) due: OrdSet<(WebhookId, Timestamp, u64)>,
     pub(crate) dead: OrdSet<(WebhookId, u64)>,

@@ -3,12 +3,15 @@
 //! The crate is pure: it has no clock, no randomness, no I/O and no hash-ordered iteration. The crates `proto` and `api` define
 //! how the types are encoded.
 
+mod calendar;
 mod cluster_version;
+mod container;
 mod error_text;
 mod exit;
 mod health;
 mod id;
 mod incarnation;
+mod job;
 mod name;
 mod node;
 mod quantity;
@@ -21,7 +24,9 @@ mod validate;
 mod violation;
 mod webhook;
 
+pub use calendar::{Calendar, CalendarError};
 pub use cluster_version::ClusterVersion;
+pub use container::{ContainerOptions, Device, Ulimit};
 pub use error_text::without_error_number;
 pub use exit::{ExitOutcome, ExitStatus, StartFailure, UnknownExit};
 pub use health::{FailingCheck, Health};
@@ -30,6 +35,7 @@ pub use id::{
     RequestId, Revision, SecretId, TokenId, UserId, VolumeId, WebhookId,
 };
 pub use incarnation::{ClusterIncarnation, ClusterIncarnationError};
+pub use job::{Concurrency, IndexStatus, Overlap, Parallel, Schedule};
 pub use name::{Name, NameError, invisible};
 pub use node::{NodeCapacity, NodeInfo, NodeStatus, RuntimeReport};
 pub use quantity::{Cpu, Memory, QuantityError};

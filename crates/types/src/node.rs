@@ -66,4 +66,7 @@ pub struct NodeInfo {
     /// The newest cluster version that the agent supports. A value above 1 is stored from cluster version 2 on.
     #[serde(default)]
     pub level: ClusterVersion,
+    /// Ids of the GPUs of the host. Requires cluster version 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gpus: Vec<String>,
 }

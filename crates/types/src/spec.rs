@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::status::words;
 use crate::{
-    Autoscale, CheckKind, Dependency, EnvValue, HealthCheck, ImageConfig, Name, Placement, Port, Resources, RestartPolicy, Span,
-    Volume, VolumeKind,
+    Autoscale, CheckKind, Concurrency, ContainerOptions, Dependency, EnvValue, HealthCheck, ImageConfig, Name, Parallel,
+    Placement, Port, Resources, RestartPolicy, Schedule, Span, Volume, VolumeKind,
 };
 
 /// Worker or job.
@@ -82,7 +82,7 @@ pub struct DeploymentSpec {
     pub runtime: RuntimeKind,
     /// Image reference. Empty if the runtime is `process`.
     pub image: String,
-    /// Requested number of instances. A job always has one.
+    /// Requested number of instances of a worker.
     pub replicas: u32,
     /// Program and arguments. Empty: the command of the image.
     pub command: Vec<String>,
@@ -121,6 +121,18 @@ pub struct DeploymentSpec {
     /// The agent stops an instance after this time without contact to a control node. A replacement starts only when that stop is
     /// certain. `None`: the instance continues to run. Requires cluster version 2.
     pub stop_on_disconnect: Option<Span>,
+    /// The job creates a run at each of these times, and has no instances itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<Schedule>,
+    /// The job has several indexes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parallel: Option<Parallel>,
+    /// The job waits for other jobs of its group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub concurrency: Option<Concurrency>,
+    /// Options for Docker and Podman. `None` if all have their defaults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<Box<ContainerOptions>>,
 }
 
 impl DeploymentSpec {
@@ -154,24 +166,35 @@ impl DeploymentSpec {
             },
             stop_grace: Span::seconds(10),
             stop_on_disconnect: None,
+            schedule: None,
+            parallel: None,
+            concurrency: None,
+            container: None,
         }
     }
 
-    /// The initial number of instances. A job has one. With autoscaling, the number is within the bounds.
+    /// The initial number of instances that run together. With autoscaling, the number is within the bounds.
     pub fn wanted(&self) -> u32 {
         match (self.kind, &self.autoscale) {
             (Kind::Worker, None) => self.replicas,
             (Kind::Worker, Some(bounds)) => bounds.within(self.replicas),
+            (Kind::Job, _) if self.schedule.is_some() => 0,
+            (Kind::Job, _) => self.parallel.map_or(1, |parallel| parallel.parallelism.min(parallel.completions)),
+        }
+    }
+
+    /// The maximum number of replicas. The indexes of a job are not replicas.
+    pub fn most(&self) -> u32 {
+        match (self.kind, &self.autoscale) {
+            (Kind::Worker, Some(bounds)) => bounds.max,
+            (Kind::Worker, None) => self.replicas,
             (Kind::Job, _) => 1,
         }
     }
 
-    /// The maximum number of instances.
-    pub fn most(&self) -> u32 {
-        match (self.kind, &self.autoscale) {
-            (Kind::Worker, Some(bounds)) => bounds.max,
-            _ => self.wanted(),
-        }
+    /// The number of GPUs for each instance.
+    pub fn gpus(&self) -> u32 {
+        self.container.as_ref().map_or(0, |options| options.gpus)
     }
 
     /// The maximum number of attempts of a job.

@@ -12,6 +12,11 @@ use serde::{Deserialize, Serialize};
 pub struct Timestamp(pub i64);
 
 impl Timestamp {
+    /// RFC 3339 in UTC, without fractions of a second.
+    pub fn whole_seconds(self) -> String {
+        jiff::Timestamp::from_millisecond(self.0).map_or_else(|_| self.to_string(), |time| format!("{time:.0}"))
+    }
+
     /// The time since `earlier`. 0 if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: Self) -> Span {

@@ -16,6 +16,8 @@ pub(crate) const WAITING: &str = "dependency_waiting";
 /// A dependency that is not fulfilled, with a message for users. The most severe variant is the last.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum UnmetDependency {
+    /// Earlier jobs of the same schedule or concurrency group have to end first.
+    Queued(String),
     /// The dependency can still complete or become ready.
     Waiting(String),
     /// No deployment has this name.
@@ -28,6 +30,7 @@ impl UnmetDependency {
     /// Returns the reason and the message for the status of the deployment.
     pub(crate) fn reason_and_message(&self) -> (&'static str, &str) {
         match self {
+            Self::Queued(message) => ("queued", message),
             Self::Waiting(message) => (WAITING, message),
             Self::Missing(message) => (MISSING, message),
             Self::Failed(message) => (FAILED, message),
@@ -54,6 +57,9 @@ fn check_dependency(state: &State, namespace: &Name, dependency: &Dependency) ->
     }
     if found.spec.kind == Kind::Worker && dependency.condition == DependencyCondition::Completed {
         return Some(UnmetDependency::Failed(messages::never_completes(name)));
+    }
+    if found.schedule.is_some() {
+        return Some(UnmetDependency::Failed(messages::dependency_is_scheduled(name)));
     }
     let too_large = found.status == DeploymentStatus::InsufficientResources;
     let is_finished = too_large || (found.status.is_final() && found.status != DeploymentStatus::Completed);

@@ -83,7 +83,7 @@ pub(crate) fn reconcile<'a>(
     ids: &mut dyn IdSource,
     out: &mut PlanBuilder,
 ) {
-    let views = view::instances(state, deployment.id);
+    let views = view::instances_to_plan(state, deployment);
     let desired = deployment.desired_replicas();
     let PlanTime { now, leading_since } = when;
     let mut planner = DeploymentPlanner {
@@ -158,6 +158,9 @@ impl DeploymentPlanner<'_, '_> {
         }
         if let Some(unmet) = dependencies::find_unmet(self.state, self.deployment) {
             return Some(Blocker::Dependency(unmet));
+        }
+        if let Some(message) = job::queue::waiting_message(self.state, self.deployment) {
+            return Some(Blocker::Dependency(UnmetDependency::Queued(message)));
         }
         references::find_missing(self.state, &self.deployment.spec).map(Blocker::Reference)
     }

@@ -1,6 +1,6 @@
 //! The instances of a deployment after the actions that are already in the plan.
 
-use ring_state::{Action, Instance, Migration, Node, State};
+use ring_state::{Action, Deployment, Instance, Migration, Node, State};
 use ring_types::{
     ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeId, NodeStatus, StartFailure, StopCause, Timestamp, UnknownExit,
 };
@@ -27,7 +27,7 @@ pub(crate) struct InstanceView<'a> {
 }
 
 impl<'a> InstanceView<'a> {
-    fn from_record(record: &'a Instance) -> Self {
+    pub(crate) fn from_record(record: &'a Instance) -> Self {
         Self {
             id: record.id,
             slot: record.slot,
@@ -130,7 +130,19 @@ impl<'a> InstanceView<'a> {
 
 /// Returns all instances of a deployment by slot, with the oldest first.
 pub(crate) fn instances(state: &State, deployment: ring_types::DeploymentId) -> Vec<InstanceView<'_>> {
-    let mut views: Vec<_> = state.instances_of(deployment).map(|record| InstanceView::from_record(record)).collect();
+    sorted(state.instances_of(deployment))
+}
+
+/// As [`instances`], but without the ended indexes of a parallel job. So the cost of a plan does not grow with their number.
+pub(crate) fn instances_to_plan<'a>(state: &'a State, deployment: &Deployment) -> Vec<InstanceView<'a>> {
+    match state.index_progress(deployment.id).filter(|_| !deployment.deleting) {
+        Some(progress) => sorted(progress.open().flat_map(|index| state.instances_of_slot(deployment.id, index))),
+        None => instances(state, deployment.id),
+    }
+}
+
+fn sorted<'a>(records: impl Iterator<Item = &'a std::sync::Arc<Instance>>) -> Vec<InstanceView<'a>> {
+    let mut views: Vec<_> = records.map(|record| InstanceView::from_record(record)).collect();
     views.sort_by_key(|view| (view.slot, view.age()));
     views
 }

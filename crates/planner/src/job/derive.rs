@@ -6,7 +6,7 @@
 use ring_state::{AttemptOutcome, PlacementFailure};
 use ring_types::{Condition, DeploymentStatus, InstanceState, StartFailure, StopCause};
 
-use super::{NotCreated, attempt_outcome, completed_attempt, deciding_attempt, never_ran, next_attempt};
+use super::{NotCreated, attempt_outcome, completed_attempt, deciding_attempt, never_ran, next_attempt, parallel};
 use crate::deployment::view::InstanceView;
 use crate::deployment::{Blocker, DeploymentPlanner};
 use crate::messages;
@@ -18,6 +18,9 @@ pub(super) fn derive(
     noted: Option<&PlacementFailure>,
 ) -> DerivedStatus {
     let mut derived = match (deciding_attempt(&planner.views), stop) {
+        _ if let Some(progress) = planner.state.index_progress(planner.deployment.id) => {
+            parallel::status(planner, progress, stop, noted)
+        }
         (None, Some(NotCreated::Finished)) => return DerivedStatus::recorded(planner.deployment),
         (None, _) => status_before_start(planner, stop, noted),
         (Some(_), Some(NotCreated::Finished)) => return final_status(planner),
@@ -34,7 +37,7 @@ pub(super) fn derive(
 }
 
 /// Returns the status before the first attempt has started.
-fn status_before_start(
+pub(super) fn status_before_start(
     planner: &DeploymentPlanner<'_, '_>,
     stop: Option<&NotCreated>,
     noted: Option<&PlacementFailure>,
@@ -135,7 +138,7 @@ fn final_status(planner: &DeploymentPlanner<'_, '_>) -> DerivedStatus {
 }
 
 /// Returns the reason and the message for the end of an attempt.
-fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) -> (&'static str, String) {
+pub(super) fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) -> (&'static str, String) {
     let spec = &planner.deployment.spec;
     let (reason, description) = match (view.exit(), attempt_outcome(planner, view)) {
         (None, _) => ("unknown", "its node removed it without reporting an exit status".to_owned()),

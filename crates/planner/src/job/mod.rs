@@ -1,9 +1,13 @@
-//! Plans jobs. A job has one instance at a time, and each instance starts at most once.
+//! Plans jobs. Each index of a job has one instance at a time, and each instance starts at most once.
 //!
 //! A new attempt needs a remaining retry and an attempt outcome that allows a retry. A new instance of the same attempt needs
 //! proof that the previous instance never ran.
 
 mod derive;
+mod parallel;
+pub(crate) mod queue;
+mod replaced;
+mod schedule;
 
 use ring_state::AttemptOutcome;
 use ring_types::{Condition, DeploymentStatus, Goal, InstanceState, StartFailure, StopCause};
@@ -12,16 +16,27 @@ use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{Blocker, DeploymentPlanner, NewInstance, drain};
 
 pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
+    let job = planner.deployment;
+    if let (Some(schedule), Some(progress)) = (&job.spec.schedule, job.schedule) {
+        return schedule::plan(planner, schedule, progress);
+    }
     if planner.mark_lost() {
         return;
     }
+    if job.is_replaced_run() && !replaced::has_completed(planner) {
+        return replaced::plan(planner);
+    }
     stop_timed_out(planner);
     drain::stop_overdue(planner, Goal::Stop);
-    stop_retried(planner);
-    remove_failed_starts(planner);
-    let stop = create_next(planner);
+    let (stop, missing) = if let Some(progress) = planner.state.index_progress(job.id) {
+        parallel::create_instances(planner, progress)
+    } else {
+        stop_retried(planner);
+        remove_failed_starts(planner);
+        (create_next(planner), 1)
+    };
     let failure = match &stop {
-        Some(NotCreated::Blocked(Blocker::Placement(refused))) => Some(refused.failure(1)),
+        Some(NotCreated::Blocked(Blocker::Placement(refused))) => Some(refused.failure(missing)),
         _ => None,
     };
     let noted = if planner.out.is_incomplete() {
@@ -33,10 +48,14 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
         return;
     }
     let mut derived = derive::derive(planner, stop.as_ref(), noted.as_ref());
-    if planner.views.iter().any(|view| view.is_live() && !view::node_is_ready(planner.state, view.node)) {
+    if has_unreachable_attempt(planner) {
         derived.conditions.push(Condition::NodeUnreachable);
     }
     derived.record(planner.deployment, planner.out);
+}
+
+fn has_unreachable_attempt(planner: &DeploymentPlanner<'_, '_>) -> bool {
+    planner.views.iter().any(|view| view.is_live() && !view::node_is_ready(planner.state, view.node))
 }
 
 /// The reason why the planner created no instance.
@@ -155,8 +174,10 @@ fn is_backing_off(planner: &mut DeploymentPlanner<'_, '_>, attempt: u32) -> bool
     let policy = planner.deployment.spec.restart;
     let counts = |view: &&InstanceView<'_>| if never_ran(view) { view.attempt == attempt && !view.was_withdrawn() } else { true };
     let Some(last) = planner.views.iter().rev().find(counts) else { return false };
-    let pause = policy.pause(if never_ran(last) { planner.deployment.start_failures.max(1) } else { last.attempt });
     let Some(record) = last.record else { return false };
+    let job = planner.deployment;
+    let failed_starts = if job.spec.parallel.is_some() { record.start_failures + 1 } else { job.start_failures.max(1) };
+    let pause = policy.pause(if never_ran(last) { failed_starts } else { last.attempt });
     let due = planner.event_times().ended(record) + pause;
     if due > planner.now {
         planner.out.wake_at(due);

@@ -7,6 +7,8 @@ use super::{InstanceCounts, Placer};
 
 /// The version of agents that support `stop_on_disconnect`.
 const STOPS_ON_DISCONNECT: ClusterVersion = ClusterVersion(2);
+/// The version of agents that support parallel jobs, GPUs and container options.
+const INDEXES_AND_CONTAINER_OPTIONS: ClusterVersion = ClusterVersion(4);
 
 /// Returns a label of a node. Labels from the API override those from the configuration of the agent.
 pub(super) fn label<'n>(node: &'n Node, key: &str) -> Option<&'n str> {
@@ -76,10 +78,19 @@ fn runtime_missing(node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason
     (!usable).then(|| RejectionReason::RuntimeMissing(spec.runtime.to_string()))
 }
 
-/// Rejects agents without support for `stop_on_disconnect`. They would keep the instance running beside its replacement.
+/// Returns the oldest version of agents that supports all fields. An older agent would ignore them.
+pub(super) fn required_agent(spec: &DeploymentSpec) -> ClusterVersion {
+    if spec.parallel.is_some() || spec.container.is_some() {
+        INDEXES_AND_CONTAINER_OPTIONS
+    } else if spec.stop_on_disconnect.is_some() {
+        STOPS_ON_DISCONNECT
+    } else {
+        ClusterVersion::FIRST
+    }
+}
+
 fn agent_too_old(node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason> {
-    let too_old = spec.stop_on_disconnect.is_some() && node.info.level < STOPS_ON_DISCONNECT;
-    too_old.then_some(RejectionReason::AgentTooOld)
+    (node.info.level < required_agent(spec)).then_some(RejectionReason::AgentTooOld)
 }
 
 /// Returns true if the placement rules of the deployment exclude this node.
@@ -109,6 +120,10 @@ fn insufficient_capacity(node: &Node, usage: Usage, spec: &DeploymentSpec) -> Op
     let gap = |used: u64, requested: u64, capacity: u64| used.saturating_add(requested).saturating_sub(capacity.max(used));
     let cpu_gap = gap(usage.cpu.0, cpu.0, node.info.capacity.cpu.0);
     let memory_gap = gap(usage.memory.0, memory.0, node.info.capacity.memory.0);
+    let gpu_gap = gap(usage.gpus.into(), spec.gpus().into(), node.info.gpus.len() as u64);
+    if gpu_gap > 0 {
+        return Some(RejectionReason::Gpus(gpu_gap as u32));
+    }
     if cpu_gap > 0 {
         return Some(RejectionReason::Cpu(cpu_gap));
     }

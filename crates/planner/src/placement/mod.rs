@@ -15,7 +15,8 @@ use std::sync::Arc;
 
 use ring_state::{Deployment, Instance, Node, State, Usage, may_run};
 use ring_types::{
-    Constraint, Cpu, DeploymentId, DeploymentSpec, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, VolumeDriver, VolumeId,
+    ClusterVersion, Constraint, Cpu, DeploymentId, DeploymentSpec, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind,
+    VolumeDriver, VolumeId,
 };
 
 pub(crate) use improvement::Improvement;
@@ -36,6 +37,8 @@ struct PlacementClass {
     constraints: Vec<Constraint>,
     cpu: Cpu,
     memory: Memory,
+    gpus: u32,
+    agent_version: ClusterVersion,
 }
 
 /// Places the instances of one plan. Each placement takes the previous ones into account.
@@ -263,6 +266,7 @@ fn add_usage(mut usage: Usage, deployment: &Deployment) -> Usage {
     let (cpu, memory) = deployment.spec.resources.reserved();
     usage.cpu.0 = usage.cpu.0.saturating_add(cpu.0);
     usage.memory.0 = usage.memory.0.saturating_add(memory.0);
+    usage.gpus = usage.gpus.saturating_add(deployment.spec.gpus());
     usage.instances += 1;
     usage
 }
@@ -272,6 +276,7 @@ fn remove_usage(mut usage: Usage, deployment: &Deployment) -> Usage {
     let (cpu, memory) = deployment.spec.resources.reserved();
     usage.cpu.0 = usage.cpu.0.saturating_sub(cpu.0);
     usage.memory.0 = usage.memory.0.saturating_sub(memory.0);
+    usage.gpus = usage.gpus.saturating_sub(deployment.spec.gpus());
     usage.instances = usage.instances.saturating_sub(1);
     usage
 }
@@ -297,5 +302,13 @@ fn placement_class(deployment: &Deployment) -> Option<PlacementClass> {
     let (cpu, memory) = spec.resources.reserved();
     let placement = &spec.placement;
     let (nodes, constraints) = (placement.nodes.clone(), placement.constraints.clone());
-    Some(PlacementClass { runtime: spec.runtime, nodes, constraints, cpu, memory })
+    Some(PlacementClass {
+        runtime: spec.runtime,
+        nodes,
+        constraints,
+        cpu,
+        memory,
+        gpus: spec.gpus(),
+        agent_version: filter::required_agent(spec),
+    })
 }

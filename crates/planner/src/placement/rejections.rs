@@ -47,7 +47,8 @@ impl RejectionCounts {
         let (cpu, memory) = spec.resources.reserved();
         let capacity = node.info.capacity;
         let has_runtime = node.info.runtimes.iter().any(|report| report.kind == spec.runtime);
-        if node.status == NodeStatus::Joining || (has_runtime && capacity.cpu >= cpu && capacity.memory >= memory) {
+        let is_large_enough = capacity.cpu >= cpu && capacity.memory >= memory && node.info.gpus.len() >= spec.gpus() as usize;
+        if node.status == NodeStatus::Joining || (has_runtime && is_large_enough) {
             self.could_hold += 1;
         } else if has_runtime {
             self.too_small += 1;
@@ -66,7 +67,9 @@ impl RejectionCounts {
 /// Returns true if two reasons differ at most in their numbers.
 pub(crate) fn same_reason(a: &RejectionReason, b: &RejectionReason) -> bool {
     match (a, b) {
-        (RejectionReason::Cpu(_), RejectionReason::Cpu(_)) | (RejectionReason::Memory(_), RejectionReason::Memory(_)) => true,
+        (RejectionReason::Cpu(_), RejectionReason::Cpu(_))
+        | (RejectionReason::Memory(_), RejectionReason::Memory(_))
+        | (RejectionReason::Gpus(_), RejectionReason::Gpus(_)) => true,
         _ => a == b,
     }
 }

@@ -1,5 +1,5 @@
-//! Frees capacity for rolling updates of workers with published ports or `max_per_node`. Both versions cannot always run on the
-//! same node.
+//! Frees capacity for rolling updates of workers with published ports, GPUs or `max_per_node`. Both versions cannot always run
+//! on the same node.
 //!
 //! If a node accepts the next new instance, this instance starts first, as in every rolling update. Otherwise one old instance
 //! stops first, if this frees enough capacity. The planner checks all nodes for each decision and stores nothing.
@@ -26,7 +26,12 @@ pub(crate) enum CapacityNeed<'a> {
 
 /// Returns true if an old instance may have to stop before a new one can start.
 pub(crate) fn may_need_capacity(deployment: &Deployment) -> bool {
-    !deployment.spec.ports.is_empty() || deployment.spec.placement.max_per_node.is_some()
+    !deployment.spec.ports.is_empty() || deployment.spec.placement.max_per_node.is_some() || deployment.spec.gpus() > 0
+}
+
+/// Returns true if the next instance can be prepared while `evicted` still runs. A prepared container already has its GPUs.
+fn can_prepare(state: &State, child: &Deployment, evicted: &Instance) -> bool {
+    child.spec.gpus() == 0 && state.node(evicted.node).is_some_and(|node| node.supports_hold())
 }
 
 /// Returns true if the new version needs another instance and nothing but capacity can prevent it.
@@ -99,7 +104,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
         }
         // If the agent can prepare the new instance first, the old one stops later.
         if let CapacityNeed::Stop(instance) = need
-            && !self.state.node(instance.node).is_some_and(|node| node.supports_hold())
+            && !can_prepare(self.state, child, instance)
             && let Some(own_view) = self.views.iter_mut().find(|view| view.id == instance.id)
         {
             view::set_goal(own_view, Goal::Remove, StopCause::MakesRoom, self.out);
@@ -124,7 +129,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
     /// an old one has to stop, if the agent supports this.
     pub(crate) fn request_capacity(&mut self) -> CapacityGrant {
         match capacity_need(self.state, self.deployment, self.placer) {
-            CapacityNeed::Stop(instance) if self.state.node(instance.node).is_some_and(|node| node.supports_hold()) => {
+            CapacityNeed::Stop(instance) if can_prepare(self.state, self.deployment, instance) => {
                 self.placement = PlacementMode::OnHold { evicted: Some(instance) };
                 CapacityGrant::Prepared
             }

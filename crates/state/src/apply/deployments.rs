@@ -197,7 +197,7 @@ impl Tx<'_> {
         self.state.deployments_named(namespace, name).max_by_key(|d| (d.created_at, d.version)).map(|d| d.id)
     }
 
-    fn create(&mut self, request: &ApplyDeployment, follows: &Predecessor<'_>) {
+    pub(super) fn create(&mut self, request: &ApplyDeployment, follows: &Predecessor<'_>) {
         let (before, replaces, rollout) = match follows {
             Predecessor::Deleting(deleting) => (None, *deleting, None),
             Predecessor::Replaced(old) => (Some(*old), Some(old.id), None),
@@ -229,6 +229,11 @@ impl Tx<'_> {
             released: false,
             scale: before.and_then(|before| before.inherited_scale(&request.spec)),
             registry_password: request.registry_password.clone(),
+            schedule: self.initial_progress(&request.spec, before),
+            run: None,
+            // Each creation records an event, so this number is unique.
+            order: if request.spec.concurrency.is_some() { self.state.clock.next_event } else { 0 },
+            completed_before: Vec::new(),
             version: self.revision,
         };
         self.emit_status(&deployment, None);
@@ -299,6 +304,9 @@ impl Tx<'_> {
         let at_once = deployment.is_rolling_out() && deployment.replaces_at_once();
         let before = self.state.parent_of(&deployment).filter(|_| at_once).map(|parent| parent.id);
         self.mark_deleting(&deployment, reason);
+        if deployment.schedule.is_some() {
+            self.delete_runs(&deployment);
+        }
         if let Some(before) = before.and_then(|id| self.state.deployment(id)).filter(|d| !d.deleting).cloned() {
             self.mark_deleting(&before, reason);
         }
@@ -356,6 +364,10 @@ fn differs_only_in_place(deployment: &Deployment, request: &ApplyDeployment, res
 /// The version for a rollback of the new record. This is the replaced version. If only values changed in place, it is the
 /// predecessor of the replaced version.
 fn previous_version(before: &Deployment, request: &ApplyDeployment, restart: bool) -> Option<Arc<PreviousVersion>> {
+    // The registry password of a run is encrypted for the name of its schedule.
+    if before.run.is_some() {
+        return None;
+    }
     if differs_only_in_place(before, request, restart) {
         return before.previous.clone();
     }

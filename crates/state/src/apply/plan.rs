@@ -65,25 +65,22 @@ impl Tx<'_> {
             Action::NoteRollout { deployment, ready } => self.record_rollout_progress(*deployment, *ready),
             Action::EndRollout { deployment, phase, reason, message } => self.end_rollout(*deployment, *phase, reason, message),
             Action::ForgetDeployment { deployment } => self.forget_deployment(*deployment),
+            Action::AdvanceSchedule { deployment, time, run, missed } => self.advance_schedule(*deployment, *time, *run, missed),
+            Action::ExpireRun { deployment } => self.expire_run(*deployment),
             Action::Autoscale { deployment, from, replicas, message } => self.autoscale(*deployment, *from, *replicas, message),
         }
     }
 
     fn create_instance(&mut self, deployment: &Arc<Deployment>, planned: &PlannedInstance) -> bool {
         let Some(node) = self.state.node(planned.node).cloned() else { return false };
-        let stays_finished = deployment.is_finished_job() && self.state.cluster_version() >= FINISHED_JOBS_ARE_FINAL;
-        let fits = !deployment.deleting
-            && !stays_finished
+        let fits = self.accepts_instances(deployment)
             && self.slot_exists(deployment, planned.slot)
             && self.state.instance(planned.id).is_none()
-            && !deployment.has_failed_rollout()
             && self.slot_is_free(deployment, planned)
             && self.may_create_now(&node, deployment, planned.hold)
             && self.node_fits(&node, deployment, planned.hold)
             && self.volumes_allow(node.id, deployment);
-        if !fits {
-            return false;
-        }
+        let Some(gpus) = self.state.select_gpus(&node, deployment).filter(|_| fits) else { return false };
         let (restarts, start_failures) = self.slot_history(deployment, planned);
         let instance = Instance {
             id: planned.id,
@@ -109,6 +106,7 @@ impl Tx<'_> {
             start_failures,
             hold: planned.hold,
             prepared: false,
+            gpus,
             version: self.revision,
         };
         let message = format!("assigned to {}", node.name);
@@ -122,7 +120,7 @@ impl Tx<'_> {
             let place = EventSubject(Some(planned.id), Some(planned.node));
             self.event(deployment.id, EventLevel::Warning, EventKind::Retried, place, message);
         }
-        let released = !deployment.spec.depends_on.is_empty() && !deployment.released;
+        let released = (!deployment.spec.depends_on.is_empty() || deployment.spec.concurrency.is_some()) && !deployment.released;
         if (planned.restart || released)
             && let Some(now) = self.state.deployment(deployment.id).cloned()
         {
@@ -132,6 +130,12 @@ impl Tx<'_> {
             });
         }
         true
+    }
+
+    fn accepts_instances(&self, deployment: &Deployment) -> bool {
+        let stays_finished = deployment.is_finished_job() && self.state.cluster_version() >= FINISHED_JOBS_ARE_FINAL;
+        let has_ended = deployment.deleting || stays_finished || deployment.has_failed_rollout() || deployment.is_replaced_run();
+        !has_ended && self.state.group_allows(deployment)
     }
 
     /// Whether the instance can be created now. On hold, it needs an agent that supports this. Otherwise no excluded version may
@@ -197,6 +201,9 @@ impl Tx<'_> {
 
     /// Whether the slot exists. A deployment with an instance that leaves its node has one additional slot for the replacement.
     fn slot_exists(&self, deployment: &Deployment, slot: u32) -> bool {
+        if let Some(progress) = self.state.index_progress(deployment.id) {
+            return self.state.index_may_start(deployment.id, progress, slot);
+        }
         let limit = deployment.desired_replicas();
         slot < limit || (slot == limit && self.state.has_replacement_slot(deployment))
     }
@@ -208,14 +215,14 @@ impl Tx<'_> {
             Kind::Worker => others.all(|i| !i.state.is_live()),
             Kind::Job => {
                 planned.attempt <= deployment.spec.attempts()
-                    && others.all(|i| never_ran(i) || allows_next_attempt(i, deployment, planned))
+                    && others.all(|i| i.never_ran() || allows_next_attempt(i, deployment, planned))
             }
         }
     }
 
     /// Event text for the first instance of another attempt.
     fn retry_message(&self, deployment: &Deployment, planned: &PlannedInstance) -> Option<String> {
-        let mut others = self.state.instances_of(deployment.id).filter(|i| i.id != planned.id);
+        let mut others = self.state.instances_of_slot(deployment.id, planned.slot).filter(|i| i.id != planned.id);
         let another = deployment.spec.kind == Kind::Job && planned.attempt > 1;
         (another && others.all(|i| i.attempt < planned.attempt))
             .then(|| format!("attempt {} of {}", planned.attempt, deployment.spec.attempts()))
@@ -310,6 +317,11 @@ impl Tx<'_> {
         if current.is_finished_job() && !is_final_for_jobs(*status) {
             return false;
         }
+        // Another plan can have created an instance in the meantime. The limits would no longer count it.
+        let is_counted = current.spec.concurrency.is_some() || current.spec.parallel.is_some();
+        if is_counted && is_final_for_jobs(*status) && self.state.startable_count(current.id) > 0 {
+            return false;
+        }
         let mut changed = Deployment::clone(current);
         changed.status = *status;
         changed.reason.clone_from(reason);
@@ -369,11 +381,4 @@ impl Tx<'_> {
 fn allows_next_attempt(earlier: &Instance, deployment: &Deployment, planned: &PlannedInstance) -> bool {
     let outcome = earlier.attempt_outcome(&deployment.spec);
     earlier.attempt < planned.attempt && outcome.is_some_and(|outcome| outcome.allows_another(earlier, &deployment.spec))
-}
-
-/// The instance has certainly never started and never will.
-fn never_ran(instance: &Instance) -> bool {
-    let outcome = instance.exit.as_deref().map(|e| &e.outcome);
-    let not_started = matches!(outcome, Some(ExitOutcome::NotStarted { cause, .. }) if *cause != StartFailure::Cancelled || instance.goal > Goal::Run);
-    instance.state >= InstanceState::Exited && not_started
 }

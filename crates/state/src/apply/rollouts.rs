@@ -8,7 +8,7 @@ use super::deployments::ApplyOptions;
 use super::{CommandResult, EventSubject, Tx};
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, Refusal, RefusalCode,
-    ReplaceDeployment, Reply, RolloutPhase, parent_replicas,
+    ReplaceDeployment, Reply, RolloutPhase, Run, parent_replicas,
 };
 
 impl Tx<'_> {
@@ -17,6 +17,7 @@ impl Tx<'_> {
         let name = format!("deployment '{}/{}'", current.spec.namespace, current.spec.name);
         let is_job = current.spec.kind == Kind::Job;
         if is_job {
+            check_not_scheduled(&current)?;
             self.check_job_finished(&current)?;
         }
         if current.is_rolling_out() || self.state.child_of(&current).is_some() {
@@ -26,6 +27,9 @@ impl Tx<'_> {
         let registry_password = current.registry_password.clone();
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, current.spec.clone()) };
         let outcome = self.replace_deployment(&current, &successor, !is_job, deadline);
+        if let Some(run) = current.run.clone() {
+            self.set_run(successor.id, Run { replaced: false, ..run });
+        }
         let message = format!("restarts {}", current.id);
         self.event(successor.id, EventLevel::Info, EventKind::RestartRequested, EventSubject::NONE, message);
         Ok(Reply::Deployments(vec![outcome]))
@@ -67,7 +71,7 @@ impl Tx<'_> {
     }
 
     /// The deployment to replace, if it is the current one of its name.
-    fn find_replaceable(&self, request: &ReplaceDeployment) -> Result<Arc<Deployment>, Refusal> {
+    pub(super) fn find_replaceable(&self, request: &ReplaceDeployment) -> Result<Arc<Deployment>, Refusal> {
         let found = self.state.deployment(request.id).filter(|d| !d.deleting).cloned();
         let found = found.ok_or_else(|| Refusal::not_found(format!("deployment '{}'", request.id)))?;
         if found.has_failed_rollout() {
@@ -196,7 +200,7 @@ impl Tx<'_> {
     /// older than a cancellation of the update or the latest readiness reports.
     pub(super) fn may_stop_superseded(&self, instance: &Instance) -> bool {
         let Some(deployment) = self.state.deployment(instance.deployment) else { return true };
-        if !self.state.serves(instance, deployment) {
+        if !self.state.serves(instance, deployment) || deployment.is_replaced_run() {
             return true;
         }
         if deployment.deleting || deployment.has_failed_rollout() {
@@ -240,6 +244,14 @@ impl Tx<'_> {
         let all = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
         all.map(|one| self.state.serving_count(one)).sum()
     }
+}
+
+pub(super) fn check_not_scheduled(job: &Deployment) -> Result<(), Refusal> {
+    if job.schedule.is_none() {
+        return Ok(());
+    }
+    let name = format!("{}/{}", job.spec.namespace, job.spec.name);
+    Err(invalid(format!("job '{name}' has a schedule: start a run with `ring schedule run {name}`")))
 }
 
 fn invalid(message: String) -> Refusal {

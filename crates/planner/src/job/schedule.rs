@@ -1,0 +1,62 @@
+//! Plans a scheduled job: starts the runs that are due and deletes old ones. The job itself has no instances.
+
+use ring_state::{Action, ScheduleProgress};
+use ring_types::{Calendar, DeploymentStatus, Schedule, Span, Timestamp};
+
+use crate::deployment::DeploymentPlanner;
+use crate::status::DerivedStatus;
+
+/// A run that is at most this late counts as punctual. So an election is no outage, even with `catch_up: 0s`.
+const TOLERANCE: Span = Span::seconds(10);
+
+pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>, schedule: &Schedule, progress: ScheduleProgress) {
+    let times = format!("'{}' ({})", schedule.cron, schedule.timezone);
+    let (status, reason, message) = match schedule.calendar() {
+        // A release with other time zone data has accepted the schedule.
+        Err(error) => (DeploymentStatus::ConfigError, "schedule", error.to_string()),
+        Ok(_) if progress.suspended => (DeploymentStatus::Pending, "suspended", format!("the schedule {times} is suspended")),
+        Ok(calendar) => {
+            advance(planner, &calendar, schedule.catch_up, progress.handled_until);
+            (DeploymentStatus::Pending, "scheduled", format!("runs on the schedule {times}"))
+        }
+    };
+    expire_runs(planner, schedule.keep);
+    DerivedStatus::with_reason(status, reason, message).record(planner.deployment, planner.out);
+}
+
+/// Handles the next scheduled time. After an outage, it handles all missed times together.
+fn advance(planner: &mut DeploymentPlanner<'_, '_>, calendar: &Calendar, catch_up: Span, handled_until: Timestamp) {
+    let Some(first) = calendar.next_after(handled_until) else { return };
+    let now = planner.now;
+    if first > now {
+        planner.out.wake_at(first);
+        return;
+    }
+    let time = if now.since(first) <= TOLERANCE { first } else { calendar.last_until(now).unwrap_or(first) };
+    let starts = now.since(time) <= catch_up.max(TOLERANCE);
+    let missed = if !starts {
+        skipped(first, time, &format!("the delay exceeds catch_up of {catch_up}"))
+    } else if time > first {
+        skipped(first, calendar.last_until(time - Span(1)).unwrap_or(first), "only the latest missed run starts")
+    } else {
+        String::new()
+    };
+    let run = starts.then(|| planner.ids.deployment());
+    planner.out.push(Action::AdvanceSchedule { deployment: planner.deployment.id, time, run, missed });
+}
+
+fn skipped(first: Timestamp, last: Timestamp, reason: &str) -> String {
+    let (from, to) = (first.whole_seconds(), last.whole_seconds());
+    let runs = if first == last { format!("the run of {from}") } else { format!("the runs from {from} to {to}") };
+    format!("skipped {runs}: the cluster had no leader or its clock jumped, and {reason}")
+}
+
+/// Deletes the runs that finished first. The order of their starts would delete a long run directly after its end.
+fn expire_runs(planner: &mut DeploymentPlanner<'_, '_>, keep: u32) {
+    let spec = &planner.deployment.spec;
+    let mut finished: Vec<_> = planner.state.runs_of(&spec.namespace, &spec.name).filter(|run| run.is_finished_job()).collect();
+    finished.sort_by_key(|run| run.updated_at);
+    for run in finished.iter().rev().skip(keep as usize) {
+        planner.out.push(Action::ExpireRun { deployment: run.id });
+    }
+}

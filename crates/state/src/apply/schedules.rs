@@ -1,0 +1,150 @@
+//! Commands and actions that start, skip and delete the runs of scheduled jobs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ring_types::{DeploymentId, DeploymentSpec, EnvValue, Name, Overlap, Schedule, Timestamp};
+
+use super::deployments::Predecessor;
+use super::{CommandResult, EventSubject, Tx};
+use crate::{
+    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Refusal, RefusalCode, Reply, Run,
+    RunSchedule, ScheduleProgress, limits,
+};
+
+impl Tx<'_> {
+    /// The progress of a new version. With unchanged times it continues, so that an update loses no run that is due.
+    pub(super) fn initial_progress(&self, spec: &DeploymentSpec, before: Option<&Deployment>) -> Option<ScheduleProgress> {
+        let schedule = spec.schedule.as_ref()?;
+        let progress = before.and_then(|before| before.schedule);
+        let previous = before.and_then(|before| before.spec.schedule.as_ref());
+        let same_times = previous.is_some_and(|old| (&old.cron, &old.timezone) == (&schedule.cron, &schedule.timezone));
+        let fresh = ScheduleProgress { handled_until: self.at, suspended: progress.is_some_and(|old| old.suspended) };
+        Some(progress.filter(|_| same_times).unwrap_or(fresh))
+    }
+
+    /// Handles a scheduled time. The time and its run are recorded in one log entry, so no election can repeat or lose the run.
+    pub(super) fn advance_schedule(
+        &mut self,
+        id: DeploymentId,
+        time: Timestamp,
+        run: Option<DeploymentId>,
+        missed: &str,
+    ) -> bool {
+        let Ok((job, progress)) = self.find_schedule(id) else { return false };
+        if progress.suspended || time <= progress.handled_until || time > self.at {
+            return false;
+        }
+        self.edit_deployment(&job, |d| d.schedule = Some(ScheduleProgress { handled_until: time, ..progress }));
+        if !missed.is_empty() {
+            self.event(id, EventLevel::Warning, EventKind::RunSkipped, EventSubject::NONE, missed.to_owned());
+        }
+        if let Some(run) = run
+            && let Err(reason) = self.start_run(&job, &RunSchedule { id, run, environment: BTreeMap::new() }, Some(time))
+        {
+            let message = format!("skipped the run of {}: {reason}", time.whole_seconds());
+            self.event(id, EventLevel::Warning, EventKind::RunSkipped, EventSubject::NONE, message);
+        }
+        true
+    }
+
+    pub(super) fn run_schedule(&mut self, request: &RunSchedule) -> CommandResult {
+        let (job, _) = self.find_schedule(request.id)?;
+        self.start_run(&job, request, None).map_err(|reason| {
+            let (namespace, name) = (&job.spec.namespace, &job.spec.name);
+            Refusal::conflict(format!("cannot start a run of '{namespace}/{name}': {reason}: wait, or delete the earlier run"))
+        })?;
+        Ok(Reply::Deployments(vec![DeploymentOutcome { id: request.run, outcome: DeploymentChange::Created }]))
+    }
+
+    pub(super) fn suspend_schedule(&mut self, id: DeploymentId, suspended: bool) -> CommandResult {
+        let (job, progress) = self.find_schedule(id)?;
+        if progress.suspended != suspended {
+            let progress = ScheduleProgress { handled_until: self.at, suspended };
+            self.edit_deployment(&job, |d| d.schedule = Some(progress));
+            let message = if suspended { "schedule suspended: all scheduled runs are skipped" } else { "schedule resumed" };
+            self.event(id, EventLevel::Info, EventKind::StatusChanged, EventSubject::NONE, message.to_owned());
+        }
+        Ok(Reply::Done)
+    }
+
+    pub(super) fn expire_run(&mut self, id: DeploymentId) -> bool {
+        let Some(run) = self.state.deployment(id).filter(|d| d.run.is_some() && d.is_finished_job()).cloned() else {
+            return false;
+        };
+        self.mark_deleting(&run, "its schedule keeps only newer runs");
+        true
+    }
+
+    pub(super) fn delete_runs(&mut self, job: &Deployment) {
+        let runs: Vec<_> = self.state.runs_of(&job.spec.namespace, &job.spec.name).filter(|run| !run.deleting).cloned().collect();
+        for run in &runs {
+            self.mark_deleting(run, "its schedule was deleted");
+        }
+    }
+
+    fn find_schedule(&self, id: DeploymentId) -> Result<(Arc<Deployment>, ScheduleProgress), Refusal> {
+        let found = self.state.deployment(id).filter(|d| !d.deleting);
+        let job = found.ok_or_else(|| Refusal::not_found(format!("deployment '{id}'")))?;
+        let progress = job.schedule.ok_or_else(|| {
+            let (namespace, name) = (&job.spec.namespace, &job.spec.name);
+            let message = format!("deployment '{namespace}/{name}' has no schedule: add the field schedule to its manifest");
+            Refusal::new(RefusalCode::Invalid, message)
+        })?;
+        Ok((job.clone(), progress))
+    }
+
+    /// Creates a run, or returns the reason against it. A run without a time is manual.
+    fn start_run(&mut self, job: &Deployment, request: &RunSchedule, time: Option<Timestamp>) -> Result<(), String> {
+        if self.state.deployment(request.run).is_some() {
+            return Err(format!("deployment id {} is taken", request.run));
+        }
+        let (scheduled_at, manual) = (time.unwrap_or(self.at), time.is_none());
+        let name = self.run_name(job, scheduled_at, manual)?;
+        let overlap = job.spec.schedule.as_ref().map(|schedule| schedule.overlap).unwrap_or_default();
+        self.resolve_overlap(job, overlap)?;
+
+        let message = format!("created run '{name}'");
+        let mut spec = DeploymentSpec { name, schedule: None, ..DeploymentSpec::clone(&job.spec) };
+        spec.environment.insert(Schedule::TIME_VARIABLE.to_owned(), EnvValue::Plain(scheduled_at.whole_seconds()));
+        spec.environment.extend(request.environment.iter().map(|(key, value)| (key.clone(), EnvValue::Plain(value.clone()))));
+        let registry_password = job.registry_password.clone();
+        let new = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.run, Arc::new(spec)) };
+        self.create(&new, &Predecessor::Deleting(None));
+        let exclusive = overlap != Overlap::Allow;
+        self.set_run(new.id, Run { schedule: job.spec.name.clone(), scheduled_at, manual, exclusive, replaced: false });
+        self.event(job.id, EventLevel::Info, EventKind::RunCreated, EventSubject::NONE, message);
+        Ok(())
+    }
+
+    /// Makes a new job the latest run of its schedule.
+    pub(super) fn set_run(&mut self, id: DeploymentId, run: Run) {
+        let Some(job) = self.state.deployment(id).cloned() else { return };
+        let order = self.state.clock.next_event;
+        self.edit_deployment(&job, |d| (d.run, d.order) = (Some(run), order));
+    }
+
+    fn resolve_overlap(&mut self, job: &Deployment, overlap: Overlap) -> Result<(), String> {
+        let runs = self.state.runs_of(&job.spec.namespace, &job.spec.name);
+        let unfinished: Vec<_> = runs.filter(|run| self.state.is_unfinished(run)).cloned().collect();
+        if let Some(earlier) = unfinished.first().filter(|_| overlap == Overlap::Skip) {
+            return Err(format!("run '{}' has not ended, and overlap is skip", earlier.spec.name));
+        }
+        if unfinished.len() >= limits::UNFINISHED_RUNS {
+            return Err(format!("{} earlier runs have not ended, which is the limit", unfinished.len()));
+        }
+        for earlier in unfinished.iter().filter(|run| overlap == Overlap::Replace && !run.is_replaced_run()) {
+            self.edit_deployment(earlier, |d| d.run = d.run.take().map(|run| Run { replaced: true, ..run }));
+        }
+        Ok(())
+    }
+
+    /// Returns a free name such as `backup-20261218-013000`. The time is in UTC, so that no time repeats.
+    fn run_name(&self, job: &Deployment, time: Timestamp, manual: bool) -> Result<Name, String> {
+        let time = time.whole_seconds().replace(['-', ':', 'Z'], "").replace('T', "-");
+        let base = format!("{}-{time}{}", job.spec.name, if manual { "-manual" } else { "" });
+        let candidates = std::iter::once(base.clone()).chain((2..u32::MAX).map(|number| format!("{base}-{number}")));
+        let is_free = |name: &Name| self.state.deployments_named(&job.spec.namespace, name).next().is_none();
+        candidates.map_while(|text| Name::new(&text).ok()).find(is_free).ok_or_else(|| format!("'{base}' is not a valid name"))
+    }
+}

@@ -1,0 +1,1 @@
+//! Evaluates cron expressions in time zones.
