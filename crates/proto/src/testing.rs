@@ -67,6 +67,7 @@ sample! {
     bool: |s| s.below(2) == 1;
     u16: |s| s.number() as u16;
     u32: |s| s.number() as u32;
+    i64: |s| s.number() as i64;
     i32: |s| s.number() as i32;
     u64: |s| s.number();
     u8: |s| s.bytes::<1>()[0];

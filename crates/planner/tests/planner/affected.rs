@@ -9,7 +9,7 @@ use ring_types::{DeploymentId, DeploymentSpec, EnvValue, ExitOutcome, KeyId, Nod
 use crate::world::{World, job, name, needs, worker};
 
 /// Runs `change` and returns the affected deployments. They must include each deployment that the next plan changes.
-fn changed(world: &mut World, change: impl FnOnce(&mut World)) -> BTreeSet<DeploymentId> {
+pub(crate) fn changed(world: &mut World, change: impl FnOnce(&mut World)) -> BTreeSet<DeploymentId> {
     let before = world.state.clone();
     let mut waiting = PendingDeployments::from_state(&before);
     change(world);

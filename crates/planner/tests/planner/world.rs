@@ -230,6 +230,14 @@ impl World {
         }
     }
 
+    /// Lets the agents complete all started jobs and remove all deleted ones.
+    pub(crate) fn finish_jobs(&mut self) {
+        for _ in 0..4 {
+            self.run_agents();
+            self.settle();
+        }
+    }
+
     /// Makes all running instances ready and all their health checks pass.
     pub(crate) fn pass_checks(&mut self) {
         let wanted = |i: &&Arc<Instance>| i.state == InstanceState::Running && i.goal == Goal::Run;

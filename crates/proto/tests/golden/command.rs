@@ -24,8 +24,19 @@ pub(crate) fn entry() -> Entry {
 }
 
 pub(crate) fn examples() -> Vec<Command> {
-    [deployments(), objects(), access(), audit(), keys(), members(), nodes(), hooks(), vec![Command::Plan { actions: actions() }]]
-        .concat()
+    [
+        deployments(),
+        objects(),
+        access(),
+        audit(),
+        keys(),
+        members(),
+        nodes(),
+        hooks(),
+        crate::jobs::commands(),
+        vec![Command::Plan { actions: actions() }],
+    ]
+    .concat()
 }
 
 fn deployments() -> Vec<Command> {
@@ -345,8 +356,13 @@ fn reports() -> Vec<InstanceReport> {
 }
 
 /// Not in [`actions`], because that list is one example as a whole.
-pub(crate) fn newer_actions() -> [Action; 2] {
-    [Action::ReleaseInstance { instance: INSTANCE }, Action::ForgiveInstance { instance: INSTANCE }]
+pub(crate) fn newer_actions() -> [Action; 4] {
+    [
+        Action::ReleaseInstance { instance: INSTANCE },
+        Action::ForgiveInstance { instance: INSTANCE },
+        Action::AdvanceSchedule { deployment: OLDER, time: AT, run: Some(DEPLOYMENT), missed: "skipped".into() },
+        Action::ExpireRun { deployment: DEPLOYMENT },
+    ]
 }
 
 pub(crate) fn actions() -> Vec<Action> {

@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used)] // Tests may panic.
 
 mod command;
+mod jobs;
 mod names;
 mod object;
 mod reply;
@@ -119,6 +120,13 @@ fn rows_keep_their_bytes() {
 fn specifications_keep_their_bytes() {
     check_wire("spec_full", &spec::full());
     check_wire("spec_plain", &spec::plain());
+}
+
+#[test]
+fn job_options_keep_their_bytes() {
+    for (example, row) in jobs::rows() {
+        check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
+    }
 }
 
 #[test]
@@ -246,6 +254,7 @@ fn examples_cover_all_kinds_and_files() {
     .into_iter()
     .chain(command::fourth_level().map(|(example, _)| example))
     .chain(object::fourth_level().map(|(example, _)| example))
+    .chain(jobs::rows().map(|(example, _)| example))
     .chain(object::exits().map(|(example, _)| example))
     .chain(webhook::others().map(|(example, _)| example));
     let examples: BTreeSet<String> = wanted.into_iter().chain(others.map(str::to_owned)).collect();

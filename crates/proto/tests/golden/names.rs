@@ -22,11 +22,12 @@ names! {
         EnrolMember, CreateVolume, DeleteVolume, UpdateMember, ActivateMember, RemoveMember, RegisterNode, SetNodeStatus,
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
+        RerunFailed, RunSchedule, SuspendSchedule,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
     action(Action) {
         CreateInstance, SetGoal, LoseInstance, ForgetInstance, SetStatus, NotePlacement, ForgiveRestarts, ForgetDeployment,
-        NoteRollout, EndRollout, Autoscale, DropMove, ReleaseInstance, ForgiveInstance,
+        NoteRollout, EndRollout, Autoscale, DropMove, ReleaseInstance, ForgiveInstance, AdvanceSchedule, ExpireRun,
     }
     reply(Reply) { Done, Refused, Deployments, Deleted, Member, Node, Epoch, Claims, Planned }
     row(Row) {
@@ -53,5 +54,5 @@ macro_rules! enums {
 enums! {
     CaPhase CheckAction Condition DependencyCondition DeploymentStatus EventKind EventLevel Goal HookKind InstanceState JoinRole Kind MemberState
     NetworkMode NodeStatus OnNodeLoss Permission Protocol PullPolicy RefusalCode Role RolloutPhase RuntimeKind SecurityLevel StartFailure StopCause UnknownExit
-    VolumeDriver VolumeKind
+    VolumeDriver VolumeKind Overlap
 }

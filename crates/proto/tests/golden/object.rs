@@ -220,7 +220,7 @@ pub(crate) fn volumes() -> [Volume; 2] {
     [local, nfs]
 }
 
-fn deployment() -> Deployment {
+pub(crate) fn deployment() -> Deployment {
     Deployment {
         id: DEPLOYMENT,
         spec: Arc::new(spec::full()),
@@ -243,6 +243,10 @@ fn deployment() -> Deployment {
         released: false,
         scale: None,
         registry_password: None,
+        schedule: None,
+        run: None,
+        order: 0,
+        completed_before: Vec::new(),
         version: VERSION,
     }
 }
@@ -262,7 +266,7 @@ pub(crate) fn failure() -> PlacementFailure {
     PlacementFailure { missing: 2, reasons: reasons.into_iter().map(|reason| RejectedNodes { reason, nodes: 1 }).collect() }
 }
 
-fn instance() -> Instance {
+pub(crate) fn instance() -> Instance {
     Instance {
         id: INSTANCE,
         deployment: DEPLOYMENT,
@@ -287,6 +291,7 @@ fn instance() -> Instance {
         start_failures: 0,
         hold: false,
         prepared: false,
+        gpus: Vec::new(),
         version: VERSION,
     }
 }
@@ -300,7 +305,7 @@ pub(crate) fn health() -> Health {
     Health { ready: true, failing }
 }
 
-fn node() -> Node {
+pub(crate) fn node() -> Node {
     Node {
         id: NODE,
         name: name("n1"),
@@ -373,6 +378,7 @@ pub(crate) fn info() -> NodeInfo {
         hostname: "n1.example".to_owned(),
         address: "10.0.0.9".to_owned(),
         level: ClusterVersion::FIRST,
+        gpus: Vec::new(),
     }
 }
 

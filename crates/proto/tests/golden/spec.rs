@@ -66,6 +66,10 @@ pub(crate) fn full() -> DeploymentSpec {
         on_node_loss: OnNodeLoss::Wait,
         stop_grace: Span::seconds(30),
         stop_on_disconnect: None,
+        schedule: None,
+        parallel: None,
+        concurrency: None,
+        container: None,
     }
 }
 

@@ -112,6 +112,15 @@ fn deployments_and_objects() -> Vec<Case> {
         (apply(|_, _| ()), 1, Unchanged, Anytime, manifest),
         (Command::RestartDeployment(replace), 1, Unchanged, Anytime, "ns: deployment web updated"),
         (Command::RollbackDeployment(replace), 1, Unchanged, Anytime, "ns: deployment web"),
+        (Command::RerunFailed(replace), 4, Unchanged, Anytime, "ns: deployment web"),
+        (
+            Command::RunSchedule(RunSchedule { id: replace.id, run: replace.successor, environment: BTreeMap::new() }),
+            4,
+            Unchanged,
+            Anytime,
+            "ns: deployment web",
+        ),
+        (Command::SuspendSchedule { id: replace.id, suspended: true }, 4, Unchanged, Anytime, "ns: deployment web"),
         (Command::DeleteDeployments { ids: vec![DeploymentId(ID)] }, 1, Unchanged, Anytime, "ns: deployment web deleting"),
         (Command::Prune { namespace: name("ns"), all: true }, 1, Unchanged, Anytime, "ns: namespace ns, deployment web deleting"),
         (Command::CreateNamespace { name: name("ns") }, 1, Unchanged, Anytime, "ns: namespace ns"),
@@ -267,6 +276,9 @@ variants!(
         Apply,
         RestartDeployment,
         RollbackDeployment,
+        RerunFailed,
+        RunSchedule,
+        SuspendSchedule,
         DeleteDeployments,
         Prune,
         CreateNamespace,
@@ -350,6 +362,8 @@ variants!(
         EndRollout,
         ForgetDeployment,
         Autoscale,
+        AdvanceSchedule,
+        ExpireRun,
     }
 );
 
@@ -375,6 +389,8 @@ fn actions() -> Vec<(Action, u32)> {
         (Action::DropMove { instance: id }, 1),
         (Action::ForgetInstance { instance: id }, 1),
         (status, 1),
+        (Action::AdvanceSchedule { deployment, time: Timestamp(0), run: None, missed: String::new() }, 4),
+        (Action::ExpireRun { deployment }, 4),
         (Action::NotePlacement(PlacementNote { deployment, failure: None }), 1),
         (Action::ForgiveRestarts { deployment }, 1),
         (Action::NoteRollout { deployment, ready: 1 }, 1),
