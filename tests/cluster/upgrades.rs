@@ -14,6 +14,8 @@ use ring_testkit::work::{Gate, IN_TIME, Runtime, job, manifest, new_key, on, wor
 use ring_testkit::{Cluster, previous_release, report, wait};
 use serde_json::{Value, json};
 
+use crate::schedules::{EACH_SECOND, runs, wait_event};
+
 /// The cluster version of the previous release.
 const PREVIOUS_VERSION: u64 = 3;
 /// The time limit until the rejected previous release stops.
@@ -147,6 +149,7 @@ fn upgrade_controls(cluster: &Cluster, written: &AcknowledgedWrites, old: &Path,
     cluster.post(0, "/namespaces", &json!({ "name": "closed" }), &new_key()).unwrap();
     let early = set_security_level(cluster);
     assert!(early.status == 409 && early.body.contains("level 4"), "{} {}", early.status, early.body);
+    check_new_fields_are_rejected(cluster);
     upgrade_control(cluster, written, 2, None);
     wait::until(IN_TIME, "the new cluster version on all control nodes", || {
         (0..3).all(|control| cluster_version(cluster, control) == (u64::from(SUPPORTED_VERSION.0), Vec::new()))
@@ -194,4 +197,47 @@ fn a_host_of_the_previous_release_is_not_admitted() {
     let refused = cli.run(line).unwrap();
     assert!(!refused.success() && refused.stderr.contains(&format!("at level {SUPPORTED_VERSION}")), "{}", refused.stderr);
     assert_eq!(cluster.get_any("/cluster/members").unwrap().as_array().unwrap().len(), 1);
+}
+
+/// Checks that the first control node rejects the fields that the previous release would ignore.
+fn check_new_fields_are_rejected(cluster: &Cluster) {
+    let fields = json!({ "schedule": "0 3 * * *", "completions": 2, "concurrency": "group", "gpus": 1, "read_only": true });
+    for (field, value) in fields.as_object().unwrap() {
+        let mut early = job("early", Runtime::Docker, "true");
+        early[field] = value.clone();
+        let reply = cluster.post(0, "/deployments", &manifest([early]), &new_key()).unwrap();
+        assert!(reply.status == 409 && reply.body.contains("level 4"), "{field}: {} {}", reply.status, reply.body);
+    }
+}
+
+#[test]
+fn the_previous_client_reads_scheduled_and_parallel_jobs() {
+    let Some(old) = previous_binary() else { return };
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let gate = Gate::new(dir.path()).unwrap();
+    let mut tick = gate.job("tick", Runtime::Process, 0);
+    tick["schedule"] = EACH_SECOND.into();
+    let mut batch = job("batch", Runtime::Process, "exit $RING_INDEX");
+    batch["completions"] = 3.into();
+    batch["max_failed"] = 0.into();
+    let [tick, batch] = [tick, batch].map(|spec| cluster.apply_one(spec).unwrap());
+    wait_event(&cluster, &tick, "run_skipped");
+    cluster.cli().ok(["schedule", "suspend", "test/tick"]).unwrap();
+    gate.open().unwrap();
+    let run = runs(&cluster, &tick)[0]["id"].as_str().unwrap().to_owned();
+
+    let ring = cluster.cli().clone().binary(&old);
+    let expected = [(tick, "pending", "run_skipped"), (run, "completed", "created"), (batch, "failed", "created")];
+    for (id, status, event) in expected {
+        let current = cluster.wait_status(&id, status).unwrap();
+        let list = ring.json(["deployment", "list", "-o", "json"]).unwrap();
+        assert!(list.as_array().unwrap().iter().any(|one| one["id"] == id && one["status"] == status), "{list}");
+        let shown = ring.json(["deployment", "inspect", &id, "-o", "json"]).unwrap();
+        assert!(shown["status"] == status && shown["exit_status"]["code"] == current["exit_status"]["code"], "{shown}");
+        ring.ok(["deployment", "inspect", &id]).unwrap();
+        let events = ring.ok(["deployment", "events", &id]).unwrap();
+        assert!(events.contains(event), "{events}");
+    }
+    ring.ok(["deployment", "list"]).unwrap();
 }
