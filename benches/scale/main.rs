@@ -34,6 +34,8 @@ enum Figure {
     Jobs,
     /// Throughput with many agents
     Fleet,
+    /// Costs of a parallel job for each index, and its results after killed agents and leaders
+    Indexes,
     /// Jobs and services, compared with Docker Swarm (needs root)
     Swarm,
 }
@@ -91,7 +93,7 @@ fn main() -> Result<()> {
     let binary = ring_testkit::cli::binary().context("the release build is missing: run `cargo build --release` first")?;
     let runtime = Runtime::new()?;
     let mut tables = Vec::new();
-    for figure in [Figure::Commits, Figure::Start, Figure::Memory, Figure::Failover, Figure::Jobs, Figure::Fleet, Figure::Swarm] {
+    for &figure in Figure::value_variants() {
         if arguments.figures.is_empty() || arguments.figures.contains(&figure) {
             tables.extend(measure(figure, &runtime, &arguments)?);
         }
@@ -121,6 +123,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Jobs => vec![jobs::measure(runtime, arguments.jobs)?],
         Figure::Swarm => swarm::measure(runtime, arguments.rounds)?.into_iter().collect(),
         Figure::Fleet => vec![fleet::measure(runtime, &fleet_options(arguments))?],
+        Figure::Indexes => fleet::indexes::measure(runtime)?,
     })
 }
 

@@ -1,6 +1,8 @@
 //! Measures throughput with thousands of agents. Sessions, ledgers and TLS are real, and the runtimes are simulated.
 
 mod agents;
+pub mod indexes;
+mod write_ahead_log;
 
 use std::collections::BTreeMap;
 use std::iter::once;

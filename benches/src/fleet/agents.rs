@@ -1,6 +1,8 @@
 //! Runs many agents in this process.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,26 +13,36 @@ use ring_agent::{Agent, AgentConfig, AgentTiming, Connection, HostRules};
 use ring_runtime::{FakeRuntime, FakeScript, FakeStart, Runtime};
 use ring_server::JoinRole;
 use ring_server::node::{AgentHost, JoinOptions, join};
-use ring_testkit::Cluster;
 use ring_testkit::flags::Role;
+use ring_testkit::{Cluster, wait};
 use ring_types::{Cpu, ExitOutcome, Memory, NodeCapacity, RuntimeKind};
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Number of agents that join at the same time.
 const PARALLEL_JOINS: usize = 16;
 /// Directory for the ledgers. In a real cluster, each host has its own disk. Here, one disk would limit all agents.
 const MEMORY_DIR: &str = "/dev/shm";
+/// Time limit until a killed agent has closed its ledger.
+const KILL_DEADLINE: Duration = Duration::from_secs(30);
 const CAPACITY: NodeCapacity = NodeCapacity { cpu: Cpu(1_000_000), memory: Memory(1 << 40) };
+
+/// One agent, with the data for its restart.
+struct AgentTask {
+    config: AgentConfig,
+    thread: Handle,
+    connection: watch::Receiver<Connection>,
+    task: AbortHandle,
+}
 
 /// The running agents.
 pub(super) struct Fleet {
     _dir: TempDir,
     runtimes: Vec<FakeRuntime>,
-    connections: Vec<watch::Receiver<Connection>>,
+    agents: Vec<AgentTask>,
     running: JoinSet<()>,
     stop: CancellationToken,
     _threads: DropGuard,
@@ -72,22 +84,21 @@ impl Fleet {
         let mut fleet = Self {
             _dir: dir,
             runtimes: Vec::new(),
-            connections: Vec::new(),
+            agents: Vec::new(),
             running: JoinSet::new(),
             stop,
             _threads: dropped.drop_guard(),
         };
         for (host, thread) in hosts.into_iter().zip(threads.iter().cycle()) {
-            let _context = thread.enter();
-            fleet.run(host)?;
+            fleet.run(host, thread.clone())?;
         }
         Ok(fleet)
     }
 
-    fn run(&mut self, host: AgentHost) -> Result<()> {
+    fn run(&mut self, host: AgentHost, thread: Handle) -> Result<()> {
         std::fs::create_dir_all(&host.data_dir)?;
         let runtime = FakeRuntime::new(RuntimeKind::Process);
-        let agent = Agent::new(AgentConfig {
+        let config = AgentConfig {
             data_dir: host.data_dir,
             node: host.node,
             control_addresses: host.control_addresses,
@@ -100,16 +111,49 @@ impl Fleet {
             rules: HostRules::default(),
             // The time until a process counts as running does not depend on the number of agents.
             timing: AgentTiming { min_uptime: Duration::ZERO, ..AgentTiming::default() },
-        });
+        };
         self.runtimes.push(runtime);
-        self.connections.push(agent.connection());
+        let agent = self.spawn(config, thread);
+        self.agents.push(agent);
+        Ok(())
+    }
+
+    fn spawn(&mut self, config: AgentConfig, thread: Handle) -> AgentTask {
+        let agent = Agent::new(config.clone());
+        let connection = agent.connection();
         let stop = self.stop.clone();
-        self.running.spawn(async move {
+        let run = async move {
             if let Err(error) = agent.run(stop.cancelled_owned()).await {
                 crate::out::progress(&format!("an agent has stopped: {error}"));
             }
-        });
+        };
+        let task = self.running.spawn_on(run, &thread);
+        AgentTask { config, thread, connection, task }
+    }
+
+    pub(super) fn runtimes(&self) -> &[FakeRuntime] {
+        &self.runtimes
+    }
+
+    /// Aborts agents without a shutdown. Only their ledgers and their runtimes remain.
+    pub(super) fn kill(&self, numbers: Range<usize>) -> Result<()> {
+        let agents = &self.agents[numbers];
+        for agent in agents {
+            agent.task.abort();
+        }
+        for agent in agents {
+            let lock = File::open(agent.config.data_dir.join("lock")).context("cannot open the lock of a ledger")?;
+            wait::until(KILL_DEADLINE, "a killed agent to close its ledger", || lock.try_lock().is_ok())?;
+        }
         Ok(())
+    }
+
+    /// Starts killed agents again.
+    pub(super) fn restart(&mut self, numbers: Range<usize>) {
+        for number in numbers {
+            let (config, thread) = (self.agents[number].config.clone(), self.agents[number].thread.clone());
+            self.agents[number] = self.spawn(config, thread);
+        }
     }
 
     /// From now on, every new instance ends immediately with exit code 0.
@@ -121,8 +165,8 @@ impl Fleet {
 
     /// Waits until every agent has a session with another control node than this one.
     pub(super) async fn wait_connected_without(&self, gone: &str) {
-        for connection in &self.connections {
-            let mut connection = connection.clone();
+        for agent in &self.agents {
+            let mut connection = agent.connection.clone();
             let elsewhere = |now: &Connection| now.control_node.as_deref().is_some_and(|address| address != gone);
             // An agent that has stopped has already reported its error.
             let _ = connection.wait_for(elsewhere).await;
