@@ -10,6 +10,7 @@
 //! * nodes that are disconnected for longer than their grace period
 //! * failing health checks, and processor loads that change the number of instances
 //! * clients that apply, scale, update, roll back and delete deployments with dependencies
+//! * schedules, parallel jobs and concurrency groups, in separate histories with long outages and clock jumps
 //!
 //! Each step compares the invariants with the real executions on the simulated hosts. At the end there are no more faults, and
 //! the cluster must recover completely.
@@ -23,6 +24,7 @@ mod disconnected;
 mod drains;
 mod faults;
 mod host;
+mod jobs;
 mod mutate;
 mod network;
 mod recovery;
@@ -32,4 +34,5 @@ mod run;
 mod scaling;
 mod secrets;
 
+pub use jobs::{Delivery, JobHistory, Scenario, run_jobs};
 pub use run::{Mutation, Options, Summary, Violation, run};

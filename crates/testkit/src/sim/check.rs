@@ -22,13 +22,15 @@ pub(crate) struct Checks {
     forgotten: BTreeSet<InstanceId>,
     /// The attempt number of each instance.
     attempts: BTreeMap<InstanceId, u32>,
+    /// The deployment and the slot of each instance.
+    pub(super) slots: BTreeMap<InstanceId, (DeploymentId, u32)>,
     /// Finished jobs, with their instances at that time.
     over: BTreeMap<DeploymentId, BTreeSet<InstanceId>>,
     /// The times when dependencies were fulfilled.
     pub(super) dependencies: super::dependencies::DependencyHistory,
 }
 
-type Checked = Result<(), String>;
+pub(super) type Checked = Result<(), String>;
 
 /// Returns true if a slot has used all its restarts.
 fn has_given_up_some(state: &State, deployment: &Deployment) -> bool {
@@ -57,13 +59,13 @@ fn check_indexes(deployment: DeploymentId, after: &State) -> Checked {
     ensure(slots.iter().all(|(slot, ids)| indexed(*slot) == *ids), || format!("a slot of {deployment} has a wrong index"))
 }
 
-fn ensure(holds: bool, what: impl FnOnce() -> String) -> Checked {
+pub(super) fn ensure(holds: bool, what: impl FnOnce() -> String) -> Checked {
     if holds { Ok(()) } else { Err(what()) }
 }
 
 impl Sim {
     /// Checks that an instance starts at most once and only after a committed claim. A job must not start two instances of the
-    /// same attempt.
+    /// same attempt of an index.
     pub(crate) fn check_start(&mut self, instance: InstanceId, deployment: DeploymentId, kind: Kind) -> Checked {
         let starts = self.hosts.executions.get(&instance).map_or(0, |execution| execution.starts);
         ensure(starts <= 1, || format!("{instance} was executed {starts} times"))?;
@@ -73,15 +75,17 @@ impl Sim {
             return Ok(());
         }
         self.check_not_over(instance, deployment)?;
-        let executed = self.hosts.executed.get(&deployment).cloned().unwrap_or_default();
+        self.check_scheduled_process(deployment)?;
+        let mut executed = self.hosts.executed.get(&deployment).cloned().unwrap_or_default();
+        executed.retain(|id| self.checks.slots.get(id) == self.checks.slots.get(&instance));
         let attempt = |id: &InstanceId| self.checks.attempts.get(id).copied();
         let same = executed.iter().filter(|id| attempt(id) == attempt(&instance)).count();
         ensure(same <= 1, || format!("attempt {:?} of job {deployment} was executed {same} times", attempt(&instance)))?;
         self.check_alone(instance, deployment, &executed)
     }
 
-    /// Checks that a job has only the allowed number of executions, one after the other. Only `on_node_loss: reschedule` allows
-    /// an overlap with a lost execution.
+    /// Checks that an index has only the allowed number of executions, one after the other. Only `on_node_loss: reschedule`
+    /// allows an overlap with a lost execution.
     fn check_alone(&self, instance: InstanceId, deployment: DeploymentId, executed: &BTreeSet<InstanceId>) -> Checked {
         let Some(job) = self.control.tip().deployment(deployment) else { return Ok(()) };
         let most = job.spec.attempts() as usize;
@@ -113,6 +117,8 @@ impl Sim {
         self.check_rollouts(before, after, keys, planned)?;
         self.check_dependencies(before, after, keys)?;
         self.check_scales(before, after, keys)?;
+        self.check_schedules(before, after, keys)?;
+        self.check_limits(before, after, keys)?;
         for key in keys {
             match key {
                 RowKey::Instance(id) => {
@@ -151,6 +157,7 @@ impl Sim {
         }
         if before.is_none() {
             self.checks.attempts.insert(id, after.attempt);
+            self.checks.slots.insert(id, (after.deployment, after.slot));
             self.summary.retries += u64::from(after.attempt > 1);
         }
         if let Some(before) = before {
@@ -201,7 +208,8 @@ impl Sim {
         }
         let executed = self.hosts.executed.get(&deployment.id);
         let well = |id: &InstanceId| self.hosts.executions[id].outcome == Some(ExitOutcome::Code(0));
-        let completed = executed.is_some_and(|all| all.iter().any(well));
+        let slots: BTreeSet<_> = executed.into_iter().flatten().filter(|id| well(id)).map(|id| self.checks.slots[id].1).collect();
+        let completed = slots.into_iter().eq(0..deployment.spec.parallel.map_or(1, |parallel| parallel.completions));
         ensure(completed, || format!("job {} is completed without a successful attempt", deployment.id))
     }
 
@@ -255,6 +263,7 @@ impl Sim {
             return live.then(|| fault("a deployment with an unfulfilled dependency has instances")).flatten();
         }
         match deployment.spec.kind {
+            Kind::Job if deployment.schedule.is_some() => super::jobs::wrong_schedule(state, deployment).and_then(fault),
             Kind::Job => self.wrong_job(state, deployment).and_then(fault),
             Kind::Worker => self.wrong_worker(state, deployment).and_then(fault),
         }
@@ -262,17 +271,26 @@ impl Sim {
 
     fn wrong_job(&self, state: &State, job: &Deployment) -> Option<&'static str> {
         let done = matches!(job.status, DeploymentStatus::Completed | DeploymentStatus::Failed);
-        let Some(exit) = job.exit.as_ref().filter(|_| done) else { return Some("a job has not ended") };
-        let executed = self.hosts.executed.get(&job.id).cloned().unwrap_or_default();
-        let unknown = matches!(exit.outcome, ExitOutcome::Unknown(_));
-        if executed.is_empty() {
-            return (!unknown).then_some("a job ended without an execution");
+        if !done {
+            return Some("a job has not ended");
         }
+        let executed = self.hosts.executed.get(&job.id).cloned().unwrap_or_default();
         let recorded = |id: &InstanceId| state.instance(*id).and_then(|i| i.exit.as_deref().map(|exit| exit.outcome.clone()));
         let excused = |id: &InstanceId| self.hosts.disturbed.contains(id);
         let lost = executed.iter().any(|id| recorded(id) != self.hosts.executions[id].outcome && !excused(id));
         if lost {
             return Some("the exit status of an attempt is lost");
+        }
+        if job.is_replaced_run() && job.status == DeploymentStatus::Failed {
+            return None;
+        }
+        let Some(exit) = &job.exit else { return Some("a job ended without an exit status") };
+        if let Some(parallel) = job.spec.parallel {
+            return self.wrong_indexes(state, job, parallel);
+        }
+        let unknown = matches!(exit.outcome, ExitOutcome::Unknown(_));
+        if executed.is_empty() {
+            return (!unknown).then_some("a job ended without an execution");
         }
         // A completed attempt determines the result, or else the last one.
         let newest = executed.iter().max_by_key(|id| self.checks.attempts.get(*id));

@@ -221,7 +221,12 @@ pub(crate) fn deployment_of(state: &State, action: &Action) -> Option<Deployment
         | Action::NoteRollout { deployment, .. }
         | Action::EndRollout { deployment, .. }
         | Action::ForgetDeployment { deployment }
+        | Action::AdvanceSchedule { deployment, .. }
         | Action::Autoscale { deployment, .. } => Some(*deployment),
+        Action::ExpireRun { deployment } => {
+            let run = state.deployment(*deployment)?;
+            state.deployment_named(&run.spec.namespace, run.manifest_name()).map(|job| job.id)
+        }
         Action::NotePlacement(note) => Some(note.deployment),
         Action::SetGoal { instance, .. }
         | Action::LoseInstance { instance }

@@ -396,7 +396,7 @@ impl Sim {
         let control = &mut self.control;
         control.leader = Some(leader);
         control.term += 1;
-        control.skew = self.rng.range(0, 2000) as i64 - 1000;
+        control.skew = self.rng.range(0, 2000) as i64 - 1000 + self.jobs.clock_offset;
         control.leader_since = Timestamp(self.now + control.skew);
         control.leading_since = control.leader_since.max(control.tip().clock());
         control.heartbeats.clear();

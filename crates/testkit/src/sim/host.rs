@@ -56,7 +56,7 @@ impl Sim {
             self.after(300, Event::Probe { node, instance });
         }
         let ends = match kind {
-            Kind::Job => Some(self.rng.range(5, 15_000)),
+            Kind::Job => Some(self.rng.range(5, self.jobs.longest_process.unwrap_or(15_000))),
             Kind::Worker => (self.chaos && self.rng.chance(20)).then(|| self.rng.range(5, 10_000)),
         };
         if let Some(delay) = ends {

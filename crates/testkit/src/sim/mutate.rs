@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use ring_state::{Action, Command, Deployment, Instance, RolloutPhase, Row, RowKey, Scale, State};
-use ring_types::{Goal, InstanceId, InstanceState, StopCause};
+use ring_types::{Goal, InstanceId, InstanceState, Span, StopCause};
 
 use super::run::{Mutation, Sim};
 
@@ -35,6 +35,14 @@ fn is_new(state: &State, instance: &Instance) -> bool {
 pub(crate) fn corrupt_plan(mutation: Option<Mutation>, actions: &mut Vec<Action>) {
     if mutation == Some(Mutation::NeverEndRollout) {
         actions.retain(|action| !matches!(action, Action::EndRollout { .. }));
+    }
+    if mutation == Some(Mutation::IgnoreSchedule) {
+        actions.retain(|action| !matches!(action, Action::AdvanceSchedule { .. }));
+    }
+    for action in actions {
+        if let (Some(Mutation::OmitRun), Action::AdvanceSchedule { run, .. }) = (mutation, action) {
+            *run = None;
+        }
     }
 }
 
@@ -77,6 +85,11 @@ impl Sim {
                 let (max, at) = (scaled.spec.autoscale?.max, scaled.scale?.at);
                 scaled.scale = Some(Scale { replicas: max + 1, at });
                 Some(Row::Deployment(Arc::new(scaled)))
+            }
+            (Mutation::ForgetScheduledTime, Action::AdvanceSchedule { deployment, time, .. }) => {
+                let mut job = Deployment::clone(state.deployment(*deployment)?);
+                job.schedule.as_mut()?.handled_until = *time - Span(1);
+                Some(Row::Deployment(Arc::new(job)))
             }
             _ => None,
         }

@@ -144,7 +144,7 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
     let told = old.goal == Goal::Run && new.goal > Goal::Run && new.stop_cause == Some(StopCause::Superseded);
     let Some(was) = before.deployment(deployment.id) else { return Ok(()) };
     let going = deployment.deleting && !failed(deployment);
-    if !told || !before.serves(old, was) || going {
+    if !told || !before.serves(old, was) || going || deployment.is_replaced_run() {
         return Ok(());
     }
     let name = named(deployment);

@@ -10,6 +10,7 @@ use super::check::Checks;
 use super::clients::Clients;
 use super::control::{Control, Proposal};
 use super::host::Hosts;
+use super::jobs::Jobs;
 use super::network::{ToAgent, ToControl};
 use super::rng::Rng;
 
@@ -69,6 +70,12 @@ pub enum Mutation {
     ScaleBeyondBounds,
     /// A disconnected agent ignores `stop_on_disconnect`.
     IgnoreDisconnect,
+    /// The state machine creates a run without recording its scheduled time.
+    ForgetScheduledTime,
+    /// The leader records a scheduled time without creating its run.
+    OmitRun,
+    /// The leader never handles a scheduled time.
+    IgnoreSchedule,
 }
 
 /// The numbers of events in a history.
@@ -148,6 +155,7 @@ pub(crate) enum Event {
     Elect,
     CatchUp { member: usize, revision: usize },
     Lead { term: u64 },
+    Timers,
     Leases { term: u64 },
     Scale { term: u64 },
 }
@@ -166,7 +174,8 @@ pub(crate) struct Sim {
     pub(crate) clients: Clients,
     pub(crate) checks: Checks,
     pub(crate) summary: Summary,
-    queue: BTreeMap<(i64, u64), Box<Event>>,
+    pub(crate) jobs: Jobs,
+    pub(crate) queue: BTreeMap<(i64, u64), Box<Event>>,
     sequence: u64,
     /// Records the events. A history without a violation does not need them.
     traced: bool,
@@ -178,14 +187,19 @@ pub(crate) struct Sim {
 /// # Errors
 /// [`Violation`] if an invariant is broken.
 pub fn run(options: Options) -> Result<Summary, Box<Violation>> {
+    simulate(options, Sim::run_history).map(|sim| sim.summary)
+}
+
+/// Returns the cluster at the end of a history.
+pub(crate) fn simulate(options: Options, history: impl Fn(&mut Sim) -> Result<(), String>) -> Result<Sim, Box<Violation>> {
     let mut sim = Sim::new(options, false);
-    if sim.run_history().is_ok() {
-        return Ok(sim.summary);
+    if history(&mut sim).is_ok() {
+        return Ok(sim);
     }
     // The same seed gives the same history, this time with recorded events.
     let mut sim = Sim::new(options, true);
-    match sim.run_history() {
-        Ok(()) => Ok(sim.summary),
+    match history(&mut sim) {
+        Ok(()) => Ok(sim),
         Err(what) => Err(Box::new(Violation { seed: options.seed, what, trace: sim.trace.into_iter().collect() })),
     }
 }
@@ -206,6 +220,7 @@ impl Sim {
             clients: Clients::default(),
             checks: Checks::default(),
             summary: Summary::default(),
+            jobs: Jobs::default(),
             queue: BTreeMap::new(),
             sequence: 0,
             traced,
@@ -236,7 +251,7 @@ impl Sim {
         self.wait_recovered()
     }
 
-    fn wait_recovered(&mut self) -> Result<(), String> {
+    pub(crate) fn wait_recovered(&mut self) -> Result<(), String> {
         let deadline = self.now + HEALING;
         loop {
             let next = self.now + 1000;
@@ -262,7 +277,7 @@ impl Sim {
         Ok(())
     }
 
-    fn handle_event(&mut self, event: Event) -> Result<(), String> {
+    pub(crate) fn handle_event(&mut self, event: Event) -> Result<(), String> {
         match event {
             Event::Client => self.client_acts(),
             Event::EndDrains => self.end_drains(),
@@ -280,7 +295,8 @@ impl Sim {
             Event::NoAnswer(proposal) => self.not_answered(proposal),
             Event::Elect => self.elect(),
             Event::CatchUp { member, revision } => self.catch_up(member, revision),
-            Event::Lead { term } => self.run_planner(term),
+            Event::Lead { term } => self.plan_and_check(term)?,
+            Event::Timers => self.check_timers()?,
             Event::Leases { term } => self.check_leases(term),
             Event::Scale { term } => self.scale(term),
         }

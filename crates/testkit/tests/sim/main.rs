@@ -10,6 +10,8 @@
 // The tests print statistics.
 #![allow(clippy::print_stdout)]
 
+mod jobs;
+
 use ring_testkit::sim::{Mutation, Options, Summary, run};
 use ring_types::Span;
 
