@@ -19,6 +19,8 @@ use crate::work_queue::WorkQueue;
 
 /// Largest change of the system clock that does not restart timers.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
+/// Timers use the system clock, but a sleep does not notice its changes.
+const MAX_SLEEP: Duration = Duration::from_secs(5);
 /// Delay for deployments after two plans in a row with skipped actions.
 const SKIPPED_DELAY: Span = Span::seconds(1);
 
@@ -86,7 +88,7 @@ impl<C: Cluster> PlannerLoop<C> {
             if !self.queue.is_idle() {
                 continue;
             }
-            let wake = self.queue.next_timer().map(|at| at.since(self.cluster.now()).duration());
+            let wake = self.queue.next_timer().map(|at| at.since(self.cluster.now()).duration().min(MAX_SLEEP));
             tokio::select! {
                 update = self.changes.next() => match update {
                     Some(update) => self.queue.apply_update(update),

@@ -5,8 +5,10 @@
 mod common;
 
 use common::{World, job, join_token, name, worker};
-use ring_state::{Command, EnrolMember, MemberState, NewIncarnation, RefusalCode, Reply};
-use ring_types::{ClusterIncarnation, Epoch, ExitOutcome, Generation, InstanceState, MemberId, UnknownExit};
+use ring_state::{Action, Command, EnrolMember, MemberState, NewIncarnation, RefusalCode, Reply};
+use ring_types::{
+    ClusterIncarnation, DeploymentSpec, Epoch, ExitOutcome, Generation, InstanceState, MemberId, Schedule, Timestamp, UnknownExit,
+};
 
 fn second() -> ClusterIncarnation {
     ClusterIncarnation::FIRST.after(7)
@@ -91,4 +93,15 @@ fn a_possibly_started_job_is_not_restarted_and_its_report_is_accepted() {
     assert_eq!(world.instance(1).exit.as_deref().unwrap().outcome, ExitOutcome::Unknown(UnknownExit::ClusterRestored));
     world.report(node, 1, InstanceState::Exited, Some(ExitOutcome::Code(3)));
     assert_eq!(world.instance(1).exit.as_deref().unwrap().outcome, ExitOutcome::Code(3));
+}
+
+#[test]
+fn a_restored_schedule_repeats_no_run() {
+    let mut world = World::new();
+    let (deployment, _) = world.apply(1, DeploymentSpec { schedule: Some(Schedule::new("* * * * *")), ..job("backup") });
+    let time = Timestamp(world.now + 60_000);
+    world.now += 120_000;
+    begin(&mut world, second(), 1);
+    let start = Action::AdvanceSchedule { deployment, time, run: Some(common::deployment_id(2)), missed: String::new() };
+    assert_eq!(world.plan(vec![start]), 1, "the action must be skipped");
 }

@@ -60,7 +60,9 @@ impl EventTimes {
             let Some(exit) = instance.exit.as_deref() else { return self.now };
             // The duration is correct even if the clock of the node is wrong.
             let ran = exit.started_at.map(|start| exit.finished_at.since(start));
-            instance.running_since.zip(ran).map_or(exit.finished_at, |(since, ran)| since + ran)
+            // A time in the future would restart the backoff with each plan.
+            let finished_at = if exit.finished_at > self.now { instance.created_at } else { exit.finished_at };
+            instance.running_since.zip(ran).map_or(finished_at, |(since, ran)| since + ran)
         };
         self.ended.get(&instance.id).copied().unwrap_or_else(reported).min(self.now)
     }

@@ -95,7 +95,9 @@ fn final_status(planner: &DeploymentPlanner<'_, '_>, progress: &IndexProgress) -
     // A late report can allow a retry, but a finished job starts none.
     let failed = progress.count(IndexStatus::Failed) + progress.count(IndexStatus::Active);
     let Some(first) = progress.indexes(IndexStatus::Failed).chain(progress.indexes(IndexStatus::Active)).find_map(result) else {
-        return DerivedStatus::recorded(planner.deployment);
+        let pending = progress.count(IndexStatus::Pending);
+        let message = format!("{pending} of {total} indexes did not start, because lost indexes counted for max_failed");
+        return DerivedStatus::with_reason(DeploymentStatus::Failed, "max_failed", message);
     };
     let (reason, description) = describe_end(planner, &first);
     let (reason, rest) = match progress.count(IndexStatus::Pending) {

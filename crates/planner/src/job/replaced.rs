@@ -22,8 +22,9 @@ pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     for view in planner.views.iter_mut().filter(|view| !view.has_ended()) {
         view::set_goal(view, Goal::Stop, StopCause::Superseded, planner.out);
     }
+    super::remove_failed_starts(planner);
     planner.record_placement(None);
-    let message = "the next run replaces it, because overlap is replace".to_owned();
+    let message = "a later run of its schedule replaces it".to_owned();
     let mut derived = DerivedStatus::with_reason(DeploymentStatus::Failed, "replaced", message);
     if planner.state.startable_count(planner.deployment.id) > 0 {
         derived.status = planner.deployment.status;

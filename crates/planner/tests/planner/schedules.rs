@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_state::{Command, Deployment, EventKind, Reply, RunSchedule, limits};
 use ring_types::{
-    DeploymentId, DeploymentSpec, DeploymentStatus, EnvValue, ExitOutcome, Goal, Overlap, Schedule, Span, Timestamp,
+    DeploymentId, DeploymentSpec, DeploymentStatus, EnvValue, ExitOutcome, Goal, Overlap, Schedule, Span, StartFailure, Timestamp,
 };
 
 use crate::affected::changed;
@@ -168,4 +168,28 @@ fn the_history_has_the_latest_runs_and_is_deleted_with_the_schedule() {
     world.delete(id);
     world.finish_jobs();
     assert_eq!(world.state.deployments().count(), 0);
+}
+
+#[test]
+fn a_corrected_version_replaces_runs_that_cannot_start() {
+    for overlap in [Overlap::Skip, Overlap::Queue] {
+        let (mut world, _) = hourly(overlap);
+        hours_at(&mut world, HOUR);
+        let broken = runs(&world)[0].id;
+        world.fail_start(world.live(broken)[0].id, StartFailure::ImageNotFound);
+        hours_at(&mut world, 2 * HOUR);
+        world.advance(Span(1));
+        world.create(DeploymentSpec { image: "corrected".into(), ..spec(overlap) });
+        assert_eq!(hours_at(&mut world, 3 * HOUR).last(), Some(&3));
+        assert_eq!(world.deployment(broken).reason, "replaced");
+        assert_eq!(world.live(runs(&world).last().unwrap().id).len(), 1);
+    }
+}
+
+#[test]
+fn a_version_without_a_schedule_deletes_the_runs() {
+    let (mut world, _) = hourly(Overlap::Queue);
+    assert_eq!(hours_at(&mut world, HOUR), [1]);
+    world.create(job("backup"));
+    assert!(hours_at(&mut world, 2 * HOUR).is_empty());
 }

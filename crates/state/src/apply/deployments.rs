@@ -161,6 +161,9 @@ impl Tx<'_> {
             self.create(request, &Predecessor::Replaced(&source));
             let reason = format!("replaced by {}", request.id);
             self.mark_deleting(current, &reason);
+            if current.schedule.is_some() && request.spec.schedule.is_none() {
+                self.delete_runs(current);
+            }
             if let Some(parent) = rollout_parent.and_then(|parent| self.state.deployment(parent.id).cloned()) {
                 self.mark_deleting(&parent, &reason);
             }

@@ -35,6 +35,7 @@ impl Tx<'_> {
         })));
         self.reset_members(request);
         self.supersede_assignments();
+        self.skip_restored_times();
         Ok(Reply::Done)
     }
 

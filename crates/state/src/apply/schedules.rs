@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, DeploymentSpec, EnvValue, Name, Overlap, Schedule, Timestamp};
+use ring_types::{DeploymentId, DeploymentSpec, DeploymentStatus, EnvValue, Name, Overlap, Schedule, Timestamp};
 
 use super::deployments::Predecessor;
 use super::{CommandResult, EventSubject, Tx};
@@ -83,6 +83,19 @@ impl Tx<'_> {
         }
     }
 
+    /// Skips all times since the snapshot, because the previous incarnation may have started their runs.
+    pub(super) fn skip_restored_times(&mut self) {
+        let jobs: Vec<_> =
+            self.state.deployments().filter(|d| !d.deleting).filter_map(|d| Some((d.clone(), d.schedule?))).collect();
+        for (job, progress) in jobs {
+            let handled_until = self.at;
+            self.edit_deployment(&job, |d| d.schedule = Some(ScheduleProgress { handled_until, ..progress }));
+            let since = progress.handled_until.whole_seconds();
+            let message = format!("skipped any runs after {since}: the cluster was restored, and they may have started before");
+            self.event(job.id, EventLevel::Warning, EventKind::RunSkipped, EventSubject::NONE, message);
+        }
+    }
+
     fn find_schedule(&self, id: DeploymentId) -> Result<(Arc<Deployment>, ScheduleProgress), Refusal> {
         let found = self.state.deployment(id).filter(|d| !d.deleting);
         let job = found.ok_or_else(|| Refusal::not_found(format!("deployment '{id}'")))?;
@@ -127,13 +140,19 @@ impl Tx<'_> {
     fn resolve_overlap(&mut self, job: &Deployment, overlap: Overlap) -> Result<(), String> {
         let runs = self.state.runs_of(&job.spec.namespace, &job.spec.name);
         let unfinished: Vec<_> = runs.filter(|run| self.state.is_unfinished(run)).cloned().collect();
+        // Runs keep their specification. So a run with a wrong image would block the corrected version forever.
+        let is_outdated = |run: &Deployment| run.created_at < job.created_at && run.status != DeploymentStatus::Running;
+        let is_blocked = unfinished.iter().any(|run| is_outdated(run) && cannot_start(run));
+        let replaces = |run: &Deployment| overlap == Overlap::Replace || (is_blocked && is_outdated(run));
+        let (replaced, unfinished): (Vec<_>, Vec<_>) =
+            unfinished.into_iter().partition(|run| replaces(run) && !run.is_replaced_run());
         if let Some(earlier) = unfinished.first().filter(|_| overlap == Overlap::Skip) {
             return Err(format!("run '{}' has not ended, and overlap is skip", earlier.spec.name));
         }
         if unfinished.len() >= limits::UNFINISHED_RUNS {
             return Err(format!("{} earlier runs have not ended, which is the limit", unfinished.len()));
         }
-        for earlier in unfinished.iter().filter(|run| overlap == Overlap::Replace && !run.is_replaced_run()) {
+        for earlier in &replaced {
             self.edit_deployment(earlier, |d| d.run = d.run.take().map(|run| Run { replaced: true, ..run }));
         }
         Ok(())
@@ -146,5 +165,14 @@ impl Tx<'_> {
         let candidates = std::iter::once(base.clone()).chain((2..u32::MAX).map(|number| format!("{base}-{number}")));
         let is_free = |name: &Name| self.state.deployments_named(&job.spec.namespace, name).next().is_none();
         candidates.map_while(|text| Name::new(&text).ok()).find(is_free).ok_or_else(|| format!("'{base}' is not a valid name"))
+    }
+}
+
+/// The run waits for an image, a secret, a node or a dependency.
+fn cannot_start(run: &Deployment) -> bool {
+    match run.status {
+        DeploymentStatus::Pending => run.placement_failure.is_some() || run.reason.starts_with("dependency_"),
+        DeploymentStatus::Creating | DeploymentStatus::Running | DeploymentStatus::Deleted => false,
+        _ => true,
     }
 }
