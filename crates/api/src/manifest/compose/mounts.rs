@@ -46,6 +46,9 @@ pub(super) fn convert(work: &mut Converter<'_>, service: &str, path: &str, items
     let Value::List(items) = &items.value else { return Vec::new() };
     let mut found = Vec::new();
     for item in items {
+        if let Some(subpath) = item.get("volume").and_then(|options| field(options, "subpath")) {
+            work.note(path, item.line, format!("ring mounts the complete volume, not only its folder {subpath}"));
+        }
         match text(item).map_or_else(|| long_form(item), |text| short_form(text, item.line)) {
             Some(mount) => found.push(mount_value(work, service, path, &mount)),
             None => work.note(path, item.line, "the mount has no destination: write SOURCE:DESTINATION"),

@@ -56,7 +56,13 @@ fn long_form(work: &mut Converter<'_>, path: &str, port: &Node) -> Option<Vec<Va
     }
     let (published, target) = (field(port, "published")?, field(port, "target")?);
     if published.contains('-') && !published.contains('$') {
-        return short_form(&format!("{published}:{target}"));
+        let host = match field(port, "host_ip") {
+            Some(address) if address.parse::<std::net::Ipv6Addr>().is_ok() => format!("[{address}]:"),
+            Some(address) => format!("{address}:"),
+            None => String::new(),
+        };
+        let protocol = field(port, "protocol").map(|protocol| format!("/{protocol}")).unwrap_or_default();
+        return short_form(&format!("{host}{published}:{target}{protocol}"));
     }
     let mut long = Object::default();
     for (key, value) in [("published", published), ("target", target)] {

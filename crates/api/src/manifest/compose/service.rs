@@ -64,7 +64,7 @@ fn is_job(work: &Converter<'_>, name: &str, service: &Node) -> bool {
     }
     let mode = service.get("deploy").and_then(|deploy| field(deploy, "mode")).unwrap_or_default();
     let runs_once = matches!(field(service, "restart"), Some(policy) if policy == "no" || policy.starts_with("on-failure"));
-    let serves = !conditions.is_empty() || service.get("ports").is_some() || service.get("healthcheck").is_some();
+    let serves = !conditions.is_empty() || ["ports", "expose", "healthcheck"].into_iter().any(|key| service.get(key).is_some());
     mode.ends_with("-job") || (runs_once && !serves)
 }
 
@@ -104,6 +104,7 @@ fn convert_field(work: &mut Converter<'_>, service: &Service<'_>, entry: &Entry,
                 out.set("stop_grace", grace);
             }
         }
+        "stop_signal" if text(value) == Some("SIGTERM") => {}
         "user" => user(work, &path, entry, out),
         "privileged" => set_user(out, "privileged", value.value.clone()),
         "pull_policy" => pull_policy(work, &path, entry, out),
@@ -225,6 +226,7 @@ fn user(work: &mut Converter<'_>, path: &str, entry: &Entry, out: &mut Object) {
                 set_user(out, key, Value::Number(number.to_owned()));
             }
             Some(number) if number.contains('$') => set_user(out, key, number.into()),
+            Some("root") => set_user(out, key, Value::Number("0".to_owned())),
             Some(name) => work.note(path, entry.line, format!("ring needs the number of '{name}', not its name")),
             None => {}
         }

@@ -142,6 +142,9 @@ fn short_and_long_forms_mean_the_same() {
         ("restart: 'no'", "kind: job\n"),
         ("restart: 'on-failure:3'", "kind: job\n"),
         ("user: '1000:50'", "user:\n  id: 1000\n  group: 50\n"),
+        ("user: root", "user:\n  id: 0\n"),
+        ("stop_signal: SIGTERM", "image: x\n"),
+        ("ports: [{target: '53-54', published: '53-54', host_ip: '127.0.0.1', protocol: udp}]", "127.0.0.1:54:54/udp"),
         ("mem_limit: 1g", "memory: 1Gi\n"),
         ("network_mode: host", "network:\n  mode: host\n"),
         ("ports: [{target: 53, published: '53', protocol: udp}]", "- published: 53\n"),
@@ -156,6 +159,18 @@ fn short_and_long_forms_mean_the_same() {
         assert!(unindented.contains(check.trim_end()), "{service}: {yaml}");
         assert_eq!(notes, [""; 0], "{service}");
     }
+}
+
+#[test]
+fn a_service_with_an_exposed_port_is_a_worker() {
+    let (yaml, _) = converted("services: {a: {image: x, restart: on-failure, expose: [80]}}", &[]);
+    assert!(!yaml.contains("kind: job"), "{yaml}");
+}
+
+#[test]
+fn a_subpath_of_a_volume_is_reported() {
+    let (_, notes) = converted("services: {a: {image: x, volumes: [{source: d, target: /d, volume: {subpath: logs}}]}}", &[]);
+    assert!(notes.iter().any(|note| note.contains("not only its folder logs")), "{notes:?}");
 }
 
 #[test]
