@@ -1,7 +1,10 @@
 //! Security levels: the access to hosts that a namespace allows.
 //!
 //! The levels follow the Pod Security Standards of Kubernetes. ring is stricter in three cases that give access to the host: NFS
-//! exports, registry logins of the host, and disk images of micro-VMs.
+//! exports, registry logins of the host, and disk images of micro-VMs. Kubernetes has no fields for devices, ulimits and tmpfs
+//! options, so ring has its own rules for them.
+
+mod container;
 
 use std::fmt;
 use std::path::{Component, Path};
@@ -84,6 +87,9 @@ pub fn security_violations(spec: &DeploymentSpec, level: SecurityLevel, allowed:
     config(&mut found);
     volumes(&mut found, allowed);
     health_checks(&mut found);
+    if let Some(options) = &spec.container {
+        container::check(&mut found, options, allowed);
+    }
     found.violations
 }
 

@@ -130,3 +130,41 @@ fn allowed_paths_are_absolute() {
     }
     assert!(paths(&["/"]).allow("/anything") && !paths(&["/"]).allow("nas:/anything"));
 }
+
+#[test]
+fn container_options_need_their_level() {
+    use SecurityLevel::{Baseline, Privileged, Restricted};
+    use serde_json::json;
+    let allowed = paths(&["/dev/dri", "/dev/shm", "/srv"]);
+    let device = |source: &str| json!({ "devices": [{ "source": source, "destination": "/dev/x", "permissions": "r" }] });
+    let ulimit = |name: &str, hard: i64| json!({ "ulimits": { name: { "soft": 0, "hard": hard } } });
+    for (options, strictest, path) in [
+        (json!({ "gpus": 2, "cap_drop": ["ALL"], "cap_add": ["NET_BIND_SERVICE"], "read_only": true }), Restricted, ""),
+        (json!({ "cap_add": ["CHOWN"] }), Baseline, "cap_add[0]"),
+        (json!({ "cap_add": ["NET_RAW"] }), Privileged, "cap_add[0]"),
+        (json!({ "cap_add": ["ALL"] }), Privileged, "cap_add[0]"),
+        (device("/dev/dri/card0"), Restricted, ""),
+        (device("/dev/sda"), Privileged, "devices[0].source"),
+        (device("/dev/dri/../sda"), Privileged, "devices[0].source"),
+        (device("/dev/shm/disk"), Privileged, "devices[0].source"),
+        (device("/srv/disk"), Privileged, "devices[0].source"),
+        (json!({ "sysctls": { "net.ipv4.tcp_syncookies": "1" } }), Restricted, ""),
+        (json!({ "sysctls": { "kernel.shmmax": "1" } }), Privileged, "sysctls.kernel.shmmax"),
+        (ulimit("nofile", 65_536), Restricted, ""),
+        (ulimit("memlock", 65_536), Restricted, ""),
+        (ulimit("memlock", -1), Privileged, "ulimits.memlock"),
+        (ulimit("memlock", i64::MAX), Privileged, "ulimits.memlock"),
+        (ulimit("nice", 40), Privileged, "ulimits.nice"),
+        (ulimit("rtprio", 1), Privileged, "ulimits.rtprio"),
+        (json!({ "tmpfs": { "/run": "exec,nodev,nosuid" } }), Restricted, ""),
+        (json!({ "tmpfs": { "/run": "rw,dev" } }), Privileged, "tmpfs./run"),
+        (json!({ "tmpfs": { "/run": "suid" } }), Privileged, "tmpfs./run"),
+    ] {
+        let mut spec = spec(RuntimeKind::Docker);
+        spec.config.user.id = Some(1000);
+        spec.container = serde_json::from_value(options.clone()).unwrap();
+        for level in [Privileged, Baseline, Restricted] {
+            assert_eq!(fields(&spec, level, &allowed).concat(), if level > strictest { path } else { "" }, "{level}: {options}");
+        }
+    }
+}

@@ -1,5 +1,8 @@
 //! Validation rules for new requests only. Stored specifications are not checked again.
 
+mod container;
+mod job;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -11,6 +14,8 @@ pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     ports(spec, found);
     cpu(spec, found);
     memory(spec, found);
+    job::rules(spec, found);
+    container::rules(spec, found);
 }
 
 fn image(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
