@@ -9,8 +9,9 @@ use ring_api::manifest::{
     ConfigEntry, Defaults, DeploymentEntry, Manifest, ManifestError, Node, SECTIONS, Section, set_defaults, take_in_files,
 };
 use ring_types::{
-    Autoscale, CheckAction, CheckKind, Cpu, Dependency, DependencyCondition, EnvValue, Kind, Memory, Name, NetworkMode,
-    OnNodeLoss, Permission, Protocol, PullPolicy, RestartPolicy, RuntimeKind, Span, Spread, Violation, VolumeDriver, VolumeKind,
+    Autoscale, CheckAction, CheckKind, ContainerOptions, Cpu, Dependency, DependencyCondition, EnvValue, Kind, Memory, Name,
+    NetworkMode, OnNodeLoss, Overlap, Parallel, Permission, Protocol, PullPolicy, RestartPolicy, RuntimeKind, Schedule, Span,
+    Spread, Ulimit, Violation, VolumeDriver, VolumeKind,
 };
 use serde_json::Value;
 
@@ -28,6 +29,20 @@ fn deployment(fields: &str) -> DeploymentEntry {
 fn config(fields: &str) -> ConfigEntry {
     let text = format!("configs: {{c: {{name: c, namespace: n, {fields}}}}}\ndeployments: {{}}");
     read(&text).configs.remove(0)
+}
+
+fn options(entry: &DeploymentEntry) -> &ContainerOptions {
+    entry.spec.container.as_deref().unwrap()
+}
+
+fn device(entry: &DeploymentEntry) -> [&str; 3] {
+    let device = &options(entry).devices[0];
+    [&device.source, &device.destination, &device.permissions].map(String::as_str)
+}
+
+fn group(entry: &DeploymentEntry) -> (&str, u32) {
+    let concurrency = entry.spec.concurrency.as_ref().unwrap();
+    (concurrency.group.as_str(), concurrency.limit)
 }
 
 /// Section, field, written fields, and the check of the result.
@@ -166,6 +181,44 @@ const ROWS: &[Row] = &[
     ("Deployment", "stop_grace", "stop_grace: 1m30s", |d| d.spec.stop_grace == Span::seconds(90)),
     ("Deployment", "stop_on_disconnect", "", |d| d.spec.stop_on_disconnect.is_none()),
     ("Deployment", "stop_on_disconnect", "stop_on_disconnect: 30s", |d| d.spec.stop_on_disconnect == Some(Span::seconds(30))),
+    ("Deployment", "schedule", "kind: job, schedule: '30 2 * * *'", |d| d.spec.schedule == Some(Schedule::new("30 2 * * *"))),
+    ("Schedule", "cron", "kind: job, schedule: {cron: '@daily'}", |d| d.spec.schedule == Some(Schedule::new("@daily"))),
+    ("Schedule", "timezone", "kind: job, schedule: {cron: '@daily', timezone: Asia/Tokyo}", |d| d.spec.schedule.as_ref().unwrap().timezone == "Asia/Tokyo"),
+    ("Schedule", "overlap", "kind: job, schedule: {cron: '@daily', overlap: queue}", |d| d.spec.schedule.as_ref().unwrap().overlap == Overlap::Queue),
+    ("Schedule", "catch_up", "kind: job, schedule: {cron: '@daily', catch_up: 0s}", |d| d.spec.schedule.as_ref().unwrap().catch_up == Span::ZERO),
+    ("Schedule", "keep", "kind: job, schedule: {cron: '@daily', keep: 1000}", |d| d.spec.schedule.as_ref().unwrap().keep == 1000),
+    ("Deployment", "completions", "kind: job, completions: 10000", |d| d.spec.parallel == Some(Parallel { completions: 10_000, parallelism: 1, max_failed: None })),
+    ("Deployment", "parallelism", "kind: job, completions: 9, parallelism: 3", |d| d.spec.wanted() == 3),
+    ("Deployment", "max_failed", "kind: job, completions: 9, max_failed: 0", |d| d.spec.parallel.unwrap().max_failed == Some(0)),
+    ("Deployment", "concurrency", "kind: job, concurrency: db", |d| group(d) == ("db", 1)),
+    ("Concurrency", "group", "kind: job, concurrency: {group: db}", |d| group(d) == ("db", 1)),
+    ("Concurrency", "limit", "kind: job, concurrency: {group: db, limit: 2}", |d| group(d) == ("db", 2)),
+    ("Deployment", "gpus", "gpus: 64", |d| d.spec.gpus() == 64),
+    ("GPU request", "count", "gpus: [{count: 1}, {count: 2}]", |d| d.spec.gpus() == 3),
+    ("GPU request", "driver", "gpus: [{driver: nvidia, count: 2}]", |d| d.spec.gpus() == 2),
+    ("Deployment", "devices", "devices: [/dev/a]", |d| device(d) == ["/dev/a", "/dev/a", "rwm"]),
+    ("Deployment", "devices", "devices: ['/dev/a:r']", |d| device(d) == ["/dev/a", "/dev/a", "r"]),
+    ("Deployment", "devices", "devices: ['/dev/a:/dev/b']", |d| device(d) == ["/dev/a", "/dev/b", "rwm"]),
+    ("Deployment", "devices", "devices: ['/dev/a:/dev/b:rw']", |d| device(d) == ["/dev/a", "/dev/b", "rw"]),
+    ("Device", "source", "devices: [{source: /dev/a}]", |d| device(d) == ["/dev/a", "/dev/a", "rwm"]),
+    ("Device", "destination", "devices: [{source: /dev/a, destination: /dev/b}]", |d| device(d)[1] == "/dev/b"),
+    ("Device", "target", "devices: [{source: /dev/a, target: /dev/b}]", |d| device(d)[1] == "/dev/b"),
+    ("Device", "permissions", "devices: [{source: /dev/a, permissions: r}]", |d| device(d)[2] == "r"),
+    ("Deployment", "cap_add", "cap_add: [cap_net_admin, KILL]", |d| options(d).cap_add == ["NET_ADMIN", "KILL"]),
+    ("Deployment", "cap_drop", "cap_drop: [all]", |d| options(d).cap_drop == ["ALL"]),
+    ("Deployment", "ulimits", "ulimits: {memlock: -1}", |d| options(d).ulimits["memlock"] == Ulimit { soft: -1, hard: -1 }),
+    ("Ulimit", "soft", "ulimits: {core: {soft: 1, hard: -1}}", |d| options(d).ulimits["core"].soft == 1),
+    ("Ulimit", "hard", "ulimits: {core: {soft: 1, hard: 2}}", |d| options(d).ulimits["core"].hard == 2),
+    ("Deployment", "shm_size", "shm_size: 64Mi", |d| options(d).shm_size == Some(Memory(64 << 20))),
+    ("Deployment", "shm_size", "shm_size: 0.5gb", |d| options(d).shm_size == Some(Memory(512 << 20))),
+    ("Deployment", "sysctls", "sysctls: {net.core.somaxconn: 1024}", |d| options(d).sysctls["net.core.somaxconn"] == "1024"),
+    ("Deployment", "sysctls", "sysctls: [kernel.shmmax=1]", |d| options(d).sysctls["kernel.shmmax"] == "1"),
+    ("Deployment", "extra_hosts", "extra_hosts: {a: host-gateway}", |d| options(d).extra_hosts["a"] == "host-gateway"),
+    ("Deployment", "extra_hosts", "extra_hosts: ['a=[::1]', 'b:192.0.2.1']", |d| options(d).extra_hosts["a"] == "::1" && options(d).extra_hosts["b"] == "192.0.2.1"),
+    ("Deployment", "tmpfs", "tmpfs: /run", |d| options(d).tmpfs["/run"].is_empty()),
+    ("Deployment", "tmpfs", "tmpfs: ['/run:size=64m,exec']", |d| options(d).tmpfs["/run"] == "size=64m,exec"),
+    ("Deployment", "tmpfs", "tmpfs: {/run: mode=1777}", |d| options(d).tmpfs["/run"] == "mode=1777"),
+    ("Deployment", "read_only", "runtime: podman, read_only: true", |d| options(d).read_only),
 ];
 
 #[test]
@@ -235,6 +288,11 @@ fn with_stray(section: &Section, field: &str) -> String {
         "Placement" => format!("placement: {{{field}: 1}}"),
         "Restart" => format!("restart: {{{field}: 1}}"),
         "Dependency" => format!("depends_on: [{{deployment: x, {field}: 1}}]"),
+        "Schedule" => format!("kind: job\n    schedule: {{cron: 0 0 * * *, {field}: 1}}"),
+        "Concurrency" => format!("kind: job\n    concurrency: {{group: g, {field}: 1}}"),
+        "GPU request" => format!("gpus: [{{count: 1, {field}: 1}}]"),
+        "Device" => format!("devices: [{{source: /dev/a, {field}: 1}}]"),
+        "Ulimit" => format!("ulimits: {{core: {{soft: 1, hard: 1, {field}: 1}}}}"),
         other => panic!("no manifest for the section {other}"),
     };
     format!("deployments:\n  w:\n    name: w\n    namespace: n\n    image: i\n    {inside}\n")

@@ -39,7 +39,8 @@ environment has priority.
 A variable without a value is an error in `name`, `namespace`, `image` and keys. Elsewhere it is an error with `--wait`, with
 `--strict-env` and in CI (`CI` is set to anything but `false` or `0`). Otherwise the text stays as it is written, with a warning.
 In a `command`, a variable stays as it is written if the deployment sets it in `environment`, or the script itself (`NAME=…`,
-`for NAME in …`, `read NAME`): the shell of the instance replaces it.
+`for NAME in …`, `read NAME`): the shell of the instance replaces it. The same applies to `RING_INDEX` and `RING_COMPLETIONS` in
+parallel jobs, and to `RING_SCHEDULED_TIME` in scheduled jobs.
 
 An env file has the syntax of Compose: `NAME=value` lines, comments after white space, quoted values with several lines, and `${NAME}` in
 values. Unlike in Compose, a `$` without a brace is a normal character.

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{DeploymentSpec, Kind, Name, OnNodeLoss, Rule, RuntimeKind, check};
+use ring_types::{ContainerOptions, DeploymentSpec, Kind, Name, OnNodeLoss, Rule, RuntimeKind, check};
 
 use super::defaults;
 use super::fields;
+use super::job::ParallelFields;
 use super::parts::ImageFields;
 use super::reader::{FieldPath, Fields, Reader};
 use super::short_forms;
@@ -19,6 +20,8 @@ pub(super) struct DeploymentFields {
     pub(super) namespace: Option<Name>,
     pub(super) image: ImageFields,
     pub(super) on_node_loss: Option<OnNodeLoss>,
+    pub(super) parallel: ParallelFields,
+    pub(super) container: ContainerOptions,
     /// All other fields. It has a placeholder for the namespace and the name, so that an invalid name does not prevent the other
     /// checks.
     pub(super) spec: DeploymentSpec,
@@ -43,20 +46,39 @@ pub(super) fn read(reader: &mut Reader, label: &str, key_line: Option<u32>, writ
     short_forms::write_out(reader, &mut node, &at);
     let placeholder = Name::new("unnamed").ok()?;
     let spec = DeploymentSpec::new(placeholder.clone(), placeholder, Kind::Worker, RuntimeKind::Docker, "");
-    let mut read = DeploymentFields { name: None, namespace: None, image: ImageFields::default(), on_node_loss: None, spec };
+    let mut read = DeploymentFields {
+        name: None,
+        namespace: None,
+        image: ImageFields::default(),
+        on_node_loss: None,
+        parallel: ParallelFields::default(),
+        container: ContainerOptions::default(),
+        spec,
+    };
     let fields = fields::DEPLOYMENT.read(reader, &node, &at, &mut read)?;
     let name = name(reader, &fields, read.name, label, key_line);
     let namespace = if fields.get("namespace").is_some() { read.namespace } else { Some(defaults::namespace()) };
     let mut spec = read.spec;
+    spec.parallel = read.parallel.combine(reader, &fields);
+    spec.container = (read.container != ContainerOptions::default()).then(|| Box::new(read.container));
     if spec.kind == Kind::Job {
         spec.on_node_loss = OnNodeLoss::Fail;
         if spec.replicas != 1 {
-            reader.warn(format!("a job runs only one instance, so replicas: {} is ignored", spec.replicas));
+            let ignored = format!("replicas: {} is ignored", spec.replicas);
+            reader.warn(if spec.parallel.is_some() {
+                format!("parallelism sets the number of instances, so {ignored}: remove replicas")
+            } else {
+                format!("a job runs only one instance, so {ignored}: for several instances, write completions and parallelism")
+            });
             spec.replicas = 1;
         }
     }
     spec.on_node_loss = read.on_node_loss.unwrap_or(spec.on_node_loss);
     spec.config = read.image.config;
+    // The rules of a schedule limit the length of the name.
+    if let Some(name) = name.as_ref().filter(|_| spec.schedule.is_some()) {
+        spec.name.clone_from(name);
+    }
     apply_rules(reader, &spec, &at, &node);
     let warnings = reader.take_warnings();
     spec.name = name?;
@@ -100,6 +122,10 @@ fn apply_rules(reader: &mut Reader, spec: &DeploymentSpec, at: &FieldPath, node:
 
 /// The line of a path such as `ports[1].published`. If the path does not exist, the line of its nearest parent.
 fn line_of(node: &Node, path: &str) -> u32 {
+    // The keys of sysctls and extra_hosts contain dots.
+    if let Some(value) = path.split_once('.').and_then(|(field, key)| node.get(field)?.get(key)) {
+        return value.line;
+    }
     let mut current = node;
     for part in path.split(['.', '[']) {
         let next = match (&current.value, part.strip_suffix(']').map(str::parse::<usize>)) {

@@ -1,10 +1,12 @@
 //! All fields of a manifest: one row for each. The parser, the reference and the JSON schema use these rows.
 
 use ring_types::{
-    Autoscale, Dependency, Name, NetworkMode, Placement, Port, ResourceAmounts, Resources, RestartPolicy, UserConfig,
+    Autoscale, Concurrency, Dependency, Name, NetworkMode, Placement, Port, ResourceAmounts, Resources, RestartPolicy, Schedule,
+    Ulimit, UserConfig,
 };
 
 use super::config::{self, ConfigFields};
+use super::container::{self, DeviceFields, GpuFields};
 use super::deployment::{self, DeploymentFields};
 use super::health_check::CheckFields;
 use super::mount::{self, MountFields};
@@ -35,13 +37,13 @@ tables! {
         "interpolate", "boolean", "`data` yes, `files` no", "`true` also replaces variables in `files`. `false` replaces none, not even in `data`.", config.ignored, config::ignore;
         "labels", "map of name to text, or list of `NAME=value` or one-key maps", "none", "", config.labels;
     }
-    DEPLOYMENT(deployment: DeploymentFields) "Deployment" "A worker or a job." {
+    DEPLOYMENT(deployment: DeploymentFields) "Deployment" "A worker or a job. The fields from `gpus` to `read_only` require the runtime `docker` or `podman`. Each of them has at most 100 entries." {
         "name", "name", "the key", "Unique in its namespace. Required without `deployments:`.", deployment.name;
         "namespace", "name", "`default`", "Created if it does not exist. This requires the permission `namespaces:write`.", deployment.namespace;
         "image", "text", "required", "Image reference. Not required by the runtime `process`.", deployment.spec.image;
         "runtime", "`docker`, `podman`, `cloud-hypervisor`, `process`", "`docker`", "The software that runs the instances. With `process`, each instance is a process on the node.", deployment.spec.runtime;
         "kind", "`worker`, `job`", "`worker`", "ring keeps a worker running. A job runs once.", deployment.spec.kind;
-        "replicas", "whole number", "1", "Number of instances, at most 10,000. A job always has one.", deployment.spec.replicas;
+        "replicas", "whole number", "1", "Number of instances, at most 10,000. Jobs use `completions` instead.", deployment.spec.replicas;
         "command", "list of texts, or a text", "the image's own", "A text is split at spaces outside of quotes. Shell operators, comments and line breaks are errors. Required by the runtime `process`.", deployment.spec.command, command::command;
         "environment", "map of name to text or [secret reference](#secret-reference), or list of `NAME=value`", "none", "Names cannot contain `=` or NUL. Numbers and booleans keep their spelling.", deployment.spec.environment;
         "ports", "list of [ports](#port) or texts such as `8080:80`", "none", "", deployment.spec.ports;
@@ -60,6 +62,21 @@ tables! {
         "on_node_loss", "`reschedule`, `wait`, `fail`", "workers `reschedule`, jobs `fail`", "Reaction when a node does not return within the grace period.", deployment.on_node_loss;
         "stop_grace", "duration", "`10s`", "Time between SIGTERM and SIGKILL.", deployment.spec.stop_grace;
         "stop_on_disconnect", "duration", "none", "A disconnected node [stops its instances](../how-to/nodes.md#stop-instances-on-disconnect) after this time. At least `10s`.", deployment.spec.stop_on_disconnect;
+        "schedule", "[schedule](#schedule), or a text such as `30 2 * * *`", "none", "Only for jobs. ring creates a run at each scheduled time. The name of the job has at most 60 characters.", deployment.spec.schedule;
+        "completions", "1 to 10000", "none", "Only for jobs. Number of indexes. Each instance gets `RING_INDEX`, from 0, and `RING_COMPLETIONS`.", deployment.parallel.completions;
+        "parallelism", "1 to 10000", "1", "Maximum number of active indexes. Requires `completions`.", deployment.parallel.parallelism;
+        "max_failed", "0 to 10000", "no limit", "No further index starts when more than this number have failed. Requires `completions`.", deployment.parallel.max_failed;
+        "concurrency", "[concurrency](#concurrency), or name", "none", "Only for jobs. The job waits for earlier jobs of its group.", deployment.spec.concurrency;
+        "gpus", "0 to 64, or list of [GPU requests](#gpu-request)", "0", "Number of GPUs that each instance uses exclusively.", deployment.container.gpus, container::gpus;
+        "devices", "list of [devices](#device) or texts such as `/dev/fuse`", "none", "", deployment.container.devices;
+        "cap_add", "list of texts such as `NET_ADMIN`, `ALL`", "none", "Additional capabilities. Lower case and the prefix `CAP_` are also valid.", deployment.container.cap_add, container::capabilities;
+        "cap_drop", "list of texts such as `NET_RAW`, `ALL`", "none", "Removed capabilities.", deployment.container.cap_drop, container::capabilities;
+        "ulimits", "map of name to integer or [ulimit](#ulimit)", "none", "Resource limits, such as `nofile`. A number sets the soft and the hard limit.", deployment.container.ulimits, container::ulimits;
+        "shm_size", "amount such as `256Mi`, `1gb`", "the runtime's own", "Size of `/dev/shm`. All units are powers of 1024, as in Compose.", deployment.container.shm_size, container::shm_size;
+        "sysctls", "map of name to text, or list of `NAME=value`", "none", "Kernel parameters of the container, such as `net.*`, `fs.mqueue.*` and `kernel.shm*`. Network mode `host` allows no `net.*`.", deployment.container.sysctls, container::sysctls;
+        "extra_hosts", "map of name to text, or list of `NAME=address`, `NAME:address`", "none", "Entries for `/etc/hosts`. Each name has one IP address, or `host-gateway` for the node.", deployment.container.extra_hosts, container::extra_hosts;
+        "tmpfs", "map of path to text, or list of texts such as `/run:size=64m,mode=1777`, or a text", "none", "File systems in memory. Mount options can follow each absolute path.", deployment.container.tmpfs, container::tmpfs;
+        "read_only", "boolean", "`false`", "The root file system is read-only.", deployment.container.read_only;
     }
     SECRET_REF(secret: String) "Secret reference" "Sets an environment variable to the value of a secret in the same namespace." {
         "secretRef", "name", "", "Name of the secret. The deployment has the status `config_error` until the secret exists.", *secret;
@@ -141,5 +158,30 @@ tables! {
     DEPENDENCY(dependency: Dependency) "Dependency" "" {
         "deployment", "name", "", "Name of a deployment in the same namespace.", dependency.deployment, parts::name_as_text;
         "condition", "`completed`, `running`", "`completed`", "Required state: a completed job, or a running worker.", dependency.condition;
+    }
+    SCHEDULE(schedule: Schedule) "Schedule" "The short form is the value of `cron`. Write it in quotes. Each run gets its time in `RING_SCHEDULED_TIME`." {
+        "cron", "text such as `30 2 * * *`, `@daily`", "", "Minute, hour, day, month and weekday. With six fields, the first one is the second.", schedule.cron;
+        "timezone", "text such as `Europe/Paris`", "`UTC`", "IANA name of the time zone.", schedule.timezone;
+        "overlap", "`skip`, `allow`, `replace`, `queue`", "`skip`", "Reaction to an earlier run that has not ended: skip the new run, run both, stop the earlier run, or wait.", schedule.overlap;
+        "catch_up", "duration", "`1h`", "After an outage, the latest missed run starts if it is not older than this.", schedule.catch_up;
+        "keep", "1 to 1000", "10", "Number of finished runs to keep.", schedule.keep;
+    }
+    CONCURRENCY(concurrency: Concurrency) "Concurrency" "The short form is the name of the group." {
+        "group", "name", "", "Each namespace has its own groups.", concurrency.group;
+        "limit", "1 to 10000", "1", "Maximum number of jobs of the group that run together.", concurrency.limit;
+    }
+    GPU_REQUEST(request: GpuFields) "GPU request" "The form of Compose. ring adds the counts of all requests." {
+        "count", "0 to 64", "", "Number of GPUs.", request.count, container::gpu_count;
+        "driver", "`nvidia`", "none", "Has no effect.", request.driver;
+    }
+    DEVICE(device: DeviceFields) "Device" "A device of the node. The short form is `SOURCE:DESTINATION:PERMISSIONS`. Only the source is required." {
+        "source", "absolute path", "", "Path on the node.", device.source;
+        "destination", "absolute path", "the source", "Path in the instance.", device.destination;
+        "target", "absolute path", "none", "The name of `destination` in Compose.", device.target;
+        "permissions", "text", "`rwm`", "Allowed access: `r` (read), `w` (write) and `m` (create device files).", device.permissions;
+    }
+    ULIMIT(ulimit: Ulimit) "Ulimit" "-1 means no limit." {
+        "soft", "integer", "", "Initial limit, at most `hard`.", ulimit.soft, container::limit;
+        "hard", "integer", "", "Highest limit that the process can set.", ulimit.hard, container::limit;
     }
 }

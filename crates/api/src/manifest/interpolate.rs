@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use ring_types::{Rule, Violation};
+use ring_types::{Parallel, Rule, Schedule, Violation};
 
 use super::MAX_MISTAKES;
 use super::expand::{Expander, Unresolved, UnresolvedReason};
@@ -50,7 +50,7 @@ struct Interpolator<'a> {
     remaining_bytes: usize,
     /// Number of unreported errors and warnings.
     unreported: usize,
-    /// Variables in the `environment` of the current deployment.
+    /// Variables in the `environment` of the current deployment, and those that ring sets for it.
     deployment_variables: BTreeSet<String>,
     result: Interpolated,
 }
@@ -161,11 +161,19 @@ fn join_path(path: &[String]) -> String {
 }
 
 fn own_variables(deployment: &[Entry]) -> BTreeSet<String> {
-    match deployment.iter().find(|entry| entry.key == "environment").map(|entry| &entry.value.value) {
+    let field = |key: &str| deployment.iter().find(|entry| entry.key == key).map(|entry| &entry.value.value);
+    let mut names: BTreeSet<String> = match field("environment") {
         Some(Value::Map(entries)) => entries.iter().map(|entry| entry.key.clone()).collect(),
         Some(Value::List(items)) => items.iter().filter_map(assigned_name).collect(),
         _ => BTreeSet::new(),
+    };
+    if field("completions").is_some() {
+        names.extend([Parallel::INDEX_VARIABLE, Parallel::COUNT_VARIABLE].map(str::to_owned));
     }
+    if field("schedule").is_some() {
+        names.insert(Schedule::TIME_VARIABLE.to_owned());
+    }
+    names
 }
 
 /// The name in a text `NAME=value`.

@@ -6,6 +6,7 @@
 mod command;
 pub mod compose;
 mod config;
+mod container;
 mod defaults;
 mod deployment;
 mod documents;
@@ -16,6 +17,7 @@ mod fields;
 mod foreign;
 mod health_check;
 mod interpolate;
+mod job;
 mod json;
 mod mount;
 mod parse;

@@ -23,7 +23,7 @@ macro_rules! objects {
     )+};
 }
 
-fn read_object<T>(table: &Table<T>, mut object: T, reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<T> {
+pub(super) fn read_object<T>(table: &Table<T>, mut object: T, reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<T> {
     table.read(reader, node, at, &mut object).map(|_| object)
 }
 

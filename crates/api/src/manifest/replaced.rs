@@ -1,5 +1,5 @@
 //! Fields of the single-host program kemeter/ring 0.13. Fields with the same meaning are converted. Errors about the others name
-//! the replacement.
+//! the replacement. Errors about the schedule fields of Nomad and Kubernetes do the same.
 
 use ring_types::Span;
 
@@ -9,6 +9,12 @@ use super::tree::{Entry, Node, Value};
 pub(super) fn next_step(section: &str, entry: &Entry) -> Option<String> {
     let next = match (section, entry.key.as_str()) {
         ("Deployment", "secrets") => return Some(secrets(&entry.value)),
+        ("Deployment", "cron" | "crons" | "periodic") => "write schedule: \"30 2 * * *\" in a deployment with kind: job",
+        ("Deployment", "timezone" | "timeZone") => "write timezone in schedule, or set TZ in environment",
+        ("Deployment" | "Schedule", "concurrencyPolicy" | "prohibit_overlap") => "write overlap in schedule",
+        ("Deployment" | "Schedule", "startingDeadlineSeconds") => "write catch_up in schedule, with a duration such as 1h",
+        ("Schedule", "suspend" | "suspended" | "enabled") => "remove the field, and run ring schedule suspend",
+        ("GPU request", "device_ids" | "capabilities" | "options") => "ring selects the GPUs: write only count",
         ("Restart", "stable_after") => "ring resets the count of restarts after max_backoff: remove the field",
         ("Restart", "base") => "write backoff, with a duration such as 10s",
         ("Restart", "cap") => "write max_backoff, with a duration such as 5m",

@@ -120,6 +120,7 @@ fn noun_schema(noun: &str) -> Option<Value> {
         "nothing" => json!({ "type": "null" }),
         "boolean" => or_variable(json!({ "type": "boolean" })),
         "whole number" => number_schema(0, u32::MAX),
+        "integer" => json!({ "type": ["integer", "string"], "pattern": "^-?[0-9]+$|\\$" }),
         "duration" => json!({ "type": "string", "pattern": "^([0-9]+(ms|s|m|h|d))+$|\\$" }),
         "name" | "names" => json!({ "type": ["string", "number"], "pattern": "^[A-Za-z0-9][A-Za-z0-9._-]*$|\\$" }),
         "text" | "texts" | "a text" | "a label" | "amount" => json!({ "type": ["string", "number", "boolean"] }),

@@ -1,8 +1,8 @@
 //! The description of manifest fields, and the code that reads a map with its description.
 
 use ring_types::{
-    CheckAction, Constraint, Cpu, DependencyCondition, Kind, Memory, Name, NetworkMode, OnNodeLoss, Permission, Protocol,
-    PullPolicy, RuntimeKind, Span, Spread, VolumeDriver, VolumeKind,
+    CheckAction, Constraint, Cpu, DependencyCondition, Kind, Memory, Name, NetworkMode, OnNodeLoss, Overlap, Permission,
+    Protocol, PullPolicy, RuntimeKind, Span, Spread, VolumeDriver, VolumeKind,
 };
 
 use super::explain::truncate;
@@ -178,6 +178,7 @@ parsed!(
     Memory,
     NetworkMode,
     OnNodeLoss,
+    Overlap,
     Permission,
     Protocol,
     PullPolicy,

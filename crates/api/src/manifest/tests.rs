@@ -131,7 +131,10 @@ fn an_unknown_field_names_its_line_and_the_nearest() {
 fn a_job_with_replicas_is_accepted_with_a_warning() {
     let manifest = read(&format!("{JOB}    replicas: 4\n")).unwrap();
     assert_eq!(manifest.deployments[0].spec.replicas, 1);
-    assert_eq!(manifest.deployments[0].warnings, ["a job runs only one instance, so replicas: 4 is ignored"]);
+    assert_eq!(
+        manifest.deployments[0].warnings,
+        ["a job runs only one instance, so replicas: 4 is ignored: for several instances, write completions and parallelism"]
+    );
 }
 
 #[test]
