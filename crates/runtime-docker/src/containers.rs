@@ -32,8 +32,8 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Containers {
     pub(crate) client: Arc<Client>,
     pub(crate) config: DockerConfig,
-    /// Container ids by instance, as a cache. The state of the engine has priority.
-    ids: Mutex<HashMap<InstanceId, String>>,
+    /// Container ids, as a cache. The state of the engine has priority.
+    ids: Mutex<ContainerIds>,
     /// Containers that this process created and has not started. No other process can have started them.
     unstarted: Mutex<HashMap<InstanceId, String>>,
     pub(crate) networks: Networks,
@@ -41,6 +41,27 @@ pub(crate) struct Containers {
     pub(crate) files: SecretFiles,
     pub(crate) pulls: Pulls,
     pub(crate) outages: SharedOutages,
+}
+
+/// The ids in both directions, so that an event needs no search through all containers.
+#[derive(Default)]
+struct ContainerIds {
+    by_instance: HashMap<InstanceId, String>,
+    instances: HashMap<String, InstanceId>,
+}
+
+impl ContainerIds {
+    fn insert(&mut self, instance: InstanceId, id: String) {
+        self.remove(instance);
+        self.instances.insert(id.clone(), instance);
+        self.by_instance.insert(instance, id);
+    }
+
+    fn remove(&mut self, instance: InstanceId) {
+        if let Some(id) = self.by_instance.remove(&instance) {
+            self.instances.remove(&id);
+        }
+    }
 }
 
 impl Containers {
@@ -87,7 +108,7 @@ impl Containers {
     }
 
     pub(crate) async fn id(&self, instance: InstanceId) -> Result<Option<String>, RuntimeError> {
-        let known = self.ids.lock().unwrap_or_else(PoisonError::into_inner).get(&instance).cloned();
+        let known = self.ids.lock().unwrap_or_else(PoisonError::into_inner).by_instance.get(&instance).cloned();
         if known.is_some() {
             return Ok(known);
         }
@@ -136,12 +157,12 @@ impl Containers {
     /// The instance of a container, if the driver has seen it.
     pub(crate) fn instance_of(&self, container: &str) -> Option<InstanceId> {
         let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
-        ids.iter().find(|(_, id)| *id == container).map(|(instance, _)| *instance)
+        ids.instances.get(container).copied()
     }
 
     pub(crate) fn forget(&self, instance: InstanceId) {
         self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
+        self.ids.lock().unwrap_or_else(PoisonError::into_inner).remove(instance);
     }
 
     /// Opens the log stream of the engine.

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bollard::errors::Error;
 use bollard::models::{ContainerInspectResponse, Network, NetworkCreateRequest};
-use bollard::query_parameters::ListNetworksOptions;
+use bollard::query_parameters::{ListContainersOptions, ListNetworksOptions};
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_types::{InstanceId, StartFailure};
 
@@ -153,7 +153,10 @@ async fn remove(containers: &Containers, name: &str) -> Result<(), RuntimeError>
 /// Whether a network has containers. Engines only protect networks with running containers.
 async fn is_used(containers: &Containers, name: &str) -> Result<bool, RuntimeError> {
     let filter = HashMap::from([("network".to_owned(), vec![name.to_owned()])]);
-    Ok(!containers.list(filter).await?.is_empty())
+    // Each removal of a container sends this request, and a parallel job can leave thousands of containers.
+    let options = ListContainersOptions { all: true, limit: Some(1), filters: Some(filter), ..ListContainersOptions::default() };
+    let listed = containers.client.request(|docker| async move { docker.list_containers(Some(options)).await }).await?;
+    Ok(!listed.map_err(|error| containers.failed("the containers of this host", &error))?.is_empty())
 }
 
 /// Removes networks without containers that an earlier run of the agent left. Runs only once.
