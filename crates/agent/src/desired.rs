@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, DeploymentSpec, Generation, Goal, InstanceId, InstanceState, Revision, Span};
+use ring_types::{DeploymentId, DeploymentSpec, Generation, Goal, InstanceId, InstanceState, Parallel, Revision, Span};
 
 /// The specification, goal and generation of one instance, as a control node sends them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,25 @@ pub struct Assignment {
     pub image_digest: Option<String>,
     /// The agent prepares the instance but does not start it.
     pub hold: bool,
+    /// Slot of the instance. In a parallel job, it is the index.
+    pub slot: u32,
+    /// Ids of the GPUs of the instance.
+    pub gpus: Vec<String>,
+}
+
+impl Assignment {
+    /// The environment variables that differ between the instances of a deployment, or describe its indexes.
+    pub(crate) fn variables(&self) -> Vec<(String, String)> {
+        let mut variables = Vec::new();
+        if let Some(parallel) = self.spec.parallel {
+            variables.push((Parallel::INDEX_VARIABLE.to_owned(), self.slot.to_string()));
+            variables.push((Parallel::COUNT_VARIABLE.to_owned(), parallel.completions.to_string()));
+        }
+        if !self.gpus.is_empty() {
+            variables.push(("RING_GPUS".to_owned(), self.gpus.join(",")));
+        }
+        variables
+    }
 }
 
 /// The assignment of an instance, as far as this run of the agent knows it.
@@ -84,7 +103,8 @@ impl Desired {
 /// Replicas may change within a generation. They do not affect an instance.
 fn is_equivalent(a: &Assignment, b: &Assignment) -> bool {
     let spec = |of: &Assignment| DeploymentSpec { replicas: 0, ..(*of.spec).clone() };
-    (a.goal, a.hold, a.deployment) == (b.goal, b.hold, b.deployment) && (Arc::ptr_eq(&a.spec, &b.spec) || spec(a) == spec(b))
+    (a.goal, a.hold, a.deployment, &a.gpus) == (b.goal, b.hold, b.deployment, &b.gpus)
+        && (Arc::ptr_eq(&a.spec, &b.spec) || spec(a) == spec(b))
 }
 
 #[cfg(test)]
@@ -151,5 +171,10 @@ mod tests {
         let Ok(Desired::Assigned(now)) = Desired::Assigned(heard).accept(None, offered) else { panic!("refused") };
         assert_eq!(now.state, InstanceState::Running);
         assert_eq!(now.spec.replicas, 9);
+    }
+
+    #[test]
+    fn a_plain_job_has_no_additional_variables() {
+        assert_eq!(assignment(InstanceState::Assigned, Goal::Run).variables(), []);
     }
 }

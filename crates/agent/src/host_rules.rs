@@ -8,13 +8,18 @@ use std::sync::Arc;
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
 use ring_types::{DeploymentSpec, HostPaths, RuntimeKind, RuntimeReport, StartFailure, VolumeKind};
 
+use crate::gpus::Gpus;
 use crate::path_resolver::PathResolver;
 
 /// Rules that the agent checks before it creates an instance. Control nodes cannot override them.
 #[derive(Clone, Debug, Default)]
 pub struct HostRules {
-    /// Allowed host paths and exports of file servers. None allows all.
+    /// Allowed host paths, devices and exports of file servers. None allows all.
     pub paths: Option<HostPaths>,
+    /// Capabilities that containers may add, in any case and with or without `CAP_`. None allows all.
+    pub capabilities: Option<Vec<String>>,
+    /// The GPUs that the node offers. They need no entry in `paths`.
+    pub gpus: Gpus,
     /// Runtimes that accept no new instances, each with the reason. Their existing instances stay supervised.
     pub disabled_runtimes: BTreeMap<RuntimeKind, String>,
 }
@@ -25,9 +30,34 @@ impl HostRules {
         if let Some(reason) = self.disabled_runtimes.get(&workload.spec.runtime) {
             return Err(refuse(StartFailure::Config, reason));
         }
+        self.check_capabilities(&workload.spec)?;
+        self.check_gpus(&workload.gpus)?;
         let Some(allowed) = &self.paths else { return Ok(workload) };
         let spec = resolve_paths(&workload.spec, allowed, resolver).await?;
         Ok(Workload { spec: Arc::new(spec), ..workload })
+    }
+
+    fn check_capabilities(&self, spec: &DeploymentSpec) -> Result<(), RuntimeError> {
+        let Some(allowed) = &self.capabilities else { return Ok(()) };
+        let is_listed = |name: &str| allowed.iter().any(|one| one.to_ascii_uppercase().trim_start_matches("CAP_") == name);
+        if is_listed("ALL") || !matches!(spec.runtime, RuntimeKind::Docker | RuntimeKind::Podman) {
+            return Ok(());
+        }
+        let added = spec.container.iter().flat_map(|options| &options.cap_add).map(|name| ("cap_add", name.as_str()));
+        let mut requested = added.chain(spec.config.user.privileged.then_some(("config.user.privileged", "ALL")));
+        let Some((field, name)) = requested.find(|&(_, name)| !is_listed(name)) else { return Ok(()) };
+        let message = format!(
+            "{field}: this node does not allow the capability {name}; change the field, or add {name} to \
+             server.security.allowed_capabilities of the node"
+        );
+        Err(refuse(StartFailure::Config, message))
+    }
+
+    /// An id can be a device path, so the node accepts only its own ids.
+    fn check_gpus(&self, assigned: &[String]) -> Result<(), RuntimeError> {
+        let Some(id) = assigned.iter().find(|id| !self.gpus.ids().contains(id)) else { return Ok(()) };
+        let message = format!("gpus: this node does not offer the GPU '{id}'; check server.agent.gpus of the node");
+        Err(refuse(StartFailure::Create, message))
     }
 
     /// Marks a disabled runtime as unusable, so that the planner places nothing there.
@@ -50,6 +80,12 @@ async fn resolve_paths(
         }
         if let Some(export) = volume.export().filter(|export| !allowed.allow(export)) {
             return Err(refuse(StartFailure::Config, path_not_allowed(&field, export, "")));
+        }
+    }
+    if let Some(options) = &mut spec.container {
+        for (i, device) in options.devices.iter_mut().enumerate() {
+            let field = format!("devices[{i}]");
+            device.source = resolve(&field, &device.source, allowed, resolver).await?;
         }
     }
     if spec.runtime == RuntimeKind::CloudHypervisor && spec.image.starts_with('/') {
@@ -98,7 +134,7 @@ fn path_not_allowed(field: &str, path: &str, leads: &str) -> String {
 mod tests {
     use std::os::unix::fs::symlink;
 
-    use ring_types::{Kind, Name, Permission, Volume, VolumeDriver};
+    use ring_types::{ContainerOptions, Device, Kind, Name, Permission, Volume, VolumeDriver};
 
     use super::*;
 
@@ -163,5 +199,44 @@ mod tests {
         let report = |kind| RuntimeReport { kind, version: "1".to_owned(), problem: None };
         assert_eq!(rules.apply_to_report(report(RuntimeKind::Process)).problem.as_deref(), Some("switched off"));
         assert_eq!(rules.apply_to_report(report(RuntimeKind::Docker)).problem, None);
+    }
+
+    #[tokio::test]
+    async fn devices_must_be_below_the_allowed_paths() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().canonicalize().unwrap();
+        let at = |name: &str| root.join(name).display().to_string();
+        std::fs::create_dir_all(at("open/device")).unwrap();
+        symlink(&root, at("open/out")).unwrap();
+        let (allowed, resolver) = (HostPaths::new(vec![at("open")]).unwrap(), PathResolver::default());
+        for (name, accepted) in [("open/device", true), ("open/out", false), ("open/missing", false)] {
+            let devices = vec![Device { source: at(name), destination: "/dev/x".to_owned(), permissions: "r".to_owned() }];
+            let mut spec = spec(RuntimeKind::Docker, &at("open"));
+            spec.container = Some(Box::new(ContainerOptions { devices, ..ContainerOptions::default() }));
+            let error = resolve_paths(&spec, &allowed, &resolver).await.err();
+            assert_eq!(error.is_none(), accepted, "{name}");
+            assert!(error.is_none_or(|error| error.message.starts_with("devices[0]: ")), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_node_limits_added_capabilities() {
+        let only = |name: &str| HostRules { capabilities: Some(vec![name.to_owned()]), ..HostRules::default() };
+        let mut spec = spec(RuntimeKind::Docker, "/srv");
+        spec.container =
+            Some(Box::new(ContainerOptions { cap_add: vec!["NET_ADMIN".to_owned()], ..ContainerOptions::default() }));
+        HostRules::default().check_capabilities(&spec).unwrap();
+        only("cap_net_admin").check_capabilities(&spec).unwrap();
+        assert!(only("CHOWN").check_capabilities(&spec).unwrap_err().message.starts_with("cap_add: "));
+        spec.config.user.privileged = true;
+        assert!(only("NET_ADMIN").check_capabilities(&spec).unwrap_err().message.starts_with("config.user.privileged: "));
+        only("ALL").check_capabilities(&spec).unwrap();
+    }
+
+    #[test]
+    fn a_node_accepts_only_its_own_gpus() {
+        let rules = HostRules { gpus: Gpus::new(vec!["0".to_owned()]).unwrap(), ..HostRules::default() };
+        rules.check_gpus(&["0".to_owned()]).unwrap();
+        assert!(rules.check_gpus(&["1".to_owned()]).unwrap_err().message.contains("the GPU '1'"));
     }
 }

@@ -24,6 +24,7 @@ pub(crate) async fn gather(config: &AgentConfig) -> NodeInfo {
         hostname: System::host_name().unwrap_or_default(),
         address: config.address.clone(),
         level: ring_state::SUPPORTED_VERSION,
+        gpus: config.rules.gpus.ids().to_vec(),
     }
 }
 

@@ -366,6 +366,7 @@ impl InstanceTask {
         });
         let mut environment: BTreeMap<_, _> = plain.collect();
         environment.extend(self.grant.environment.clone());
+        environment.extend(assignment.variables());
         Some(Workload {
             instance: self.instance,
             deployment: assignment.deployment,
@@ -376,6 +377,7 @@ impl InstanceTask {
             registry: self.grant.registry.clone(),
             image_digest: assignment.image_digest.clone(),
             volume_ids: self.grant.volume_ids.clone(),
+            gpus: assignment.gpus.clone(),
         })
     }
 

@@ -133,7 +133,7 @@ impl AgentSession {
     }
 
     async fn register(&self, boot: RequestId, info: NodeInfo) -> Result<(Epoch, ring_types::Revision), SessionEnd> {
-        let info = downgrade_node_info(&self.context.store, info);
+        let info = downgrade_node_info(self.context.store.local_state().cluster_version(), info);
         let command = Command::RegisterNode { node: self.node, boot, info };
         let done = self.context.store.propose(RequestId::NONE, command).await.map_err(|e| SessionEnd::goodbye(e.to_string()))?;
         match done.reply {
@@ -173,7 +173,8 @@ impl AgentSession {
         let (store, node) = (self.context.store.clone(), self.node);
         workers.spawn(async move {
             while let Some(info) = info_queue.recv().await {
-                let command = Command::RegisterNode { node, boot, info: downgrade_node_info(&store, info) };
+                let info = downgrade_node_info(store.local_state().cluster_version(), info);
+                let command = Command::RegisterNode { node, boot, info };
                 if let Err(error) = store.propose(RequestId::NONE, command).await {
                     tracing::warn!(%node, "could not record a change of the host: {error}");
                 }
@@ -355,10 +356,11 @@ impl AgentSession {
     }
 }
 
-/// Removes the version of the agent from its data if the cluster version does not support this field.
-fn downgrade_node_info(store: &ring_store::Store, info: NodeInfo) -> NodeInfo {
-    let level = if store.local_state().cluster_version() > ClusterVersion::FIRST { info.level } else { ClusterVersion::FIRST };
-    NodeInfo { level, ..info }
+/// Removes the fields that the cluster version does not support. The agent sends its GPUs again when the version is raised.
+fn downgrade_node_info(version: ClusterVersion, info: NodeInfo) -> NodeInfo {
+    let level = if version > ClusterVersion::FIRST { info.level } else { ClusterVersion::FIRST };
+    let gpus = if version >= ClusterVersion(4) { info.gpus } else { Vec::new() };
+    NodeInfo { level, gpus, ..info }
 }
 
 fn message(content: Message) -> ControlMessage {
@@ -373,4 +375,21 @@ fn enqueue<T>(queue: &mpsc::Sender<T>, request: T) -> Result<(), SessionEnd> {
 fn parse_info(info: Option<ring_proto::state::v1::NodeInfo>) -> Result<NodeInfo, SessionEnd> {
     let info = info.ok_or_else(|| SessionEnd::goodbye("the hello does not describe the host"))?;
     NodeInfo::from_wire(info).map_err(|e| SessionEnd::goodbye(e.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::NODE;
+
+    #[test]
+    fn a_node_with_gpus_can_register_at_each_cluster_version() {
+        let full = NodeInfo { level: ClusterVersion(4), gpus: vec!["0".to_owned()], ..NodeInfo::default() };
+        for version in (1..=4).map(ClusterVersion) {
+            let info = downgrade_node_info(version, full.clone());
+            assert_eq!(info == full, version == ClusterVersion(4));
+            let command = Command::RegisterNode { node: NODE, boot: RequestId::NONE, info };
+            assert!(command.required_version().0 <= version, "version {version}");
+        }
+    }
 }

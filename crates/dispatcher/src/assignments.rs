@@ -29,7 +29,8 @@ impl AssignmentSet {
         self.instances.clear();
         self.unsent.clear();
         self.without_digest.clear();
-        let assignments = state.instances_on(self.node).filter_map(|i| self.add(state, i)).collect();
+        let mut jobs = BTreeSet::new();
+        let assignments = state.instances_on(self.node).filter_map(|i| self.add(state, i, &mut jobs)).collect();
         Assignments { revision: state.revision().0, complete: true, assignments, removed: Vec::new() }
     }
 
@@ -40,13 +41,16 @@ impl AssignmentSet {
         let resolved = keys.iter().filter_map(|key| self.newly_resolved(state, key)).flatten();
         let changed = keys.iter().filter_map(|key| if let RowKey::Instance(id) = key { Some(*id) } else { None });
         let all: BTreeSet<InstanceId> = resolved.chain(changed).collect();
+        let mut jobs = BTreeSet::new();
         for id in all {
             self.unsent.remove(&id);
             match state.instance(id).filter(|i| i.node == self.node) {
                 Some(instance) if instance.goal == Goal::Run && !self.instances.contains_key(&id) => {
                     self.unsent.insert(id);
                 }
-                Some(instance) if self.is_changed(state, instance) => message.assignments.extend(self.add(state, instance)),
+                Some(instance) if self.is_changed(state, instance) => {
+                    message.assignments.extend(self.add(state, instance, &mut jobs));
+                }
                 Some(instance) if instance.state >= InstanceState::Starting => {
                     self.without_digest.remove(&(instance.deployment, id));
                 }
@@ -68,7 +72,8 @@ impl AssignmentSet {
     /// Returns the assignments of the new instances, or None if all of them were deleted.
     pub(super) fn take_unsent(&mut self, state: &State) -> Option<Assignments> {
         let unsent = std::mem::take(&mut self.unsent);
-        let assignments: Vec<_> = unsent.into_iter().filter_map(|id| self.add(state, state.instance(id)?)).collect();
+        let mut jobs = BTreeSet::new();
+        let assignments: Vec<_> = unsent.into_iter().filter_map(|id| self.add(state, state.instance(id)?, &mut jobs)).collect();
         (!assignments.is_empty()).then(|| Assignments { revision: state.revision().0, assignments, ..Assignments::default() })
     }
 
@@ -86,9 +91,9 @@ impl AssignmentSet {
             || (waits && state.pinned_image_digest(instance.deployment).is_some())
     }
 
-    fn add(&mut self, state: &State, instance: &Instance) -> Option<Assignment> {
+    fn add(&mut self, state: &State, instance: &Instance, jobs: &mut BTreeSet<DeploymentId>) -> Option<Assignment> {
         self.instances.insert(instance.id, instance.generation);
-        let assignment = assignment(state, instance)?;
+        let assignment = assignment(state, instance, jobs)?;
         let waits = assignment.image_digest.is_none() && instance.state < InstanceState::Starting;
         let place = (instance.deployment, instance.id);
         if waits {
@@ -100,13 +105,15 @@ impl AssignmentSet {
     }
 }
 
-fn assignment(state: &State, instance: &Instance) -> Option<Assignment> {
+/// `jobs` contains the parallel jobs whose specification is already in the message. A copy for each index could exceed the size
+/// limit of a message.
+fn assignment(state: &State, instance: &Instance, jobs: &mut BTreeSet<DeploymentId>) -> Option<Assignment> {
     let deployment = state.deployment(instance.deployment)?;
     Some(Assignment {
         instance_id: instance.id.to_string(),
         generation: instance.generation.0,
         deployment_id: instance.deployment.to_string(),
-        spec: Some(deployment.spec.to_wire()),
+        spec: (deployment.spec.parallel.is_none() || jobs.insert(deployment.id)).then(|| deployment.spec.to_wire()),
         goal: goal_number(instance.goal),
         state: u32::from(instance.state.number()),
         slot: instance.slot,
@@ -114,6 +121,7 @@ fn assignment(state: &State, instance: &Instance) -> Option<Assignment> {
         linger_ms: instance.shutdown_delay(&deployment.spec).0,
         image_digest: state.pinned_image_digest(instance.deployment).map(str::to_owned),
         hold: instance.hold,
+        gpus: instance.gpus.clone(),
     })
 }
 

@@ -29,6 +29,11 @@ pub(crate) fn run(state: &mut State, command: Command) -> BTreeSet<RowKey> {
 
 /// A state with two claimed instances on one node.
 pub(crate) fn cluster() -> State {
+    cluster_with(|_| {})
+}
+
+/// As [`cluster`], with a changed specification.
+pub(crate) fn cluster_with(change: impl FnOnce(&mut DeploymentSpec)) -> State {
     let mut state = State::default();
     let bootstrap = Bootstrap {
         cluster: ClusterId(Uuid::from_u128(3)),
@@ -47,10 +52,11 @@ pub(crate) fn cluster() -> State {
     run(&mut state, Command::EnrolNode(enrol));
     let runtimes = vec![RuntimeReport { kind: RuntimeKind::Docker, version: String::new(), problem: None }];
     let capacity = NodeCapacity { cpu: ring_types::Cpu(4000), memory: ring_types::Memory(1 << 30) };
-    let info = NodeInfo { capacity, runtimes, ..NodeInfo::default() };
+    let info = NodeInfo { capacity, runtimes, gpus: vec!["0".to_owned(), "1".to_owned()], ..NodeInfo::default() };
     run(&mut state, Command::RegisterNode { node: NODE, boot: RequestId(Uuid::from_u128(5)), info });
-    let spec =
+    let mut spec =
         DeploymentSpec { replicas: 2, ..DeploymentSpec::new(name("ns"), name("w"), Kind::Worker, RuntimeKind::Docker, "app:1") };
+    change(&mut spec);
     let deployments = vec![ApplyDeployment::new(DEPLOYMENT, Arc::new(spec))];
     let (namespaces, configs) = (Vec::new(), Vec::new());
     run(&mut state, Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline: None });

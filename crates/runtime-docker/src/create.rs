@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 
 use bollard::models::{
-    ContainerCreateBody, EndpointSettings, HostConfig, Mount, NetworkingConfig, PortBinding, RestartPolicy, RestartPolicyNameEnum,
+    ContainerCreateBody, EndpointSettings, HostConfig, Mount, NetworkingConfig, PortBinding, ResourcesUlimits, RestartPolicy,
+    RestartPolicyNameEnum,
 };
 use ring_runtime::Workload;
-use ring_types::{DeploymentSpec, NetworkMode, NodeId, Port, StartFailure, UserConfig};
+use ring_types::{ContainerOptions, DeploymentSpec, NetworkMode, NodeId, Port, StartFailure, UserConfig};
 
 use crate::labels;
 
@@ -45,8 +46,35 @@ fn host_config(spec: &DeploymentSpec, mounts: Vec<Mount>) -> HostConfig {
         privileged: Some(spec.config.user.privileged),
         // Only ring restarts instances, never the engine.
         restart_policy: Some(RestartPolicy { name: Some(RestartPolicyNameEnum::NO), maximum_retry_count: None }),
+        ..spec.container.as_deref().map(container_options).unwrap_or_default()
+    }
+}
+
+/// All options except [devices](crate::devices). Empty ones stay absent, so that the defaults of the engine apply.
+fn container_options(options: &ContainerOptions) -> HostConfig {
+    let ulimits = options.ulimits.iter().map(|(name, limit)| ResourcesUlimits {
+        name: Some(name.clone()),
+        soft: Some(limit.soft),
+        hard: Some(limit.hard),
+    });
+    HostConfig {
+        cap_add: non_empty(options.cap_add.clone()),
+        cap_drop: non_empty(options.cap_drop.clone()),
+        ulimits: non_empty(ulimits),
+        shm_size: options.shm_size.and_then(|size| i64::try_from(size.0).ok()),
+        sysctls: non_empty(options.sysctls.clone()),
+        extra_hosts: non_empty(options.extra_hosts.iter().map(|(name, address)| format!("{name}:{address}"))),
+        tmpfs: non_empty(options.tmpfs.clone()),
+        readonly_rootfs: options.read_only.then_some(true),
         ..HostConfig::default()
     }
+}
+
+/// Collects the items. None if there are no items.
+pub(crate) fn non_empty<T, C: FromIterator<T>>(items: impl IntoIterator<Item = T>) -> Option<C> {
+    let mut items = items.into_iter().peekable();
+    items.peek()?;
+    Some(items.collect())
 }
 
 /// Makes the container reachable under the deployment's name in the network of the namespace.

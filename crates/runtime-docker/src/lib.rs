@@ -29,6 +29,7 @@ mod client;
 mod config;
 mod containers;
 mod create;
+mod devices;
 mod driver;
 mod events;
 mod exec;

@@ -14,7 +14,7 @@ use crate::containers::Containers;
 use crate::create;
 use crate::fit::fit;
 use crate::image::{self, ImageRequest, Images};
-use crate::{labels, mounts, network};
+use crate::{devices, labels, mounts, network};
 
 /// Label with the registry digest of the container's image.
 const DIGEST: &str = "ring_image_digest";
@@ -34,6 +34,7 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     if config.engine == Engine::Podman && containers.is_local() {
         mounts::missing_local_path(workload, &host(containers)).map_or(Ok(()), |message| Err(path_error(message)))?;
     }
+    devices::check_engine(containers, workload).await?;
     let registry = image::registry_of(&spec.image);
     let login = login(workload, registry, config.engine.client(), config.logins.as_deref()).await?;
     let policy = spec.config.image_pull_policy;
@@ -50,6 +51,7 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     containers.files.write(workload.instance, &workload.files).await?;
     let prepared = image.prepared();
     let mut body = create::container(workload, config.node, mounts);
+    devices::attach(body.host_config.get_or_insert_default(), workload, config.engine);
     if let Some(digest) = prepared.image_digest.clone().filter(|_| prepared.from_registry) {
         body.labels.get_or_insert_default().insert(DIGEST.to_owned(), digest);
     }
@@ -127,6 +129,9 @@ async fn adopt(containers: &Containers, workload: &Workload, conflict: &Error) -
 fn create_error(containers: &Containers, workload: &Workload, error: &Error) -> RuntimeError {
     if let Some(message) = mounts::missing_path(workload, &error_message(error), &host(containers)) {
         return path_error(message);
+    }
+    if let Some(explained) = devices::create_error(workload, &error_message(error)) {
+        return explained;
     }
     let kind = RuntimeErrorKind::Start(create::cause(&error_message(error)));
     containers.client.error(kind, "the engine cannot create the container", error)

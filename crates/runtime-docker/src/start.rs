@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use crate::client::{Client, error_message, status};
 use crate::containers::{Containers, absent};
 use crate::create::cause;
+use crate::devices;
 use crate::state::{command_error, command_outcome, was_started};
 
 /// Timeout for the caller. The request itself continues.
@@ -71,8 +72,11 @@ async fn start_once(containers: &Containers, instance: InstanceId) -> Result<(),
             if was_started(&state) || command_outcome(&state).is_some() {
                 return Ok(());
             }
-            // Podman stores no state for a command that it could not execute.
             let message = error_message(&error);
+            if let Some(explained) = devices::start_error(&message) {
+                return Err(explained);
+            }
+            // Podman stores no state for a command that it could not execute.
             let kind =
                 command_error(&message).map_or_else(|| RuntimeErrorKind::Start(cause(&message)), RuntimeErrorKind::Command);
             Err(client.error(kind, "the engine cannot start the container", &error))

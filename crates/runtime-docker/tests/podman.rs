@@ -8,12 +8,17 @@
 mod common;
 
 use std::panic::AssertUnwindSafe;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
 
 use common::{Daemon, workload};
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
-use ring_runtime::Runtime;
 use ring_runtime::conformance::{self as suite, exec, mounts, stats};
+use ring_runtime::{LogRequest, Runtime};
+use ring_types::{ExitOutcome, Permission, Volume, VolumeDriver, VolumeKind};
+use serde_json::json;
 
 /// Known deviations. Podman rejects the start of a command that cannot be executed, instead of storing an exit code. When only
 /// the last lines are requested, it joins output without a line end to the previous output.
@@ -45,6 +50,8 @@ async fn the_driver_and_a_real_podman() {
         ("stats", stats::check(driver, make).boxed_local()),
         ("a limit", stats::memory_limit(driver, make).boxed_local()),
         ("mounts", mounts::check(driver, make, dir).boxed_local()),
+        ("container options", container_options(driver, dir).boxed_local()),
+        ("an unknown GPU", unknown_gpu(driver).boxed_local()),
     ];
     let mut departs = Vec::new();
     for (name, case) in cases {
@@ -53,4 +60,52 @@ async fn the_driver_and_a_real_podman() {
         }
     }
     assert_eq!(departs, DEPARTS, "the deviations of Podman from the suite have changed");
+}
+
+async fn container_options(driver: &dyn Runtime, dir: &Path) {
+    let device = dir.join("zero");
+    let options = json!({
+        "devices": [{ "source": device, "destination": "/dev/probe", "permissions": "rw" }],
+        "cap_add": ["NET_ADMIN"],
+        "cap_drop": ["ALL"],
+        "ulimits": { "nofile": { "soft": 100, "hard": 200 }, "nproc": { "soft": 1024, "hard": 1024 } },
+        "shm_size": ring_types::Memory(8 << 20),
+        "sysctls": { "net.ipv4.ip_default_ttl": "42" },
+        "extra_hosts": { "db.test": "192.0.2.7" },
+        "tmpfs": { "/scratch": "size=1m" },
+        "read_only": true,
+    });
+    let mut job = workload(&["sh", "-c", include_str!("options.sh")]);
+    let spec = Arc::make_mut(&mut job.spec);
+    spec.container = serde_json::from_value(options).unwrap();
+    spec.volumes.push(Volume {
+        kind: VolumeKind::Volume,
+        source: "options".to_owned(),
+        destination: "/data".to_owned(),
+        key: None,
+        driver: VolumeDriver::Local,
+        permission: Permission::ReadWrite,
+        rollout_on_change: false,
+    });
+    let missing = driver.prepare(&job).await.unwrap_err();
+    assert!(missing.message.starts_with("a device is missing on this node"), "{missing}");
+
+    assert!(Command::new("mknod").arg(&device).args(["c", "1", "5"]).status().unwrap().success());
+    suite::launch(driver, &job).await;
+    assert_eq!(suite::outcome(driver, job.instance).await, ExitOutcome::Code(0));
+    let printed = suite::texts(driver, job.instance, LogRequest::default()).await;
+    assert_eq!(printed, include_str!("options.txt").lines().collect::<Vec<_>>());
+    suite::finish(driver, &job).await;
+}
+
+/// No version of Podman may start the container without its GPU.
+async fn unknown_gpu(driver: &dyn Runtime) {
+    let mut job = workload(&["true"]);
+    job.gpus.push("ring.test/gpu=0".to_owned());
+    let error = match driver.prepare(&job).await {
+        Ok(_) => driver.start(job.instance).await.unwrap_err(),
+        Err(error) => error,
+    };
+    assert!(error.message.starts_with("gpus: "), "{error}");
+    driver.remove(job.instance).await.unwrap();
 }

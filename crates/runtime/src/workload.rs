@@ -29,6 +29,8 @@ pub struct Workload {
     pub image_digest: Option<String>,
     /// Ids of the mounted local volumes by name, if their data is stored by id: see [`crate::StoredVolume`].
     pub volume_ids: BTreeMap<String, VolumeId>,
+    /// Ids of the GPUs of the instance: see [`crate::GpuKind`].
+    pub gpus: Vec<String>,
 }
 
 impl Workload {
@@ -161,6 +163,7 @@ mod tests {
             registry: None,
             image_digest: digest.map(str::to_owned),
             volume_ids: BTreeMap::new(),
+            gpus: Vec::new(),
         };
         workload.image().into_owned()
     }

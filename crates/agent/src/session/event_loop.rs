@@ -37,6 +37,8 @@ const MAX_MISSED_HEARTBEATS: u64 = 3;
 const RESEND_DELAY: Duration = Duration::from_millis(500);
 /// Limits of the heartbeat interval that a control node may request.
 const HEARTBEAT_LIMITS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(30));
+/// First cluster version that stores the GPUs of nodes.
+const STORES_GPUS: u32 = 4;
 
 /// One session after the welcome message.
 pub(super) struct SessionLoop {
@@ -134,6 +136,9 @@ impl SessionLoop {
         let context = Arc::clone(&self.context);
         let mut info = self.info.clone();
         let mut leaving = None;
+        if let Err(end) = self.send_gpus() {
+            return end;
+        }
         loop {
             let result = tokio::select! {
                 message = inbound.next() => self.handle_message(message, addresses),
@@ -165,6 +170,16 @@ impl SessionLoop {
     fn send(&self, message: Ours) -> Result<(), SessionEnd> {
         let sent = self.outgoing.try_send(AgentMessage { message: Some(message) });
         sent.map_err(|_| SessionEnd::Disconnected("the control node does not read its messages".into()))
+    }
+
+    /// Repeats the description of a host with GPUs after a welcome message. Control nodes drop GPUs below [`STORES_GPUS`], and
+    /// the version can also grow between the registration and the first welcome message.
+    fn send_gpus(&self) -> Result<(), SessionEnd> {
+        let info = self.info.borrow();
+        if info.gpus.is_empty() || self.context.cluster_version() < STORES_GPUS {
+            return Ok(());
+        }
+        self.send(Ours::Info(NodeInfoUpdate { info: Some(info.to_wire()) }))
     }
 
     /// Sends the answer to a request that could not start, if there is one.
@@ -274,6 +289,7 @@ impl SessionLoop {
             Some(Theirs::Welcome(welcome)) => {
                 self.context.cluster_version.store(welcome.level, Ordering::Relaxed);
                 self.instances.session_opened(Epoch(self.epoch));
+                self.send_gpus()?;
             }
             // A message type of a later release.
             None => {}

@@ -1,6 +1,6 @@
 //! Converts messages of the session to and from the types of the agent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_proto::Wire as _;
@@ -8,7 +8,7 @@ use ring_proto::agent::v1 as wire;
 use ring_proto::state::v1::Goal as WireGoal;
 use ring_runtime::{MountedFile, RegistryLogin};
 use ring_state::InstanceReport;
-use ring_types::{DeploymentSpec, ExitOutcome, Generation, Goal, InstanceId, InstanceState, Revision, Span};
+use ring_types::{DeploymentId, DeploymentSpec, ExitOutcome, Generation, Goal, InstanceId, InstanceState, Revision, Span};
 
 use crate::desired::Assignment;
 use crate::instances::AssignmentUpdate;
@@ -21,10 +21,11 @@ use crate::mailbox::{ClaimAnswer, Grant, short_id};
 pub(super) fn read_assignments(message: wire::Assignments) -> Result<AssignmentUpdate, String> {
     let revision = Revision(message.revision);
     let (mut named, mut assignments) = (BTreeSet::new(), Vec::new());
+    let mut jobs = BTreeMap::new();
     for one in message.assignments {
         let instance = instance(&one.instance_id)?;
         named.insert(instance);
-        match assignment(instance, revision, one) {
+        match assignment(instance, revision, one, &mut jobs) {
             Ok(assignment) => assignments.push(assignment),
             Err(reason) => tracing::error!(instance = short_id(instance), why = reason, "cannot read an assignment"),
         }
@@ -38,21 +39,36 @@ pub(super) fn instance(text: &str) -> Result<InstanceId, String> {
     text.parse().map_err(|_| format!("'{text}' is not an instance id"))
 }
 
-fn assignment(instance: InstanceId, revision: Revision, message: wire::Assignment) -> Result<Assignment, String> {
+/// A message contains the specification of a parallel job only once. `jobs` keeps it for the other indexes.
+fn assignment(
+    instance: InstanceId,
+    revision: Revision,
+    message: wire::Assignment,
+    jobs: &mut BTreeMap<DeploymentId, Arc<DeploymentSpec>>,
+) -> Result<Assignment, String> {
     let goal = WireGoal::try_from(message.goal).map_err(|e| e.to_string())?;
     let state = u16::try_from(message.state).ok().and_then(InstanceState::from_number);
-    let spec = message.spec.ok_or("the assignment has no specification")?;
+    let deployment: DeploymentId = message.deployment_id.parse().map_err(|_| "the assignment has no valid deployment id")?;
+    let spec = match message.spec {
+        Some(spec) => Arc::new(DeploymentSpec::from_wire(spec).map_err(|e| e.to_string())?),
+        None => Arc::clone(jobs.get(&deployment).ok_or("the assignment has no specification")?),
+    };
+    if spec.parallel.is_some() {
+        jobs.insert(deployment, Arc::clone(&spec));
+    }
     Ok(Assignment {
         instance,
-        deployment: message.deployment_id.parse().map_err(|_| "the assignment has no valid deployment id")?,
+        deployment,
         generation: Generation(message.generation),
         revision,
-        spec: Arc::new(DeploymentSpec::from_wire(spec).map_err(|e| e.to_string())?),
+        spec,
         goal: Goal::try_from(goal).map_err(|e| e.to_string())?,
         state: state.ok_or_else(|| format!("state {} is not supported by this release", message.state))?,
         shutdown_delay: Span(message.linger_ms),
         image_digest: message.image_digest,
         hold: message.hold,
+        slot: message.slot,
+        gpus: message.gpus,
     })
 }
 
@@ -121,6 +137,7 @@ mod tests {
             linger_ms: 0,
             image_digest: None,
             hold: false,
+            gpus: Vec::new(),
         }
     }
 
@@ -153,5 +170,15 @@ mod tests {
         let nameless = wire::Assignment { instance_id: "?".into(), ..message() };
         assert!(read_assignments(complete(vec![nameless])).is_err());
         assert!(read_assignments(wire::Assignments { removed: vec!["?".into()], ..complete(Vec::new()) }).is_err());
+    }
+
+    #[test]
+    fn the_indexes_of_a_job_share_one_specification() {
+        let mut spec = DeploymentSpec::clone(&sample(InstanceState::Running, Goal::Run).spec);
+        spec.parallel = Some(ring_types::Parallel { completions: 2, parallelism: 2, max_failed: None });
+        let first = wire::Assignment { spec: Some(spec.to_wire()), ..message() };
+        let second = wire::Assignment { spec: None, slot: 1, ..message() };
+        let read = read_assignments(complete(vec![first, second])).unwrap().assignments;
+        assert_eq!((read[1].slot, &*read[1].spec), (1, &spec));
     }
 }

@@ -34,6 +34,8 @@ pub(crate) fn assignment(state: InstanceState, goal: Goal) -> Assignment {
         shutdown_delay: Span::ZERO,
         image_digest: None,
         hold: false,
+        slot: 0,
+        gpus: Vec::new(),
     }
 }
 

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ring_agent::{Agent, AgentConfig, AgentError, AgentTiming, ConnectError, ControlConnector, Ledger, LedgerError, Record};
+use ring_agent::{
+    Agent, AgentConfig, AgentError, AgentTiming, ConnectError, ControlConnector, HostRules, Ledger, LedgerError, Record,
+};
 use ring_runtime::{FakeCall, FakeRuntime, Runtime};
 use ring_types::{DeploymentSpec, InstanceId, Kind, Name, NodeId, RuntimeKind};
 use tempfile::TempDir;
@@ -34,6 +36,7 @@ pub(crate) struct Host {
     pub(crate) runtime: FakeRuntime,
     pub(crate) dir: TempDir,
     pub(crate) addresses: Vec<String>,
+    pub(crate) rules: HostRules,
     pub(crate) drain_on_stop: Option<Duration>,
     /// Time for which a process must run before it is reported as running.
     pub(crate) settle: Duration,
@@ -62,7 +65,16 @@ impl Host {
         let runtime = FakeRuntime::new(RuntimeKind::Docker);
         let addresses = vec![plane.address.to_string()];
         let dir = tempfile::tempdir().unwrap();
-        Self { plane, runtime, dir, addresses, drain_on_stop: None, settle: Duration::ZERO, agent: None }
+        Self {
+            plane,
+            runtime,
+            dir,
+            addresses,
+            rules: HostRules::default(),
+            drain_on_stop: None,
+            settle: Duration::ZERO,
+            agent: None,
+        }
     }
 
     /// A host with an agent in a session.
@@ -85,7 +97,7 @@ impl Host {
             address: String::new(),
             capacity: None,
             drain_on_stop: self.drain_on_stop,
-            rules: ring_agent::HostRules::default(),
+            rules: self.rules.clone(),
             timing: AgentTiming {
                 probe_interval: Duration::from_millis(50),
                 retry_delay: (Duration::from_millis(5), Duration::from_millis(50)),

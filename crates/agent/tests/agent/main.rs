@@ -5,6 +5,7 @@ mod claims;
 mod connection;
 mod crashes;
 mod exec;
+mod gpus;
 mod health;
 mod host;
 mod images;

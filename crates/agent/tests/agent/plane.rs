@@ -33,6 +33,8 @@ pub(crate) struct Known {
     pub(crate) outcome: Option<ExitOutcome>,
     pub(crate) since: u64,
     pub(crate) hold: bool,
+    pub(crate) slot: u32,
+    pub(crate) gpus: Vec<String>,
     pub(crate) image_digest: Option<String>,
 }
 
@@ -144,7 +146,18 @@ impl Plane {
         let (goal, since) = (Goal::Run, state.revision);
         let image_digest = state.instances.values().find_map(|known| known.image_digest.clone());
         let state_now = InstanceState::Assigned;
-        let known = Known { goal, generation: 1, state: state_now, claimed_in: None, outcome: None, since, hold, image_digest };
+        let known = Known {
+            goal,
+            generation: 1,
+            state: state_now,
+            claimed_in: None,
+            outcome: None,
+            since,
+            hold,
+            image_digest,
+            slot: 0,
+            gpus: Vec::new(),
+        };
         state.instances.insert(instance, known);
         drop(state);
         self.tell(instance);
@@ -201,11 +214,12 @@ impl Plane {
             spec: Some(self.spec.to_wire()),
             goal: ring_proto::state::v1::Goal::from(known.goal) as i32,
             state: u32::from(known.state.number()),
-            slot: 0,
+            slot: known.slot,
             attempt: 1,
             linger_ms: 0,
             image_digest: known.image_digest.clone(),
             hold: known.hold,
+            gpus: known.gpus.clone(),
         }
     }
 

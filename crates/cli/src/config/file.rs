@@ -103,6 +103,8 @@ pub struct SecuritySection {
     /// On control nodes: host paths and NFS exports that every namespace may mount. On nodes: if set, the only paths that
     /// instances may mount.
     pub allowed_host_paths: Option<Vec<String>>,
+    /// On nodes: if set, the only capabilities that containers may add.
+    pub allowed_capabilities: Option<Vec<String>>,
 }
 
 /// `[server.scheduler]`
@@ -124,12 +126,14 @@ pub struct MembersSection {
 }
 
 /// `[server.agent]`
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AgentSection {
     /// If set, a stopping agent drains its node first. After this time, the remaining instances are stopped.
     #[serde(deserialize_with = "span")]
     pub drain_on_stop: Option<Span>,
+    /// Ids of the GPUs that the node offers. None: the agent detects NVIDIA GPUs.
+    pub gpus: Option<Vec<String>>,
 }
 
 /// `[server.upgrade]`

@@ -63,6 +63,13 @@ const KEYS: &[Key] = &[
         "\"10m\"",
     ),
     key(
+        "server.agent.gpus",
+        "list of NVIDIA UUIDs or indexes, CDI names and device paths",
+        "",
+        "[GPUs](../how-to/devices.md#gpus) that this node offers; without this key, the agent detects NVIDIA GPUs",
+        "[\"/dev/dri/renderD128\"]",
+    ),
+    key(
         "server.upgrade.hold",
         "boolean",
         "false",
@@ -265,10 +272,17 @@ const KEYS: &[Key] = &[
         "\"baseline\"",
     ),
     key(
+        "server.security.allowed_capabilities",
+        "list of capabilities",
+        "",
+        "on nodes: if set, `cap_add` can contain only these capabilities, and privileged containers need `ALL`",
+        "[\"NET_ADMIN\"]",
+    ),
+    key(
         "server.security.allowed_host_paths",
         "list of `/path` and `server:/path`",
         "",
-        "on control nodes: host paths and NFS exports that every namespace may mount, regardless of its level; on nodes: if set, instances can mount only these host paths, and symbolic links cannot lead outside them",
+        "on control nodes: host paths, devices and NFS exports that every namespace may mount, regardless of its level; on nodes: if set, instances can mount only these host paths, and symbolic links cannot lead outside them",
         "[\"/srv/data\"]",
     ),
 ];

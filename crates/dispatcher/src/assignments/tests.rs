@@ -1,9 +1,10 @@
 //! Tests of the assignments that a session sends.
 
 use ring_state::{Action, Command};
+use ring_types::{ContainerOptions, Kind, Parallel};
 
 use super::*;
-use crate::fixtures::{NODE, cluster, instance, report, run};
+use crate::fixtures::{NODE, cluster, cluster_with, instance, report, run};
 
 /// Returns the instances and image digests of a message.
 fn sent_digests(message: Option<Assignments>) -> Vec<(String, Option<String>)> {
@@ -53,4 +54,18 @@ fn a_complete_list_includes_the_waiting_instances() {
     assert_eq!(sent.change(&state, &changed(&[0])), None);
     assert_eq!(sent.complete(&state).assignments.len(), 2);
     assert_eq!(sent.take_unsent(&state), None);
+}
+
+#[test]
+fn indexes_have_their_own_gpus_and_share_one_specification() {
+    let state = cluster_with(|spec| {
+        (spec.kind, spec.replicas) = (Kind::Job, 1);
+        spec.parallel = Some(Parallel { completions: 2, parallelism: 2, max_failed: None });
+        spec.container = Some(Box::new(ContainerOptions { gpus: 1, ..ContainerOptions::default() }));
+    });
+    let sent = AssignmentSet::new(NODE).complete(&state).assignments;
+    let sent: Vec<_> = sent.iter().map(|one| (one.slot, one.gpus.join(","), one.spec.is_some())).collect();
+    assert_eq!(sent, [(0, "0".to_owned(), true), (1, "1".to_owned(), false)]);
+    let workers = AssignmentSet::new(NODE).complete(&cluster()).assignments;
+    assert!(workers.iter().all(|one| one.spec.is_some()), "older agents need each specification");
 }

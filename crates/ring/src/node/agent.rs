@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ring_agent::{Agent, AgentConfig, AgentError, AgentTiming, HostRules};
+use ring_agent::{Agent, AgentConfig, AgentError, AgentTiming, Gpus, HostRules};
 use ring_cli::output::print_note;
 use ring_cli::{AgentStart, ClusterJoin, NodeSettings};
 use ring_server::JoinRole;
@@ -120,7 +120,16 @@ fn rules(settings: &NodeSettings) -> anyhow::Result<HostRules> {
     let off = (server.runtime.process.enabled == Some(false)).then(|| {
         (RuntimeKind::Process, "the process runtime is disabled on this node: server.runtime.process.enabled".to_owned())
     });
-    Ok(HostRules { paths: host_paths(&server.security)?, disabled_runtimes: off.into_iter().collect() })
+    let gpus = match server.agent.gpus.clone() {
+        Some(ids) => Gpus::new(ids).map_err(|reason| anyhow::anyhow!("server.agent.gpus: {reason}"))?,
+        None => Gpus::detect(Path::new("/")),
+    };
+    Ok(HostRules {
+        paths: host_paths(&server.security)?,
+        capabilities: server.security.allowed_capabilities.clone(),
+        gpus,
+        disabled_runtimes: off.into_iter().collect(),
+    })
 }
 
 /// Runs the agent in the process of a control node. If the cluster removes the node, the control node keeps running.

@@ -21,6 +21,7 @@ pub(crate) fn workload() -> Workload {
         registry: None,
         image_digest: None,
         volume_ids: BTreeMap::new(),
+        gpus: Vec::new(),
     }
 }
 
@@ -125,4 +126,11 @@ fn engine_errors_are_classified_by_message() {
     for (message, expected) in cases {
         assert_eq!(cause(message), expected, "{message}");
     }
+}
+
+#[test]
+fn an_option_changes_no_other_setting() {
+    let options = ContainerOptions { read_only: true, ..ContainerOptions::default() };
+    let expected = HostConfig { readonly_rootfs: Some(true), ..made(|_| {}).host_config.unwrap() };
+    assert_eq!(made(|spec| spec.container = Some(Box::new(options))).host_config, Some(expected));
 }

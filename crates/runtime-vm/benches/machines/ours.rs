@@ -97,5 +97,6 @@ fn workload() -> Workload {
         registry: None,
         image_digest: None,
         volume_ids: BTreeMap::new(),
+        gpus: Vec::new(),
     }
 }

@@ -42,6 +42,7 @@ pub(crate) fn workload(image: &str, policy: PullPolicy, password: Option<&str>) 
         }),
         image_digest: None,
         volume_ids: BTreeMap::new(),
+        gpus: Vec::new(),
     }
 }
 

@@ -138,6 +138,7 @@ impl World {
             registry: None,
             image_digest: None,
             volume_ids: BTreeMap::new(),
+            gpus: Vec::new(),
         }
     }
 

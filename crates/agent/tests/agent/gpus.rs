@@ -1,0 +1,41 @@
+//! GPUs and indexes, from the registration to the runtime.
+
+use ring_agent::Gpus;
+use ring_proto::agent::v1::{Welcome, control_message::Message};
+use ring_types::{DeploymentSpec, InstanceState, Parallel};
+
+use crate::host::{Host, job};
+
+fn ids() -> Vec<String> {
+    vec!["0".to_owned(), "1".to_owned()]
+}
+
+#[tokio::test]
+async fn an_instance_receives_its_index_and_its_gpus() {
+    let parallel = Some(Parallel { completions: 9, parallelism: 1, max_failed: None });
+    let mut host = Host::of(DeploymentSpec { parallel, ..job() }).await;
+    host.rules.gpus = Gpus::new(ids()).unwrap();
+    let instance = host.plane.assign(1);
+    host.plane.state().instances.entry(instance).and_modify(|known| (known.slot, known.gpus) = (7, ids()));
+    host.start();
+    host.plane.reaches(instance, InstanceState::Running).await;
+    let workload = host.runtime.workload(instance).unwrap();
+    assert_eq!(workload.gpus, ids());
+    for (name, value) in [("RING_INDEX", "7"), ("RING_COMPLETIONS", "9"), ("RING_GPUS", "0,1")] {
+        assert_eq!(workload.environment[name], value);
+    }
+}
+
+#[tokio::test]
+async fn the_agent_repeats_its_gpus_when_the_cluster_can_store_them() {
+    let mut host = Host::new().await;
+    host.rules.gpus = Gpus::new(ids()).unwrap();
+    host.start();
+    host.plane.wait("a heartbeat", |state| state.heartbeats > 0).await;
+    host.plane.state().level = 4;
+    host.plane.push(Message::Welcome(Welcome { level: 4, ..Welcome::default() }));
+    host.plane.wait("an update in the session", |state| state.infos.len() > state.sessions as usize).await;
+    host.plane.cut();
+    host.plane.wait("an update in the next session", |state| state.infos.len() > state.sessions as usize + 1).await;
+    assert!(host.plane.state().infos.iter().all(|info| info.gpus == ids()));
+}
