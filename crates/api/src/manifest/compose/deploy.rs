@@ -4,7 +4,7 @@ use super::super::tree::{Entry, Node, Value};
 use super::Converter;
 use super::build::{Object, field, text, texts};
 use super::health::duration;
-use super::reasons;
+use super::{devices, reasons};
 
 pub(super) fn convert(work: &mut Converter<'_>, path: &str, is_job: bool, deploy: &Node, out: &mut Object) {
     for entry in deploy.entries().unwrap_or_default() {
@@ -30,8 +30,13 @@ fn resources(work: &mut Converter<'_>, path: &str, resources: &Node, out: &mut O
             match (entry.key.as_str(), text(&entry.value)) {
                 ("cpus", Some(cpus)) => set_amount(out, target, "cpu", cpus.to_owned()),
                 ("memory", Some(memory)) => set_amount(out, target, "memory", memory_amount(memory)),
+                ("devices", _) => devices::gpus(work, &format!("{path}.{section}.devices"), &entry.value, out),
                 (key, _) => {
-                    work.note(format!("{path}.{section}.{key}"), entry.line, "ring reserves and limits only cpu and memory");
+                    work.note(
+                        format!("{path}.{section}.{key}"),
+                        entry.line,
+                        "ring reserves and limits only cpu, memory and GPUs",
+                    );
                 }
             }
         }

@@ -5,6 +5,7 @@
 
 mod build;
 mod deploy;
+mod devices;
 mod environment;
 mod files;
 mod health;

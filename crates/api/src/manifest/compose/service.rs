@@ -4,7 +4,7 @@ use super::super::documents::is_extension;
 use super::super::fields::DEPLOYMENT;
 use super::super::tree::{Entry, Node, Value};
 use super::build::{Object, field, pairs, split_at_colons, text, texts};
-use super::{Converter, deploy, environment, files, health, mounts, ports, reasons};
+use super::{Converter, deploy, devices, environment, files, health, mounts, ports, reasons};
 
 /// A service with its position in the Compose file.
 struct Service<'a> {
@@ -105,6 +105,11 @@ fn convert_field(work: &mut Converter<'_>, service: &Service<'_>, entry: &Entry,
             }
         }
         "stop_signal" if text(value) == Some("SIGTERM") => {}
+        "cap_add" | "cap_drop" | "ulimits" | "shm_size" | "sysctls" | "extra_hosts" | "tmpfs" | "read_only" => {
+            out.set_filled(&entry.key, value.value.clone());
+        }
+        "devices" => devices::convert(work, &path, value, out),
+        "gpus" => devices::gpus(work, &path, value, out),
         "user" => user(work, &path, entry, out),
         "privileged" => set_user(out, "privileged", value.value.clone()),
         "pull_policy" => pull_policy(work, &path, entry, out),

@@ -179,3 +179,29 @@ fn a_file_without_services_is_an_error() {
     let error = convert("deployments: {}", &project).unwrap_err();
     assert_eq!(error.to_string(), "this file is not a Compose file: it has no services");
 }
+
+#[test]
+fn container_options_are_kept() {
+    let options = "image: x, devices: [/dev/fuse], cap_add: [NET_ADMIN], cap_drop: [ALL], ulimits: {nofile: 99}, shm_size: 1gb, \
+                   sysctls: [net.core.somaxconn=9], extra_hosts: ['db=192.0.2.7'], tmpfs: /run, read_only: true";
+    let (manifest, notes) = applied(&format!("services: {{a: {{{options}}}}}"), &[]);
+    let direct = Node::from_yaml(&format!("deployments: {{a: {{namespace: shop, {options}}}}}")).unwrap();
+    assert_eq!(manifest.deployments[0].spec.container, Manifest::from_tree(&direct).unwrap().deployments[0].spec.container);
+    assert_eq!(notes, [""; 0]);
+}
+
+#[test]
+fn requests_for_gpus_become_a_number() {
+    let reserved = |device: &str| format!("deploy: {{resources: {{reservations: {{devices: [{{{device}}}]}}}}}}");
+    for (service, gpus, note_count) in [
+        (reserved("driver: nvidia, count: 2, capabilities: [gpu]"), 2, 0),
+        (reserved("count: '${GPUS:-3}', capabilities: [gpu]"), 3, 0),
+        (reserved("device_ids: ['0', '3'], capabilities: [gpu]"), 2, 1),
+        (reserved("capabilities: [tpu]"), 0, 1),
+        ("gpus: all".to_owned(), 1, 1),
+        ("devices: [nvidia.com/gpu=all]".to_owned(), 0, 1),
+    ] {
+        let (manifest, notes) = applied(&format!("services: {{a: {{image: x, {service}}}}}"), &[]);
+        assert_eq!((manifest.deployments[0].spec.gpus(), notes.len()), (gpus, note_count), "{service}: {notes:?}");
+    }
+}
