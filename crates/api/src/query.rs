@@ -43,6 +43,8 @@ pub struct LogQuery {
     pub since: Option<Timestamp>,
     /// Only this instance. The value is its id or the start of its id.
     pub container: Option<String>,
+    /// Only this index of a parallel job.
+    pub index: Option<u32>,
     /// Continue to send new lines.
     pub follow: bool,
 }
@@ -166,6 +168,7 @@ impl LogQuery {
         let mut found = Self::default();
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
+                "index" => found.index = Some(parse_value(&key, &value)?),
                 "tail" => found.tail = Some(parse_value(&key, &value)?),
                 "since" => found.since = Some(parse_value(&key, &value)?),
                 "container" => found.container = Some(value.into_owned()),
@@ -179,6 +182,7 @@ impl LogQuery {
     /// The query string.
     pub fn encode(&self) -> String {
         let mut out = form_urlencoded::Serializer::new(String::new());
+        out.extend_pairs(self.index.iter().map(|v| ("index", v.to_string())));
         out.extend_pairs(self.tail.iter().map(|v| ("tail", v.to_string())));
         out.extend_pairs(self.since.iter().map(|v| ("since", v.to_string())));
         out.extend_pairs(self.container.iter().map(|v| ("container", v)));
@@ -370,7 +374,8 @@ mod tests {
 
     #[test]
     fn log_and_event_queries_round_trip() {
-        let logs = LogQuery { tail: Some(5), since: Some(Timestamp(1_000)), container: Some("ab".into()), follow: true };
+        let logs =
+            LogQuery { tail: Some(5), since: Some(Timestamp(1_000)), container: Some("ab".into()), index: Some(3), follow: true };
         assert_eq!(LogQuery::parse(&logs.encode()).unwrap(), logs);
         let events = EventQuery { level: Some(EventLevel::Warning), limit: Some(3), follow: false };
         assert_eq!(EventQuery::parse(&events.encode()).unwrap(), events);

@@ -28,7 +28,7 @@ pub(super) fn with_query(path: &str, query: &str) -> String {
     if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
 }
 
-fn with_namespace(path: &str, namespace: Option<&str>) -> String {
+pub(super) fn with_namespace(path: &str, namespace: Option<&str>) -> String {
     namespace.map_or_else(|| path.to_owned(), |name| format!("{path}?namespace={}", encode_segment(name)))
 }
 

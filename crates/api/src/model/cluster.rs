@@ -33,6 +33,15 @@ impl Drain {
     }
 }
 
+/// The GPUs of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeGpus {
+    /// Number of GPUs.
+    pub total: u32,
+    /// Number of GPUs that instances reserve.
+    pub reserved: u32,
+}
+
 /// A node: a host that runs instances.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Node {
@@ -65,6 +74,9 @@ pub struct Node {
     #[serde(default)]
     #[schema(value_type = Object)]
     pub reserved: NodeCapacity,
+    /// GPUs. Absent if the node has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpus: Option<NodeGpus>,
     /// Number of assigned or running instances.
     #[serde(default)]
     pub instances: u32,

@@ -9,7 +9,7 @@ use ring_types::{
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ExitStatus, Instance, words};
+use super::{DeploymentOptions, ExitStatus, IndexCounts, Instance, RunOrigin, words};
 
 /// The phase of a rolling update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -155,6 +155,15 @@ pub struct Deployment {
     #[serde(default)]
     #[schema(value_type = Option<String>)]
     pub stop_on_disconnect: Option<Span>,
+    /// Optional fields of jobs and containers.
+    #[serde(flatten)]
+    pub options: DeploymentOptions,
+    /// The schedule that has created this job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<RunOrigin>,
+    /// Progress of a parallel job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub indexes: Option<IndexCounts>,
     /// In a rolling update, the id of the deployment that this one replaces.
     #[serde(default)]
     #[schema(value_type = Option<String>)]
@@ -168,7 +177,7 @@ pub struct Deployment {
     /// Exit status of a job.
     #[serde(default)]
     pub exit_status: Option<ExitStatus>,
-    /// Instances, newest first.
+    /// Instances, newest first. A job with more than 100 indexes has at most 100 here, from active and failed indexes.
     #[serde(default)]
     pub instances: Vec<Instance>,
     /// Revision of the last change.
@@ -189,6 +198,16 @@ impl Deployment {
         let ready = self.ready_replicas.unwrap_or(self.replicas).min(self.replicas);
         let rolling = self.conditions.contains(&Condition::RollingOut);
         self.status == DeploymentStatus::Running && ready >= self.desired_replicas && !rolling
+    }
+
+    /// True for a job with a valid schedule, also a suspended one. Its status stays `pending`.
+    pub fn is_scheduled(&self) -> bool {
+        self.options.schedule.is_some() && self.status == DeploymentStatus::Pending
+    }
+
+    /// True for a job that waits for its concurrency group, or for an earlier run of its schedule.
+    pub fn is_queued(&self) -> bool {
+        self.status == DeploymentStatus::Pending && self.reason.as_deref() == Some("queued")
     }
 
     /// Names of the nodes with live instances, sorted and without duplicates.

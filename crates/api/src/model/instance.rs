@@ -32,6 +32,9 @@ pub struct Instance {
     pub attempt: u32,
     /// Network address.
     pub address: Option<String>,
+    /// Ids of the assigned GPUs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gpus: Vec<String>,
     /// Creation time.
     #[serde(default)]
     #[schema(value_type = Option<String>)]

@@ -8,12 +8,15 @@ mod cluster;
 mod deployment;
 mod exit;
 mod health_check;
+mod index;
 mod instance;
 mod metrics;
 mod namespace;
 mod objects;
+mod options;
 mod plan;
 mod rebalance;
+mod schedule;
 mod stream;
 mod volume;
 mod webhook;
@@ -23,19 +26,22 @@ pub use apply::{Applied, ApplyOutcome, ApplyReply, ApplyRequest, Outdated};
 pub use audit::{AuditEntry, AuditObject, AuditOutcome};
 pub use cluster::{
     AuthorityPhase, AuthorityRotation, ClusterStatus, CreateJoinToken, Drain, DrainRequest, JoinRole, JoinToken, Member,
-    MemberRole, Node, NodeCounts, NodePatch, TransferLeader,
+    MemberRole, Node, NodeCounts, NodeGpus, NodePatch, TransferLeader,
 };
 pub use deployment::{Deployment, Network, RolloutPhase};
 pub use exit::ExitStatus;
 pub use health_check::{HealthCheckResult, HealthCheckStatus};
+pub use index::{IndexCounts, JobIndex};
 pub use instance::{FailingCheck, Instance};
 pub use metrics::{DeploymentMetrics, InstanceMetrics, Usage};
 pub use namespace::{CreateNamespace, Namespace, NamespaceSecurity, Prune, PruneReply};
 pub use objects::{Config, Contents, CreateConfig, CreateSecret, KeyRotation, PutConfig, PutSecret, Secret};
+pub use options::DeploymentOptions;
 pub use plan::{
     ApplyAnswer, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance, PlannedNamespace,
 };
 pub use rebalance::{Move, MoveState, Rebalance, RebalanceRequest};
+pub use schedule::{RunOrigin, Schedule, ScheduleRun, StartRun};
 pub use stream::{DeploymentEvent, EventLevel, LogGap, LogGaps, LogItem, LogLine, LogStream};
 pub use volume::{CreateVolume, Volume};
 pub use webhook::{CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook};

@@ -46,6 +46,9 @@ pub struct LogLine {
     /// Older output is missing, because the runtime has deleted it or the reply has reached its maximum size.
     #[serde(default, skip_serializing_if = "is_false")]
     pub gap: bool,
+    /// Index of a parallel job. Absent if the request selects an instance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub index: Option<u32>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it with a reference")]
@@ -104,6 +107,8 @@ struct Fields {
     #[serde(default)]
     gap: bool,
     #[serde(default)]
+    index: Option<u32>,
+    #[serde(default)]
     reason: Option<String>,
 }
 
@@ -111,9 +116,9 @@ impl TryFrom<Fields> for LogItem {
     type Error = &'static str;
 
     fn try_from(fields: Fields) -> Result<Self, Self::Error> {
-        let Fields { instance, node, timestamp, stream, line, bytes, partial, gap, reason } = fields;
+        let Fields { instance, node, timestamp, stream, line, bytes, partial, gap, index, reason } = fields;
         match (line, reason) {
-            (Some(line), _) => Ok(Self::Line(LogLine { instance, node, timestamp, stream, line, bytes, partial, gap })),
+            (Some(line), _) => Ok(Self::Line(LogLine { instance, node, timestamp, stream, line, bytes, partial, gap, index })),
             (None, Some(reason)) => Ok(Self::Gap(LogGap { instance, node, reason })),
             (None, None) => Err("the item has neither a line nor a reason"),
         }

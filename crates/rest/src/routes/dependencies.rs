@@ -2,11 +2,12 @@
 
 use ring_api::manifest::{DeploymentEntry, Manifest};
 use ring_state::{State, dependency_cycle};
-use ring_types::{Dependency, DependencyCondition, Kind, Name, Rule, Violation};
+use ring_types::{Dependency, DependencyCondition, DeploymentSpec, Kind, Name, Rule, Violation};
 
 /// Cycles that include existing deployments, and dependencies that can never be fulfilled.
 pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
     let mut found: Vec<_> = manifest.deployments.iter().flat_map(|entry| never_completed(manifest, entry, state)).collect();
+    found.extend(manifest.deployments.iter().flat_map(|entry| on_schedules(manifest, entry, state)));
     let cycle = dependency_cycle(state, manifest.deployments.iter().map(|entry| &entry.spec));
     let in_cycle = |entry: &&DeploymentEntry| cycle.iter().any(|name| *name == entry.spec.name.as_str());
     if let Some(entry) = manifest.deployments.iter().filter(|e| !e.spec.depends_on.is_empty()).find(in_cycle) {
@@ -20,7 +21,8 @@ pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
 /// Dependencies on the completion of a worker. A worker never completes.
 fn never_completed(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
     let waits = entry.spec.depends_on.iter().enumerate().filter(|(_, d)| d.condition == DependencyCondition::Completed);
-    let endless = waits.filter(|(_, dependency)| kind(manifest, entry, dependency, state) == Some(Kind::Worker));
+    let endless =
+        waits.filter(|(_, dependency)| spec_of(manifest, entry, dependency, state).is_some_and(|spec| spec.kind == Kind::Worker));
     let warnings = endless.map(|(i, dependency)| {
         let name = &dependency.deployment;
         let message = format!("'{name}' is a worker, which never completes: set condition to running");
@@ -30,10 +32,26 @@ fn never_completed(manifest: &Manifest, entry: &DeploymentEntry, state: &State) 
     warnings.collect()
 }
 
-/// The kind of a dependency after the manifest is applied, or `None` if it does not exist.
-fn kind(manifest: &Manifest, entry: &DeploymentEntry, dependency: &Dependency, state: &State) -> Option<Kind> {
+/// Dependencies on a scheduled job. Only its runs start and complete.
+fn on_schedules(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
+    let violation = |(i, dependency): (usize, &Dependency)| {
+        let name = &spec_of(manifest, entry, dependency, state).filter(|spec| spec.schedule.is_some())?.name;
+        let message = format!("'{name}' has a schedule and never completes: remove it from depends_on");
+        let path = format!("deployments.{}.depends_on[{i}]", entry.label);
+        Some(Violation::new(path, "deployment.depends_on", Rule::Invalid, message))
+    };
+    entry.spec.depends_on.iter().enumerate().filter_map(violation).collect()
+}
+
+/// The specification of a dependency after the manifest is applied, or `None` if it does not exist.
+fn spec_of<'a>(
+    manifest: &'a Manifest,
+    entry: &DeploymentEntry,
+    dependency: &Dependency,
+    state: &'a State,
+) -> Option<&'a DeploymentSpec> {
     let namespace = &entry.spec.namespace;
     let name = Name::new(&dependency.deployment).ok()?;
     let new = manifest.deployments.iter().find(|e| e.spec.namespace == *namespace && e.spec.name == name);
-    new.map(|entry| entry.spec.kind).or_else(|| state.deployment_named(namespace, &name).map(|d| d.spec.kind))
+    new.map(|entry| &entry.spec).or_else(|| state.deployment_named(namespace, &name).map(|d| &*d.spec))
 }

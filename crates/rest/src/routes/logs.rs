@@ -3,6 +3,7 @@
 mod cursor;
 mod follower;
 mod history;
+mod indexed;
 mod merge;
 mod partial_line;
 mod reply;
@@ -49,10 +50,14 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 /// The header `Ring-Logs-Incomplete` contains the instances whose output is unavailable, as JSON:
 /// `{"gaps": [LogGap], "more": N}`. The list has at most 100 instances, and `more` counts the others. A stream sends an event
 /// `incomplete` with a `LogGap` for each instance. If no output is available, the status is 503.
+///
+/// The output of a parallel job is ordered by index, and `index` selects one. With `follow=true`, the stream reads 16 indexes at
+/// a time. The output of a further index starts from its first line when one of them has ended.
 #[utoipa::path(get, path = "/deployments/{id}/logs", tag = "deployments",
     params(("id" = String, Path), ("tail" = Option<u32>, Query), ("since" = Option<String>, Query),
-        ("container" = Option<String>, Query), ("follow" = Option<bool>, Query)),
-    responses((status = 200, content((Vec<model::LogLine> = "application/json"), (String = "text/event-stream")))))]
+        ("container" = Option<String>, Query), ("index" = Option<u32>, Query), ("follow" = Option<bool>, Query)),
+    responses((status = 200, content((Vec<model::LogLine> = "application/json"), (String = "text/event-stream"))),
+        (status = 409, body = ring_api::problem::Problem)))]
 async fn get_deployment_logs(
     Shared(app): Shared<App>,
     caller: Caller,
@@ -69,8 +74,17 @@ async fn get_deployment_logs(
     {
         return Err(ApiError::not_found(ErrorCode::InstanceNotFound, container));
     }
+    let indexes = indexed::select(&view.state, &deployment, &query)?;
     app.audit.add(audit::allowed_record(&request.1, Some(&deployment.spec.namespace), Some(audit_object(&deployment))));
     let events = accepts_events(&headers);
+    if let Some(indexes) = indexes {
+        if !events && !query.follow {
+            return reply::reply_of_indexes(&app, id, indexes, query).await;
+        }
+        let authorization = StreamAuthorization::new(&app, &caller, Verb::Read)?;
+        let output = indexed::IndexedOutput::begin(&app, id, indexes, query, sse::last_id(&headers));
+        return Ok(sse::respond(output, authorization, app.stop.clone()));
+    }
     let seen = sse::last_id(&headers).map(cursor::Cursors::parse);
     if query.follow {
         let authorization = StreamAuthorization::new(&app, &caller, Verb::Read)?;
@@ -138,6 +152,7 @@ impl LogOrigin {
             bytes,
             partial: line.partial,
             gap: line.gap,
+            index: None,
         }
     }
 }

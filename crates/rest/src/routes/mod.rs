@@ -11,6 +11,7 @@ mod events;
 mod exec;
 mod feasibility;
 mod health_checks;
+mod indexes;
 mod join_tokens;
 mod keys;
 mod login;
@@ -23,6 +24,7 @@ mod namespaces;
 mod nodes;
 mod rebalance;
 mod restart_rollback;
+mod schedules;
 mod secrets;
 mod snapshot;
 mod sse;
@@ -53,6 +55,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         events::routes(),
         exec::routes(),
         health_checks::routes(),
+        indexes::routes(),
         join_tokens::routes(),
         keys::routes(),
         login::routes(),
@@ -63,6 +66,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         nodes::routes(),
         rebalance::routes(),
         restart_rollback::routes(),
+        schedules::routes(),
         secrets::routes(),
         snapshot::routes(),
         tokens::routes(),

@@ -49,7 +49,7 @@ async fn roll_back_deployment(
     replace(&app, &caller, request, id, Command::RollbackDeployment).await
 }
 
-async fn replace(
+pub(super) async fn replace(
     app: &App,
     caller: &Caller,
     request: RequestContext,
@@ -59,9 +59,14 @@ async fn replace(
     check_access(app, caller, id).await?;
     let successor = DeploymentId(request.derive_id("successor").0);
     let rollout_deadline = Some(app.rollout_deadline);
-    let (done, state) = app.commit_and_read(&request, command(ReplaceDeployment { id, successor, rollout_deadline })).await?;
+    commit_deployments(app, &request, command(ReplaceDeployment { id, successor, rollout_deadline })).await
+}
+
+/// Commits a command that creates or restores deployments, and returns them.
+pub(super) async fn commit_deployments(app: &App, request: &RequestContext, command: Command) -> Result<Json<ApplyReply>> {
+    let (done, state) = app.commit_and_read(request, command).await?;
     let Reply::Deployments(outcomes) = &done.reply else {
-        return Err(ApiError::internal(format!("unexpected reply to a restart or rollback command: {:?}", done.reply)));
+        return Err(ApiError::internal(format!("unexpected reply to a deployment command: {:?}", done.reply)));
     };
     let applied = outcomes.iter().filter_map(|outcome| {
         let spec = &state.deployment(outcome.id)?.spec;

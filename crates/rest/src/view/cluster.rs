@@ -10,6 +10,7 @@ const CONTACT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
 
 pub(crate) fn node(state: &State, node: &Node) -> model::Node {
     let usage = state.usage(node.id);
+    let total = node.info.gpus.len() as u32;
     model::Node {
         id: node.id,
         name: node.name.to_string(),
@@ -21,6 +22,7 @@ pub(crate) fn node(state: &State, node: &Node) -> model::Node {
         labels: node.all_labels(),
         capacity: node.info.capacity,
         reserved: NodeCapacity { cpu: usage.cpu, memory: usage.memory },
+        gpus: (total > 0 || usage.gpus > 0).then_some(model::NodeGpus { total, reserved: usage.gpus }),
         instances: usage.instances,
         runtimes: node.info.runtimes.clone(),
         address: node.info.address.clone(),

@@ -1,32 +1,34 @@
 //! Deployments, instances and events in the form of the API.
 
+use std::sync::Arc;
+
 use ring_api::model;
 use ring_state::{Deployment, Event, EventKind, EventLevel, Instance, RolloutPhase, State};
 use ring_types::{InstanceState, NodeId};
 
-fn node_name(state: &State, node: NodeId) -> Option<String> {
+use super::jobs;
+
+pub(super) fn node_name(state: &State, node: NodeId) -> Option<String> {
     state.node(node).map(|n| n.name.to_string())
 }
 
-fn text(text: &str) -> Option<String> {
+pub(super) fn text(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-fn exit(state: &State, exit: &ring_types::ExitStatus) -> model::ExitStatus {
+pub(super) fn exit(state: &State, exit: &ring_types::ExitStatus) -> model::ExitStatus {
     model::ExitStatus::new(exit, node_name(state, exit.node).or_else(|| Some(exit.node.to_string())))
 }
 
 pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deployment {
-    let instances = instances(state, deployment);
-    let running = instances.iter().filter(|i| i.status == InstanceState::Running).count();
-    let ready = state.serving_count(deployment);
+    let (running, ready) = running_and_ready(state, deployment);
     let spec = &*deployment.spec;
     model::Deployment {
         id: deployment.id,
         created_at: deployment.created_at,
         updated_at: deployment.updated_at,
         status: deployment.status,
-        reason: text(&deployment.reason),
+        reason: text(jobs::reason(deployment)),
         message: text(&deployment.message),
         conditions: deployment.conditions.clone(),
         placement_blocked: super::placement::is_blocked(deployment),
@@ -38,7 +40,7 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         image: spec.image.clone(),
         image_digest: deployment.image_digest.clone().or_else(|| own_digest(state, deployment)),
         command: spec.command.clone(),
-        replicas: u32::try_from(running).unwrap_or(u32::MAX),
+        replicas: running,
         ready_replicas: Some(ready),
         desired_replicas: deployment.desired_replicas(),
         ports: spec.ports.clone(),
@@ -58,18 +60,33 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         on_node_loss: Some(spec.on_node_loss),
         stop_grace: Some(spec.stop_grace),
         stop_on_disconnect: spec.stop_on_disconnect,
+        options: spec.into(),
+        run: deployment.run.as_ref().map(jobs::origin),
+        indexes: state.index_progress(deployment.id).map(jobs::counts),
         parent_id: deployment.parent,
         exit_status: deployment.exit.as_ref().map(|e| exit(state, e)),
         rollout: deployment.rollout.map(|rollout| phase(rollout.phase)),
         has_previous: deployment.previous.is_some(),
-        instances,
+        instances: newest_first(state, deployment, jobs::embedded_instances(state, deployment)),
         version: deployment.version.0,
+    }
+}
+
+/// Counts running and ready instances. In a parallel job, only open indexes can have them.
+fn running_and_ready(state: &State, deployment: &Deployment) -> (u32, u32) {
+    let add = |(running, ready): (u32, u32), instance: &Arc<Instance>| {
+        (running + u32::from(instance.state == InstanceState::Running), ready + u32::from(state.serves(instance, deployment)))
+    };
+    match state.index_progress(deployment.id) {
+        Some(progress) => progress.open().flat_map(|index| state.instances_of_slot(deployment.id, index)).fold((0, 0), add),
+        None => state.instances_of(deployment.id).fold((0, 0), add),
     }
 }
 
 /// The image digest that a node reports. An image from a registry already has a digest in the deployment.
 fn own_digest(state: &State, deployment: &Deployment) -> Option<String> {
-    state.instances_of(deployment.id).filter_map(|i| i.image_digest.as_deref()).last().map(str::to_owned)
+    let limit = if deployment.spec.parallel.is_some() { jobs::MAX_EMBEDDED } else { usize::MAX };
+    state.instances_of(deployment.id).take(limit).filter_map(|i| i.image_digest.as_deref()).last().map(str::to_owned)
 }
 
 const fn phase(phase: RolloutPhase) -> model::RolloutPhase {
@@ -82,7 +99,10 @@ const fn phase(phase: RolloutPhase) -> model::RolloutPhase {
 
 /// The instances of a deployment, newest first.
 pub(crate) fn instances(state: &State, deployment: &Deployment) -> Vec<model::Instance> {
-    let mut found: Vec<_> = state.instances_of(deployment.id).collect();
+    newest_first(state, deployment, state.instances_of(deployment.id).collect())
+}
+
+fn newest_first(state: &State, deployment: &Deployment, mut found: Vec<&Arc<Instance>>) -> Vec<model::Instance> {
     found.sort_by_key(|i| (std::cmp::Reverse(i.created_at), i.slot, i.id));
     found.into_iter().map(|i| instance(state, deployment, i)).collect()
 }
@@ -97,6 +117,7 @@ fn instance(state: &State, deployment: &Deployment, instance: &Instance) -> mode
         slot: instance.slot,
         attempt: instance.attempt,
         address: instance.address.as_deref().map(str::to_owned),
+        gpus: instance.gpus.clone(),
         created_at: Some(instance.created_at),
         started_at: instance.started_at,
         exit_status: instance.exit.as_ref().map(|e| exit(state, e)),
@@ -153,6 +174,8 @@ const fn kind(kind: EventKind) -> &'static str {
         EventKind::RestartRequested => "restart_requested",
         EventKind::Autoscaled => "autoscaled",
         EventKind::Retried => "retried",
+        EventKind::RunCreated => "run_created",
+        EventKind::RunSkipped => "run_skipped",
     }
 }
 

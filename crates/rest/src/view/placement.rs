@@ -25,6 +25,7 @@ const fn is_permanent(reason: &RejectionReason) -> bool {
         | RejectionReason::Cordoned
         | RejectionReason::Cpu(_)
         | RejectionReason::Memory(_)
+        | RejectionReason::Gpus(_)
         | RejectionReason::Full
         | RejectionReason::Volume { node: Some(_), .. } => false,
     }

@@ -17,6 +17,7 @@ mod limits;
 mod plans;
 mod rest;
 mod rollouts;
+mod schedules;
 mod support;
 mod tls;
 mod tokens;

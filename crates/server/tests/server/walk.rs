@@ -33,6 +33,7 @@ fn unexpected_reply(expected: Outcome, who: &Caller, route: &Route, answer: &Ans
 fn usual(who: &Caller, route: &Route) -> u16 {
     match route.path.as_str() {
         "/deployments/{id}/exec" => 409,                  // It has no running instance.
+        "/deployments/{id}/indexes" => 409,               // It is not a parallel job.
         "/node/get" => 404,                               // This control node is not a node.
         "/tokens/{id}" if who.role != Role::Admin => 404, // The token belongs to an administrator.
         _ => 200,
@@ -176,12 +177,12 @@ async fn lists_are_filtered_by_the_namespaces_of_the_token() {
     let user = world.user("bound", Role::Admin).await;
     let who = Caller { role: Role::Admin, scopes: vec!["admin".to_owned()], namespaces: vec![HERE] };
     let (_, bound) = world.token(user, &who, None).await;
-    for kind in ["deployments", "secrets", "configs", "volumes"] {
+    for (kind, count) in [("deployments", 2), ("schedules", 1), ("secrets", 1), ("configs", 1), ("volumes", 1)] {
         let listed = bound.get(&format!("/{kind}")).await.expect(200);
-        assert_eq!((listed.as_array().unwrap().len(), &listed[0]["namespace"]), (1, &json!(HERE)), "{kind}");
+        assert_eq!((listed.as_array().unwrap().len(), &listed[0]["namespace"]), (count, &json!(HERE)), "{kind}");
         let asked = bound.get(&format!("/{kind}?namespace[]={ELSEWHERE}")).await.expect(200);
         assert_eq!(asked, json!([]), "{kind}");
-        assert_eq!(world.admin.get(&format!("/{kind}")).await.expect(200).as_array().unwrap().len(), 2, "{kind}");
+        assert_eq!(world.admin.get(&format!("/{kind}")).await.expect(200).as_array().unwrap().len(), 2 * count, "{kind}");
     }
     let spaces = bound.get("/namespaces").await.expect(200);
     assert_eq!((spaces.as_array().unwrap().len(), &spaces[0]["name"]), (1, &json!(HERE)));

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use ring_api::manifest::{ConfigEntry, DeploymentEntry, Manifest};
 use ring_api::model::{
-    ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance, PlannedNamespace,
+    ApplyOutcome, DeploymentOptions, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment,
+    PlannedInstance, PlannedNamespace,
 };
 use ring_planner::{Preview, preview};
 use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, Reply, State};
@@ -127,6 +128,13 @@ fn shape(spec: &DeploymentSpec) -> Value {
     let mut value = serde_json::to_value(spec).unwrap_or_default();
     if let Some(network) = value.get_mut("network") {
         *network = serde_json::json!({ "mode": network.take() });
+    }
+    if let (Some(fields), Ok(Value::Object(options))) =
+        (value.as_object_mut(), serde_json::to_value(DeploymentOptions::from(spec)))
+    {
+        fields.remove("parallel");
+        fields.remove("container");
+        fields.extend(options);
     }
     value
 }

@@ -93,7 +93,7 @@ mod tests {
     fn line(instance: u128, at_ms: i64) -> LogLine {
         let (timestamp, stream) = (Some(Timestamp(at_ms)), LogStream::Stdout);
         let (node, line) = (String::new(), format!("{instance}@{at_ms}"));
-        LogLine { instance: id(instance), node, timestamp, stream, line, bytes: None, partial: false, gap: false }
+        LogLine { instance: id(instance), node, timestamp, stream, line, bytes: None, partial: false, gap: false, index: None }
     }
 
     fn part(instance: u128, at_ms: i64) -> LogLine {

@@ -1,6 +1,7 @@
 //! The newest output as a JSON array, for clients without server-sent events.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
@@ -11,6 +12,7 @@ use ring_state::State;
 use ring_types::DeploymentId;
 
 use super::history::History;
+use super::indexed::{IndexEvent, IndexedOutput};
 use crate::App;
 use crate::body::Json;
 use crate::error::{ApiError, Result};
@@ -39,11 +41,30 @@ pub(super) async fn reply(app: &App, state: &State, id: DeploymentId, query: &Lo
         newest.push(line);
         gaps.extend(gap);
     }
+    Ok(respond(newest, gaps))
+}
+
+/// The output of a parallel job.
+pub(super) async fn reply_of_indexes(app: &App, id: DeploymentId, indexes: Range<u32>, query: LogQuery) -> Result<Response> {
+    let tail = query.tail.unwrap_or(u32::MAX).min(MAX_LINES as u32 + 1);
+    let mut output = IndexedOutput::begin(app, id, indexes, LogQuery { tail: Some(tail), ..query }, None);
+    let (mut newest, mut gaps) = (NewestLines::new(MAX_LINES), Vec::new());
+    while let Some(event) = output.next_event().await {
+        match event {
+            IndexEvent::Line(_, line) => newest.push(line),
+            IndexEvent::Gap(gap) => gaps.push(gap),
+            IndexEvent::Stop => return Err(ApiError::new(ErrorCode::ServerStopping, "this control node is stopping")),
+        }
+    }
+    if newest.lines.is_empty() && !gaps.is_empty() { Err(unreachable(&gaps)) } else { Ok(respond(newest, gaps)) }
+}
+
+fn respond(newest: NewestLines, gaps: Vec<model::LogGap>) -> Response {
     let mut response = Json(newest.lines).into_response();
     if let Some(value) = incomplete(gaps) {
         response.headers_mut().insert(INCOMPLETE, value);
     }
-    Ok(response)
+    response
 }
 
 /// The newest lines within the limits.
@@ -99,7 +120,17 @@ mod tests {
     fn line(text: String) -> model::LogLine {
         let instance = InstanceId(uuid::Uuid::from_u128(1));
         let (node, stream) = (String::new(), model::LogStream::Stdout);
-        model::LogLine { instance, node, timestamp: None, stream, line: text, bytes: None, partial: false, gap: false }
+        model::LogLine {
+            instance,
+            node,
+            timestamp: None,
+            stream,
+            line: text,
+            bytes: None,
+            partial: false,
+            gap: false,
+            index: None,
+        }
     }
 
     #[test]

@@ -48,6 +48,8 @@ impl AccessRule {
             ("PUT", "/namespaces/{name}/security") => may("cluster", true),
             // The route deletes deployments.
             ("POST", "/namespaces/{name}/prune") => may("deployments", true),
+            // A schedule is a deployment.
+            _ if path.starts_with("/schedules") => may("deployments", method != "GET"),
             _ => may(path.split('/').nth(1).unwrap_or_default(), method != "GET"),
         }
     }

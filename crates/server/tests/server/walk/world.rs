@@ -14,6 +14,7 @@ use uuid::Uuid;
 
 use super::expected::Caller;
 use crate::limits::with_callers;
+use crate::schedules::{apply, scheduled};
 use crate::support::{Answer, Api, TestControlNode, job};
 
 /// The namespace of the called objects, and another one.
@@ -79,11 +80,11 @@ impl World {
         let receiver = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/", receiver.local_addr().unwrap());
         let mut world = Self { control, admin, standing: BTreeMap::new(), made: AtomicU32::new(0), _receiver: receiver };
-        for kind in ["deployments", "secrets", "configs", "volumes", "users", "nodes"] {
+        for kind in ["deployments", "secrets", "configs", "volumes", "schedules", "users", "nodes"] {
             let id = world.make(kind, HERE, "standing").await.unwrap();
             world.standing.insert(kind, id);
         }
-        for kind in ["deployments", "secrets", "configs", "volumes"] {
+        for kind in ["deployments", "secrets", "configs", "volumes", "schedules"] {
             world.make(kind, ELSEWHERE, "standing").await;
         }
         let webhook = json!({ "url": url, "events": ["cluster.leader_changed"] });
@@ -140,6 +141,7 @@ impl World {
                 let applied = self.admin.post("/deployments", &job(namespace, name)).await.expect(200);
                 applied["deployments"][0]["id"].as_str().map(str::to_owned)
             }
+            "schedules" => Some(apply(&self.admin, namespace, &format!("{name}-schedule"), scheduled()).await),
             "secrets" => post("/secrets", json!({ "namespace": namespace, "name": name, "value": "v" })).await,
             "configs" => post("/configs", json!({ "namespace": namespace, "name": name, "data": { "k": "v" } })).await,
             "volumes" => post("/volumes", json!({ "namespace": namespace, "name": name })).await,
