@@ -6,7 +6,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::commands::{
     apply, cluster, completions, config, context, convert, delete, deployment, dev, diff, doctor, init, login, namespace,
-    namespaced, node, run, schema, secret, snapshot, token, user, volume, webhook,
+    namespaced, node, run, schedule, schema, secret, snapshot, token, user, volume, webhook,
 };
 use crate::completion::{NamesOf, names};
 use crate::format::{ListArgs, OutputArgs};
@@ -96,6 +96,9 @@ pub(crate) enum Command {
     /// Manage deployments: list, inspect, restart, logs, exec, events, wait
     #[command(subcommand)]
     Deployment(deployment::DeploymentCommand),
+    /// Manage scheduled jobs: list, runs, run, suspend, resume
+    #[command(subcommand)]
+    Schedule(schedule::ScheduleCommand),
     /// Manage secrets (their values cannot be read back)
     #[command(subcommand)]
     Secret(secret::SecretCommand),

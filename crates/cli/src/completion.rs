@@ -59,6 +59,7 @@ pub(crate) enum NamesOf {
     Deployments,
     Namespaces,
     Nodes,
+    Schedules,
     Secrets,
     Volumes,
 }
@@ -115,6 +116,7 @@ impl Request {
             NamesOf::Deployments => deployments(&client, namespace).await?,
             NamesOf::Namespaces => client.namespaces().await?.into_iter().map(|namespace| namespace.name).collect(),
             NamesOf::Nodes => full_names(&client.nodes().await?),
+            NamesOf::Schedules => full_names(&client.schedules(namespace).await?),
             NamesOf::Secrets => full_names(&client.secrets(namespace).await?),
             NamesOf::Volumes => full_names(&client.volumes(namespace).await?),
         })

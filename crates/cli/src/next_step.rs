@@ -52,6 +52,7 @@ fn list_command(kind: &str) -> Option<&'static str> {
         "control node" => "cluster members",
         "context" => "context configs",
         "secret" => "secret list",
+        "schedule" => "schedule list",
         "volume" => "volume list",
         "config" => "config list",
         "namespace" => "namespace list",

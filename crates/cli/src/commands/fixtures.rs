@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::model::{Deployment, ExitStatus, FailingCheck, Instance, Network};
+use ring_api::model::{Deployment, DeploymentOptions, ExitStatus, FailingCheck, Instance, Network};
 use ring_types::{
     DeploymentId, DeploymentStatus, EnvValue, ImageConfig, InstanceId, InstanceState, Kind, Placement, Resources, RestartPolicy,
     RuntimeKind, Timestamp,
@@ -33,6 +33,7 @@ pub(crate) fn job() -> Deployment {
         slot: 0,
         attempt: 1,
         address: None,
+        gpus: Vec::new(),
         created_at: Some(TIME),
         started_at: Some(TIME),
         exit_status: Some(exit.clone()),
@@ -77,6 +78,7 @@ pub(crate) fn worker() -> Deployment {
         stop_cause: None,
         message: None,
         ready: n == 1,
+        gpus: Vec::new(),
         failing_checks: (n == 2).then(failing).into_iter().collect(),
     };
     Deployment {
@@ -116,6 +118,9 @@ pub(crate) fn worker() -> Deployment {
         on_node_loss: None,
         stop_grace: None,
         stop_on_disconnect: None,
+        options: DeploymentOptions::default(),
+        run: None,
+        indexes: None,
         parent_id: None,
         rollout: None,
         has_previous: false,

@@ -26,6 +26,7 @@ mod poll;
 mod rebalance;
 mod rotate_key;
 pub(crate) mod run;
+pub(crate) mod schedule;
 pub(crate) mod schema;
 pub(crate) mod secret;
 pub(crate) mod snapshot;
@@ -45,7 +46,8 @@ use crate::control_nodes;
 use crate::error::CliError;
 use crate::globals::Globals;
 use crate::host_checks::HostChecks;
-use crate::output::{ObjectView, Reply};
+use crate::output::Reply;
+use crate::rows::DeploymentView;
 
 /// Runs a client command.
 pub(crate) async fn run(globals: Globals, command: Command, host: Option<&dyn HostChecks>) -> Result<Reply, CliError> {
@@ -79,6 +81,7 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Status(args) => status(context, args).await,
         Command::Nodes(args) => node::run(context, NodeCommandArgs::List(args)).await,
         Command::Deployment(command) => deployment::run(context, command).await,
+        Command::Schedule(command) => schedule::run(&context.client()?, command).await,
         Command::Secret(command) => secret::run(context, command).await,
         Command::Config(command) => config::run(context, command).await,
         Command::Volume(command) => volume::run(context, command).await,
@@ -99,7 +102,7 @@ async fn status(context: &Context, args: StatusArgs) -> Result<Reply, CliError> 
     match args.deployment {
         Some(name) => {
             let found = deployment::find_in(&client, args.scope.as_deref(), &name).await?;
-            Ok(Reply::view(ObjectView(found), args.output.format))
+            Ok(Reply::view(DeploymentView(found), args.output.format))
         }
         None => cluster::status(&client, args.output).await,
     }

@@ -6,7 +6,7 @@ use ring_api::client::{Client, ClientError};
 use super::watch::watch;
 use crate::completion::{NamesOf, names};
 use crate::error::{CliError, did_you_mean};
-use crate::format::ListArgs;
+use crate::format::{Format, ListArgs};
 use crate::output::{ListView, Reply, Row, print_data};
 use crate::suggest::closest_name;
 
@@ -35,6 +35,11 @@ pub(crate) struct List {
 }
 
 impl List {
+    /// Whether the command prints one table for people.
+    pub(super) fn is_single_table(&self) -> bool {
+        !self.output.watch && matches!(self.output.format(), Format::Table | Format::Wide)
+    }
+
     /// Shows the objects of one or all namespaces. If there are none, a warning names a namespace that does not exist.
     pub(super) async fn show<T: Row + 'static>(
         self,

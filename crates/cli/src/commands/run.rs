@@ -46,7 +46,7 @@ pub(crate) struct Run {
     command: Vec<String>,
 }
 
-fn parse_variable(text: &str) -> Result<(String, String), String> {
+pub(super) fn parse_variable(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some(("", _)) => Err("expected KEY=VALUE or KEY".to_owned()),
         Some((key, value)) => Ok((key.to_owned(), value.to_owned())),

@@ -37,6 +37,7 @@ impl Row for Node {
         ("Runtimes", false),
         ("Cpu", false),
         ("Memory", false),
+        ("Gpus", false),
         ("Instances", false),
         ("Labels", true),
         ("Address", true),
@@ -44,6 +45,7 @@ impl Row for Node {
         ("Agent", true),
     ];
     const OPTIONAL: &'static [&'static str] = &["Agent", "Platform", "Address"];
+    const OMIT_EMPTY: &'static [&'static str] = &["Gpus"];
 
     fn cells(&self) -> Vec<Cell> {
         let usable = self.runtimes.iter().filter(|r| r.problem.is_none()).map(|r| r.kind.as_str());
@@ -56,6 +58,7 @@ impl Row for Node {
             usable.collect::<Vec<_>>().join(",").into(),
             format!("{}/{}", self.reserved.cpu, self.capacity.cpu).into(),
             format!("{}/{}", format_bytes(self.reserved.memory.0), format_bytes(self.capacity.memory.0)).into(),
+            self.gpus.map(|gpus| format!("{}/{}", gpus.reserved, gpus.total)).unwrap_or_default().into(),
             self.instances.to_string().into(),
             Cell::keep_start(labels.collect::<Vec<_>>().join(",")),
             self.address.as_str().into(),

@@ -3,8 +3,31 @@
 use ring_api::model::{Deployment, DeploymentEvent, HealthCheckResult};
 use ring_types::{DeploymentStatus, Kind};
 
-use crate::output::{Cell, Row};
+use crate::error::CliError;
+use crate::format::Format;
+use crate::output::{Cell, ObjectView, Row, TerminalInfo, View};
 use crate::resolve::Named;
+
+/// All fields of a deployment. Formats for people show [`status_word`] as its status.
+pub(crate) struct DeploymentView(pub(crate) Deployment);
+
+impl View for DeploymentView {
+    fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
+        let text = ObjectView(&self.0).render(format, terminal)?;
+        // Only the id and two times precede the status.
+        Ok(if format.is_for_programs() { text } else { text.replacen(self.0.status.as_str(), status_word(&self.0), 1) })
+    }
+}
+
+/// The status for people. Scheduled and queued jobs are `pending` in the API.
+pub(crate) fn status_word(deployment: &Deployment) -> &'static str {
+    match deployment.reason.as_deref() {
+        Some("suspended") if deployment.is_scheduled() => "suspended",
+        _ if deployment.is_scheduled() => "scheduled",
+        _ if deployment.is_queued() => "queued",
+        _ => deployment.status.as_str(),
+    }
+}
 
 impl Row for Deployment {
     const COLUMNS: &'static [(&'static str, bool)] = &[
@@ -43,8 +66,14 @@ impl Row for Deployment {
     }
 }
 
-/// Ready and requested instances. A finished job shows its exit code instead.
+/// Ready and requested instances. A finished job shows its exit code instead, and a parallel job its completed indexes.
 pub(super) fn replicas(deployment: &Deployment) -> String {
+    if deployment.is_scheduled() {
+        return String::new();
+    }
+    if let Some(indexes) = deployment.indexes {
+        return format!("{}/{} done", indexes.completed, indexes.total());
+    }
     let exit = deployment.exit_status.as_ref().filter(|_| deployment.kind == Kind::Job && !is_live(deployment.status));
     match exit.map(|exit| exit.code) {
         Some(Some(code)) => format!("exit {code}"),
@@ -61,7 +90,7 @@ pub(super) fn status(deployment: &Deployment) -> Cell {
     let is_scaled_to_zero = deployment.kind == Kind::Worker && deployment.desired_replicas == 0;
     match deployment.status {
         DeploymentStatus::Running if is_scaled_to_zero => "scaled to zero".into(),
-        status => Cell::status(status.as_str()),
+        _ => Cell::status(status_word(deployment)),
     }
 }
 

@@ -61,7 +61,7 @@ fn instance_status(kind: Kind, instance: &Instance) -> Cell {
     }
 }
 
-fn exit_text(exit: &ExitStatus) -> String {
+pub(super) fn exit_text(exit: &ExitStatus) -> String {
     match (exit.signal, exit.code) {
         (Some(signal), _) => format!("signal {signal}"),
         (None, Some(code)) => format!("exit {code}"),
@@ -69,11 +69,14 @@ fn exit_text(exit: &ExitStatus) -> String {
     }
 }
 
-/// The failing health checks of the instance, else the reason for the status of the deployment.
+/// The failing health checks of the instance, else the reason for the status of the deployment. Also its index and GPUs.
 fn message(deployment: &Deployment, instance: Option<&Instance>) -> String {
     let checks = instance.map(|instance| instance.failing_checks.as_slice()).unwrap_or_default();
     let failing: Vec<_> = checks.iter().map(|check| format!("{} check fails: {}", check.check_type, check.message)).collect();
-    if failing.is_empty() { reason_and_conditions(deployment) } else { failing.join("; ") }
+    let reason = if failing.is_empty() { reason_and_conditions(deployment) } else { failing.join("; ") };
+    let index = instance.filter(|_| deployment.indexes.is_some()).map(|instance| format!("index {}", instance.slot));
+    let gpus = instance.filter(|instance| !instance.gpus.is_empty()).map(|instance| format!("GPU {}", instance.gpus.join(",")));
+    [index, (!reason.is_empty()).then_some(reason), gpus].into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
 #[cfg(test)]

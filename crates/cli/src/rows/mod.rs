@@ -5,11 +5,13 @@ mod audit;
 mod cluster;
 mod deployment;
 mod instance;
+mod jobs;
 mod metrics;
 mod objects;
 mod rebalance;
 mod webhook;
 
+pub(crate) use deployment::{DeploymentView, status_word};
 pub(crate) use instance::InstanceRow;
 
 /// Formats bytes with one decimal, in the largest unit that does not exceed them.

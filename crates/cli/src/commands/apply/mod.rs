@@ -20,6 +20,7 @@ use result::{PrintLine, has_result, line_printer, print_result};
 use unchanged::DeploymentGroups;
 
 use super::plan::{PlanView, outcome_summary, warnings};
+use super::schedule::next_run_line;
 use super::wait::{JobOutput, Until, Wait, WaitTarget, explain, is_successful, summary};
 use crate::context::Context;
 use crate::error::{CliError, Exit};
@@ -92,6 +93,7 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     let reply = client.apply(&loaded.json, args.force).await?;
     let print_line = line_printer(format);
     print_applied(&loaded.manifest, &reply, print_line)?;
+    print_next_runs(&client, &loaded.manifest, &reply, print_line).await?;
     let (ended, result) = wait(&client, &args, &loaded.manifest, &reply, print_line).await?;
     print_result(format, &reply, &ended)?;
     result
@@ -122,11 +124,12 @@ async fn wait(
     }
 }
 
-/// The jobs among the active deployments.
+/// The jobs among the active deployments. Scheduled jobs have no output of their own.
 fn jobs(manifest: &Manifest, active: &[WaitTarget]) -> Vec<WaitTarget> {
     let is_job = |name: &str| {
         let mut entries = manifest.deployments.iter().map(|entry| &entry.spec);
-        entries.any(|spec| spec.kind == Kind::Job && format!("{}/{}", spec.namespace, spec.name) == name)
+        entries
+            .any(|spec| spec.kind == Kind::Job && spec.schedule.is_none() && format!("{}/{}", spec.namespace, spec.name) == name)
     };
     active.iter().filter(|(_, name)| is_job(name)).cloned().collect()
 }
@@ -176,6 +179,23 @@ fn print_applied(manifest: &Manifest, reply: &ApplyReply, print_line: PrintLine)
     Ok(())
 }
 
+/// Prints the next run of each scheduled job. A failed request is only a warning, because the manifest is applied.
+async fn print_next_runs(
+    client: &Client,
+    manifest: &Manifest,
+    reply: &ApplyReply,
+    print_line: PrintLine,
+) -> Result<(), CliError> {
+    for entry in manifest.deployments.iter().filter(|entry| entry.spec.schedule.is_some()) {
+        let Some(applied) = reply.deployments.iter().find(|applied| applied.label == entry.label) else { continue };
+        match client.schedule(applied.id).await {
+            Ok(schedule) => print_line(&next_run_line(&schedule))?,
+            Err(error) => print_warning(&format!("the next run of {} is unknown: {error}", full_name(applied))),
+        }
+    }
+    Ok(())
+}
+
 fn outdated_warning(outdated: &Outdated) -> String {
     let name = format!("{}/{}", outdated.namespace, outdated.deployment);
     let configs = outdated.configs.join(", ");
@@ -187,7 +207,11 @@ fn outdated_warning(outdated: &Outdated) -> String {
 async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<Span>) -> Result<WaitEnd, CliError> {
     let timeout = limit.map_or(START_TIMEOUT, Span::duration);
     let wait = Wait { client, until: Until::Started, timeout: Some(timeout) };
-    let (started, failure) = wait.observe(groups.active, JobOutput::none()).await?;
+    let (started, failure) = if limit.is_some() {
+        wait.observe(groups.active, JobOutput::none()).await?
+    } else {
+        observe_queued(&wait, groups.active).await?
+    };
     let states = started.iter().chain(&groups.stopped).chain(&groups.finished).cloned().collect();
     match failure {
         None => {}
@@ -198,7 +222,7 @@ async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<S
         Some(error) => return Ok((states, Err(error))),
     }
     let mut warning_lines = Vec::new();
-    for deployment in started.iter().filter(|deployment| !is_successful(deployment.status)) {
+    for deployment in started.iter().filter(|deployment| !is_successful(deployment.status) && !deployment.is_scheduled()) {
         warning_lines.push(explain(client, deployment, true).await.warning());
     }
     if !groups.stopped.is_empty() {
@@ -208,6 +232,21 @@ async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<S
         return Ok((states, Err(unchanged::not_restarted_error(&groups.stopped))));
     }
     Ok((states, Ok(Reply::default().warn(warning_lines))))
+}
+
+/// Repeats a wait while a job is queued. Otherwise, a loop that polls for `running` would take the job for finished.
+async fn observe_queued(wait: &Wait<'_>, watched: Vec<WaitTarget>) -> Result<(Vec<Deployment>, Option<CliError>), CliError> {
+    let mut may_have_been_queued = true;
+    loop {
+        let (found, failure) = wait.observe(watched.clone(), JobOutput::none()).await?;
+        let is_queued = found.iter().any(Deployment::is_queued);
+        // A job that has just left its queue gets the full time for its start.
+        let needs_time = may_have_been_queued && found.iter().any(|job| job.options.concurrency.is_some());
+        if failure.is_none() || !(is_queued || needs_time) {
+            return Ok((found, failure));
+        }
+        may_have_been_queued = is_queued;
+    }
 }
 
 async fn wait_done(

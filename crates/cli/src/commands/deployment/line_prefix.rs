@@ -29,6 +29,9 @@ impl LinePrefix {
 
     /// The label of this line. It is empty with a single instance.
     pub(super) fn for_line(&mut self, line: &LogLine) -> String {
+        if let Some(index) = line.index {
+            return self.paint(&format!("index {index} |"), index as usize);
+        }
         let number = self.instance_index(line);
         self.several |= self.seen.len() > 1;
         if !self.several {
@@ -36,6 +39,10 @@ impl LinePrefix {
         }
         let width = self.width;
         let label = format!("{:<width$} |", self.seen[number].1);
+        self.paint(&label, number)
+    }
+
+    fn paint(&self, label: &str, number: usize) -> String {
         if self.colour { format!("{} ", label.color(COLOURS[number % COLOURS.len()])) } else { format!("{label} ") }
     }
 
@@ -68,6 +75,7 @@ mod tests {
             bytes: None,
             partial: false,
             gap: false,
+            index: None,
         }
     }
 

@@ -10,8 +10,10 @@ use ring_api::model::{Deployment, LogGap, LogItem, LogLine};
 use ring_api::query::LogQuery;
 use ring_types::{DeploymentId, InstanceId, InstanceState, Kind, Timestamp};
 
+use super::indexes::check_parallel;
 use super::line_prefix::LinePrefix;
 use super::{DeploymentArg, find};
+use crate::commands::schedule::latest_run_or_self;
 use crate::error::CliError;
 use crate::output::{Reply, is_stdout_terminal, print_warning, stdout_info};
 use crate::resolve::Named;
@@ -37,16 +39,23 @@ pub(crate) struct Logs {
     /// Only this instance: its id, a prefix of the id, or the end of the id as shown before each line
     #[arg(short, long = "container", value_name = "INSTANCE")]
     container: Option<String>,
+    /// Only this index of a parallel job, with all its attempts
+    #[arg(long, value_name = "N", conflicts_with = "container")]
+    index: Option<u32>,
     /// Write the exact bytes even to a terminal, without the name of the instance before each line
     #[arg(long)]
     raw: bool,
 }
 
 pub(crate) async fn run(client: &Client, args: Logs) -> Result<Reply, CliError> {
-    let deployment = args.deployment.find(client).await?;
-    let query = LogQuery { tail: args.tail, since: args.since, container: args.container, follow: args.follow };
+    let deployment = latest_run_or_self(client, args.deployment.find(client).await?).await?;
+    if args.index.is_some() {
+        check_parallel(&deployment, "omit --index")?;
+    }
+    let query =
+        LogQuery { tail: args.tail, since: args.since, container: args.container, index: args.index, follow: args.follow };
     let several = query.container.is_none() && count_instances(&deployment, args.follow) > 1;
-    let prefix = (!args.raw).then(|| LinePrefix::new(&deployment.name, several, stdout_info().colour));
+    let prefix = (!args.raw && args.index.is_none()).then(|| LinePrefix::new(&deployment.name, several, stdout_info().colour));
     let mut printer = Printer::new(prefix, is_stdout_terminal() && !args.raw);
     let read = read(client, &deployment, &query, &mut printer).await;
     // Output that arrived before an error is printed before the error.
@@ -119,7 +128,9 @@ async fn read(client: &Client, deployment: &Deployment, query: &LogQuery, printe
                 print(printer, line)?;
             }
             Ok(Some(LogItem::Gap(gap))) => gaps.record_gap(&gap).iter().for_each(|text| print_warning(text)),
-            Ok(None) if !has_started && !query.follow => return read_newest(client, id, query, printer).await,
+            Ok(None) if !has_started && !query.follow && deployment.indexes.is_none() => {
+                return read_newest(client, id, query, printer).await;
+            }
             Ok(None) => return gaps.finish(),
             Err(error) if has_started && query.follow && error.status() == Some(404) => {
                 let Some(next) = successor(client, deployment, id).await else { return gaps.finish() };

@@ -4,6 +4,7 @@ pub(crate) mod delete;
 mod events;
 pub(crate) mod exec;
 mod health_checks;
+mod indexes;
 mod line_prefix;
 mod list;
 pub(crate) mod logs;
@@ -27,8 +28,9 @@ use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::format::OutputArgs;
-use crate::output::{ObjectView, Reply};
+use crate::output::Reply;
 use crate::resolve::{resolve, suggest_name};
+use crate::rows::DeploymentView;
 
 /// `ring deployment`
 #[derive(Debug, Subcommand)]
@@ -50,6 +52,8 @@ pub(crate) enum DeploymentCommand {
     Metrics(metrics::Metrics),
     /// Show the results of the health checks from all nodes
     HealthChecks(health_checks::HealthChecks),
+    /// List the indexes of a parallel job with their results
+    Indexes(indexes::Indexes),
     /// Restart a worker, one instance at a time where possible
     Restart(replacement::ReplacementArgs),
     /// Run a finished job again, with the same specification
@@ -91,7 +95,7 @@ pub(crate) async fn run(context: &Context, command: DeploymentCommand) -> Result
         DeploymentCommand::List(args) => list::run(&client, args).await,
         DeploymentCommand::Inspect(args) => {
             let found = args.deployment.find(&client).await?;
-            Ok(Reply::view(ObjectView(found), args.output.format))
+            Ok(Reply::view(DeploymentView(found), args.output.format))
         }
         DeploymentCommand::Delete(args) => delete::run(&client, args).await,
         DeploymentCommand::Logs(args) => logs::run(&client, args).await,
@@ -99,6 +103,7 @@ pub(crate) async fn run(context: &Context, command: DeploymentCommand) -> Result
         DeploymentCommand::Events(args) => events::run(&client, args).await,
         DeploymentCommand::Metrics(args) => metrics::run(&client, args).await,
         DeploymentCommand::HealthChecks(args) => health_checks::run(&client, args).await,
+        DeploymentCommand::Indexes(args) => indexes::run(&client, args).await,
         DeploymentCommand::Restart(args) => restart::run(&client, args).await,
         DeploymentCommand::Rerun(args) => rerun::run(&client, args).await,
         DeploymentCommand::Rollback(args) => rollback::run(&client, args).await,

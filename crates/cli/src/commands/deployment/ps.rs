@@ -12,6 +12,7 @@ use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::format::{Format, ListArgs};
 use crate::output::{ListView, Reply, TerminalInfo, View};
+use crate::resolve::Named;
 use crate::rows::InstanceRow;
 
 #[derive(Debug, Args)]
@@ -41,13 +42,23 @@ pub(crate) async fn run(client: &Client, args: Ps) -> Result<Reply, CliError> {
     let total = found.len();
     let view = InstancesView::new(found, all);
     let hidden = total - view.deployments.len();
+    let has_rows = matches!(output.format(), Format::Table | Format::Wide);
+    let notes: Vec<_> = view.deployments.iter().filter(|_| has_rows).filter_map(|job| omitted_indexes_note(job, all)).collect();
     let reply = if view.deployments.is_empty() && hidden > 0 && !output.format().is_for_programs() {
         let deployments = if hidden == 1 { "1 ended deployment".to_owned() } else { format!("{hidden} ended deployments") };
         Reply::default().note(format!("nothing is running; show {deployments} with: ring ps -a"))
     } else {
         Reply::view(view, output.format())
     };
-    Ok(reply.warn(warnings))
+    Ok(notes.into_iter().fold(reply.warn(warnings), Reply::note))
+}
+
+/// The API returns only some instances of a large parallel job.
+fn omitted_indexes_note(job: &Deployment, all: bool) -> Option<String> {
+    let indexes = job.indexes?;
+    let expected = if all { indexes.active + indexes.ended() } else { indexes.active };
+    (expected as usize > job.instances.len())
+        .then(|| format!("some indexes are not shown; list all with: ring deployment indexes {}", job.full_name()))
 }
 
 /// The deployments. Tables have a row for each instance, and other formats contain the deployments.

@@ -8,6 +8,8 @@ use ring_types::{DeploymentStatus, Kind, Span};
 use serde_json::{Map, Value};
 
 use super::DeploymentArg;
+use super::indexes::check_parallel;
+use crate::commands::schedule::start_hint;
 use crate::commands::wait::{JobOutput, Until, Wait, WaitTarget, summary};
 use crate::error::CliError;
 use crate::output::{Reply, print_data};
@@ -18,6 +20,9 @@ use crate::time::parse_duration;
 pub(crate) struct Rerun {
     #[command(flatten)]
     deployment: DeploymentArg,
+    /// Repeat only the indexes of a parallel job that did not complete; the earlier output of all indexes is deleted
+    #[arg(long)]
+    failed: bool,
     /// Wait until the job has completed; fail if it fails
     #[arg(long)]
     wait: bool,
@@ -31,7 +36,17 @@ pub(crate) struct Rerun {
 
 pub(crate) async fn run(client: &Client, args: Rerun) -> Result<Reply, CliError> {
     let job = args.deployment.find(client).await?;
-    let reply = rerun_job(client, &job).await?;
+    if job.options.schedule.is_some() {
+        let message = format!("job '{}' has a schedule: only its runs can run again", job.full_name());
+        let hint = format!("list them with: ring schedule runs {}; or {}", job.full_name(), start_hint(&job));
+        return Err(CliError::Failed { message, details: Vec::new(), hint: Some(hint) });
+    }
+    let reply = if args.failed {
+        check_parallel(&job, "omit --failed")?;
+        client.rerun_failed(job.id).await?
+    } else {
+        rerun_job(client, &job).await?
+    };
     let watched: Vec<WaitTarget> = reply.deployments.iter().map(|one| (one.id, job.full_name())).collect();
     for (id, name) in &watched {
         print_data(&format!("deployment {name} runs again (id {id})"))?;
@@ -39,8 +54,18 @@ pub(crate) async fn run(client: &Client, args: Rerun) -> Result<Reply, CliError>
     if !args.wait {
         return Ok(Reply::default());
     }
-    let output = if args.logs { JobOutput::follow(client, &watched) } else { JobOutput::none() };
-    let wait = Wait { client, until: Until::Done, timeout: args.timeout.map(Span::duration) };
+    wait_for_jobs(client, watched, args.logs, args.timeout).await
+}
+
+/// Waits until jobs have completed. With `logs`, their output is printed.
+pub(crate) async fn wait_for_jobs(
+    client: &Client,
+    watched: Vec<WaitTarget>,
+    logs: bool,
+    timeout: Option<Span>,
+) -> Result<Reply, CliError> {
+    let output = if logs { JobOutput::follow(client, &watched) } else { JobOutput::none() };
+    let wait = Wait { client, until: Until::Done, timeout: timeout.map(Span::duration) };
     let done = wait.run_with(watched, output).await?;
     Ok(done.iter().fold(Reply::default(), |reply, job| reply.note(format!("deployment {} {}", job.full_name(), summary(job)))))
 }
@@ -59,7 +84,7 @@ pub(crate) async fn rerun_job(client: &Client, job: &Deployment) -> Result<Apply
     }
     match client.restart_deployment(job.id).await {
         // Older control nodes can only restart workers.
-        Err(ClientError::Problem(problem)) if problem.is(ErrorCode::ObjectState) => {}
+        Err(ClientError::Problem(problem)) if problem.is(ErrorCode::ObjectState) && job.run.is_none() => {}
         other => return Ok(other?),
     }
     if job.config.username.is_some() {
@@ -93,6 +118,21 @@ const FIELDS: &[&str] = &[
     "on_node_loss",
     "stop_grace",
     "stop_on_disconnect",
+    "schedule",
+    "completions",
+    "parallelism",
+    "max_failed",
+    "concurrency",
+    "gpus",
+    "devices",
+    "cap_add",
+    "cap_drop",
+    "ulimits",
+    "shm_size",
+    "sysctls",
+    "extra_hosts",
+    "tmpfs",
+    "read_only",
 ];
 
 /// Creates a manifest with only this job.
@@ -150,5 +190,20 @@ mod tests {
     fn a_process_has_no_image() {
         let job = Deployment { runtime: RuntimeKind::Process, image: String::new(), ..fixtures::job() };
         assert!(Manifest::from_json(manifest(&job).to_string().as_bytes()).is_ok());
+    }
+
+    #[test]
+    fn options_of_jobs_and_containers_are_kept() {
+        let original = serde_json::json!({ "deployments": { "migrate": {
+            "name": "migrate", "namespace": "production", "kind": "job", "image": "a:1", "schedule": "0 2 * * *",
+            "completions": 9, "parallelism": 2, "max_failed": 0, "concurrency": "db", "gpus": 1, "devices": ["/dev/a:/dev/b:r"],
+            "cap_add": ["NET_ADMIN"], "cap_drop": ["ALL"], "ulimits": { "memlock": -1 }, "shm_size": "64Mi", "read_only": true,
+            "sysctls": { "net.core.somaxconn": "9" }, "extra_hosts": { "db": "::1" }, "tmpfs": ["/a", "/b:size=1m"],
+        } } });
+        let read = |json: &Value| Manifest::from_json(json.to_string().as_bytes()).unwrap().deployments.remove(0).spec;
+        let before = read(&original);
+        let after = read(&manifest(&Deployment { options: (&before).into(), ..fixtures::job() }));
+        assert_eq!((after.schedule, after.parallel), (before.schedule, before.parallel));
+        assert_eq!((after.concurrency, after.container), (before.concurrency, before.container));
     }
 }

@@ -4,12 +4,17 @@ use ring_api::client::Client;
 use ring_types::Kind;
 
 use super::replacement::{ReplacementArgs, report_replacement};
+use crate::commands::schedule::start_hint;
 use crate::error::CliError;
 use crate::output::Reply;
 use crate::resolve::Named;
 
 pub(crate) async fn run(client: &Client, args: ReplacementArgs) -> Result<Reply, CliError> {
     let deployment = args.deployment.find(client).await?;
+    if deployment.options.schedule.is_some() {
+        let message = format!("deployment '{}' is a scheduled job, which has no instances", deployment.full_name());
+        return Err(CliError::Failed { message, details: Vec::new(), hint: Some(start_hint(&deployment)) });
+    }
     if deployment.kind == Kind::Job {
         let name = deployment.full_name();
         let hint = Some(format!("run it again with: ring deployment rerun {name}"));

@@ -69,6 +69,9 @@ fn parse_targets(targets: &[String]) -> Result<Vec<(&str, u32)>, CliError> {
 
 fn check_scalable(deployment: &Deployment) -> Result<(), CliError> {
     let name = deployment.full_name();
+    if deployment.options.completions.is_some() || deployment.options.schedule.is_some() {
+        return Err(needs_manifest(&name, "the fields completions and parallelism set the instances of a job"));
+    }
     if deployment.kind == Kind::Job {
         let message = format!("deployment '{name}' is a job, which always has one instance");
         let hint = format!("run it again with: ring deployment rerun {name}");

@@ -18,7 +18,7 @@ pub(super) async fn has_failed_dependency(client: &Client, deployment: &Deployme
             // A missing deployment can still be applied.
             let Some(found) = found.into_iter().find(Deployment::stands) else { continue };
             let never_completes = found.kind == Kind::Worker && dependency.condition == DependencyCondition::Completed;
-            if never_completes || (needs_new_command(&found) && !may_change_result(&found)) {
+            if never_completes || found.is_scheduled() || (needs_new_command(&found) && !may_change_result(&found)) {
                 return Ok(true);
             }
             if reports_failed_dependency(&found) {

@@ -57,6 +57,10 @@ pub(super) fn check_goal(until: Until, deployment: &Deployment) -> GoalState {
     use DeploymentStatus::{Completed, Creating, Deleted, Pending};
     let status = deployment.status;
     match until {
+        // The status of a scheduled job does not change.
+        Until::Started | Until::Done if deployment.is_scheduled() => GoalState::Reached,
+        Until::Done if deployment.options.schedule.is_some() => GoalState::Failed,
+        Until::Status(requested) if deployment.is_scheduled() && !matches!(requested, Pending | Deleted) => GoalState::Failed,
         Until::Started if status == Pending && needs_user_action(deployment) => GoalState::Reached,
         Until::Started if matches!(status, Pending | Creating) => GoalState::Pending,
         Until::Started => GoalState::Reached,
@@ -77,7 +81,7 @@ pub(super) fn needs_user_action(deployment: &Deployment) -> bool {
     deployment.placement_blocked || matches!(deployment.reason.as_deref(), Some("dependency_failed" | "dependency_missing"))
 }
 
-/// Returns whether instances run or start for the first time. An image pull and a job can take long.
+/// Returns whether instances run or start for the first time. An image pull, a job and a queue can take long.
 pub(super) fn is_active(deployment: &Deployment) -> bool {
     match deployment.status {
         DeploymentStatus::Running => {
@@ -85,7 +89,7 @@ pub(super) fn is_active(deployment: &Deployment) -> bool {
             deployment.kind == Kind::Job && deployment.replicas > 0 && !unreachable
         }
         DeploymentStatus::Creating => deployment.reason.is_none(),
-        _ => false,
+        _ => deployment.is_queued(),
     }
 }
 

@@ -79,6 +79,11 @@ impl JobOutput {
         self.pieces.recv().await
     }
 
+    /// Whether all output has arrived.
+    pub(super) fn is_complete(&self) -> bool {
+        self.pieces.is_closed()
+    }
+
     /// Prints the remaining output. The last lines can arrive after the final status of a job.
     pub(super) async fn finish(&mut self, display: &ProgressDisplay) -> Result<(), CliError> {
         while let Ok(Some((name, piece))) = timeout(FINAL_OUTPUT_TIMEOUT, self.pieces.recv()).await {
@@ -94,7 +99,13 @@ async fn read(client: Client, id: DeploymentId, name: Option<String>, to: mpsc::
     let mut lines = LineJoiner::default();
     let mut has_problem = false;
     loop {
-        let piece = match items.next().await {
+        let item = items.next().await;
+        if let Ok(Some(LogItem::Line(LogLine { gap: true, index: Some(index), .. }))) = &item {
+            let problem = format!("older output of index {index} was deleted: the runtime limits its size");
+            // The receiver is closed if the wait has ended.
+            let _ = to.send((name.clone(), OutputItem::Problem(problem))).await;
+        }
+        let piece = match item {
             Ok(Some(LogItem::Line(line))) => lines.add(&line).map(|bytes| OutputItem::Line(line.stream, bytes)),
             // A problem is reported once, until there is output again.
             Ok(Some(LogItem::Gap(_))) if has_problem => None,
@@ -131,6 +142,9 @@ impl LineJoiner {
     fn add(&mut self, part: &LogLine) -> Option<Vec<u8>> {
         let exact = part.bytes.as_ref().and_then(|bytes| STANDARD.decode(bytes).ok());
         let mut line = self.incomplete.remove(&(part.instance, part.stream)).unwrap_or_default();
+        if let Some(index) = part.index.filter(|_| line.is_empty()) {
+            line.extend(format!("index {index} | ").bytes());
+        }
         line.extend(exact.as_deref().unwrap_or(part.line.as_bytes()));
         if part.partial && line.len() < MAX_LINE_SIZE {
             self.incomplete.insert((part.instance, part.stream), line);
@@ -167,6 +181,7 @@ mod tests {
             bytes: bytes.map(|bytes| STANDARD.encode(bytes)),
             partial,
             gap: false,
+            index: None,
         };
         let mut lines = LineJoiner::default();
         assert_eq!(lines.add(&part(LogStream::Stdout, "long ", None, true)), None);

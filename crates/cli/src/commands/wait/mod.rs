@@ -2,12 +2,14 @@
 
 mod dependencies;
 mod goal;
+mod indexes;
 mod job_output;
 mod report;
 mod stall;
 mod text;
 mod watcher;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ring_api::client::Client;
@@ -25,7 +27,7 @@ use stall::StallDetector;
 use watcher::DeploymentWatcher;
 
 use crate::error::CliError;
-use crate::output::{ProgressDisplay, print_note};
+use crate::output::{ProgressDisplay, print_note, print_warning};
 use crate::resolve::Named;
 
 /// First pause between two requests. It grows up to [`MAX_PAUSE`] while nothing changes.
@@ -121,7 +123,7 @@ impl Wait<'_> {
                 Err(error) => return Err(error.into()),
             }
             if state.open.is_empty() {
-                return state.output.finish(&state.display).await;
+                return state.finish_output().await;
             }
             if self.timeout.is_none() && self.until == Until::Done && state.stall.has_stalled(Instant::now()) {
                 return Ok(());
@@ -166,6 +168,8 @@ struct WaitState {
     output: JobOutput,
     /// The last printed reason of each waiting deployment.
     printed_reasons: Vec<(DeploymentId, Option<String>)>,
+    /// The last printed progress of each parallel job, in tenths.
+    printed_progress: BTreeMap<DeploymentId, u32>,
 }
 
 impl WaitState {
@@ -179,7 +183,18 @@ impl WaitState {
             stall: StallDetector::start(Instant::now()),
             output,
             printed_reasons: Vec::new(),
+            printed_progress: BTreeMap::new(),
         }
+    }
+
+    /// Prints the remaining output. The output of many indexes can arrive long after the end of their job.
+    async fn finish_output(&mut self) -> Result<(), CliError> {
+        self.output.finish(&self.display).await?;
+        let ended = self.ended.reached.iter().chain(&self.ended.failed);
+        for job in ended.filter(|job| job.indexes.is_some() && !self.output.is_complete()) {
+            print_warning(&format!("the output may be incomplete; show all with: ring logs {}", job.full_name()));
+        }
+        Ok(())
     }
 
     fn into_result(self) -> WaitResult {
@@ -217,6 +232,12 @@ impl WaitState {
                 self.display.add_row(text::row(deployment, width));
             }
             let (id, reason) = (deployment.id, deployment.reason.clone());
+            if let Some(counts) = deployment.indexes.filter(|counts| counts.ended() > 0 && !self.display.is_visible()) {
+                let tenths = counts.ended().saturating_mul(10) / counts.total();
+                if self.printed_progress.insert(id, tenths) != Some(tenths) {
+                    print_note(&format!("{}: {}", deployment.full_name(), indexes::progress(counts)));
+                }
+            }
             let serves = deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running;
             let waits = reason.is_some() && !serves;
             if let Some(message) = deployment.message.as_deref().filter(|_| waits && !self.display.is_visible())

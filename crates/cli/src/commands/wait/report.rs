@@ -55,6 +55,9 @@ impl WaitResult {
         let (mut details, mut hint) = (Vec::new(), None);
         for deployment in &self.failed {
             let explanation = explain(wait.client, deployment, logs).await;
+            details.extend(
+                explanation.failed_indexes.iter().map(|ranges| format!("failed indexes of {}: {ranges}", deployment.full_name())),
+            );
             if !explanation.lines.is_empty() {
                 details.push(format!("last output of {}:", deployment.full_name()));
                 details.extend(explanation.lines.into_iter().map(|line| format!("  {line}")));

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ring_api::model::Deployment;
+use ring_api::model::{Deployment, IndexCounts};
 use ring_types::DeploymentId;
 use tokio::time::Instant;
 
 use super::goal::is_active;
 
-/// Maximum time without a running job, a first start or a newly ready replica.
+/// Maximum time without a running job, a queued job, a first start, an ended index or a newly ready replica.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The last progress of the deployments.
 pub(super) struct StallDetector {
     last: Instant,
-    /// The highest number of ready replicas of each deployment.
+    /// The highest number of ready replicas or ended indexes of each deployment.
     ready: BTreeMap<DeploymentId, u32>,
 }
 
@@ -29,6 +29,7 @@ impl StallDetector {
         for deployment in found {
             let limit = self.ready.entry(deployment.id).or_default();
             let ready = deployment.ready_replicas.unwrap_or(deployment.replicas);
+            let ready = deployment.indexes.map_or(ready, IndexCounts::ended);
             if is_active(deployment) || ready > *limit {
                 self.last = now;
             }
@@ -76,5 +77,22 @@ mod tests {
         assert!(progress.has_stalled(later), "it was ready before");
         progress.record(&[ready(2)], later);
         assert!(!progress.has_stalled(later));
+    }
+
+    #[test]
+    fn a_queue_and_ended_indexes_are_progress() {
+        let queued = Deployment { status: DeploymentStatus::Pending, reason: Some("queued".into()), ..job() };
+        let parallel = |completed| Deployment {
+            status: DeploymentStatus::Running,
+            indexes: Some(IndexCounts { completed, ..IndexCounts::default() }),
+            ..job()
+        };
+        let mut now = Instant::now();
+        let mut progress = StallDetector::start(now);
+        for (found, stalled) in [(queued, false), (parallel(1), false), (parallel(2), false), (parallel(2), true)] {
+            now += STALL_TIMEOUT;
+            progress.record(&[found], now);
+            assert_eq!(progress.has_stalled(now), stalled);
+        }
     }
 }

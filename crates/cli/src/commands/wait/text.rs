@@ -6,8 +6,11 @@ use ring_api::query::{HealthCheckQuery, LogQuery};
 use ring_types::{DeploymentStatus, Kind};
 
 use super::goal::{is_successful, needs_user_action};
+use super::indexes;
+use crate::commands::schedule::start_hint;
 use crate::error::CliError;
 use crate::resolve::Named;
+use crate::rows::status_word;
 use crate::time::format_duration;
 
 /// Number of log lines that are shown for a failed deployment.
@@ -16,6 +19,8 @@ const LAST_LINES: u32 = 20;
 /// The reason for a problem, and the next step.
 pub(crate) struct Explanation {
     pub(super) message: String,
+    /// The failed indexes of a parallel job, as ranges.
+    pub(super) failed_indexes: Option<String>,
     /// The last lines of output.
     pub(super) lines: Vec<String>,
     pub(super) hint: String,
@@ -31,7 +36,8 @@ impl Explanation {
 
 impl From<Explanation> for CliError {
     fn from(explanation: Explanation) -> Self {
-        let Explanation { message, lines, hint } = explanation;
+        let Explanation { message, failed_indexes, mut lines, hint } = explanation;
+        lines.extend(failed_indexes.map(|ranges| format!("failed indexes: {ranges}")));
         Self::Failed { message, details: lines, hint: Some(hint) }
     }
 }
@@ -39,16 +45,24 @@ impl From<Explanation> for CliError {
 /// Explains the status of a deployment. With `logs`, it includes the last lines of output.
 pub(crate) async fn explain(client: &Client, deployment: &Deployment, logs: bool) -> Explanation {
     let message = format!("deployment '{}' {}", deployment.full_name(), summary(deployment));
-    let lines = if logs { last_lines(client, deployment).await } else { Vec::new() };
-    Explanation { message, lines, hint: hint(deployment) }
+    let failed = indexes::failed(client, deployment).await;
+    // A parallel job shows only the output of its first failed index.
+    let index = failed.first().copied();
+    let lines = if logs && (index.is_some() || deployment.indexes.is_none()) {
+        last_lines(client, deployment, index).await
+    } else {
+        Vec::new()
+    };
+    Explanation { message, failed_indexes: index.map(|_| indexes::ranges(&failed)), lines, hint: hint(deployment) }
 }
 
 /// Missing logs are not an error: the deployment may not have started, or its node may be lost.
-async fn last_lines(client: &Client, deployment: &Deployment) -> Vec<String> {
-    let query = LogQuery { tail: Some(LAST_LINES), ..LogQuery::default() };
+async fn last_lines(client: &Client, deployment: &Deployment, index: Option<u32>) -> Vec<String> {
+    let query = LogQuery { tail: Some(LAST_LINES), index, ..LogQuery::default() };
     let (lines, _) = client.logs(deployment.id, &query).await.unwrap_or_default();
     let surplus = lines.len().saturating_sub(LAST_LINES as usize);
-    lines.into_iter().skip(surplus).map(|line| line.line).collect()
+    let label = index.map(|index| format!("index {index} | ")).unwrap_or_default();
+    lines.into_iter().skip(surplus).map(|line| format!("{label}{}", line.line)).collect()
 }
 
 /// The last probe of each failed health check. Equal results of several instances appear once.
@@ -74,12 +88,12 @@ pub(super) async fn failed_probes(client: &Client, deployment: &Deployment) -> V
 pub(super) fn row(deployment: &Deployment, width: usize) -> String {
     let replicas = match deployment.kind {
         Kind::Worker => format!("{}/{}", ready(deployment), deployment.desired_replicas),
-        Kind::Job => String::new(),
+        Kind::Job => deployment.indexes.map(indexes::progress).unwrap_or_default(),
     };
     let reason = deployment.message.iter().cloned();
     let rest = Some(deployment.nodes().join(",")).filter(|nodes| !nodes.is_empty()).into_iter().chain(reason);
     let (name, rest) = (deployment.full_name(), rest.collect::<Vec<_>>().join("  "));
-    let text = format!("{name:<width$}  {:<9}  {replicas:>5}  {rest}", deployment.status);
+    let text = format!("{name:<width$}  {:<9}  {replicas:>5}  {rest}", status_word(deployment));
     text.trim_end().to_owned()
 }
 
@@ -91,7 +105,7 @@ fn ready(deployment: &Deployment) -> u32 {
 pub(super) fn state_summary(deployment: &Deployment) -> String {
     let replicas = match deployment.kind {
         Kind::Worker => format!(", {} of {} ready", ready(deployment), deployment.desired_replicas),
-        Kind::Job => String::new(),
+        Kind::Job => deployment.indexes.map(|counts| format!(", {}", indexes::progress(counts))).unwrap_or_default(),
     };
     let reason =
         deployment.message.as_ref().or(deployment.reason.as_ref()).map(|reason| format!(": {reason}")).unwrap_or_default();
@@ -100,6 +114,9 @@ pub(super) fn state_summary(deployment: &Deployment) -> String {
 
 /// The status of a deployment and its reason: `failed: exit code 7 after 3.2s on host-1`.
 pub(crate) fn summary(deployment: &Deployment) -> String {
+    if deployment.is_scheduled() {
+        return format!("is {}", status_word(deployment));
+    }
     let facts = exit_summary(deployment);
     let reason = deployment.reason.as_deref().filter(|reason| !facts.contains(reason));
     let cause = if is_successful(deployment.status) {
@@ -114,6 +131,9 @@ pub(crate) fn summary(deployment: &Deployment) -> String {
 /// The exit status of a job: `exit code 7 after 3.2s on host-1`. Empty if the job has not ended.
 pub(crate) fn exit_summary(deployment: &Deployment) -> String {
     let Some(exit) = &deployment.exit_status else { return String::new() };
+    if let Some(counts) = deployment.indexes {
+        return format!("{}/{} indexes completed", counts.completed, counts.total());
+    }
     let mut parts = Vec::new();
     match (exit.signal, exit.code) {
         (Some(signal), _) if exit.oom_killed => parts.push(format!("out of memory, ended by signal {signal}")),
@@ -140,6 +160,15 @@ fn repeats_exit_status(message: &str, deployment: &Deployment) -> bool {
 fn hint(deployment: &Deployment) -> String {
     let name = deployment.full_name();
     match deployment.status {
+        _ if deployment.is_scheduled() => start_hint(deployment),
+        DeploymentStatus::ConfigError if deployment.options.schedule.is_some() => {
+            "change the field schedule, then run: ring apply FILE".to_owned()
+        }
+        DeploymentStatus::Failed
+            if deployment.indexes.is_some_and(|counts| counts.failed > 0) && deployment.reason.as_deref() != Some("replaced") =>
+        {
+            format!("repeat the failed indexes with: ring deployment rerun {name} --failed")
+        }
         DeploymentStatus::Pending if deployment.placement_blocked => {
             format!("it starts automatically when a suitable node is available; wait for it with: ring deployment wait {name}")
         }

@@ -8,7 +8,7 @@ fn line(text: &str) -> LogLine {
     let stream = if first.is_ascii_uppercase() { LogStream::Stderr } else { LogStream::Stdout };
     let instance = InstanceId(uuid::Uuid::from_u128(first.to_ascii_lowercase().into()));
     let (partial, line) = (text.ends_with('+'), text.trim_end_matches('+').to_owned());
-    LogLine { instance, node: "n".to_owned(), timestamp: None, stream, line, bytes: None, partial, gap: false }
+    LogLine { instance, node: "n".to_owned(), timestamp: None, stream, line, bytes: None, partial, gap: false, index: None }
 }
 
 fn bytes(content: &[u8], partial: bool) -> LogLine {
