@@ -9,6 +9,7 @@ use ring_state::{Deployment, Instance, State, may_run};
 use ring_types::{DeploymentId, NodeId};
 
 use crate::deployment::{dependencies, references, view};
+use crate::job::queue;
 use crate::messages;
 use crate::placement::{InstanceCounts, Placer};
 use crate::rollout::capacity;
@@ -64,7 +65,9 @@ fn replaced_instances<'a>(state: &'a State, deployment: &Deployment) -> Vec<&'a 
 
 fn preview_deployment<'a>(state: &'a State, placer: &mut Placer<'a>, deployment: &'a Deployment) -> Preview {
     let unmet = dependencies::find_unmet(state, deployment).map(|unmet| unmet.reason_and_message().1.to_owned());
-    let waits_for = unmet.or_else(|| references::find_missing(state, &deployment.spec).map(|missing| missing.to_string()));
+    let waits_for = unmet
+        .or_else(|| queue::waiting_message(state, deployment))
+        .or_else(|| references::find_missing(state, &deployment.spec).map(|missing| missing.to_string()));
     let views = view::instances(state, deployment.id);
     let mut counts = InstanceCounts::from_views(state, &deployment.spec, &views);
     let running = || views.iter().filter(|view| view.may_run()).map(|view| view.slot);

@@ -98,5 +98,7 @@ pub(crate) fn assignment(view: &State, instance: &Instance) -> Option<Assignment
         image_digest: None,
         // The simulation sends this value separately, see [`held`].
         hold: false,
+        slot: instance.slot,
+        gpus: instance.gpus.clone(),
     })
 }
