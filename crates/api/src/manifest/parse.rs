@@ -35,7 +35,10 @@ impl Node {
         }
         let options = serde_yaml::options! {
             budget: serde_yaml::budget! {
-                max_depth: MAX_DEPTH, max_nodes: MAX_NODES, max_events: 4 * MAX_NODES, max_documents: MAX_DOCUMENTS
+                max_depth: MAX_DEPTH, max_nodes: MAX_NODES, max_events: 4 * MAX_NODES, max_documents: MAX_DOCUMENTS,
+                max_aliases: MAX_NODES, max_anchors: MAX_NODES, max_merge_keys: MAX_NODES,
+                // Many deployments can share one anchor. The number of values limits the expansion.
+                enforce_alias_anchor_ratio: false
             },
             alias_limits: serde_yaml::alias_limits! { max_total_replayed_events: MAX_NODES },
             strict_booleans: true,
@@ -331,5 +334,12 @@ mod tests {
         let json = tree.to_json().to_string();
         assert_eq!(json, r#"{"a":"1.10","b":[1,true,null,"x"],"c":{"d":"1"}}"#);
         assert_eq!(Node::from_json(json.as_bytes()).unwrap().to_json(), tree.to_json());
+    }
+
+    #[test]
+    fn many_aliases_can_share_one_anchor() {
+        let uses: Vec<_> = (0..1000).map(|i| format!("d{i}: {{<<: *base}}\n")).collect();
+        let tree = yaml(&format!("base: &base {{image: web}}\n{}", uses.concat()));
+        assert_eq!(tree.get("d999").unwrap().get("image").unwrap().value, Value::Text("web".into()));
     }
 }
