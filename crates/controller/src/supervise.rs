@@ -29,14 +29,17 @@ pub(crate) async fn run_while_leader<C: Cluster>(
     let mut leadership = cluster.leadership();
     loop {
         let term = tokio::select! {
+            // A leader that shuts down is still elected.
+            biased;
             () = stop.cancelled() => return,
             term = wait_elected(&mut leadership) => term,
         };
         let Some(term) = term else { return };
-        tracing::info!(controller = name, term, "controller started for this term");
+        tracing::debug!(controller = name, term, "controller started for this term");
         // A panic of the controller must not end this loop, so the controller runs in its own task.
         let mut acting = tokio::spawn(controller.clone().run(cluster.clone()));
         let ended = tokio::select! {
+            biased;
             () = stop.cancelled() => None,
             () = wait_term_end(&mut leadership, term) => None,
             ended = &mut acting => Some(ended),
@@ -45,7 +48,7 @@ pub(crate) async fn run_while_leader<C: Cluster>(
             None => {
                 acting.abort();
                 let _cancelled = acting.await;
-                tracing::info!(controller = name, term, "controller stopped; this control node lost the leadership");
+                tracing::debug!(controller = name, term, "controller stopped");
             }
             Some(Ok(())) => return,
             Some(Err(error)) => {
