@@ -34,7 +34,9 @@ fn init_start_login_apply() {
     let start = ["server", "start", "--advertise", &cluster];
     let server = ring.spawn("server", &dir.path().join("server.log"), start).unwrap();
     server.wait_log("not shown again", IN_TIME).unwrap();
-    let password = printed_password(&server.log().unwrap());
+    let log = server.log().unwrap();
+    let password = printed_password(&log);
+    assert!(log.split_once(&password).unwrap().0.contains("connected to a control node"), "{log}");
 
     let wrong = ring.run(["login", "-u", "admin", "-p", "wrong"]).unwrap();
     assert_eq!(wrong.code, Some(2), "{}", wrong.stderr);

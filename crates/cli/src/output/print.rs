@@ -15,7 +15,7 @@ fn has_colour(terminal: bool) -> bool {
 }
 
 /// Returns whether standard error can show colours.
-pub(super) fn stderr_has_colour() -> bool {
+pub fn stderr_has_colour() -> bool {
     has_colour(io::stderr().is_terminal())
 }
 

@@ -12,6 +12,9 @@ use super::control::warn_exposed;
 /// Maximum time to wait for the agent. The password must appear even if the agent does not work.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
+/// Time for the log lines of the session, which opens after the registration of the agent.
+const SESSION_DELAY: Duration = Duration::from_millis(250);
+
 /// Information that is printed once.
 pub(super) struct FirstStart {
     /// The password of `admin`, and the join commands.
@@ -45,14 +48,19 @@ impl FirstStart {
     }
 
     fn print(&self) {
+        // Other threads must not log between these lines.
+        let _log = std::io::stderr().lock();
         // An empty line separates the information from the log.
         print_note("");
         if let Some(password) = &self.info.admin_password {
-            print_note(&format!("The password of the user 'admin' is {} and is not shown again.", **password));
+            print_note(&format!(
+                "The password of the user 'admin' is {}\nStore the password: it is not shown again.",
+                **password
+            ));
         }
         print_note(&format!("To log in: {}", self.login));
         if self.is_single_host {
-            print_note("This cluster has one host. For several hosts, create it with: ring cluster init --advertise IP");
+            print_note("This cluster has one host. For several hosts, create it with:\n  ring cluster init --advertise IP");
         } else {
             self.print_join_commands();
         }
@@ -80,5 +88,6 @@ fn wait_ready(node: &ControlNode, agent: Option<NodeId>) -> impl Future<Output =
             let Some(update) = watch.changes.next().await else { return };
             state = update.state().clone();
         }
+        tokio::time::sleep(SESSION_DELAY).await;
     }
 }

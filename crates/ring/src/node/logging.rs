@@ -1,7 +1,8 @@
 //! Logging of a node to standard error: text, or JSON with `RING_LOG_FORMAT=json`. `RUST_LOG` selects the messages.
 
-use std::io::{IsTerminal, stderr};
+use std::io::stderr;
 
+use ring_cli::output::stderr_has_colour;
 use tracing::{Level, Metadata};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::filter_fn;
@@ -18,7 +19,7 @@ pub(super) fn start() {
     let directives = std::env::var(EnvFilter::DEFAULT_ENV).ok().filter(|filter| !filter.is_empty());
     let filter = directives.and_then(|filter| EnvFilter::try_new(with_server_parts(&filter)).ok());
     let filter = filter.unwrap_or_else(|| EnvFilter::new(DEFAULT_FILTER));
-    let lines = tracing_subscriber::fmt::layer().with_writer(stderr).with_ansi(stderr().is_terminal());
+    let lines = tracing_subscriber::fmt::layer().with_writer(stderr).with_ansi(stderr_has_colour());
     let subscriber = tracing_subscriber::registry().with(filter).with(filter_fn(|line| !has_connection_content(line)));
     if is_json() { subscriber.with(lines.json()).init() } else { subscriber.with(lines).init() }
 }
