@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ring_api::client::{BY_HOST, Client, ClientTimeouts, Hosts, Trust};
+use ring_api::manifest::Defaults;
+use ring_types::Name;
 
 use crate::config::{ApiSection, ConfigFile, Credential, Credentials, Paths};
 use crate::control_nodes::ControlNodes;
@@ -119,6 +121,22 @@ impl Context {
         }
         let hosts = from_env.or(from_file).unwrap_or_else(|| "127.0.0.1".to_owned());
         Ok(Target { context: context.to_owned(), hosts, api })
+    }
+
+    /// The namespace of new objects: the value of `-n`, else the namespace of the context, else `default`.
+    pub(crate) fn namespace(&self, option: Option<&Name>) -> Name {
+        option.or(self.configured_namespace()).cloned().unwrap_or_else(|| Defaults::default().namespace)
+    }
+
+    /// Like [`Self::namespace`], for commands that do not use `default` by themselves.
+    pub(crate) fn required_namespace(&self, option: Option<String>) -> Result<String, CliError> {
+        let missing = "the namespace is missing: add --namespace NAME, or run: ring context set-namespace NAME";
+        let found = option.or_else(|| self.configured_namespace().map(ToString::to_string));
+        found.ok_or_else(|| CliError::Usage(missing.to_owned()))
+    }
+
+    fn configured_namespace(&self) -> Option<&Name> {
+        self.file.context(self.globals.context.as_deref())?.1.namespace.as_ref()
     }
 
     /// The token for this command: `RING_TOKEN`, else the stored token of the context.

@@ -29,7 +29,7 @@ tables! {
     }
     CONFIG(config: ConfigFields) "Config"
     "Contents that deployments mount as files. A config needs `data`, `files` or `binary`. Each key can be in only one of them." {
-        "namespace", "name", "`default`", "", config.namespace;
+        "namespace", "name", "`default`", "`ring apply` takes the default from `-n` or the context.", config.namespace;
         "name", "name", "the key", "", config.name;
         "data", "map of key to content, or a JSON object as text", "none", "Keys with their contents. A map or list as content is converted to JSON.", config.data, config::data;
         "files", "map of key to path", "none", "Files that the command line reads. Paths are relative to the manifest. The contents can be binary.", config.ignored, config::reject_files;
@@ -39,7 +39,7 @@ tables! {
     }
     DEPLOYMENT(deployment: DeploymentFields) "Deployment" "A worker or a job. The fields from `gpus` to `read_only` require the runtime `docker` or `podman`. Each of them has at most 100 entries." {
         "name", "name", "the key", "Unique in its namespace. Required without `deployments:`.", deployment.name;
-        "namespace", "name", "`default`", "Created if it does not exist. This requires the permission `namespaces:write`.", deployment.namespace;
+        "namespace", "name", "`default`", "Created if it does not exist. This requires the permission `namespaces:write`. `ring apply` takes the default from `-n` or the context.", deployment.namespace;
         "image", "text", "required", "Image reference. Not required by the runtime `process`.", deployment.spec.image;
         "runtime", "`docker`, `podman`, `cloud-hypervisor`, `process`", "`docker`", "The software that runs the instances. With `process`, each instance is a process on the node.", deployment.spec.runtime;
         "kind", "`worker`, `job`", "`worker`", "ring keeps a worker running. A job runs once.", deployment.spec.kind;

@@ -1,8 +1,10 @@
 //! `ring context`: the contexts of the configuration file.
 
 use clap::{Args, Subcommand};
+use ring_types::Name;
 use serde::Serialize;
 
+use crate::completion::{NamesOf, names};
 use crate::config::{Credentials, edit};
 use crate::context::Context;
 use crate::error::CliError;
@@ -30,6 +32,12 @@ enum ContextCommand {
         /// Name of the context
         name: String,
     },
+    /// Set the namespace of new objects in the current context
+    SetNamespace {
+        /// Name of the namespace
+        #[arg(add = names(NamesOf::Namespaces))]
+        namespace: Name,
+    },
 }
 
 #[derive(Serialize)]
@@ -40,11 +48,21 @@ struct Entry {
     scheme: String,
     port: u16,
     user: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    namespace: Option<Name>,
 }
 
 impl Row for Entry {
-    const COLUMNS: &'static [(&'static str, bool)] =
-        &[("Current", false), ("Name", false), ("Host", false), ("Scheme", false), ("Port", false), ("User", false)];
+    const COLUMNS: &'static [(&'static str, bool)] = &[
+        ("Current", false),
+        ("Name", false),
+        ("Host", false),
+        ("Scheme", false),
+        ("Port", false),
+        ("User", false),
+        ("Namespace", false),
+    ];
+    const OMIT_EMPTY: &'static [&'static str] = &["Namespace"];
 
     fn cells(&self) -> Vec<Cell> {
         vec![
@@ -54,6 +72,7 @@ impl Row for Entry {
             self.scheme.as_str().into(),
             self.port.to_string().into(),
             self.user.as_str().into(),
+            self.namespace.as_ref().map_or("", Name::as_str).into(),
         ]
     }
 }
@@ -67,6 +86,11 @@ pub(crate) fn run(context: &Context, args: ContextArgs) -> Result<Reply, CliErro
             context.token(&target)?.map(Reply::line).ok_or(CliError::NotLoggedIn(target.hosts))
         }
         ContextCommand::Use { name } => switch(context, &name),
+        ContextCommand::SetNamespace { namespace } => {
+            let name = context.target()?.context;
+            edit::set_namespace(&context.paths.config_file, &name, namespace.as_str())?;
+            Ok(Reply::default().note(format!("context '{name}' now uses the namespace '{namespace}'")))
+        }
     }
 }
 
@@ -80,6 +104,7 @@ fn entries(context: &Context) -> Result<Vec<Entry>, CliError> {
         scheme: section.api.scheme.clone(),
         port: section.api.port,
         user: credentials.get(name).map(|c| c.username.clone()).unwrap_or_default(),
+        namespace: section.namespace.clone(),
     };
     Ok(context.file.contexts.iter().map(entry).collect())
 }

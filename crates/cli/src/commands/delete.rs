@@ -27,7 +27,8 @@ pub(crate) struct DeleteArgs {
 /// Deletes deployments, then configs, then namespaces, because the later ones are in use by the earlier ones. A failure does not
 /// stop the other deletions.
 pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<Reply, CliError> {
-    let loaded = load::load(&args.manifests, MissingVariables::error_if(args.manifests.strict_env)).map_err(suggest_rm)?;
+    let loaded =
+        load::load(context, &args.manifests, MissingVariables::error_if(args.manifests.strict_env)).map_err(suggest_rm)?;
     let (client, manifest) = (context.client()?, loaded.manifest);
     let mut failures = delete_deployments(&client, &manifest).await?;
     failures.extend(delete_configs(&client, &manifest).await?);

@@ -26,7 +26,7 @@ pub(crate) struct DiffArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: DiffArgs) -> Result<Reply, CliError> {
-    let loaded = load::load(&args.manifests, load::MissingVariables::error_if(args.manifests.strict_env))?;
+    let loaded = load::load(context, &args.manifests, load::MissingVariables::error_if(args.manifests.strict_env))?;
     for line in &loaded.warnings {
         print_warning(line);
     }

@@ -24,9 +24,9 @@ pub(crate) struct Run {
     /// Name of the job [default: the name of the image, with a random end]
     #[arg(long)]
     name: Option<Name>,
-    /// Namespace of the job; it is created if it does not exist
-    #[arg(short, long, default_value = "default", add = names(NamesOf::Namespaces))]
-    namespace: Name,
+    /// Namespace of the job; it is created if it does not exist [default: the namespace of the context]
+    #[arg(short, long, add = names(NamesOf::Namespaces))]
+    namespace: Option<Name>,
     /// Environment variable; without a value, it gets the value of this environment; can be repeated
     #[arg(short, long = "env", value_name = "KEY[=VALUE]", value_parser = parse_variable)]
     environment: Vec<(String, String)>,
@@ -61,9 +61,10 @@ pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError>
     check_image(&args)?;
     let client = context.client()?;
     let name = args.name.as_ref().map_or_else(|| default_name(&args.image), ToString::to_string);
-    let full_name = format!("{}/{name}", args.namespace);
-    check_unused(&client, &args.namespace, &name).await?;
-    let reply = client.apply(&manifest(&args, &name), false).await?;
+    let namespace = context.namespace(args.namespace.as_ref());
+    let full_name = format!("{namespace}/{name}");
+    check_unused(&client, &namespace, &name).await?;
+    let reply = client.apply(&manifest(&args, &namespace, &name), false).await?;
     reply.deployments.iter().flat_map(|applied| &applied.warnings).for_each(|warning| print_warning(warning));
     let Some(applied) = reply.deployments.first() else {
         return Err(CliError::Usage(
@@ -119,10 +120,10 @@ fn default_name(image: &str) -> String {
     format!("{base}-{:06x}", rand::random::<u32>() & 0x00ff_ffff)
 }
 
-fn manifest(args: &Run, name: &str) -> Value {
+fn manifest(args: &Run, namespace: &Name, name: &str) -> Value {
     let environment: BTreeMap<_, _> = args.environment.iter().cloned().collect();
     let mut job = json!({
-        "name": name, "namespace": args.namespace, "kind": "job", "runtime": args.runtime.as_str(), "environment": environment,
+        "name": name, "namespace": namespace, "kind": "job", "runtime": args.runtime.as_str(), "environment": environment,
     });
     let mut command = args.command.clone();
     if args.runtime == RuntimeKind::Process {
@@ -197,7 +198,8 @@ mod tests {
 
     fn spec(line: &[&str]) -> ring_types::DeploymentSpec {
         let run = Line::try_parse_from([&["run"][..], line].concat()).unwrap().run;
-        let manifest = Manifest::from_json(manifest(&run, "a").to_string().as_bytes()).unwrap();
+        let namespace = run.namespace.clone().unwrap_or_else(|| Name::new("default").unwrap());
+        let manifest = Manifest::from_json(manifest(&run, &namespace, "a").to_string().as_bytes()).unwrap();
         manifest.deployments[0].spec.clone()
     }
 

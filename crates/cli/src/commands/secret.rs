@@ -33,9 +33,9 @@ pub(crate) enum SecretCommand {
 pub(crate) struct Create {
     /// Name of the secret
     name: String,
-    /// Namespace of the secret
+    /// Namespace of the secret [default: the namespace of the context]
     #[arg(short, long, add = names(NamesOf::Namespaces))]
-    namespace: String,
+    namespace: Option<String>,
     /// Value of the secret; without this option and --value-file, ring reads standard input
     #[arg(short, long, conflicts_with = "value_file", allow_hyphen_values = true)]
     value: Option<String>,
@@ -61,6 +61,7 @@ pub(crate) async fn run(context: &Context, command: SecretCommand) -> Result<Rep
     match command {
         SecretCommand::RotateKey(args) => rotate_key::run(context, args).await,
         SecretCommand::Create(args) => {
+            let namespace = context.required_namespace(args.namespace)?;
             let value = match (args.value, &args.value_file) {
                 (Some(value), _) => value.into_bytes(),
                 (None, Some(path)) if path.as_os_str() != "-" => {
@@ -68,7 +69,7 @@ pub(crate) async fn run(context: &Context, command: SecretCommand) -> Result<Rep
                 }
                 (None, _) => stdin_bytes()?,
             };
-            let created = client.put_secret(&PutSecret::new(args.namespace, args.name, value)).await?.object;
+            let created = client.put_secret(&PutSecret::new(namespace, args.name, value)).await?.object;
             let done = if created.created_at == created.updated_at { "created" } else { "changed" };
             Ok(Reply::line(format!("secret {}/{} {done} (id {})", created.namespace, created.name, created.id)))
         }

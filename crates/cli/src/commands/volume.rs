@@ -42,9 +42,9 @@ pub(crate) struct Inspect {
 pub(crate) struct Create {
     /// Name of the volume
     name: String,
-    /// Namespace of the volume
+    /// Namespace of the volume [default: the namespace of the context]
     #[arg(short, long, add = names(NamesOf::Namespaces))]
-    namespace: String,
+    namespace: Option<String>,
     /// Location of the data: local on a node, or nfs on a file server
     #[arg(long, value_name = "local|nfs", default_value = "local")]
     driver: VolumeDriver,
@@ -86,6 +86,7 @@ pub(crate) async fn run(context: &Context, command: VolumeCommand) -> Result<Rep
         }
         VolumeCommand::Create(args) => {
             let Create { name, namespace, driver, source, node, labels } = args;
+            let namespace = context.required_namespace(namespace)?;
             let labels = labels.into_iter().collect();
             let request = CreateVolume { namespace, name, driver, source, labels, node };
             let created = client.create_volume(&request).await?.object;

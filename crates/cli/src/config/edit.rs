@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use toml_edit::{DocumentMut, Item, Table, value};
+use toml_edit::{DocumentMut, Item, Table, TableLike, value};
 
 use super::ContextSection;
 use crate::error::CliError;
@@ -29,18 +29,8 @@ pub(crate) fn use_context(path: &Path, name: &str) -> Result<(), CliError> {
 /// [`CliError`] if the file cannot be read or written.
 pub(crate) fn put_context(path: &Path, name: &str, section: &ContextSection) -> Result<(), CliError> {
     let mut file = read(path)?;
-    let broken = || CliError::Config { path: path.to_owned(), message: format!("contexts.{name} is not a table") };
-    let contexts = file.entry("contexts").or_insert_with(|| {
-        let mut table = Table::new();
-        table.set_implicit(true);
-        Item::Table(table)
-    });
-    let contexts = contexts.as_table_like_mut().ok_or_else(broken)?;
-    let first = contexts.is_empty();
-    let context = contexts.entry(name).or_insert_with(|| Item::Table(Table::new())).as_table_like_mut().ok_or_else(broken)?;
-    if first {
-        context.insert("current", value(true));
-    }
+    let broken = || not_a_table(path, name);
+    let context = context_table(&mut file, name).ok_or_else(broken)?;
     context.insert("host", value(&section.host));
     let api = context.entry("api").or_insert_with(|| {
         let mut table = Table::new();
@@ -58,6 +48,36 @@ pub(crate) fn put_context(path: &Path, name: &str, section: &ContextSection) -> 
         };
     }
     write(path, &file)
+}
+
+/// Writes the namespace of a context.
+///
+/// # Errors
+/// [`CliError`] if the file cannot be read or written.
+pub(crate) fn set_namespace(path: &Path, name: &str, namespace: &str) -> Result<(), CliError> {
+    let mut file = read(path)?;
+    context_table(&mut file, name).ok_or_else(|| not_a_table(path, name))?.insert("namespace", value(namespace));
+    write(path, &file)
+}
+
+/// Finds or creates a context. `None` if the file has another value in its place.
+fn context_table<'a>(file: &'a mut DocumentMut, name: &str) -> Option<&'a mut dyn TableLike> {
+    let contexts = file.entry("contexts").or_insert_with(|| {
+        let mut table = Table::new();
+        table.set_implicit(true);
+        Item::Table(table)
+    });
+    let contexts = contexts.as_table_like_mut()?;
+    let first = contexts.is_empty();
+    let context = contexts.entry(name).or_insert_with(|| Item::Table(Table::new())).as_table_like_mut()?;
+    if first {
+        context.insert("current", value(true));
+    }
+    Some(context)
+}
+
+fn not_a_table(path: &Path, name: &str) -> CliError {
+    CliError::Config { path: path.to_owned(), message: format!("contexts.{name} is not a table") }
 }
 
 fn read(path: &Path) -> Result<DocumentMut, CliError> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use ring_api::client::BY_HOST;
-use ring_types::{Memory, SecurityLevel, Span};
+use ring_types::{Memory, Name, SecurityLevel, Span};
 use serde::{Deserialize, Serialize};
 
 use super::unknown_keys::unknown_keys;
@@ -32,6 +32,8 @@ pub struct ContextSection {
     pub current: bool,
     /// Control nodes, comma separated.
     pub host: String,
+    /// Namespace of new objects that name none.
+    pub namespace: Option<Name>,
     /// Scheme, port and trusted authority.
     pub api: ApiSection,
 }
@@ -39,7 +41,7 @@ pub struct ContextSection {
 impl ContextSection {
     /// Creates a context for these control nodes.
     pub(crate) fn at(host: String, api: ApiSection) -> Self {
-        Self { current: false, host, api }
+        Self { current: false, host, namespace: None, api }
     }
 }
 

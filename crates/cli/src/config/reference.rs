@@ -26,6 +26,13 @@ const KEYS: &[Key] = &[
         "\"10.0.0.1,10.0.0.2\"",
     ),
     key(
+        "contexts.NAME.namespace",
+        "name",
+        "default",
+        "namespace of new objects that name none; `-n` has priority; `ring context set-namespace` sets this key",
+        "\"shop\"",
+    ),
+    key(
         "contexts.NAME.api.scheme",
         "`auto`, `http` or `https`",
         "auto",

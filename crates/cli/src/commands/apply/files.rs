@@ -26,7 +26,7 @@ pub(crate) struct ManifestArgs {
     /// Fail if a variable has no value
     #[arg(long)]
     pub(crate) strict_env: bool,
-    /// Namespace of the objects that name none
+    /// Namespace of the objects that name none [default: the namespace of the context]
     #[arg(short, long, value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
     pub(super) namespace: Option<Name>,
 }

@@ -12,6 +12,7 @@ use ring_types::Name;
 
 use super::files::{ManifestArgs, is_stdin};
 use super::merge::{self, LoadedFile};
+use crate::context::Context;
 use crate::error::CliError;
 use crate::text;
 
@@ -45,18 +46,14 @@ fn is_ci(variable: Option<&OsStr>) -> bool {
 }
 
 /// Loads all manifests of a command line.
-pub(crate) fn load(args: &ManifestArgs, missing: MissingVariables) -> Result<LoadedManifest, CliError> {
+pub(crate) fn load(context: &Context, args: &ManifestArgs, missing: MissingVariables) -> Result<LoadedManifest, CliError> {
     let (files, variables) = (args.files()?, variables(args.env_file.as_deref())?);
-    let load = |file: &PathBuf| load_file(file, args.namespace.as_ref(), &variables, missing);
+    let namespace = context.namespace(args.namespace.as_ref());
+    let load = |file: &PathBuf| load_file(file, &namespace, &variables, missing);
     merge::merge(merge::collect(files.iter().map(load).collect())?)
 }
 
-fn load_file(
-    file: &Path,
-    namespace: Option<&Name>,
-    variables: &Variables,
-    missing: MissingVariables,
-) -> Result<LoadedFile, CliError> {
+fn load_file(file: &Path, namespace: &Name, variables: &Variables, missing: MissingVariables) -> Result<LoadedFile, CliError> {
     let (name, text, folder) = if is_stdin(file) {
         let name = "standard input".to_owned();
         let bytes = read_limited(std::io::stdin().lock()).map_err(|error| CliError::Input("standard input", error))?;
@@ -122,7 +119,7 @@ struct Source<'a> {
     /// The directory of relative paths.
     folder: &'a Path,
     /// Namespace of the objects that name none.
-    namespace: Option<&'a Name>,
+    namespace: &'a Name,
 }
 
 fn from_text(source: &Source<'_>, variables: &Variables, missing: MissingVariables) -> Result<LoadedManifest, CliError> {
@@ -133,8 +130,7 @@ fn from_text(source: &Source<'_>, variables: &Variables, missing: MissingVariabl
     };
     let mut tree = Node::from_yaml(text).map_err(failed)?;
     let mut found = interpolate(&mut tree, variables, missing == MissingVariables::Error);
-    let namespace = namespace.cloned().unwrap_or_else(|| Defaults::default().namespace);
-    set_defaults(&mut tree, &Defaults { folder: std::path::absolute(folder).ok(), namespace });
+    set_defaults(&mut tree, &Defaults { folder: std::path::absolute(folder).ok(), namespace: namespace.clone() });
     let files = take_in_files_as_bytes(&mut tree, |path, replace| {
         let bytes = std::fs::File::open(folder.join(path)).and_then(read_limited);
         let bytes = bytes.map_err(|error| format!("cannot read '{path}': {error}"))?;

@@ -76,7 +76,7 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
         return Err(CliError::Usage("--logs and -o both write to standard output: omit one of them".to_owned()));
     }
     let missing = load::MissingVariables::error_if(args.manifests.strict_env || args.wait);
-    let loaded = load::load(&args.manifests, missing)?;
+    let loaded = load::load(context, &args.manifests, missing)?;
     for line in &loaded.warnings {
         print_warning(line);
     }
