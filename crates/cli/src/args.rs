@@ -1,17 +1,21 @@
 //! The tree of commands.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
     apply, cluster, completions, config, context, convert, delete, deployment, dev, diff, doctor, init, login, namespace,
     namespaced, node, run, schedule, schema, secret, snapshot, token, user, volume, webhook,
 };
 use crate::completion::{NamesOf, names};
+use crate::context::env_var;
 use crate::format::{ListArgs, OutputArgs};
 use crate::globals::Globals;
+use crate::namespace_option;
 use crate::node::{AgentCommand, NodeCommand, ServerCommand};
+use crate::output::stdout_info;
 
 /// Run containers, processes and micro-VMs on one or more hosts
 #[derive(Debug, Parser)]
@@ -23,11 +27,28 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
+/// Width of help texts if the width of the terminal is unknown, for example in a pipe.
+const HELP_WIDTH: usize = 80;
+
+/// The complete tree of commands and options.
+pub(crate) fn command() -> clap::Command {
+    namespace_option::add_to(Cli::command())
+}
+
+/// Parses a command line. Its first word is the program name.
+pub(crate) fn parse(line: &[OsString]) -> Result<Cli, clap::Error> {
+    let width = stdout_info().width.or_else(|| env_var("COLUMNS")?.parse().ok());
+    let mut tree = command().term_width(width.unwrap_or(HELP_WIDTH));
+    let moved = namespace_option::move_to_command(&tree, line);
+    let matches = tree.try_get_matches_from_mut(moved.as_deref().unwrap_or(line))?;
+    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut tree))
+}
+
 /// Position of the command in the words after the program. Only global options can precede it.
 pub(crate) fn command_index(words: &[String]) -> usize {
     let mut at = 0;
     while let Some(option) = words.get(at).filter(|word| word.starts_with('-')) {
-        at += if matches!(option.as_str(), "-c" | "--context" | "--config") { 2 } else { 1 };
+        at += if matches!(option.as_str(), "-c" | "--context" | "--config" | "-n" | "--namespace") { 2 } else { 1 };
     }
     at.min(words.len())
 }

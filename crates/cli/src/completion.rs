@@ -8,13 +8,12 @@ use std::ffi::{OsStr, OsString};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use clap::CommandFactory;
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, EnvCompleter};
 use ring_api::client::Client;
 use ring_api::query::DeploymentQuery;
 
-use crate::args::{Cli, command_index};
+use crate::args::{command, command_index};
 use crate::context::{Context, single_attempt};
 use crate::error::CliError;
 use crate::globals::Globals;
@@ -37,7 +36,7 @@ pub(crate) fn answer(line: &[OsString]) -> bool {
     let words = line.iter().skip_while(|word| *word != "--").skip(1).cloned().collect();
     // This function runs once.
     let _ = WORDS.set(words);
-    let request = CompleteEnv::with_factory(Cli::command).var(VARIABLE);
+    let request = CompleteEnv::with_factory(command).var(VARIABLE);
     // A message would destroy the command line of the user.
     request.try_complete(line.to_vec(), std::env::current_dir().ok().as_deref()).unwrap_or(true)
 }

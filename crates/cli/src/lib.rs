@@ -15,6 +15,7 @@ mod foreign_command;
 mod format;
 mod globals;
 mod host_checks;
+mod namespace_option;
 mod next_step;
 mod node;
 pub mod output;
@@ -33,7 +34,6 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use args::CommandKind;
-use clap::Parser;
 
 pub use error::{CliError, Exit};
 pub use host_checks::{Finding, HostChecks};
@@ -68,7 +68,7 @@ pub fn parse(line: impl IntoIterator<Item = OsString>) -> Invocation {
     if completion::answer(&line) {
         return Invocation::Done(ExitCode::SUCCESS);
     }
-    let cli = match args::Cli::try_parse_from(&line) {
+    let cli = match args::parse(&line) {
         Ok(cli) => cli,
         Err(error) => {
             let explained = foreign_command::explain(&error, &line);

@@ -32,3 +32,18 @@ fn new_objects_get_the_namespace_of_the_context() {
     assert_eq!(namespace("apply --detach -n other web.yaml"), "other");
     assert_eq!(run(&home, "volume create data").1["namespace"], "shop");
 }
+
+#[test]
+fn every_command_accepts_a_namespace() {
+    for line in ["-n shop ps", "nodes -n shop", "user ls -n shop", "-n shop namespace ls", "-n shop context"] {
+        let (ran, _) = run(&Home::new(), line);
+        assert_eq!(ran.code, 0, "{line}: {}", ran.err);
+    }
+    assert_eq!(run(&Home::new(), "-n shop volume create data").1["namespace"], "shop");
+}
+
+#[test]
+fn help_in_a_pipe_has_80_columns() {
+    let help = run(&Home::new(), "--help").0.out;
+    assert!(help.contains("--namespace") && help.lines().all(|line| line.chars().count() <= 80), "{help}");
+}

@@ -1,0 +1,80 @@
+//! Accepts `-n` in every command, and before the command.
+//!
+//! A global option of clap has one type. But `-n` is a single name in some commands, and a list in others.
+
+use std::ffi::OsString;
+
+use clap::{Arg, ArgAction, Command};
+
+use crate::completion::{NamesOf, names};
+
+/// Adds `-n` without effect to all commands that have no such option. Only the main help shows it.
+pub(crate) fn add_to(root: Command) -> Command {
+    root.arg(option()).mut_subcommands(add_hidden)
+}
+
+fn add_hidden(command: Command) -> Command {
+    let has_own = command.get_arguments().any(|arg| arg.get_short() == Some('n') || arg.get_long() == Some("namespace"));
+    let command = if has_own { command } else { command.arg(option().hide(true)) };
+    command.mut_subcommands(add_hidden)
+}
+
+fn option() -> Arg {
+    Arg::new("unused_namespace")
+        .short('n')
+        .long("namespace")
+        .value_name("NAMESPACE")
+        .action(ArgAction::Append)
+        .help("Namespace for the command; without effect if the help of the command does not list -n")
+        .add(names(NamesOf::Namespaces))
+}
+
+/// Moves each `-n` that precedes the last word of the command behind this word. `None` if the line names no complete command.
+pub(crate) fn move_to_command(root: &Command, line: &[OsString]) -> Option<Vec<OsString>> {
+    let mut words = line.iter();
+    let (mut kept, mut moved) = (vec![words.next()?], Vec::new());
+    let mut command = root;
+    while command.has_subcommands() {
+        let word = words.next()?;
+        match &*word.to_string_lossy() {
+            "-n" | "--namespace" => moved.extend([word, words.next()?]),
+            "-c" | "--context" | "--config" => kept.extend([word, words.next()?]),
+            text if text.starts_with("-n") || text.starts_with("--namespace=") => moved.push(word),
+            text if text.starts_with('-') => kept.push(word),
+            _ => {
+                command = command.find_subcommand(word)?;
+                kept.push(word);
+            }
+        }
+    }
+    Some(kept.into_iter().chain(moved).chain(words).cloned().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::args::command;
+
+    #[test]
+    fn the_option_moves_to_the_command() {
+        let words = |line: &str| line.split(' ').map(OsString::from).collect::<Vec<_>>();
+        for (line, moved) in [
+            ("ring -n a -c ps ps -n b", "ring -c ps ps -n a -n b"),
+            ("ring secret --namespace=a ls", "ring secret ls --namespace=a"),
+            ("ring -na exec web head -n 1", "ring exec -na web head -n 1"),
+        ] {
+            assert_eq!(move_to_command(&command(), &words(line)), Some(words(moved)));
+        }
+        assert_eq!(move_to_command(&command(), &words("ring -n a get pods")), None);
+    }
+
+    #[test]
+    fn every_command_has_the_option_once() {
+        fn check(command: &Command) {
+            assert_eq!(command.get_arguments().filter(|arg| arg.get_short() == Some('n')).count(), 1, "{command}");
+            command.get_subcommands().for_each(check);
+        }
+        check(&command());
+        command().debug_assert();
+    }
+}
