@@ -233,15 +233,13 @@ fn every_deployment_field_is_parsed_as_documented() {
 
 #[test]
 fn names_and_namespaces_have_defaults() {
-    let text = "configs: {c: {data: {a: x}}}\ndeployments: {web: {image: i, volumes: ['./conf:/etc/app:ro']}}";
+    let text = "configs: {c: {data: {a: x}}}\ndeployments: {web: {image: i}}";
     let mut tree = Node::from_yaml(text).unwrap();
-    let Err(ManifestError::Invalid(found)) = Manifest::from_tree(&tree) else { panic!("a relative path is valid") };
-    assert_eq!((found.len(), found[0].code.as_str()), (1, "deployment.volumes.source.absolute"));
-    set_defaults(&mut tree, &Defaults { namespace: Name::new("shop").unwrap(), folder: Some("/home/me".into()) });
+    set_defaults(&mut tree, &Defaults { namespace: Name::new("shop").unwrap() });
     let manifest = Manifest::from_tree(&tree).unwrap();
     let (config, spec) = (&manifest.configs[0], &manifest.deployments[0].spec);
     assert_eq!((config.namespace.as_str(), config.name.as_str()), ("shop", "c"));
-    assert_eq!((spec.namespace.as_str(), spec.name.as_str(), &*spec.volumes[0].source), ("shop", "web", "/home/me/conf"));
+    assert_eq!((spec.namespace.as_str(), spec.name.as_str()), ("shop", "web"));
     let manifest = read("deployments: {web: {image: i}}");
     assert_eq!(manifest.deployments[0].spec.namespace.as_str(), "default");
 }

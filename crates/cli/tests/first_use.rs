@@ -47,3 +47,46 @@ fn help_in_a_pipe_has_80_columns() {
     let help = run(&Home::new(), "--help").0.out;
     assert!(help.contains("--namespace") && help.lines().all(|line| line.chars().count() <= 80), "{help}");
 }
+
+#[test]
+fn relative_read_only_paths_become_a_config() {
+    let home = Home::new();
+    std::fs::create_dir_all(home.0.path().join("conf/sub")).unwrap();
+    home.file("conf/a", "$ONE");
+    home.file("conf/sub/b", "two");
+    let web = "{name: web, image: x, volumes: ['./conf:/etc/app:ro', './conf/a:/a:ro']}";
+    home.file("web.yaml", &format!("deployments: {{web: {web}}}"));
+    std::fs::create_dir(home.0.path().join("deploy")).unwrap();
+    home.file("deploy/single.yaml", &web.replace("./", "../"));
+    for file in ["web.yaml", "deploy/single.yaml"] {
+        let (ran, sent) = run(&home, &format!("apply --detach -n shop {file}"));
+        assert_eq!(ran.code, 0, "{}", ran.err);
+        let data = json!({ "/etc/app/a": "$ONE", "/etc/app/sub/b": "two", "/a": "$ONE" });
+        assert_eq!(sent["configs"]["web-local-files"], json!({ "name": "web-local-files", "namespace": "shop", "data": data }));
+        let mounts = ["/etc/app/a", "/a", "/etc/app/sub/b"].map(
+            |path| json!({ "type": "config", "source": "web-local-files", "key": path, "destination": path, "permission": "ro" }),
+        );
+        assert_eq!(sent["deployments"]["web"]["volumes"], json!(mounts));
+    }
+}
+
+#[test]
+fn other_relative_paths_are_rejected() {
+    let home = Home::new();
+    for folder in ["empty", "linked"] {
+        std::fs::create_dir(home.0.path().join(folder)).unwrap();
+    }
+    let large = home.file("large", &"x".repeat((1 << 20) + 1));
+    std::os::unix::fs::symlink(large, home.0.path().join("linked/a")).unwrap();
+    for (mount, reason) in [
+        ("./empty:/a", "add :ro"),
+        ("./empty:/a:ro", "no files"),
+        ("./missing:/a:ro", "relative to the manifest"),
+        ("./large:/a:ro", "the limit is"),
+        ("./linked:/a:ro", "not a regular file"),
+    ] {
+        home.file("web.yaml", &format!("name: web\nimage: x\nvolumes: ['{mount}']"));
+        let (ran, sent) = run(&home, "apply web.yaml");
+        assert!(sent.is_null() && ran.err.contains("1 error") && ran.err.contains(reason), "{mount}: {}", ran.err);
+    }
+}

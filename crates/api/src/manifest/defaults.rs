@@ -1,7 +1,6 @@
 //! Values of a manifest that come from its keys and from the caller.
 
 use std::borrow::Cow;
-use std::path::{Path, PathBuf};
 
 use ring_types::Name;
 
@@ -15,13 +14,11 @@ use super::tree::{Entry, Node, Value};
 pub struct Defaults {
     /// Namespace of objects without a namespace.
     pub namespace: Name,
-    /// Folder of the manifest. It makes relative sources of bind mounts absolute. `None`: they are errors.
-    pub folder: Option<PathBuf>,
 }
 
 impl Default for Defaults {
     fn default() -> Self {
-        Self { namespace: namespace(), folder: None }
+        Self { namespace: namespace() }
     }
 }
 
@@ -34,16 +31,12 @@ pub(super) fn namespace() -> Name {
 pub fn set_defaults(tree: &mut Node, defaults: &Defaults) {
     if is_deployment(tree) {
         set_namespace(tree, &defaults.namespace);
-        set_folder(tree, defaults.folder.as_deref());
         return;
     }
-    for (map, is_deployment) in [("deployments", true), ("configs", false)] {
+    for map in ["deployments", "configs"] {
         let Some(Value::Map(objects)) = tree.get_mut(map).map(|node| &mut node.value) else { continue };
         for object in objects {
             set_namespace(&mut object.value, &defaults.namespace);
-            if is_deployment {
-                set_folder(&mut object.value, defaults.folder.as_deref());
-            }
         }
     }
 }
@@ -60,20 +53,6 @@ fn set_if_absent(object: &mut Node, key: &str, text: &str) {
     }
     fields.retain(|entry| entry.key != key);
     fields.push(Entry { key: key.to_owned(), line, value: Node { value: Value::Text(text.to_owned()), line } });
-}
-
-fn set_folder(deployment: &mut Node, folder: Option<&Path>) {
-    let (Some(folder), Some(Value::List(mounts))) = (folder, deployment.get_mut("volumes").map(|node| &mut node.value)) else {
-        return;
-    };
-    for mount in mounts {
-        let node = if let Value::Map(_) = mount.value { mount.get_mut("source") } else { Some(mount) };
-        let Some(Value::Text(source)) = node.map(|node| &mut node.value) else { continue };
-        if source.starts_with("./") || source.starts_with("../") {
-            let relative = source.strip_prefix("./").unwrap_or(source);
-            *source = folder.join(relative).display().to_string();
-        }
-    }
 }
 
 /// The manifest with all names, namespaces and long forms, as servers of earlier releases need it.

@@ -91,7 +91,8 @@ tables! {
     }
     MOUNT(mount: MountFields) "Mount"
     "A file or directory in the instance. Each mount of a deployment needs its own destination. The short form is `SOURCE:DESTINATION`, \
-     with `:ro` for read-only access. A source with `/` is a path of the node. Other sources are volumes: `data:/data`." {
+     with `:ro` for read-only access. An absolute source is a path of the node. `ring apply` uploads a relative, read-only source \
+     as a config: `./conf:/etc/app:ro`. Other sources are volumes: `data:/data`." {
         "type", "`bind`, `volume`, `config`, `secret`", "", "A path of the node, a volume, a key of a config, or a secret.", mount.kind;
         "source", "text", "none", "Path, or name of the volume, config or secret. A `volume` without a source is anonymous and is deleted with its instance. With driver `nfs`, `server:/path` is also valid.", mount.source;
         "destination", "absolute path", "", "Path in the instance. For `config` and `secret`, this is the path of the file.", mount.destination;

@@ -32,6 +32,13 @@ pub(super) fn write_out(reader: &mut Reader, deployment: &mut Node, at: &FieldPa
     }
 }
 
+/// The long form of a mount. An invalid text stays unchanged, and [`write_out`] reports it later.
+pub(super) fn long_mount(node: &Node) -> Node {
+    let mut long = node.clone();
+    write_out_text(&mut Reader::default(), &mut long, &FieldPath::new("", "manifest"), mount);
+    long
+}
+
 fn write_out_text(reader: &mut Reader, node: &mut Node, at: &FieldPath, long_form: fn(&str) -> Result<LongForm, String>) {
     let (Value::Text(text) | Value::Number(text)) = &node.value else { return };
     let Some(fields) = reader.ok_or_fail(long_form(text.trim()), node, at) else { return };

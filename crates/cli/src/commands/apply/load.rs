@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 
 use ring_api::MAX_BODY;
 use ring_api::manifest::{
-    Defaults, Manifest, ManifestError, Node, Variables, expand, interpolate, set_defaults, take_in_files_as_bytes,
+    Defaults, Manifest, ManifestError, Node, Variables, convert_local_mounts, expand, interpolate, set_defaults,
+    take_in_files_as_bytes,
 };
 use ring_types::Name;
 
 use super::files::{ManifestArgs, is_stdin};
+use super::local_files;
 use super::merge::{self, LoadedFile};
 use crate::context::Context;
 use crate::error::CliError;
@@ -130,7 +132,9 @@ fn from_text(source: &Source<'_>, variables: &Variables, missing: MissingVariabl
     };
     let mut tree = Node::from_yaml(text).map_err(failed)?;
     let mut found = interpolate(&mut tree, variables, missing == MissingVariables::Error);
-    set_defaults(&mut tree, &Defaults { folder: std::path::absolute(folder).ok(), namespace: namespace.clone() });
+    set_defaults(&mut tree, &Defaults { namespace: namespace.clone() });
+    let rejected = convert_local_mounts(&mut tree, |path| local_files::list(folder, path, &mut found.warnings));
+    found.violations.extend(rejected);
     let files = take_in_files_as_bytes(&mut tree, |path, replace| {
         let bytes = std::fs::File::open(folder.join(path)).and_then(read_limited);
         let bytes = bytes.map_err(|error| format!("cannot read '{path}': {error}"))?;
@@ -196,7 +200,7 @@ mod tests {
     fn only_objects_without_a_namespace_get_one() {
         let names = |text: &str| {
             let mut tree = Node::from_yaml(text).unwrap();
-            set_defaults(&mut tree, &Defaults { namespace: Name::new("shop").unwrap(), folder: None });
+            set_defaults(&mut tree, &Defaults { namespace: Name::new("shop").unwrap() });
             let manifest = Manifest::from_tree(&tree).unwrap();
             let configs = manifest.configs.iter().map(|one| one.namespace.to_string());
             configs.chain(manifest.deployments.iter().map(|one| one.spec.namespace.to_string())).collect::<Vec<_>>()

@@ -2,6 +2,7 @@
 
 pub(crate) mod files;
 pub(crate) mod load;
+mod local_files;
 mod merge;
 mod result;
 mod unchanged;
