@@ -299,3 +299,24 @@ fn commands_of_other_tools_are_answered_with_the_right_one() {
         assert!(ran.code == 1 && ran.err.ends_with(&format!("hint: {hint}\n")), "{args:?}: {}", ran.err);
     }
 }
+
+#[test]
+fn run_deletes_a_job_that_no_node_can_run() {
+    let stub = Stub::start(|request| match (request.method.as_str(), request.path.as_str()) {
+        ("POST", _) => applied("once", "created"),
+        ("DELETE", _) => Answer::Json(200, r#"{"revision":9}"#.to_owned()),
+        (_, path) if path.contains("/logs") => Answer::Events("event: end\n\n".to_owned(), Cut::Orderly),
+        (_, path) if path.starts_with("/deployments?") => Answer::Json(200, "[]".to_owned()),
+        _ => {
+            let job = json!({ "kind": "job", "status": "pending", "placement_blocked": true, "message": "no docker" });
+            Answer::Json(200, deployment("default", "once", &job).to_string())
+        }
+    });
+    let home = Home::new();
+    let mut command = home.command(&stub.address, &["run", "--name", "once", "alpine"]);
+    let child = command.env("RING_TOKEN", "x").stderr(Stdio::piped()).spawn().unwrap();
+    wait_for(&stub, |request| request.method == "DELETE");
+    let output = child.wait_with_output().unwrap();
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(1) && error.contains("no docker") && error.contains("--runtime"), "{error}");
+}

@@ -77,12 +77,25 @@ pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError>
     let job = (applied.id, full_name);
     let (reply, has_ended) = attach(&client, &job).await?;
     if args.rm && has_ended {
-        match client.delete_deployment(job.0).await {
-            Err(error) if error.status() != Some(404) => print_warning(&format!("job {} is not deleted: {error}", job.1)),
-            _ => {}
-        }
+        delete(&client, &job).await;
     }
     reply
+}
+
+async fn delete(client: &Client, job: &WaitTarget) {
+    match client.delete_deployment(job.0).await {
+        Err(error) if error.status() != Some(404) => print_warning(&format!("job {} is not deleted: {error}", job.1)),
+        _ => {}
+    }
+}
+
+/// The error for a job that no node can run.
+fn blocked_error(job: &Deployment) -> CliError {
+    CliError::Failed {
+        message: format!("no node can run job '{}/{}'", job.namespace, job.name),
+        details: job.message.iter().cloned().collect(),
+        hint: Some(format!("check {} on a node with: ring doctor, or select another --runtime", job.runtime)),
+    }
 }
 
 /// A manifest is not an image. Other tools have a command `run` for both.
@@ -148,6 +161,11 @@ async fn attach(client: &Client, job: &WaitTarget) -> Result<(Result<Reply, CliE
         let signal = tokio::select! {
             ended = &mut waiting => {
                 let (states, failure) = ended?;
+                if let Some(blocked) = states.iter().find(|one| one.placement_blocked && stopped_by.is_none()) {
+                    // The job must not start later without its user.
+                    delete(client, job).await;
+                    return Err(blocked_error(blocked));
+                }
                 return Ok(match stopped_by {
                     Some(signal) => (Ok(signal_reply(signal)), true),
                     None => job_result(states.first(), failure),

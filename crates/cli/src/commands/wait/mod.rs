@@ -125,6 +125,10 @@ impl Wait<'_> {
             if state.open.is_empty() {
                 return state.finish_output().await;
             }
+            // The user of `ring run` expects an immediate start.
+            if state.output.is_attached() && state.last.iter().any(|job| job.placement_blocked) {
+                return Ok(());
+            }
             if self.timeout.is_none() && self.until == Until::Done && state.stall.has_stalled(Instant::now()) {
                 return Ok(());
             }
@@ -239,7 +243,8 @@ impl WaitState {
                 }
             }
             let serves = deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running;
-            let waits = reason.is_some() && !serves;
+            let is_rejected = self.output.is_attached() && deployment.placement_blocked;
+            let waits = reason.is_some() && !serves && !is_rejected;
             if let Some(message) = deployment.message.as_deref().filter(|_| waits && !self.display.is_visible())
                 && !self.printed_reasons.contains(&(id, reason.clone()))
             {
