@@ -145,6 +145,7 @@ fn environment() -> String {
         ("RING_ROLLOUT_DEADLINE", "maximum time until a rolling update is ready"),
         ("RING_LOG_FORMAT", "`json`: nodes log JSON lines"),
         ("RUST_LOG", "log filter of a node, such as `info` or `ring_server=debug`"),
+        ("DOCKER_HOST", "`ring init` and `ring dev` store a `unix://` address in the configuration of a new node"),
         ("NO_COLOR", "any value disables colours"),
     ];
     let rows: Vec<_> = variables.iter().map(|(name, what)| format!("| `{name}` | {what} |")).collect();

@@ -16,7 +16,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use self::process::NodeProcess;
-use crate::config::{ApiSection, ContextSection, edit};
+use crate::config::{ApiSection, ContextSection, docker_host_from_env, edit};
 use crate::context::{Context, Target, env_var, single_attempt};
 use crate::error::{CliError, Exit};
 use crate::format::OutputArgs;
@@ -65,9 +65,16 @@ impl Files {
         Self(context.paths.data_dir.join("dev"))
     }
 
-    /// Configuration of the node. It does not exist unless the user creates it.
+    /// Configuration of the node. The file is optional.
     fn config(&self) -> PathBuf {
         self.0.join("config.toml")
+    }
+
+    /// Stores the socket of Docker for a new node without a configuration.
+    fn prepare_config(&self, docker_host: Option<String>) -> Result<(), CliError> {
+        let Some(host) = docker_host.filter(|_| !self.process().exists() && !self.config().exists()) else { return Ok(()) };
+        let text = format!("[server.runtime.docker]\nhost = {}\n", toml::Value::String(host));
+        std::fs::write(self.config(), text).map_err(|source| CliError::Write { path: self.config(), source })
     }
 
     fn log(&self) -> PathBuf {
@@ -126,6 +133,7 @@ async fn start(context: &Context, mut files: Files) -> Result<Reply, CliError> {
     let (process, done) = match NodeProcess::load(&files.process())? {
         Some(process) if process.is_running() => (process, "is already running"),
         previous => {
+            files.prepare_config(docker_host_from_env())?;
             access::prepare_password(&files.password())?;
             (NodeProcess::start(&files, previous.as_ref())?, "started")
         }
@@ -253,5 +261,18 @@ mod tests {
         std::fs::write(&log, text.concat()).unwrap();
         let last = last_lines(&log);
         assert_eq!((last.len(), last[0].as_str(), last[9].as_str()), (10, "line 3", "line 12"));
+    }
+
+    #[test]
+    fn only_a_new_node_gets_the_socket_of_docker() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Files(dir.path().to_owned());
+        files.prepare_config(Some("unix:///first".into())).unwrap();
+        files.prepare_config(Some("unix:///second".into())).unwrap();
+        let config = crate::config::ConfigFile::load(&files.config()).unwrap();
+        assert_eq!(config.server.runtime.docker.host.as_deref(), Some("unix:///first"));
+        std::fs::rename(files.config(), files.process()).unwrap();
+        files.prepare_config(Some("unix:///second".into())).unwrap();
+        assert!(!files.config().exists());
     }
 }

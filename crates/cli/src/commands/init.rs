@@ -4,7 +4,7 @@ use clap::Args;
 use ring_types::RuntimeKind;
 
 use super::doctor;
-use crate::config::{KeyLocation, create_secret_key, read_secret_key};
+use crate::config::{KeyLocation, create_secret_key, docker_host_from_env, read_secret_key};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::host_checks::HostChecks;
@@ -43,7 +43,12 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
     if let Some(parent) = path.parent() {
         std::fs::create_dir_all(parent).map_err(failed)?;
     }
-    std::fs::write(path, config_template(args)).map_err(failed)?;
+    let docker_host = match KeyLocation::find(&context.paths) {
+        KeyLocation::Prepared(_) => docker_host_from_env(),
+        // An existing node keeps its engine.
+        _ => context.file.server.runtime.docker.host.clone(),
+    };
+    std::fs::write(path, config_template(args, docker_host)).map_err(failed)?;
     let mut reply = Reply::default().note(format!("configuration written: {}", path.display())).note(secret_key(context)?);
     let previous = &context.paths.config_file;
     if previous != path {
@@ -78,7 +83,11 @@ fn secret_key(context: &Context) -> Result<String, CliError> {
 }
 
 /// Without a chosen runtime, a node uses all runtimes that it finds at its start.
-fn config_template(args: &InitArgs) -> String {
+fn config_template(args: &InitArgs, docker_host: Option<String>) -> String {
+    let host = match docker_host {
+        Some(host) => format!("host = {}", toml::Value::String(host)),
+        None => "# host = \"unix:///var/run/docker.sock\"".to_owned(),
+    };
     let enabled = |kind| match args.runtime {
         Some(chosen) => format!("enabled = {}", chosen == kind),
         None => "# enabled = true   # default: if this host has it".to_owned(),
@@ -95,7 +104,7 @@ api.port = {port}
 
 [server.runtime.docker]
 {docker}
-# host = "unix:///var/run/docker.sock"
+{host}
 
 [server.runtime.podman]
 {podman}
@@ -117,7 +126,7 @@ mod tests {
     use crate::config::ConfigFile;
 
     fn written(runtime: Option<RuntimeKind>) -> [Option<bool>; 3] {
-        let text = config_template(&InitArgs { runtime, port: 4040, force: false });
+        let text = config_template(&InitArgs { runtime, port: 4040, force: false }, None);
         let file: ConfigFile = toml::from_str(&text).unwrap();
         assert_eq!(file.api_port(), Some(4040));
         let runtime = file.server.runtime;
@@ -138,5 +147,12 @@ mod tests {
             assert!(runtime(name).unwrap_err().contains(replacement), "{name}");
         }
         assert!(runtime("dockre").unwrap_err().starts_with("use docker, podman"));
+    }
+
+    #[test]
+    fn the_socket_of_docker_is_stored() {
+        let host = Some("unix:///srv/docker.sock".to_owned());
+        let text = config_template(&InitArgs { runtime: None, port: 4040, force: false }, host.clone());
+        assert_eq!(toml::from_str::<ConfigFile>(&text).unwrap().server.runtime.docker.host, host);
     }
 }

@@ -30,6 +30,18 @@ pub fn find_engine_socket(engine: RuntimeKind) -> Option<PathBuf> {
     find(&engine_sockets(engine))
 }
 
+/// The local socket in `DOCKER_HOST`, for the configuration of a new node. A node never reads the variable: with another engine,
+/// it would lose its containers.
+pub(crate) fn docker_host_from_env() -> Option<String> {
+    std::env::var("DOCKER_HOST").ok().filter(|host| is_local_docker(host))
+}
+
+/// A default socket of Podman already belongs to the runtime `podman`.
+fn is_local_docker(host: &str) -> bool {
+    let path = host.strip_prefix("unix://").map(PathBuf::from);
+    path.is_some_and(|path| path.is_absolute() && !engine_sockets(RuntimeKind::Podman).contains(&path))
+}
+
 fn find(sockets: &[PathBuf]) -> Option<PathBuf> {
     let accepts = |path: &&PathBuf| UnixStream::connect(path).is_ok();
     sockets.iter().find(accepts).or_else(|| sockets.iter().find(|path| path.exists())).cloned()
@@ -62,5 +74,13 @@ mod tests {
         assert_eq!(find(&[live.clone(), stale.clone()]), Some(stale.clone()));
         let _engine = UnixListener::bind(&live).unwrap();
         assert_eq!(find(&[stale, live.clone()]), Some(live));
+    }
+
+    #[test]
+    fn only_a_local_docker_host_is_used() {
+        assert!(is_local_docker("unix:///srv/docker.sock"));
+        for host in ["", "tcp://host:2375", "unix://docker.sock", "unix:///run/podman/podman.sock"] {
+            assert!(!is_local_docker(host), "{host}");
+        }
     }
 }

@@ -14,6 +14,7 @@ mod unknown_keys;
 mod values;
 
 pub use credentials::{Credential, Credentials};
+pub(crate) use engine_sockets::docker_host_from_env;
 pub use engine_sockets::{engine_sockets, find_engine_socket};
 pub use file::{
     AgentSection, ApiSection, CloudHypervisorSection, ConfigFile, ContextSection, DashboardSection, DockerSection,
