@@ -87,6 +87,8 @@ const COMMANDS: &[(&str, &str)] = &[
     ("stop", "rm NAME"),
     ("swarm init", "cluster init --advertise IP"),
     ("swarm join", "cluster join ADDRESS"),
+    ("system info", "status"),
+    ("system prune", "namespace prune NAMESPACE"),
     ("top", "deployment metrics NAME"),
     ("top node", "nodes"),
     ("top nodes", "nodes"),
@@ -130,14 +132,27 @@ const ABSENT: &[(&str, &str)] = &[
 
 /// Options of other tools, with their command of ring.
 const OPTIONS: &[(&str, &str, &str)] = &[
+    ("agent", "--dev", "start a node for development with: ring dev"),
+    ("agent", "-d", "start a node for development with: ring dev"),
+    ("exec", "--user", "the command runs as the user of the instance; set config.user in the manifest"),
     ("exec", "-e", "set variables with: ring exec NAME env KEY=VALUE COMMAND"),
+    ("exec", "-u", "the command runs as the user of the instance; set config.user in the manifest"),
+    ("logs", "--previous", "find the ended instance with: ring ps -a, then run: ring logs NAME -c INSTANCE"),
+    ("logs", "--timestamps", "select lines by their time with: ring logs NAME --since 10m"),
+    ("logs", "-p", "find the ended instance with: ring ps -a, then run: ring logs NAME -c INSTANCE"),
+    ("logs", "-t", "select lines by their time with: ring logs NAME --since 10m"),
+    ("ps", "--filter", "filter with: ring deployment list --status STATUS -l KEY=VALUE"),
     ("ps", "--format", "select the format with -o, for example: ring ps -o json"),
-    ("run", "-i", "a job has no input; start a worker with ring apply, then run: ring exec -it NAME sh"),
-    ("run", "-t", "a job has no terminal; start a worker with ring apply, then run: ring exec -it NAME sh"),
-    ("run", "-p", "publish ports in a manifest, then run: ring apply FILE"),
-    ("run", "-v", "mount volumes in a manifest, then run: ring apply FILE"),
+    ("ps", "-f", "filter with: ring deployment list --status STATUS -l KEY=VALUE"),
+    ("run", "--entrypoint", "ring passes COMMAND to the entrypoint of the image; use an image without an entrypoint"),
     ("run", "--publish", "publish ports in a manifest, then run: ring apply FILE"),
     ("run", "--volume", "mount volumes in a manifest, then run: ring apply FILE"),
+    ("run", "--workdir", "change the directory in the command: ring run IMAGE sh -c 'cd DIR && COMMAND'"),
+    ("run", "-i", "a job has no input; start a worker with ring apply, then run: ring exec -it NAME sh"),
+    ("run", "-p", "publish ports in a manifest, then run: ring apply FILE"),
+    ("run", "-t", "a job has no terminal; start a worker with ring apply, then run: ring exec -it NAME sh"),
+    ("run", "-v", "mount volumes in a manifest, then run: ring apply FILE"),
+    ("run", "-w", "change the directory in the command: ring run IMAGE sh -c 'cd DIR && COMMAND'"),
     ("scale", "--replicas", "write the number after the name: ring scale NAME=REPLICAS"),
 ];
 
@@ -167,7 +182,24 @@ pub(crate) fn explain(error: &clap::Error, line: &[OsString]) -> Option<CliError
             let message = format!("'ring {command}' has no option {option}");
             Some(CliError::Failed { message, details: Vec::new(), hint: Some((*hint).to_owned()) })
         }
+        ErrorKind::TooManyValues if words.first()? == "apply" && text(ContextKind::InvalidArg)? == "--dry-run" => {
+            let offline = if text(ContextKind::InvalidValue)? == "client" { " --offline" } else { "" };
+            let hint = Some(format!("use: ring apply --dry-run{offline} FILE"));
+            Some(CliError::Failed { message: "--dry-run takes no value".to_owned(), details: Vec::new(), hint })
+        }
         _ => None,
+    }
+}
+
+/// The next step for `delete NAME`, `delete KIND NAME` and `delete KIND/NAME`.
+pub(crate) fn delete_hint(first: &str, next: Option<&str>) -> String {
+    let (kind, name) = first.split_once('/').unwrap_or((first, next.unwrap_or("NAME")));
+    let list = KINDS.iter().find(|(names, ..)| names.split(' ').any(|known| known == kind)).map(|(_, list, _)| *list);
+    match (list, list.and_then(|list| list.strip_suffix(" list"))) {
+        (_, Some(group)) => format!("use: ring {group} delete {name}"),
+        (Some("nodes"), _) => format!("use: ring node remove {name}"),
+        (Some("ps"), _) => format!("delete the deployment with all its instances with: ring rm {name}"),
+        _ => format!("delete a deployment by its name with: ring rm {first}"),
     }
 }
 

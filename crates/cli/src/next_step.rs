@@ -18,6 +18,8 @@ impl CliError {
             Self::NotFound { kind, .. } => return list_command(kind).map(|list| format!("list all {kind}s with: ring {list}")),
             Self::Failed { hint, .. } | Self::WaitFailed { hint, .. } => return hint.clone(),
             Self::PartialFailure { failures, .. } => return failures.iter().find_map(Self::next_step),
+            // The message for a file of another program names the next step.
+            Self::Syntax { message, .. } if message.starts_with("this file is ") => return None,
             Self::Syntax { file, .. } | Self::Invalid { file, .. } => return Some(manifest_step(file)),
             Self::Read { source, .. } => return Some(read_step(source).to_owned()),
             Self::SecretKey(error) => return Some(secret_key_step(error).to_owned()),

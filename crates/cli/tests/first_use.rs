@@ -90,3 +90,30 @@ fn other_relative_paths_are_rejected() {
         assert!(sent.is_null() && ran.err.contains("1 error") && ran.err.contains(reason), "{mount}: {}", ran.err);
     }
 }
+
+#[test]
+fn habits_from_other_tools_get_the_next_step() {
+    let home = Home::new();
+    home.file("compose.yaml", "services: {web: {image: x}}");
+    home.file("job.hcl", "job \"web\" {\n}\n");
+    for (line, step) in [
+        ("delete pod web", "ring rm web"),
+        ("delete secret/key", "ring secret delete key"),
+        ("-n shop ps --filter status=running", "ring deployment list"),
+        ("logs -t web", "--since"),
+        ("logs -p web", "ring ps -a"),
+        ("exec -u root web sh", "config.user"),
+        ("run -w /app alpine", "cd DIR"),
+        ("run --entrypoint sh alpine", "entrypoint of the image"),
+        ("apply --dry-run=client web.yaml", "--dry-run --offline"),
+        ("agent -dev", "ring dev"),
+        ("system prune", "ring namespace prune"),
+        ("apply compose.yaml", "ring convert"),
+        ("apply job.hcl", "coming-from.md"),
+        ("convert job.hcl", "needs a Compose file"),
+    ] {
+        let (ran, _) = run(&home, line);
+        assert!(ran.code == 1 && ran.err.contains(step) && !ran.err.contains("correct the manifest"), "{line}: {}", ran.err);
+    }
+    assert_eq!(run(&home, "ps -A").0.code, 0);
+}

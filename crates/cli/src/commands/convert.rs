@@ -31,7 +31,11 @@ pub(crate) fn run(args: &ConvertArgs) -> Result<Reply, CliError> {
     } else {
         read_file(&args.file).map_err(|source| CliError::Read { path: args.file.clone(), source })?
     };
-    let syntax = |message| CliError::Syntax { file: source_name.clone(), message };
+    let syntax = |message: String| CliError::Failed {
+        message: format!("{source_name}: {message}"),
+        details: Vec::new(),
+        hint: Some("ring convert needs a Compose file; check it with: docker compose -f FILE config".to_owned()),
+    };
     let text = text::decode(bytes).map_err(syntax)?;
     let folder = args.file.parent().filter(|folder| !stdin && !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let folder = std::path::absolute(folder).map_err(|source| CliError::Read { path: folder.to_owned(), source })?;

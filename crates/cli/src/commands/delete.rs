@@ -15,6 +15,7 @@ use super::namespaced::collect_failures;
 use super::poll::poll;
 use crate::context::Context;
 use crate::error::CliError;
+use crate::foreign_command::delete_hint;
 use crate::output::{Reply, print_data, print_note};
 
 /// `ring delete`
@@ -27,8 +28,8 @@ pub(crate) struct DeleteArgs {
 /// Deletes deployments, then configs, then namespaces, because the later ones are in use by the earlier ones. A failure does not
 /// stop the other deletions.
 pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<Reply, CliError> {
-    let loaded =
-        load::load(context, &args.manifests, MissingVariables::error_if(args.manifests.strict_env)).map_err(suggest_rm)?;
+    let loaded = load::load(context, &args.manifests, MissingVariables::error_if(args.manifests.strict_env))
+        .map_err(|error| suggest_rm(error, &args.manifests))?;
     let (client, manifest) = (context.client()?, loaded.manifest);
     let mut failures = delete_deployments(&client, &manifest).await?;
     failures.extend(delete_configs(&client, &manifest).await?);
@@ -36,14 +37,15 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<Reply, Cl
     collect_failures(manifest.deployments.len() + manifest.configs.len() + manifest.namespaces.len(), failures)
 }
 
-/// A missing file can be the name of a deployment.
-fn suggest_rm(error: CliError) -> CliError {
+/// A missing file can be the name or the kind of an object.
+fn suggest_rm(error: CliError, args: &ManifestArgs) -> CliError {
     match &error {
         CliError::Read { path, source } if source.kind() == std::io::ErrorKind::NotFound && path.extension().is_none() => {
+            let next = args.paths.iter().skip_while(|word| *word != path).nth(1).and_then(|word| word.to_str());
             CliError::Failed {
                 message: error.to_string(),
                 details: Vec::new(),
-                hint: Some(format!("delete a deployment by its name with: ring rm {}", path.display())),
+                hint: Some(delete_hint(&path.to_string_lossy(), next)),
             }
         }
         _ => error,

@@ -8,7 +8,7 @@ use crate::config::{KeyLocation, create_secret_key, docker_host_from_env, read_s
 use crate::context::Context;
 use crate::error::CliError;
 use crate::host_checks::HostChecks;
-use crate::output::Reply;
+use crate::output::{Reply, stdout_info};
 
 /// `ring init`
 #[derive(Debug, Args)]
@@ -56,7 +56,7 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
     }
     let fresh = Context::load(context.globals.clone())?;
     let reply = reply.note(doctor::container_summary(&fresh.file.server.runtime)).warn(doctor::problems(&fresh, host).await);
-    Ok(reply.note("next: ring server start"))
+    Ok(reply.note("next: ring server start").wrapped(stdout_info()))
 }
 
 /// Creates a key if this host has none, and describes its location. If a node already has a key, a second one could not decrypt

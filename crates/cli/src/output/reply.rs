@@ -52,6 +52,14 @@ impl Reply {
         self
     }
 
+    /// Breaks the messages and warnings between words, if the terminal has a known width.
+    pub(crate) fn wrapped(mut self, terminal: TerminalInfo) -> Self {
+        let Some(width) = terminal.width else { return self };
+        self.notes = self.notes.iter().map(|line| wrap(line, width)).collect();
+        self.warnings = self.warnings.iter().map(|line| wrap(line, width.saturating_sub("warning: ".len()))).collect();
+        self
+    }
+
     /// Sets the exit code of a successful command.
     pub(crate) fn exit(mut self, code: u8) -> Self {
         self.code = code;
@@ -68,6 +76,19 @@ impl Reply {
     }
 }
 
+/// Indents continued lines. A long word, such as a path, stays complete.
+fn wrap(text: &str, width: usize) -> String {
+    let mut out = String::new();
+    for (i, word) in text.split(' ').enumerate() {
+        if i > 0 {
+            let used = out.chars().rev().take_while(|c| *c != '\n').count();
+            out.push_str(if used + word.chars().count() < width { " " } else { "\n  " });
+        }
+        out.push_str(word);
+    }
+    out
+}
+
 /// Prints a reply.
 pub(crate) fn print_reply(reply: &Reply) -> ExitCode {
     for line in &reply.warnings {
@@ -80,5 +101,15 @@ pub(crate) fn print_reply(reply: &Reply) -> ExitCode {
     match printed {
         Ok(()) => ExitCode::from(reply.code),
         Err(error) => print_error(&error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::wrap;
+
+    #[test]
+    fn lines_break_between_words() {
+        assert_eq!(wrap("key stored in /a/very/long/path ok", 10), "key stored\n  in\n  /a/very/long/path\n  ok");
     }
 }

@@ -39,7 +39,7 @@ impl Row for InstanceRow<'_> {
         vec![
             deployment.full_name().into(),
             instance.map_or_else(|| status(deployment), |instance| instance_status(deployment.kind, instance)),
-            replicas(deployment).into(),
+            ready(deployment, instance).into(),
             instance.map(|instance| id_end(instance.id, SHORT_ID)).unwrap_or_default().into(),
             instance.and_then(|instance| instance.node.as_deref()).unwrap_or_default().into(),
             Cell::time(instance.and_then(|instance| instance.started_at)),
@@ -51,6 +51,12 @@ impl Row for InstanceRow<'_> {
             Cell::keep_start(message(deployment, instance)),
         ]
     }
+}
+
+/// The status of an ended instance already shows the exit code of its job.
+fn ready(deployment: &Deployment, instance: Option<&Instance>) -> String {
+    let has_exited = instance.is_some_and(|instance| instance.exit_status.is_some());
+    if has_exited && deployment.kind == Kind::Job && deployment.indexes.is_none() { String::new() } else { replicas(deployment) }
 }
 
 fn instance_status(kind: Kind, instance: &Instance) -> Cell {
@@ -99,6 +105,6 @@ mod tests {
         assert_eq!((second[1].as_str(), second[11].as_str()), ("not ready", "http check fails: HTTP 503"));
         let none = shown(&worker, None);
         assert_eq!((none[1].as_str(), none[3].as_str()), ("running", ""));
-        assert_eq!(shown(&job(), Some(0))[1], "exit 7");
+        assert_eq!(shown(&job(), Some(0))[1..3], ["exit 7", ""]);
     }
 }

@@ -16,7 +16,7 @@ const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 pub(crate) struct ManifestArgs {
     /// Manifest files, YAML or JSON, or directories with manifests; '-' reads standard input. All of them are one request
     #[arg(value_name = "FILE", required_unless_present = "files")]
-    paths: Vec<PathBuf>,
+    pub(crate) paths: Vec<PathBuf>,
     /// Manifest file or directory, like FILE; can be repeated
     #[arg(short, long = "file", value_name = "FILE")]
     files: Vec<PathBuf>,

@@ -23,12 +23,16 @@ pub(crate) struct Ps {
     /// Only deployments in this namespace; can be repeated
     #[arg(short, long = "namespace", value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
     namespaces: Vec<String>,
+    /// Show all namespaces, even with -n; this is the default without -n
+    #[arg(short = 'A', long)]
+    all_namespaces: bool,
     #[command(flatten)]
     output: ListArgs,
 }
 
 pub(crate) async fn run(client: &Client, args: Ps) -> Result<Reply, CliError> {
-    let Ps { all, namespaces, output } = args;
+    let Ps { all, namespaces, all_namespaces, output } = args;
+    let namespaces = if all_namespaces { Vec::new() } else { namespaces };
     let query = DeploymentQuery { namespaces, ..Default::default() };
     if output.watch {
         let mut seen = Seen::default();
