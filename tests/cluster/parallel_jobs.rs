@@ -84,3 +84,21 @@ fn parallelism_limits_the_active_indexes() {
     assert_eq!(cluster.wait_final(&id).unwrap()["status"], "completed");
     assert_eq!(gate.starts("batch"), 5);
 }
+
+#[test]
+fn the_output_of_many_indexes_is_complete() {
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let (ring, dir) = (cluster.cli(), tempfile::tempdir().unwrap());
+    let mut spec = batch(dir.path(), 110, "echo part $RING_INDEX");
+    spec["parallelism"] = 20.into();
+    let id = cluster.apply_one(spec).unwrap();
+    let followed = ring.ok(["logs", "test/batch", "--follow"]).unwrap();
+    let ended = cluster.wait_final(&id).unwrap();
+    assert!(ended["status"] == "completed" && ended["instances"].as_array().unwrap().len() <= 100, "{ended}");
+    let mut expected: Vec<_> = (0..110).map(|index| format!("index {index} | part {index}")).collect();
+    assert_eq!(ring.ok(["logs", "test/batch"]).unwrap().lines().collect::<Vec<_>>(), expected);
+    let mut followed: Vec<_> = followed.lines().collect();
+    followed.sort_unstable();
+    expected.sort_unstable();
+    assert_eq!(followed, expected);
+}

@@ -144,6 +144,16 @@ fn a_private_image_is_pulled_with_a_manifest_password_or_a_secret() {
         assert!(!shown.contains(PASSWORD), "{shown}");
         registry.remove_local_image();
     }
+    // The password is encrypted for one name, and a run has another one.
+    let mut scheduled = job("scheduled", Runtime::Docker, "echo pulled");
+    scheduled["image"] = PRIVATE_IMAGE.into();
+    scheduled["config"] = json!({ "username": "ann", "password": PASSWORD });
+    scheduled["schedule"] = "@yearly".into();
+    registry.cluster.apply_one(scheduled).unwrap();
+    assert_eq!(
+        registry.cluster.cli().ok(["schedule", "run", "test/scheduled", "--logs"]).unwrap().lines().last(),
+        Some("pulled")
+    );
 }
 
 #[test]

@@ -104,6 +104,8 @@ impl Sim {
         self.advance(self.now + 200)?;
         match scenario {
             Scenario::Election { step, delivery } => {
+                // The clock of the leader can be one second behind, and second 1000 must have passed.
+                self.advance(1_001_200)?;
                 self.add_schedule(5, Overlap::Allow, Span::ZERO)?;
                 // The clock of the leader can be one second ahead.
                 self.advance(1_003_900)?;
