@@ -35,3 +35,23 @@ fn jobs_of_a_group_run_in_order_on_two_nodes() {
     let order = std::fs::read_to_string(dir.path().join("order")).unwrap();
     assert_eq!(order.lines().collect::<Vec<_>>(), ["+d", "/d", "+b", "/b", "+c", "/c", "+a", "/a"]);
 }
+
+#[test]
+fn one_apply_queues_jobs_in_the_order_of_its_files() {
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let order = dir.path().join("order");
+    let entry = |name| {
+        let mut spec = job(name, Runtime::Process, &format!("printf {name} >> {}", order.display()));
+        spec["concurrency"] = "migrations".into();
+        format!("  {name}: {spec}\n")
+    };
+    let [first, second, third] = [["f", "e"], ["d", "b"], ["c", "a"]].map(|names| {
+        let path = dir.path().join(format!("{}.yaml", names[0]));
+        std::fs::write(&path, format!("deployments:\n{}", names.map(entry).concat())).unwrap();
+        path.display().to_string()
+    });
+    cluster.cli().ok(["apply", &first, "--wait"]).unwrap();
+    cluster.cli().ok(["apply", &second, &third, "--wait"]).unwrap();
+    assert_eq!(std::fs::read_to_string(&order).unwrap(), "fedbca");
+}

@@ -163,7 +163,7 @@ fn a_migration_is_the_barrier_before_the_worker() {
     let file = write_manifest(dir.path(), &manifest([api, front, migrate]));
     let told = cluster.cli().run(["apply", "-f", file.to_str().unwrap()]).unwrap();
     assert!(told.success(), "{}{}", told.stdout, told.stderr);
-    assert!(told.stderr.contains("test/api waits: waits until 'migrate' has completed"), "{}", told.stderr);
+    assert!(told.stderr.contains("test/api waits until 'migrate' has completed"), "{}", told.stderr);
     // Scripts rely on this: all deployments of the manifest have started when the command returns.
     for (name, status) in [("migrate", "completed"), ("api", "running"), ("front", "running")] {
         assert_eq!(find_deployment(&cluster, name).unwrap()["status"], status, "{name}");

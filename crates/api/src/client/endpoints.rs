@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use url::form_urlencoded::byte_serialize;
 
+use super::ordered::OrderedManifest;
 use super::send::Request;
 use super::sse::Follow;
 use super::{Client, ClientError};
@@ -62,13 +63,23 @@ impl Client {
 
     /// Applies a manifest in its JSON form. With `force`, deployments are replaced immediately instead of by a rolling update.
     pub async fn apply(&self, manifest: &serde_json::Value, force: bool) -> Reply<ApplyReply> {
-        self.post(if force { "/deployments?force=true" } else { "/deployments" }, manifest).await
+        self.apply_in_order(manifest, &[], force).await
+    }
+
+    /// As [`Client::apply`]. The deployments with these labels enter their concurrency groups in this order.
+    pub async fn apply_in_order(&self, manifest: &serde_json::Value, labels: &[&str], force: bool) -> Reply<ApplyReply> {
+        self.post(if force { "/deployments?force=true" } else { "/deployments" }, &OrderedManifest { manifest, labels }).await
     }
 
     /// The changes that a manifest would cause. Nothing is changed.
     pub async fn plan(&self, manifest: &serde_json::Value, force: bool) -> Reply<PlanReply> {
+        self.plan_in_order(manifest, &[], force).await
+    }
+
+    /// The changes that [`Client::apply_in_order`] would cause.
+    pub async fn plan_in_order(&self, manifest: &serde_json::Value, labels: &[&str], force: bool) -> Reply<PlanReply> {
         let force = if force { "&force=true" } else { "" };
-        self.post(&format!("/deployments?dry_run=true{force}"), manifest).await
+        self.post(&format!("/deployments?dry_run=true{force}"), &OrderedManifest { manifest, labels }).await
     }
 
     /// Lists deployments.

@@ -30,7 +30,7 @@ pub(crate) async fn run(context: &Context, args: DiffArgs) -> Result<Reply, CliE
     for line in &loaded.warnings {
         print_warning(line);
     }
-    let mut plan = context.client()?.plan(&loaded.json, args.force).await?;
+    let mut plan = context.client()?.plan_in_order(&loaded.json, &loaded.queue_order(), args.force).await?;
     let (changes, warning_lines) = (plan.changes_anything(), warnings(&plan));
     let is_table = matches!(args.output.format, Format::Table | Format::Wide);
     if is_table {

@@ -27,6 +27,14 @@ pub(crate) struct LoadedManifest {
     pub(crate) warnings: Vec<String>,
 }
 
+impl LoadedManifest {
+    /// The labels of the jobs with a concurrency group, in the order of the files.
+    pub(crate) fn queue_order(&self) -> Vec<&str> {
+        let grouped = self.manifest.deployments.iter().filter(|entry| entry.spec.concurrency.is_some());
+        grouped.map(|entry| entry.label.as_str()).collect()
+    }
+}
+
 /// How to treat variables without a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MissingVariables {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_api::MAX_BODY;
-use ring_api::manifest::{Manifest, ManifestError};
+use ring_api::manifest::{DeploymentEntry, Manifest, ManifestError};
 use ring_types::Violation;
 use serde_json::{Map, Value};
 
@@ -72,10 +72,15 @@ pub(super) fn merge(mut files: Vec<LoadedFile>) -> Result<LoadedManifest, CliErr
         let message = format!("they have {} bytes, at most {MAX_BODY} are allowed: apply them in several commands", text.len());
         return Err(CliError::Syntax { file: all, message });
     }
-    let manifest = Manifest::from_json(text.as_bytes()).map_err(|error| match error {
+    let mut manifest = Manifest::from_json(text.as_bytes()).map_err(|error| match error {
         ManifestError::Syntax { message } => CliError::Syntax { file: all.clone(), message },
         ManifestError::Invalid(violations) => CliError::Invalid { file: all.clone(), violations },
     })?;
+    // The JSON value has sorted the deployments by label.
+    let identity = |entry: &DeploymentEntry| (entry.spec.namespace.clone(), entry.spec.name.clone());
+    let written = files.iter().flat_map(|file| &file.manifest.manifest.deployments);
+    let positions: BTreeMap<_, usize> = written.map(identity).zip(0..).collect();
+    manifest.deployments.sort_by_key(|entry| positions.get(&identity(entry)).copied());
     let warnings = files.into_iter().flat_map(|file| {
         let name = file.name;
         file.manifest.warnings.into_iter().map(move |warning| format!("{name}: {warning}"))
@@ -164,7 +169,7 @@ mod tests {
         let merged = merge(files).unwrap();
         let names: Vec<_> =
             merged.manifest.deployments.iter().map(|one| format!("{}/{}", one.spec.namespace, one.spec.name)).collect();
-        assert_eq!(names, ["shop/api", "shop/web", "staging/web"]);
+        assert_eq!(names, ["shop/web", "staging/web", "shop/api"]);
         assert_eq!(merged.json["deployments"]["web (b.yaml)"]["replicas"], 2);
         assert_eq!((merged.manifest.namespaces.len(), merged.manifest.configs.len()), (2, 1));
         assert_eq!(merged.warnings[0], "a.yaml: check it");

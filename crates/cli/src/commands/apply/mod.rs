@@ -89,9 +89,9 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     }
     let client = context.client()?;
     if args.dry_run {
-        return dry_run(&client, &loaded.json, args.force, format.unwrap_or_default()).await;
+        return dry_run(&client, &loaded, args.force, format.unwrap_or_default()).await;
     }
-    let reply = client.apply(&loaded.json, args.force).await?;
+    let reply = client.apply_in_order(&loaded.json, &loaded.queue_order(), args.force).await?;
     let print_line = line_printer(format);
     print_applied(&loaded.manifest, &reply, print_line)?;
     print_next_runs(&client, &loaded.manifest, &reply, print_line).await?;
@@ -140,8 +140,8 @@ fn full_name(applied: &Applied) -> String {
 }
 
 /// Shows the changes that the server would make.
-async fn dry_run(client: &Client, json: &serde_json::Value, force: bool, format: Format) -> Result<Reply, CliError> {
-    let plan = client.plan(json, force).await?;
+async fn dry_run(client: &Client, loaded: &load::LoadedManifest, force: bool, format: Format) -> Result<Reply, CliError> {
+    let plan = client.plan_in_order(&loaded.json, &loaded.queue_order(), force).await?;
     let (warning_lines, counts) = (warnings(&plan), outcome_summary(&plan));
     let reply = Reply::view(PlanView(plan), format).warn(warning_lines);
     Ok(reply.note(format!("{counts} (dry run: nothing was changed)")))

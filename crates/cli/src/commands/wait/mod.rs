@@ -248,7 +248,8 @@ impl WaitState {
             if let Some(message) = deployment.message.as_deref().filter(|_| waits && !self.display.is_visible())
                 && !self.printed_reasons.contains(&(id, reason.clone()))
             {
-                print_note(&format!("{} waits: {message}", deployment.full_name()));
+                let verb = if message.starts_with("waits ") { "" } else { "waits: " };
+                print_note(&format!("{} {verb}{message}", deployment.full_name()));
                 self.printed_reasons.retain(|(known, _)| *known != id);
                 self.printed_reasons.push((id, reason));
             }
