@@ -97,7 +97,7 @@ fn dead_members_are_removed_when_configured() {
     // Two control nodes remain. If one of them fails, there is no quorum, and it must not be removed.
     wait_write(&cluster, leader, "after");
     cluster.control(other).kill9().unwrap();
-    cluster.control(leader).wait_log("controller=\"removal\"", IN_TIME).unwrap();
+    cluster.control(leader).wait_log("cannot be removed without a quorum", IN_TIME).unwrap();
     cluster.control(other).start().unwrap();
     wait_write(&cluster, other, "again");
     assert_eq!(cluster.get_any("/cluster/members").unwrap().as_array().unwrap().len(), 2);

@@ -15,6 +15,8 @@ use crate::supervise::Controller;
 const CHECKS_PER_TIMEOUT: u32 = 10;
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_mins(1);
+/// A voter with an older answer does not count for the quorum.
+const RECENT: Duration = Duration::from_secs(5);
 
 /// Removes voters that do not answer. The store rejects a removal that would endanger the quorum.
 #[derive(Clone)]
@@ -36,6 +38,13 @@ impl DeadMemberCleanup {
             return;
         };
         let contact_age = Span::seconds(contact_age.as_secs());
+        // Without a quorum, the removal would wait, and then succeed at the moment when the voter returns.
+        if !majority_answers(&status) {
+            tracing::warn!(
+                "control node {id} ({name}) has not answered for {contact_age}, but cannot be removed without a quorum"
+            );
+            return;
+        }
         match cluster.remove_member(id).await {
             Ok(()) => {
                 tracing::warn!("control node {id} ({name}) has not answered for {contact_age}; removed it from the cluster");
@@ -51,6 +60,12 @@ impl DeadMemberCleanup {
             tracing::warn!("control node {id} ({name}) is still listed in the state: {error}; run `ring cluster remove {name}`");
         }
     }
+}
+
+fn majority_answers(status: &StoreStatus) -> bool {
+    let voters = || status.peers.iter().filter(|peer| peer.voter);
+    let answering = voters().filter(|peer| peer.id == status.id || peer.last_ack.is_some_and(|age| age <= RECENT));
+    answering.count() * 2 > voters().count()
 }
 
 /// Returns the other voter with the longest silence, and the time since its last answer.
@@ -140,7 +155,7 @@ mod tests {
         // The state contains only member 1, so member 2 acts as the leader here.
         fake.set_members(StoreStatus {
             id: MemberId(2),
-            ..status(&fake, &[(1, true, Some(61)), (2, true, Some(0)), (3, true, Some(59))])
+            ..status(&fake, &[(1, true, Some(61)), (2, true, Some(0)), (3, true, Some(1))])
         });
         removal.check(&fake, Duration::from_secs(59)).await;
         assert_eq!(fake.members().peers.len(), 3, "the leader was elected less than the timeout ago");
