@@ -176,7 +176,11 @@ fn a_corrected_version_replaces_runs_that_cannot_start() {
         let (mut world, _) = hourly(overlap);
         hours_at(&mut world, HOUR);
         let broken = runs(&world)[0].id;
-        world.fail_start(world.live(broken)[0].id, StartFailure::ImageNotFound);
+        for _ in 0..5 {
+            world.advance(Span::seconds(60));
+            world.settle();
+            world.fail_start(world.live(broken)[0].id, StartFailure::ImageNotFound);
+        }
         hours_at(&mut world, 2 * HOUR);
         world.advance(Span(1));
         world.create(DeploymentSpec { image: "corrected".into(), ..spec(overlap) });

@@ -8,9 +8,12 @@ use ring_types::{DeploymentId, DeploymentSpec, DeploymentStatus, EnvValue, Name,
 use super::deployments::Predecessor;
 use super::{CommandResult, EventSubject, Tx};
 use crate::{
-    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Refusal, RefusalCode, Reply, Run,
-    RunSchedule, ScheduleProgress, limits,
+    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Refusal, RefusalCode, RejectedNodes,
+    RejectionReason, Reply, Run, RunSchedule, ScheduleProgress, limits,
 };
+
+/// After this number of failed starts in a row, a run of an old version does not block a new version.
+const MAX_START_FAILURES: u32 = 5;
 
 impl Tx<'_> {
     /// The progress of a new version. With unchanged times it continues, so that an update loses no run that is due.
@@ -168,11 +171,12 @@ impl Tx<'_> {
     }
 }
 
-/// The run waits for an image, a secret, a node or a dependency.
+/// The run needs a correction. A single failed start and busy nodes do not count, because such a run still starts.
 fn cannot_start(run: &Deployment) -> bool {
-    match run.status {
-        DeploymentStatus::Pending => run.placement_failure.is_some() || run.reason.starts_with("dependency_"),
-        DeploymentStatus::Creating | DeploymentStatus::Running | DeploymentStatus::Deleted => false,
-        _ => true,
-    }
+    use RejectionReason::{Constraint, RuntimeMissing};
+    let excludes = |nodes: &RejectedNodes| matches!(nodes.reason, Constraint(_) | RuntimeMissing(_));
+    let has_no_node = run.placement_failure.as_ref().is_some_and(|failure| failure.reasons.iter().all(excludes));
+    let is_blocked = matches!(run.reason.as_str(), "insufficient_resources" | "dependency_failed" | "dependency_missing");
+    let lacks_object = run.status == DeploymentStatus::ConfigError && run.start_failures == 0;
+    has_no_node || is_blocked || lacks_object || run.start_failures >= MAX_START_FAILURES
 }

@@ -284,6 +284,11 @@ impl Sim {
         if job.is_replaced_run() && job.status == DeploymentStatus::Failed {
             return None;
         }
+        // Lost indexes can exceed max_failed, and report their success later.
+        let only_pending = state.index_progress(job.id).is_some_and(|p| p.count(ring_types::IndexStatus::Failed) == 0);
+        if job.exit.is_none() && job.reason == "max_failed" && only_pending {
+            return None;
+        }
         let Some(exit) = &job.exit else { return Some("a job ended without an exit status") };
         if let Some(parallel) = job.spec.parallel {
             return self.wrong_indexes(state, job, parallel);
