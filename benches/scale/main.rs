@@ -1,7 +1,6 @@
 //! `scale`: measures clusters of real processes and prints tables of figures.
 //!
-//! To run all measurements, use `cargo build --release && cargo bench -p ring-benches`. To run a part, append for example `--
-//! commits --rounds 5`.
+//! To run all measurements, use `scripts/figures`. To run a part, append for example `commits --rounds 5`.
 
 use std::time::Duration;
 
