@@ -41,20 +41,7 @@ fn mounting(label: &str, sources: &[&str]) -> DeploymentSpec {
 fn apply(world: &mut World, n: u128, spec: DeploymentSpec) -> (DeploymentId, DeploymentChange) {
     let ids = spec.named_volumes().zip(100..).map(|((_, name), id)| (name.to_string(), volume_id(id)));
     let volumes: BTreeMap<_, _> = ids.collect();
-    send(world, ApplyDeployment { volumes, ..ApplyDeployment::new(deployment_id(n), Arc::new(spec)) })
-}
-
-fn send(world: &mut World, one: ApplyDeployment) -> (DeploymentId, DeploymentChange) {
-    match world.run(Command::Apply {
-        namespaces: Vec::new(),
-        configs: Vec::new(),
-        deployments: vec![one],
-        force: false,
-        rollout_deadline: None,
-    }) {
-        Reply::Deployments(outcomes) => (outcomes[0].id, outcomes[0].outcome),
-        other => panic!("{other:?}"),
-    }
+    world.send(ApplyDeployment { volumes, ..ApplyDeployment::new(deployment_id(n), Arc::new(spec)) })
 }
 
 fn create(n: u128, label: &str) -> CreateVolume {
@@ -231,7 +218,7 @@ fn the_same_password_is_unchanged_however_it_was_sealed() {
     let mut world = World::new();
     let mut send = |n, registry_password, replicas| {
         let spec = Arc::new(worker("w", replicas));
-        send(&mut world, ApplyDeployment { registry_password, ..ApplyDeployment::new(deployment_id(n), spec) })
+        world.send(ApplyDeployment { registry_password, ..ApplyDeployment::new(deployment_id(n), spec) })
     };
     assert_eq!(send(1, Some(password(1, 10)), 1), (deployment_id(1), DeploymentChange::Created));
     assert_eq!(send(2, Some(password(1, 20)), 1), (deployment_id(1), DeploymentChange::Unchanged));

@@ -112,7 +112,10 @@ impl World {
     }
 
     pub fn apply(&mut self, n: u128, spec: DeploymentSpec) -> (DeploymentId, DeploymentChange) {
-        let one = ApplyDeployment::new(deployment_id(n), Arc::new(spec));
+        self.send(ApplyDeployment::new(deployment_id(n), Arc::new(spec)))
+    }
+
+    pub fn send(&mut self, one: ApplyDeployment) -> (DeploymentId, DeploymentChange) {
         match self.run(Command::Apply {
             namespaces: Vec::new(),
             configs: Vec::new(),
