@@ -169,6 +169,7 @@ fn a_disconnected_agent_stops_an_instance_before_it_is_replaced() {
     let gone = || cluster.deployment(&id).unwrap()["instances"].as_array().unwrap().iter().all(|i| i["node"] == other);
     wait::until(IN_TIME, "the removal of the first instance", gone).unwrap();
     assert_eq!(said(), "starts\nstops\nstarts\n");
-    let deployment = cluster.deployment(&id).unwrap();
-    assert_eq!((&deployment["status"], &deployment["restart_count"]), (&json!("running"), &json!(0)), "{deployment}");
+    // The planner derives the status in a later log entry than the report of the instance.
+    let deployment = cluster.wait_status(&id, "running").unwrap();
+    assert_eq!(deployment["restart_count"], 0, "{deployment}");
 }
