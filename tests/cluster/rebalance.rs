@@ -86,8 +86,8 @@ fn a_new_host_gets_its_share_across_leader_changes() {
     assert_eq!(rebalance(&cluster, &["--dry-run"]), json!([]));
     assert_eq!(cluster.cli().ok(["node", "rebalance"]).unwrap().trim(), "instances are spread evenly: nothing moved");
     for id in [&id, &other] {
-        let deployment = cluster.deployment(id).unwrap();
-        assert_eq!((&deployment["restart_count"], &deployment["status"]), (&json!(0), &json!("running")), "{deployment}");
+        let deployment = cluster.wait_status(id, "running").unwrap();
+        assert_eq!(deployment["restart_count"], 0, "{deployment}");
     }
     let events = cluster.cli().ok(["deployment", "events", &id]).unwrap();
     assert!(events.contains("told to end: rebalanced"), "{events}");

@@ -16,6 +16,8 @@ fn without_a_quorum_writes_are_rejected_and_work_continues() {
     let gate = Gate::new(&lab.dir().join("gate")).unwrap();
     let id = cluster.apply_one(gate.job("seven", Runtime::Process, 7)).unwrap();
     cluster.wait_status(&id, "running").unwrap();
+    // The remaining control node must have applied the status before it loses the leader.
+    cluster.wait_same_state().unwrap();
     let gone = [cluster.leader().unwrap(), (cluster.leader().unwrap() + 1) % 3];
     let left = (gone[1] + 1) % 3;
     for index in gone {
