@@ -19,6 +19,8 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("runtime-process", &["runtime", "runtime-host", "types"]),
     ("guest", &[]),
     ("runtime-vm", &["runtime", "runtime-host", "guest", "types"]),
+    ("tunnel", &[]),
+    ("network", &["runtime", "tunnel", "types"]),
     ("agent", &["runtime", "proto", "state", "types"]),
     ("ca", &["types", "state", "proto", "api"]),
     ("dispatcher", &["types", "state", "proto", "ca", "store"]),
@@ -29,7 +31,7 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
         &["types", "state", "planner", "proto", "api", "store", "controller", "agent", "ca", "webhooks", "dispatcher", "rest"],
     ),
     ("cli", &["api", "types"]),
-    ("ring", &["types", "cli", "server", "agent", "runtime", "runtime-docker", "runtime-process", "runtime-vm"]),
+    ("ring", &["types", "cli", "server", "agent", "network", "runtime", "runtime-docker", "runtime-process", "runtime-vm"]),
 ];
 
 /// Each large library, and the crates that may depend on it.
@@ -37,6 +39,7 @@ const LIBRARY_OWNERS: &[(&str, &[&str])] = &[
     ("openraft", &["store"]),
     ("rocksdb", &["store"]),
     ("bollard", &["runtime-docker", "runtime-vm"]),
+    ("gotatun", &["tunnel"]),
     ("axum", &["rest"]),
     ("clap", &["cli", "ring"]),
     ("comfy-table", &["cli"]),
@@ -56,6 +59,8 @@ const WITHOUT_STORE: &[&str] = &[
     "runtime-process",
     "guest",
     "runtime-vm",
+    "tunnel",
+    "network",
     "agent",
     "ca",
     "cli",

@@ -13,6 +13,7 @@ mod fake;
 mod gpu;
 mod health;
 mod logs;
+mod network;
 mod private;
 pub mod registry;
 mod stats;
@@ -30,6 +31,7 @@ pub use fake::{FakeCall, FakeExec, FakeRuntime, FakeScript, FakeStart};
 pub use gpu::GpuKind;
 pub use health::{NativeHealth, NativeProbe, NativeVerdict};
 pub use logs::{LineCounter, LineSkipper, LogLine, LogRequest, LogSource};
+pub use network::{ClusterAttachment, ClusterNetwork};
 pub use private::private_tmpfs;
 pub use stats::InstanceStats;
 pub use volumes::StoredVolume;
@@ -52,6 +54,11 @@ pub trait Runtime: Send + Sync + 'static {
 
     /// Checks whether the runtime is usable. It never fails: the report contains a problem. It returns within 5 seconds.
     async fn probe(&self) -> RuntimeReport;
+
+    /// Whether the driver can use [`Workload::network`], as of the last successful [`Self::probe`].
+    fn supports_cluster_network(&self) -> bool {
+        false
+    }
 
     /// Pulls the image and creates the instance without starting it. Does nothing if the instance exists in any state. It can
     /// take minutes. Dropping the future cancels the preparation without remains that affect a later call.

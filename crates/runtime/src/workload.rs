@@ -31,6 +31,8 @@ pub struct Workload {
     pub volume_ids: BTreeMap<String, VolumeId>,
     /// Ids of the GPUs of the instance: see [`crate::GpuKind`].
     pub gpus: Vec<String>,
+    /// None if the instance is not in the cluster network.
+    pub network: Option<crate::ClusterAttachment>,
 }
 
 impl Workload {
@@ -164,6 +166,7 @@ mod tests {
             image_digest: digest.map(str::to_owned),
             volume_ids: BTreeMap::new(),
             gpus: Vec::new(),
+            network: None,
         };
         workload.image().into_owned()
     }

@@ -13,6 +13,7 @@ mod id;
 mod incarnation;
 mod job;
 mod name;
+pub mod network;
 mod node;
 mod quantity;
 mod security;

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::network::NodeNetwork;
 use crate::status::words;
 use crate::{ClusterVersion, Cpu, Memory, RuntimeKind};
 
@@ -69,4 +70,7 @@ pub struct NodeInfo {
     /// Ids of the GPUs of the host. Requires cluster version 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,
+    /// The part of the node in the cluster network. None for older agents. Requires cluster version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<Box<NodeNetwork>>,
 }

@@ -133,6 +133,9 @@ pub struct DeploymentSpec {
     /// Options for Docker and Podman. `None` if all have their defaults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<Box<ContainerOptions>>,
+    /// Other namespaces that may connect through the cluster network, or `*` for all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow_from: Vec<String>,
 }
 
 impl DeploymentSpec {
@@ -170,6 +173,7 @@ impl DeploymentSpec {
             parallel: None,
             concurrency: None,
             container: None,
+            allow_from: Vec::new(),
         }
     }
 

@@ -1,0 +1,170 @@
+//! The network view of a node: all peers, and the subnets, services and endpoints that its namespaces need.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use ipnet::Ipv4Net;
+use serde::{Deserialize, Serialize};
+
+use super::{ALL_NAMESPACES, AddressPlan, NodeTunnel};
+use crate::{InstanceId, Name, NodeId, RuntimeKind};
+
+/// A node with a tunnel and a block.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    /// Node id.
+    pub node: NodeId,
+    /// Node name.
+    pub name: Name,
+    /// The only source addresses that the node may use.
+    pub block: Ipv4Net,
+    /// Key and endpoints.
+    pub tunnel: NodeTunnel,
+}
+
+/// A subnet in the block of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subnet {
+    /// The addresses.
+    pub prefix: Ipv4Net,
+    /// The namespace of all its instances.
+    pub namespace: Name,
+    /// The runtime of all its instances.
+    pub runtime: RuntimeKind,
+}
+
+/// All versions of a worker, or of a job with `network.allow_from`. Other jobs have only endpoints.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Service {
+    /// Namespace.
+    pub namespace: Name,
+    /// Name of the deployment.
+    pub name: Name,
+    /// The address that distributes connections over the ready endpoints. Jobs have none.
+    pub virtual_ip: Option<Ipv4Addr>,
+    /// Other namespaces that may connect, or [`ALL_NAMESPACES`].
+    pub allow_from: Vec<String>,
+}
+
+impl Service {
+    /// Whether instances of `client` may connect.
+    pub fn allows(&self, client: &Name) -> bool {
+        self.namespace == *client || self.allow_from.iter().any(|allowed| allowed == ALL_NAMESPACES || allowed == client.as_str())
+    }
+}
+
+/// An instance with an address, from its placement to its end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Endpoint {
+    /// The address.
+    pub address: Ipv4Addr,
+    /// Namespace.
+    pub namespace: Name,
+    /// Name of the deployment.
+    pub service: Name,
+    /// Instance id.
+    pub instance: InstanceId,
+    /// Slot of the replica, or index of the job.
+    pub slot: u32,
+    /// The instance is ready, and no stop was requested.
+    pub ready: bool,
+}
+
+/// One entry of a view.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs)] // Each variant is the object with this name.
+pub enum NetworkEntry {
+    Peer(Peer),
+    Subnet(Subnet),
+    Service(Service),
+    Endpoint(Endpoint),
+}
+
+/// The key of an entry.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[allow(missing_docs)] // Each variant is the key of the objects with this name.
+pub enum NetworkKey {
+    Peer(NodeId),
+    Subnet(Ipv4Net),
+    /// Namespace and name.
+    Service(Name, Name),
+    Endpoint(Ipv4Addr),
+}
+
+/// The addresses of the node that has the view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LocalNetwork {
+    /// The range of the cluster.
+    pub plan: AddressPlan,
+    /// The block of the node.
+    pub block: Ipv4Net,
+}
+
+/// A complete view, or its changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NetworkUpdate {
+    /// The update replaces all entries.
+    pub complete: bool,
+    /// The current [`NetworkView::local`].
+    pub local: Option<LocalNetwork>,
+    /// New and changed entries.
+    pub entries: Vec<NetworkEntry>,
+    /// Removed entries.
+    pub removed: Vec<NetworkKey>,
+}
+
+/// The network view of one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NetworkView {
+    /// None if the node is not in the cluster network. The view is then empty.
+    pub local: Option<LocalNetwork>,
+    /// All nodes in the network, including this one.
+    pub peers: BTreeMap<NodeId, Peer>,
+    /// Subnets of the namespaces on this node, and of the namespaces that their services name in `allow_from`.
+    pub subnets: BTreeMap<Ipv4Net, Subnet>,
+    /// Services that a namespace on this node may use, by namespace and name.
+    pub services: BTreeMap<(Name, Name), Service>,
+    /// All endpoints of this node, and the ready endpoints that a namespace on this node may use.
+    pub endpoints: BTreeMap<Ipv4Addr, Endpoint>,
+}
+
+impl NetworkView {
+    /// Applies an update.
+    pub fn apply(&mut self, update: NetworkUpdate) {
+        if update.complete {
+            *self = Self::default();
+        }
+        self.local = update.local;
+        for key in update.removed {
+            match key {
+                NetworkKey::Peer(node) => drop(self.peers.remove(&node)),
+                NetworkKey::Subnet(prefix) => drop(self.subnets.remove(&prefix)),
+                NetworkKey::Service(namespace, name) => drop(self.services.remove(&(namespace, name))),
+                NetworkKey::Endpoint(address) => drop(self.endpoints.remove(&address)),
+            }
+        }
+        for entry in update.entries {
+            match entry {
+                NetworkEntry::Peer(new) => drop(self.peers.insert(new.node, new)),
+                NetworkEntry::Subnet(new) => drop(self.subnets.insert(new.prefix, new)),
+                NetworkEntry::Service(new) => drop(self.services.insert((new.namespace.clone(), new.name.clone()), new)),
+                NetworkEntry::Endpoint(new) => drop(self.endpoints.insert(new.address, new)),
+            }
+        }
+    }
+
+    /// The update that creates this view.
+    pub fn to_update(&self) -> NetworkUpdate {
+        let peers = self.peers.values().cloned().map(NetworkEntry::Peer);
+        let entries = peers
+            .chain(self.subnets.values().cloned().map(NetworkEntry::Subnet))
+            .chain(self.services.values().cloned().map(NetworkEntry::Service))
+            .chain(self.endpoints.values().cloned().map(NetworkEntry::Endpoint));
+        NetworkUpdate { complete: true, local: self.local, entries: entries.collect(), removed: Vec::new() }
+    }
+
+    /// Whether an address is in the block of this node.
+    pub fn is_local(&self, address: Ipv4Addr) -> bool {
+        self.local.is_some_and(|local| local.block.contains(&address))
+    }
+}
