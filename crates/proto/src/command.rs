@@ -48,6 +48,8 @@ oneof! {
             Apply { namespaces, configs, deployments, force, rollout_deadline },
             DeleteDeployments { ids },
             SuspendSchedule { id, suspended },
+            ConfigureNetwork { enabled, plan },
+            SetNamespaceNetwork { name, enabled },
             Prune { namespace, all },
             CreateNamespace { name },
             DeleteNamespace { name },

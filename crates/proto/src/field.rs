@@ -4,9 +4,11 @@
 //! two traits: [`Item`] for the first case and [`Field`] for the second. For numbers and texts, both are the same.
 
 use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use ring_state::{AuditedCommand, Command, Migration};
+use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
     ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, ContainerOptions, Cpu, DeploymentId, Epoch, EventFilter, ExitStatus,
     Generation, Health, InstanceId, JoinTokenId, KeyId, MemberId, Memory, Name, NodeId, RequestId, Revision, SecretId, Span,
@@ -192,7 +194,7 @@ macro_rules! boxed {
     )*};
 }
 
-boxed! { ContainerOptions ExitStatus Health Migration }
+boxed! { ContainerOptions ExitStatus Health Migration NodeNetwork }
 
 /// Types that are one number, text or byte string: `Type as Form: |value| to form, |form, at| from form`.
 macro_rules! scalars {
@@ -238,6 +240,9 @@ scalars! {
     Generation as u64: |v| v.0, |v, _| Ok(Self(v));
     Revision as u64: |v| v.0, |v, _| Ok(Self(v));
     Name as String: |v| v.as_str().to_owned(), name;
+    Ipv4Addr as u32: |v| v.to_bits(), |v, _| Ok(Self::from_bits(v));
+    Ipv4Net as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
+    SocketAddr as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     EventFilter as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     ClusterId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
     DeploymentId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);

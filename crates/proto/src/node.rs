@@ -7,7 +7,7 @@ use ring_types::{
 };
 
 message! {
-    NodeInfo => NodeInfo { capacity, runtimes, labels, agent_version, platform, hostname, address, level, gpus }
+    NodeInfo => NodeInfo { capacity, runtimes, labels, agent_version, platform, hostname, address, level, gpus, network }
     NodeCapacity => NodeCapacity { cpu, memory }
     RuntimeReport => RuntimeReport { kind, version, problem }
     InstanceReport => InstanceReport { instance, state, address, image_digest, started_at, exit, health, cut_off, prepared }

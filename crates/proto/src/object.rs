@@ -10,14 +10,14 @@ use ring_types::{Condition, DeploymentStatus};
 
 message! {
     ClusterMeta => ClusterMeta {
-        cluster, created_at, next_member, ca_certificate, ca_key_sealed, generation, first_member,
+        cluster, created_at, next_member, ca_certificate, ca_key_sealed, generation, first_member, network_enabled, address_plan,
     }
     Clock => Clock { now, next_event }
-    Namespace => Namespace { name, security, created_at, version }
+    Namespace => Namespace { name, security, network, created_at, version }
     Deployment => Deployment {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
-        schedule, run, order, completed_before,
+        schedule, run, order, completed_before, virtual_ip,
     }
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
@@ -33,11 +33,12 @@ message! {
     Instance => Instance {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
         stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
+        network_address,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {
         id, name, info, labels, status, held, schedulable, drain, epoch, boot, member, joined_at, status_since, version,
-        silent_since,
+        silent_since, block,
     }
     Drain => Drain { since, deadline, until_return }
     Secret => Secret { id, namespace, name, sealed, key, created_at, updated_at, version }

@@ -22,6 +22,8 @@ macro_rules! returns_unchanged {
 
 returns_unchanged! {
     a_specification_returns_unchanged: DeploymentSpec;
+    network_update_returns_unchanged: ring_types::network::NetworkUpdate;
+    tunnel_status_returns_unchanged: ring_types::network::TunnelStatus;
     node_info_returns_unchanged: NodeInfo;
     an_exit_status_returns_unchanged: ExitStatus;
     a_report_returns_unchanged: InstanceReport;

@@ -72,6 +72,9 @@ sample! {
     u64: |s| s.number();
     u8: |s| s.bytes::<1>()[0];
     [u8; 32]: |s| s.bytes();
+    std::net::Ipv4Addr: |s| s.bytes::<4>().into();
+    std::net::SocketAddr: |s| s.one_of(&["192.0.2.1:3032", "[2001:db8::1]:1"]).parse().unwrap();
+    ring_types::network::Ipv4Net: |s| Self::new_assert(s.bytes::<4>().into(), s.below(33) as u8);
     Timestamp: |s| Self(s.number() as i64);
     Span: |s| Self(s.number());
     Cpu: |s| Self(s.number());

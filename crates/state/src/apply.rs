@@ -14,6 +14,7 @@ mod instances;
 mod keys;
 mod migration;
 mod named_objects;
+mod network;
 mod plan;
 mod rerun;
 mod rollouts;
@@ -113,6 +114,8 @@ impl<'a> Tx<'a> {
             Command::CreateNamespace { name } => self.create_namespace(name),
             Command::DeleteNamespace { name } => self.delete_namespace(name),
             Command::SetNamespaceSecurity { name, security } => self.set_namespace_security(name, *security),
+            Command::SetNamespaceNetwork { name, enabled } => self.set_namespace_network(name, *enabled),
+            Command::ConfigureNetwork { enabled, plan } => self.configure_network(*enabled, *plan),
             Command::PutSecret { id, namespace, name, sealed, key, create } => {
                 self.put_secret(*id, (namespace, name), (sealed, *key), *create)
             }

@@ -18,7 +18,7 @@ use crate::{
 ///    last contact ([`RECORDS_LAST_CONTACT`]). Finished jobs receive no more instances ([`FINISHED_JOBS_ARE_FINAL`]).
 /// 4. Security levels of namespaces. Restart counts for each slot. Instances that are prepared before the old ones stop. One
 ///    image digest for each deployment. Configs with binary contents. Volumes that are stored by id. Schedules, parallel jobs,
-///    concurrency groups, GPUs and container options.
+///    concurrency groups, GPUs and container options. The cluster network.
 pub const SUPPORTED_VERSION: ClusterVersion = ClusterVersion(4);
 
 /// From this version on, reports contain the epoch of their node.
@@ -53,6 +53,7 @@ pub(crate) const ANY: RequiredVersion = (ClusterVersion::FIRST, "");
 pub(crate) const SECURITY: RequiredVersion = (ClusterVersion(4), "the security level of a namespace");
 pub(crate) const SCHEDULE: RequiredVersion = (ClusterVersion(4), "a schedule");
 pub(crate) const PARALLEL: RequiredVersion = (ClusterVersion(4), "a parallel job");
+pub(crate) const NETWORK: RequiredVersion = (ClusterVersion(4), "the cluster network");
 const BINARY_CONFIG: RequiredVersion = (ClusterVersion(4), "a config with binary contents");
 const ON_HOLD: RequiredVersion = (ClusterVersion(4), "preparing instances before the old ones stop");
 
@@ -80,6 +81,8 @@ pub(crate) fn of_manifest(configs: &[ApplyConfig], deployments: &[ApplyDeploymen
         PARALLEL
     } else if any(|spec| spec.concurrency.is_some()) {
         (ClusterVersion(4), "a concurrency group")
+    } else if any(|spec| !spec.allow_from.is_empty()) {
+        (NETWORK.0, "network.allow_from")
     } else if any(|spec| spec.container.is_some()) {
         (ClusterVersion(4), "a container option such as gpus, devices or cap_add")
     } else {
@@ -96,6 +99,9 @@ pub(crate) fn of_user_update(update: &UserUpdate) -> RequiredVersion {
 }
 
 pub(crate) fn of_agent(info: &NodeInfo) -> RequiredVersion {
+    if info.network.is_some() {
+        return NETWORK;
+    }
     if !info.gpus.is_empty() {
         return (ClusterVersion(4), "a node with GPUs");
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ring_types::network::AddressPlan;
 use ring_types::{
     ClusterId, ClusterVersion, ConfigId, DeploymentId, DeploymentSpec, Epoch, ExitOutcome, ExitStatus, Health, InstanceId,
     InstanceState, JoinTokenId, KeyId, MemberId, Name, NodeId, NodeInfo, RequestId, SecretId, SecurityLevel, Span, Timestamp,
@@ -58,6 +59,20 @@ pub enum Command {
         id: DeploymentId,
         /// False resumes the schedule.
         suspended: bool,
+    },
+    /// Enables or disables the cluster network. Requires cluster version 4.
+    ConfigureNetwork {
+        /// New instances can receive addresses.
+        enabled: bool,
+        /// New addresses for the network. None keeps the current ones.
+        plan: Option<AddressPlan>,
+    },
+    /// Decides whether new instances of a namespace join the cluster network. Requires cluster version 4.
+    SetNamespaceNetwork {
+        /// The namespace.
+        name: Name,
+        /// True also enables the network of the cluster.
+        enabled: bool,
     },
     /// Marks deployments for deletion.
     DeleteDeployments {

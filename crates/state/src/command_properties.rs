@@ -93,6 +93,8 @@ impl Command {
                 (ANY, Unchanged, Anytime, Objects::Namespace(name))
             }
             Self::SetNamespaceSecurity { name, .. } => (version::SECURITY, Unchanged, Anytime, Objects::Namespace(name)),
+            Self::SetNamespaceNetwork { name, .. } => (version::NETWORK, Unchanged, Anytime, Objects::Namespace(name)),
+            Self::ConfigureNetwork { .. } => (version::NETWORK, Unchanged, Anytime, Objects::None),
             Self::PutSecret { id, namespace, name, .. } => {
                 (ANY, Unchanged, BeforeChange, Objects::Named("secret", namespace, name, id))
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use ring_types::{ClusterVersion, DeploymentId, InstanceId, WebhookId};
 
-use crate::{Delivery, Deployment, IndexProgress, Instance, Row, RowKey, State, may_start};
+use crate::{Delivery, Deployment, IndexProgress, Instance, Node, Row, RowKey, State, may_start};
 
 impl State {
     /// Writes a row and updates its indexes. Returns whether the key existed.
@@ -19,7 +19,7 @@ impl State {
             Row::Namespace(o) => self.namespaces.insert(o.name.clone(), o).is_some(),
             Row::Deployment(o) => self.put_deployment(o),
             Row::Instance(o) => self.put_instance(o),
-            Row::Node(o) => self.nodes.insert(o.id, o).is_some(),
+            Row::Node(o) => self.put_node(o),
             Row::Secret(o) => {
                 self.secret_names.insert((o.namespace.clone(), o.name.clone()), o.id);
                 self.secrets.insert(o.id, o).is_some()
@@ -78,7 +78,10 @@ impl State {
             RowKey::Namespace(name) => drop(self.namespaces.remove(name)),
             RowKey::Deployment(id) => self.delete_deployment(*id),
             RowKey::Instance(id) => self.delete_instance(*id),
-            RowKey::Node(id) => drop(self.nodes.remove(id)),
+            RowKey::Node(id) => {
+                self.nodes.remove(id);
+                self.index_peer(*id);
+            }
             RowKey::Secret(id) => {
                 if let Some(o) = self.secrets.remove(id) {
                     self.secret_names.remove(&(o.namespace.clone(), o.name.clone()));
@@ -125,6 +128,13 @@ impl State {
         }
     }
 
+    fn put_node(&mut self, new: Arc<Node>) -> bool {
+        let id = new.id;
+        let existed = self.nodes.insert(id, new).is_some();
+        self.index_peer(id);
+        existed
+    }
+
     fn put_deployment(&mut self, new: Arc<Deployment>) -> bool {
         let old = self.deployments.insert(new.id, new.clone());
         self.deployment_names.insert((new.spec.namespace.clone(), new.spec.name.clone(), new.id));
@@ -135,6 +145,7 @@ impl State {
         if let Some(old) = &old {
             self.remove_job_keys(old);
         }
+        self.index_service(&new);
         self.runs.extend(new.run_key());
         self.queues.extend(new.queue_key());
         // `completed_before` is set in the log entry that creates the job, so no instance exists yet.
@@ -155,6 +166,7 @@ impl State {
             self.dependents.remove(&(old.spec.namespace.clone(), dependency.deployment.clone(), id));
         }
         self.remove_job_keys(&old);
+        self.index_service(&old);
         self.index_progress.remove(&id);
     }
 
@@ -174,6 +186,7 @@ impl State {
             self.slot_instances.insert((new.deployment, new.slot, new.id));
             self.node_instances.insert((new.node, new.id));
         }
+        self.index_endpoint(old.as_deref(), Some(&new));
         // The resources of an instance never change. So the usage changes only when the instance starts or stops to count.
         let (existed, held) = (old.is_some(), old.as_ref().is_some_and(|old| old.uses_resources()));
         if held != new.uses_resources() {
@@ -194,6 +207,7 @@ impl State {
 
     fn delete_instance(&mut self, id: InstanceId) {
         let Some(o) = self.instances.remove(&id) else { return };
+        self.index_endpoint(Some(&o), None);
         self.deployment_instances.remove(&(o.deployment, o.id));
         self.slot_instances.remove(&(o.deployment, o.slot, o.id));
         if may_start(&o) {

@@ -25,6 +25,7 @@ mod incarnation;
 mod index;
 mod keys;
 mod migration;
+mod network;
 mod node_change;
 mod object;
 mod parallel;
@@ -52,6 +53,7 @@ pub use event::{Event, EventKind, EventLevel};
 pub use incarnation::{MEMBER_ID_STEP, NewIncarnation};
 pub use keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue, Secret};
 pub use migration::{Migration, MigrationRequest, Rebalance};
+pub use network::NetworkSnapshot;
 pub use node_change::{NodeChange, NodeUpdate};
 pub use object::{
     Clock, ClusterMeta, Config, Deployment, Drain, Instance, JoinRole, JoinToken, Member, MemberState, Namespace, Node,

@@ -1,8 +1,10 @@
 //! The stored objects. Their field `version` is the index of the log entry that last changed them.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use ring_types::network::{AddressPlan, Ipv4Net};
 use ring_types::{
     ClusterId, ClusterIncarnation, Condition, ConfigId, DeploymentId, DeploymentSpec, DeploymentStatus, Epoch, ExitStatus,
     Generation, Goal, Health, InstanceId, InstanceState, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId,
@@ -28,6 +30,10 @@ pub struct ClusterMeta {
     pub generation: ClusterIncarnation,
     /// Lowest member id of this incarnation. Lower ids that are not in the state belong to an earlier incarnation.
     pub first_member: MemberId,
+    /// New instances can receive addresses in the cluster network. Requires cluster version 4.
+    pub network_enabled: bool,
+    /// The addresses of the cluster network.
+    pub address_plan: Option<AddressPlan>,
 }
 
 /// Values that change with every log entry. They have a separate row because it is written so often.
@@ -46,6 +52,8 @@ pub struct Namespace {
     pub name: Name,
     /// Allowed access to hosts. None stands for the default of the configuration. Requires cluster version 4.
     pub security: Option<SecurityLevel>,
+    /// New instances of the namespace join the cluster network. Requires cluster version 4.
+    pub network: bool,
     /// Creation time.
     pub created_at: Timestamp,
     /// Index of the log entry that last changed the object.
@@ -105,6 +113,8 @@ pub struct Deployment {
     pub order: u64,
     /// One bit for each index that completed in a predecessor and does not run again. The lowest bit comes first.
     pub completed_before: Vec<u8>,
+    /// The address of a worker in the cluster network. All its versions have the same one.
+    pub virtual_ip: Option<Ipv4Addr>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }
@@ -223,6 +233,8 @@ pub struct Instance {
     pub prepared: bool,
     /// Ids of the GPUs that the instance reserves.
     pub gpus: Vec<String>,
+    /// The address in the cluster network. It is set with the placement, and is free again when the instance has exited.
+    pub network_address: Option<Ipv4Addr>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }
@@ -244,13 +256,14 @@ impl Instance {
         self.goal == Goal::Run && self.is_ready(spec)
     }
 
-    /// Time between the stop request and SIGTERM. It lets proxies remove the instance first. It is zero if no other instance
-    /// takes over, or if the instance has no health checks.
+    /// Time between the stop request and SIGTERM. It lets proxies and DNS remove the instance first. It is zero if no other
+    /// instance takes over, or if the instance has neither health checks nor an address in the cluster network.
     pub fn shutdown_delay(&self, spec: &DeploymentSpec) -> Span {
         use StopCause::{Drained, MakesRoom, Rebalanced, ScaledDown, Superseded};
         let moving = [Superseded, MakesRoom, ScaledDown, Drained, Rebalanced];
         let moves = self.stop_cause.is_some_and(|cause| moving.contains(&cause));
-        let has_delay = self.goal > Goal::Run && moves && !spec.health_checks.is_empty() && self.is_ready(spec);
+        let leaves_dns = self.network_address.is_some() && matches!(self.stop_cause, Some(ScaledDown | Drained | Rebalanced));
+        let has_delay = self.goal > Goal::Run && (leaves_dns || moves && !spec.health_checks.is_empty()) && self.is_ready(spec);
         if has_delay { SHUTDOWN_DELAY } else { Span::ZERO }
     }
 }
@@ -302,6 +315,8 @@ pub struct Node {
     /// For an unreachable node, the time of the last heartbeat. For a reachable one, the time when its contact was last recorded.
     /// None if unknown.
     pub silent_since: Option<Timestamp>,
+    /// The addresses of the node in the cluster network.
+    pub block: Option<Ipv4Net>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }

@@ -10,6 +10,7 @@ use ring_types::{
 };
 
 use crate::concurrency::QueueKey;
+use crate::network::NetworkIndex;
 use crate::{
     Account, ApiToken, AuditEntry, Backlog, CaRotation, Clock, ClusterMeta, Config, DataKey, Delivery, Deployment, Event,
     IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Row, Secret, Volume, Webhook,
@@ -82,6 +83,7 @@ pub struct Tables {
     pub(crate) queues: OrdSet<QueueKey>,
     pub(crate) index_progress: OrdMap<DeploymentId, Arc<IndexProgress>>,
     pub(crate) gpu_users: OrdSet<(NodeId, InstanceId)>,
+    pub(crate) network: NetworkIndex,
     pub(crate) pending: OrdSet<(WebhookId, u64)>,
     pub(crate) due: OrdSet<(WebhookId, Timestamp, u64)>,
     pub(crate) dead: OrdSet<(WebhookId, u64)>,

@@ -34,6 +34,7 @@ pub(crate) fn examples() -> Vec<Command> {
         nodes(),
         hooks(),
         crate::jobs::commands(),
+        crate::network::commands(),
         vec![Command::Plan { actions: actions() }],
     ]
     .concat()

@@ -9,6 +9,7 @@
 mod command;
 mod jobs;
 mod names;
+mod network;
 mod object;
 mod reply;
 mod spec;
@@ -124,7 +125,7 @@ fn specifications_keep_their_bytes() {
 
 #[test]
 fn job_options_keep_their_bytes() {
-    for (example, row) in jobs::rows() {
+    for (example, row) in jobs::rows().into_iter().chain(network::rows()) {
         check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
     }
 }
@@ -254,6 +255,7 @@ fn examples_cover_all_kinds_and_files() {
     .into_iter()
     .chain(command::fourth_level().map(|(example, _)| example))
     .chain(object::fourth_level().map(|(example, _)| example))
+    .chain(network::rows().map(|(example, _)| example))
     .chain(jobs::rows().map(|(example, _)| example))
     .chain(object::exits().map(|(example, _)| example))
     .chain(webhook::others().map(|(example, _)| example));

@@ -26,8 +26,8 @@ pub(crate) fn examples() -> Vec<Row> {
     [objects(), crate::webhook::rows()].concat()
 }
 
-fn meta() -> Row {
-    Row::Meta(Arc::new(ClusterMeta {
+pub(crate) fn meta() -> ClusterMeta {
+    ClusterMeta {
         cluster: CLUSTER,
         created_at: AT,
         next_member: MemberId(4),
@@ -35,13 +35,15 @@ fn meta() -> Row {
         ca_key_sealed: vec![0, 255, 1],
         generation: ring_types::ClusterIncarnation(0x1_0000_0a1b),
         first_member: MemberId(1001),
-    }))
+        network_enabled: false,
+        address_plan: None,
+    }
 }
 
 fn objects() -> Vec<Row> {
     let (created_at, updated_at, version) = (AT, LATER, VERSION);
     vec![
-        meta(),
+        Row::Meta(Arc::new(meta())),
         Row::Clock(Clock { now: LATER, next_event: 77 }),
         Row::Namespace(Arc::new(Namespace { name: name("shop"), security: None, created_at, version })),
         Row::Deployment(Arc::new(deployment())),

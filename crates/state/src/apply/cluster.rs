@@ -7,7 +7,7 @@ use ring_types::{
 };
 
 use super::{CommandResult, Tx};
-use crate::cluster_version::RECORDS_LAST_CONTACT;
+use crate::cluster_version::{NETWORK, RECORDS_LAST_CONTACT};
 use crate::{
     Bootstrap, ClusterMeta, ClusterVersionRow, Drain, EnrolMember, EnrolNode, JoinRole, JoinToken, Member, MemberState, Node,
     NodeChange, NodeUpdate, Refusal, RefusalCode, Reply, Role, Row, RowKey,
@@ -29,6 +29,8 @@ impl Tx<'_> {
             ca_key_sealed: request.ca_key_sealed.clone(),
             generation: ClusterIncarnation::FIRST,
             first_member: MemberId(0),
+            network_enabled: request.level >= NETWORK.0,
+            address_plan: None,
         };
         self.put(Row::Meta(Arc::new(meta)));
         if !request.data_key_sealed.is_empty() {
@@ -129,6 +131,7 @@ impl Tx<'_> {
             joined_at: self.at,
             status_since: self.at,
             silent_since: None,
+            block: None,
             version: self.revision,
         };
         self.emit_node_status(&node, None, Some(node.status));
@@ -204,12 +207,13 @@ impl Tx<'_> {
         let same_run = node.boot == boot && !matches!(node.status, NodeStatus::Lost | NodeStatus::Joining);
         let epoch = if same_run { node.epoch } else { node.epoch.next() };
         let unreachable_since = (self.state.cluster_version() >= RECORDS_LAST_CONTACT).then_some(self.at);
-        let mut changed =
-            Node { info: info.clone(), boot, epoch, held: false, silent_since: unreachable_since, ..Node::clone(&node) };
+        let info = self.without_foreign_key(&node, info.clone());
+        let mut changed = Node { info, boot, epoch, held: false, silent_since: unreachable_since, ..Node::clone(&node) };
         if changed.drain.is_some_and(|drain| drain.until_return) && node.boot != boot {
             (changed.drain, changed.schedulable) = (None, true);
         }
         self.put_node(changed, NodeStatus::Ready);
+        self.admit_to_network(&*self.node(id)?)?;
         Ok(Reply::Epoch(epoch))
     }
 

@@ -237,6 +237,7 @@ impl Tx<'_> {
             // Each creation records an event, so this number is unique.
             order: if request.spec.concurrency.is_some() { self.state.clock.next_event } else { 0 },
             completed_before: Vec::new(),
+            virtual_ip: self.state.select_virtual_ip(&request.spec),
             version: self.revision,
         };
         self.emit_status(&deployment, None);

@@ -10,7 +10,9 @@ use crate::{ApplyConfig, Config, Deployment, Namespace, Refusal, Reply, Row, Row
 impl Tx<'_> {
     pub(super) fn ensure_namespace(&mut self, name: &Name) {
         if self.state.namespace(name).is_none() {
-            let namespace = Namespace { name: name.clone(), security: None, created_at: self.at, version: self.revision };
+            let network = self.state.network_enabled();
+            let namespace =
+                Namespace { name: name.clone(), security: None, network, created_at: self.at, version: self.revision };
             self.put(Row::Namespace(Arc::new(namespace)));
         }
     }

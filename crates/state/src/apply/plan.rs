@@ -107,6 +107,7 @@ impl Tx<'_> {
             hold: planned.hold,
             prepared: false,
             gpus,
+            network_address: self.state.select_address(&node, &deployment.spec),
             version: self.revision,
         };
         let message = format!("assigned to {}", node.name);

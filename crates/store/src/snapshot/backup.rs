@@ -246,10 +246,18 @@ mod tests {
             ca_key_sealed: vec![1],
             generation: ClusterIncarnation::FIRST.after(9),
             first_member: MemberId(1001),
+            address_plan: None,
+            network_enabled: false,
         };
         let namespace = |n: u32| {
             let name = format!("ns{n}").parse().unwrap();
-            Row::Namespace(Arc::new(Namespace { name, security: None, created_at: Timestamp(5), version: Revision(3) }))
+            Row::Namespace(Arc::new(Namespace {
+                name,
+                security: None,
+                created_at: Timestamp(5),
+                version: Revision(3),
+                network: false,
+            }))
         };
         State::from_rows(Revision(9), std::iter::once(Row::Meta(Arc::new(meta))).chain((0..20).map(namespace))).unwrap()
     }

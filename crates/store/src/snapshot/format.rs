@@ -275,7 +275,13 @@ mod tests {
     fn state() -> State {
         let namespace = |n: u32| {
             let name = format!("ns{n}").parse().unwrap();
-            Row::Namespace(Arc::new(Namespace { name, security: None, created_at: Timestamp(5), version: Revision(3) }))
+            Row::Namespace(Arc::new(Namespace {
+                name,
+                security: None,
+                created_at: Timestamp(5),
+                version: Revision(3),
+                network: false,
+            }))
         };
         State::from_rows(Revision(9), (0..20).map(namespace)).unwrap()
     }

@@ -124,7 +124,7 @@ pub struct NetworkView {
     pub subnets: BTreeMap<Ipv4Net, Subnet>,
     /// Services that a namespace on this node may use, by namespace and name.
     pub services: BTreeMap<(Name, Name), Service>,
-    /// All endpoints of this node, and the ready endpoints that a namespace on this node may use.
+    /// The ready endpoints of the namespaces on this node. Also all local endpoints, and all of other namespaces' services.
     pub endpoints: BTreeMap<Ipv4Addr, Endpoint>,
 }
 

@@ -1,0 +1,38 @@
+//! Conversion of the settings, views and tunnels of the cluster network.
+
+use ring_types::network::{
+    AddressPlan, Endpoint, LocalNetwork, NetworkEntry, NetworkKey, NetworkUpdate, NodeNetwork, NodeTunnel, Peer, PeerStatus,
+    Service, Subnet, TunnelStatus,
+};
+
+message! {
+    AddressPlan => AddressPlan { range, node_prefix }
+    NodeNetwork => NodeNetwork { problem, tunnel, runtimes, host_networks }
+    NodeTunnel => NodeTunnel { public_key, port, endpoints, mtu }
+    NetworkUpdate => NetworkUpdate { complete, local, entries, removed }
+    LocalNetwork => LocalNetwork { plan, block }
+    Peer => NetworkPeer { node, name, block, tunnel }
+    Subnet => NetworkSubnet { prefix, namespace, runtime }
+    Service => NetworkService { namespace, name, virtual_ip, allow_from }
+    Endpoint => NetworkEndpoint { address, namespace, service, instance, slot, ready }
+    TunnelStatus => TunnelStatus { device, port, problem, peers }
+    PeerStatus => PeerStatus {
+        node, name, port, endpoint, last_handshake, outbound, inbound, large_packets, round_trip, received, sent,
+    }
+}
+
+oneof! {
+    NetworkEntry => NetworkEntry in network_entry {
+        values { Peer, Subnet, Service, Endpoint }
+        records {}
+        tuples {}
+    }
+}
+
+oneof! {
+    NetworkKey => NetworkKey in network_key {
+        values { Peer, Subnet, Endpoint }
+        records {}
+        tuples { Service(namespace, name) }
+    }
+}

@@ -1,0 +1,42 @@
+//! The cluster network in the state: settings, address allocation, and the views of nodes.
+
+mod allocation;
+mod index;
+mod view;
+
+use ring_types::network::AddressPlan;
+
+pub(crate) use index::NetworkIndex;
+pub use view::NetworkSnapshot;
+
+use crate::{Node, State};
+
+impl State {
+    /// Whether new instances can receive addresses.
+    pub fn network_enabled(&self) -> bool {
+        self.meta().is_some_and(|meta| meta.network_enabled)
+    }
+
+    /// The address range. None until an operator sets it, or a node with a tunnel registers.
+    pub fn address_plan(&self) -> Option<AddressPlan> {
+        self.meta()?.address_plan
+    }
+
+    /// Why a node cannot attach new instances, with the next step. A disabled network is no problem of the node.
+    pub fn network_problem(&self, node: &Node) -> Option<String> {
+        const CHANGE: &str = "`ring network enable --range RANGE`";
+        let Some(network) = &node.info.network else {
+            return Some("the agent has not reported a tunnel: start it with the current release".to_owned());
+        };
+        if network.problem.is_some() || !self.network_enabled() {
+            return network.problem.clone();
+        }
+        let Some(AddressPlan { range, .. }) = self.address_plan() else {
+            return Some(format!("the host networks overlap all default ranges: choose a range with {CHANGE}"));
+        };
+        if let Some(used) = network.overlap(range) {
+            return Some(format!("the range {range} overlaps {used} of the host: remove that route, or run {CHANGE}"));
+        }
+        node.block.is_none().then(|| format!("the range {range} has no free block: remove unused nodes, or run {CHANGE}"))
+    }
+}

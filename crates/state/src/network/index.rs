@@ -1,0 +1,115 @@
+//! The entries of all network views, derived from nodes, deployments and instances.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use ring_types::network::{Endpoint, Ipv4Net, NetworkEntry, NetworkKey, Peer, Service, Subnet, subnet_of};
+use ring_types::{Name, NodeId};
+
+use crate::{Deployment, Instance, State};
+
+pub(super) type Entries = OrdMap<NetworkKey, Arc<NetworkEntry>>;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NetworkIndex {
+    pub(super) entries: Entries,
+    /// The number of instance rows in each subnet. An ended instance counts, because its container keeps the network of its engine.
+    subnet_rows: OrdMap<Ipv4Net, u32>,
+    pub(super) virtual_ips: OrdSet<Ipv4Addr>,
+    /// `allow_from` of the services that have it, by namespace and name.
+    pub(super) shared: OrdMap<(Name, Name), Vec<String>>,
+}
+
+impl NetworkIndex {
+    pub(super) fn subnets_in(&self, block: Ipv4Net) -> impl Iterator<Item = &Subnet> {
+        let keys = NetworkKey::Subnet(subnet_of(block.network()))..=NetworkKey::Subnet(subnet_of(block.broadcast()));
+        self.entries
+            .range(keys)
+            .filter_map(|(_, entry)| if let NetworkEntry::Subnet(subnet) = &**entry { Some(subnet) } else { None })
+    }
+
+    /// Whether an instance with an address may still run.
+    pub(crate) fn has_endpoints(&self) -> bool {
+        self.entries.range(NetworkKey::Endpoint(Ipv4Addr::UNSPECIFIED)..).next().is_some()
+    }
+
+    /// Writes only changes, so that unchanged copies of the map stay identical.
+    fn set(&mut self, key: NetworkKey, entry: Option<NetworkEntry>) {
+        match entry {
+            _ if self.entries.get(&key).map(|old| &**old) == entry.as_ref() => {}
+            Some(entry) => drop(self.entries.insert(key, Arc::new(entry))),
+            None => drop(self.entries.remove(&key)),
+        }
+    }
+}
+
+impl State {
+    /// Updates the peer of a changed or deleted node.
+    pub(crate) fn index_peer(&mut self, id: NodeId) {
+        let peer = self.node(id).and_then(|node| {
+            Some(Peer {
+                node: id,
+                name: node.name.clone(),
+                block: node.block?,
+                tunnel: node.info.network.as_ref()?.tunnel.clone()?,
+            })
+        });
+        self.network.set(NetworkKey::Peer(id), peer.map(NetworkEntry::Peer));
+    }
+
+    /// Updates the service of a changed or deleted deployment.
+    pub(crate) fn index_service(&mut self, changed: &Deployment) {
+        let (namespace, name) = (changed.spec.namespace.clone(), changed.spec.name.clone());
+        let virtual_ip = self.deployments_named(&namespace, &name).find_map(|deployment| deployment.virtual_ip);
+        let current = self.deployment_named(&namespace, &name);
+        let allow_from = current.map(|current| current.spec.allow_from.clone()).unwrap_or_default();
+        let (index, key) = (&mut self.network, NetworkKey::Service(namespace.clone(), name.clone()));
+        let exists = virtual_ip.is_some() || !allow_from.is_empty();
+        let new = exists.then_some(Service { namespace, name, virtual_ip, allow_from });
+        if let Some(NetworkEntry::Service(old)) = index.entries.get(&key).map(|old| &**old) {
+            if new.as_ref() == Some(old) {
+                return;
+            }
+            index.shared.remove(&(old.namespace.clone(), old.name.clone()));
+            if let Some(address) = old.virtual_ip {
+                index.virtual_ips.remove(&address);
+            }
+        }
+        index.virtual_ips.extend(virtual_ip);
+        if let Some(new) = new.as_ref().filter(|new| !new.allow_from.is_empty()) {
+            index.shared.insert((new.namespace.clone(), new.name.clone()), new.allow_from.clone());
+        }
+        index.set(key, new.map(NetworkEntry::Service));
+    }
+
+    /// Updates the subnet and the endpoint of a created, changed or deleted instance.
+    pub(crate) fn index_endpoint(&mut self, old: Option<&Instance>, new: Option<&Instance>) {
+        let Some((instance, address)) = new.or(old).and_then(|one| Some((one, one.network_address?))) else { return };
+        let spec = self.deployment(instance.deployment).map(|deployment| deployment.spec.clone());
+        let (index, prefix) = (&mut self.network, subnet_of(address));
+        let rows = index.subnet_rows.get(&prefix).copied().unwrap_or_default();
+        if old.is_none() {
+            index.subnet_rows.insert(prefix, rows + 1);
+            let subnet = spec.as_ref().map(|spec| Subnet { prefix, namespace: spec.namespace.clone(), runtime: spec.runtime });
+            index.set(NetworkKey::Subnet(prefix), subnet.map(NetworkEntry::Subnet));
+        } else if new.is_none() && rows > 1 {
+            index.subnet_rows.insert(prefix, rows - 1);
+        } else if new.is_none() {
+            index.subnet_rows.remove(&prefix);
+            index.set(NetworkKey::Subnet(prefix), None);
+        }
+        let endpoint = new.filter(|new| new.uses_resources()).zip(spec).map(|(new, spec)| Endpoint {
+            address,
+            namespace: spec.namespace.clone(),
+            service: spec.name.clone(),
+            instance: new.id,
+            slot: new.slot,
+            ready: new.serves(&spec),
+        });
+        // The address of an ended instance may already belong to another one.
+        if endpoint.is_some() || old.is_some_and(Instance::uses_resources) {
+            index.set(NetworkKey::Endpoint(address), endpoint.map(NetworkEntry::Endpoint));
+        }
+    }
+}
