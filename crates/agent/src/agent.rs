@@ -70,6 +70,7 @@ impl Agent {
             usage: UsageBuffer::default(),
             drain_on_stop: DrainOnStop::default(),
             runtimes,
+            network: config.network.clone(),
             rules: config.rules.clone(),
             path_resolver: PathResolver::default(),
             timing: config.timing,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ring_runtime::Runtime;
+use ring_runtime::{ClusterNetwork, Runtime};
 use ring_types::{NodeCapacity, NodeId};
 use tonic::transport::Channel;
 
@@ -40,6 +40,8 @@ pub struct AgentConfig {
     pub connector: Arc<dyn ControlConnector>,
     /// Runtimes of this node.
     pub runtimes: Vec<Arc<dyn Runtime>>,
+    /// The cluster network of this host.
+    pub network: Option<Arc<dyn ClusterNetwork>>,
     /// Labels of this node.
     pub labels: BTreeMap<String, String>,
     /// Address of this node for other hosts. Empty when unknown.

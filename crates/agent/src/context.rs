@@ -1,13 +1,14 @@
 //! State that all tasks of the agent share.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use rand::Rng as _;
-use ring_runtime::Runtime;
-use ring_types::{NodeId, RuntimeKind};
+use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError, RuntimeErrorKind};
+use ring_types::{InstanceId, NodeId, RuntimeKind, StartFailure};
 
 use crate::config::AgentTiming;
 use crate::drain_on_stop::DrainOnStop;
@@ -18,6 +19,8 @@ use crate::outbox::Outbox;
 use crate::path_resolver::PathResolver;
 use crate::stats::Sampler;
 use crate::usage::UsageBuffer;
+
+pub(crate) const NO_NETWORK: &str = "this node has no cluster network: see `ring network status`";
 
 pub(crate) struct Context {
     pub(crate) node: NodeId,
@@ -30,6 +33,7 @@ pub(crate) struct Context {
     pub(crate) drain_on_stop: DrainOnStop,
     pub(crate) last_heartbeat: LastHeartbeat,
     pub(crate) runtimes: BTreeMap<RuntimeKind, Arc<dyn Runtime>>,
+    pub(crate) network: Option<Arc<dyn ClusterNetwork>>,
     pub(crate) rules: HostRules,
     pub(crate) path_resolver: PathResolver,
     pub(crate) timing: AgentTiming,
@@ -41,6 +45,12 @@ impl Context {
     /// The cluster version. 0 for version 3 and older, and before the first session.
     pub(crate) fn cluster_version(&self) -> u32 {
         self.cluster_version.load(Ordering::Relaxed)
+    }
+
+    /// Waits until the cluster network of this host is ready for an instance.
+    pub(crate) async fn attach(&self, instance: InstanceId, address: Ipv4Addr) -> Result<ClusterAttachment, RuntimeError> {
+        let missing = || RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Network), NO_NETWORK);
+        self.network.as_ref().ok_or_else(missing)?.attach(instance, address).await
     }
 
     /// The runtime of this kind, if this node has one.

@@ -1,7 +1,9 @@
 //! Assignments of instances to this node, and the rules for accepting them.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use ring_types::network::ADDRESS_VARIABLE;
 use ring_types::{DeploymentId, DeploymentSpec, Generation, Goal, InstanceId, InstanceState, Parallel, Revision, Span};
 
 /// The specification, goal and generation of one instance, as a control node sends them.
@@ -31,6 +33,8 @@ pub struct Assignment {
     pub slot: u32,
     /// Ids of the GPUs of the instance.
     pub gpus: Vec<String>,
+    /// The address in the cluster network.
+    pub network_address: Option<Ipv4Addr>,
 }
 
 impl Assignment {
@@ -44,6 +48,7 @@ impl Assignment {
         if !self.gpus.is_empty() {
             variables.push(("RING_GPUS".to_owned(), self.gpus.join(",")));
         }
+        variables.extend(self.network_address.map(|address| (ADDRESS_VARIABLE.to_owned(), address.to_string())));
         variables
     }
 }
@@ -77,6 +82,11 @@ pub enum AssignmentRejected {
 }
 
 impl Desired {
+    /// The assigned address in the cluster network.
+    pub(crate) const fn network_address(&self) -> Option<Ipv4Addr> {
+        if let Self::Assigned(assignment) = self { assignment.network_address } else { None }
+    }
+
     /// The assignment after `offered` was received. `recorded` is the generation in the ledger.
     ///
     /// # Errors

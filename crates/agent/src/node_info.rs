@@ -4,6 +4,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use futures::future::join_all;
+use ring_types::network::NodeNetwork;
 use ring_types::{Cpu, Memory, NodeCapacity, NodeInfo, RuntimeReport};
 use sysinfo::{MemoryRefreshKind, RefreshKind, System};
 use tokio::sync::watch;
@@ -25,6 +26,7 @@ pub(crate) async fn gather(config: &AgentConfig) -> NodeInfo {
         address: config.address.clone(),
         level: ring_state::SUPPORTED_VERSION,
         gpus: config.rules.gpus.ids().to_vec(),
+        network: describe_network(config).await,
     }
 }
 
@@ -33,8 +35,10 @@ pub(crate) async fn refresh_periodically(config: AgentConfig, info: watch::Sende
     loop {
         tokio::time::sleep(config.timing.probe_interval).await;
         let runtimes = probe(&config).await;
+        let network = describe_network(&config).await;
         info.send_if_modified(|info| {
-            let changed = info.runtimes != runtimes;
+            let changed = info.runtimes != runtimes || info.network != network;
+            info.network = network;
             for report in runtimes.iter().filter(|report| !info.runtimes.contains(report)) {
                 tracing::info!(runtime = %report.kind, version = report.version, problem = report.problem, "runtime changed");
             }
@@ -42,6 +46,13 @@ pub(crate) async fn refresh_periodically(config: AgentConfig, info: watch::Sende
             changed
         });
     }
+}
+
+/// Call it after [`probe`], which tells the drivers whether they can attach instances.
+async fn describe_network(config: &AgentConfig) -> Option<Box<NodeNetwork>> {
+    let mut network = config.network.as_ref()?.describe().await;
+    network.runtimes.retain(|kind| config.runtimes.iter().any(|one| one.kind() == *kind && one.supports_cluster_network()));
+    Some(Box::new(network))
 }
 
 async fn probe(config: &AgentConfig) -> Vec<RuntimeReport> {

@@ -139,7 +139,8 @@ impl InstanceTask {
             return;
         }
         if let (Some(Observed::Running { started_at, address }), Ok(runtime)) = (&self.observed, self.runtime()) {
-            let (spec, address, started_at) = (Arc::clone(spec), address.clone(), *started_at);
+            let address = self.desired.network_address().map(|own| own.to_string()).or_else(|| address.clone());
+            let (spec, started_at) = (Arc::clone(spec), *started_at);
             let subject = ProbeTarget { instance: self.instance, spec, runtime, address, started_at };
             let (history, mailbox) = (Arc::clone(&self.history), Arc::clone(&self.mailbox));
             self.prober = Some(Prober::start(subject, record.health.clone(), history, mailbox));
@@ -294,9 +295,13 @@ impl InstanceTask {
             return Ok(());
         };
         let (context, mailbox) = (Arc::clone(&self.context), Arc::clone(&self.mailbox));
+        let address = self.desired.network_address();
         // A host path can be on an unresponsive file system. So an update also cancels its check.
         let mut preparing = Box::pin(async move {
-            let workload = context.rules.check_workload(workload, &context.path_resolver).await?;
+            let mut workload = context.rules.check_workload(workload, &context.path_resolver).await?;
+            if let Some(address) = address {
+                workload.network = Some(context.attach(workload.instance, address).await?);
+            }
             runtime.prepare(&workload).await
         });
         let mut slow = Box::pin(tokio::time::sleep(SLOW_PREPARE));
@@ -378,6 +383,7 @@ impl InstanceTask {
             image_digest: assignment.image_digest.clone(),
             volume_ids: self.grant.volume_ids.clone(),
             gpus: assignment.gpus.clone(),
+            network: None,
         })
     }
 

@@ -5,11 +5,13 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use ring_proto::Wire;
 use ring_proto::agent::v1::control_message::Message;
-use ring_proto::agent::v1::question::{About, DeleteVolume, HealthHistory, Stats};
+use ring_proto::agent::v1::question::{About, DeleteVolume, HealthHistory, Stats, Tunnels};
 use ring_proto::agent::v1::{Answer, InstanceStats, ProbeResult, Question, StreamEnd, answer};
 use ring_proto::cluster::v1::AskRequest;
 use ring_state::Volume;
+use ring_types::network::TunnelStatus;
 use ring_types::{InstanceId, NodeId};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
@@ -105,7 +107,7 @@ impl AgentClient {
     ) -> Result<Vec<ProbeResult>, AgentRequestError> {
         match self.ask(node, instance.to_string(), About::HealthHistory(HealthHistory { limit })).await? {
             answer::About::Probes(probes) => Ok(probes.results),
-            answer::About::Stats(_) | answer::About::VolumeDeleted(_) => Err(unexpected_answer()),
+            _ => Err(unexpected_answer()),
         }
     }
 
@@ -117,7 +119,7 @@ impl AgentClient {
     pub async fn stats(&self, node: NodeId, instance: InstanceId) -> Result<InstanceStats, AgentRequestError> {
         match self.ask(node, instance.to_string(), About::Stats(Stats {})).await? {
             answer::About::Stats(stats) => Ok(stats),
-            answer::About::Probes(_) | answer::About::VolumeDeleted(_) => Err(unexpected_answer()),
+            _ => Err(unexpected_answer()),
         }
     }
 
@@ -131,6 +133,18 @@ impl AgentClient {
         match self.ask(node, String::new(), About::DeleteVolume(DeleteVolume { volume_id, namespace, name })).await {
             Ok(answer::About::VolumeDeleted(_)) => Ok(()),
             // An agent that does not know this request looks for an instance instead.
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the tunnels of a node. With `test`, the node first probes all its peers.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached or has no network process.
+    pub async fn tunnels(&self, node: NodeId, test: bool) -> Result<TunnelStatus, AgentRequestError> {
+        match self.ask(node, String::new(), About::Tunnels(Tunnels { test })).await {
+            Ok(answer::About::Tunnels(status)) => TunnelStatus::from_wire(status).map_err(|_| unexpected_answer()),
             Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
         }

@@ -1,5 +1,6 @@
 //! One agent session, from registration to its end.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use super::claim_window::{Ticket, TicketRequest};
 use super::claims;
 use super::control_addresses;
 use super::drain_on_stop;
+use super::network;
 use super::service::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
 
@@ -58,6 +60,8 @@ impl SessionEnd {
 pub(super) struct AgentSession {
     context: Arc<SessionContext>,
     node: NodeId,
+    /// The address from which the agent has connected.
+    source: IpAddr,
     out: AgentSender,
 }
 
@@ -81,8 +85,8 @@ struct SentState {
 }
 
 impl AgentSession {
-    pub(super) fn new(context: Arc<SessionContext>, node: NodeId, out: AgentSender) -> Self {
-        Self { context, node, out }
+    pub(super) fn new(context: Arc<SessionContext>, node: NodeId, source: IpAddr, out: AgentSender) -> Self {
+        Self { context, node, source, out }
     }
 
     pub(super) async fn run(self, incoming: Streaming<AgentMessage>) -> SessionEnd {
@@ -92,8 +96,8 @@ impl AgentSession {
     async fn run_session(&self, mut incoming: Streaming<AgentMessage>) -> Result<SessionEnd, SessionEnd> {
         let hello = self.hello(&mut incoming).await?;
         let boot: RequestId = hello.boot_id.parse().map_err(|_| SessionEnd::goodbye("the hello has no valid boot id"))?;
-        let info = parse_info(hello.info)?;
-        let level = info.level;
+        let info = parse_info(hello.info, self.source)?;
+        let (level, reads_views) = (info.level, info.network.is_some());
         let (epoch, revision) = self.register(boot, info).await?;
         let stopping = || SessionEnd::goodbye("this control node is stopping");
         claims::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
@@ -103,6 +107,9 @@ impl AgentSession {
         tracing::info!(node = %self.node, epoch = epoch.0, "the agent's session is open");
         let mut workers = JoinSet::new();
         let registered = self.spawn_workers((epoch, boot, level), &mut workers);
+        if reads_views {
+            workers.spawn(network::send_views(self.context.clone(), self.node, self.out.clone()));
+        }
         self.event_loop(incoming, changes, sent, registered).await
     }
 
@@ -323,7 +330,7 @@ impl AgentSession {
             Some(Incoming::Claim(request)) => enqueue(&registered.claims, (request, ticket.take())),
             Some(Incoming::Report(request)) => enqueue(&registered.reports, request),
             Some(Incoming::Leave(request)) => enqueue(&registered.leaves, request),
-            Some(Incoming::Info(update)) => enqueue(&registered.infos, parse_info(update.info)?),
+            Some(Incoming::Info(update)) => enqueue(&registered.infos, parse_info(update.info, self.source)?),
             Some(Incoming::LogOutput(output)) => {
                 registered.guard.session.deliver(output.stream, SessionItem::Lines(output.lines));
                 Ok(())
@@ -356,11 +363,11 @@ impl AgentSession {
     }
 }
 
-/// Removes the fields that the cluster version does not support. The agent sends its GPUs again when the version is raised.
+/// Removes the fields that the cluster version does not support. The agent sends them again when the version is raised.
 fn downgrade_node_info(version: ClusterVersion, info: NodeInfo) -> NodeInfo {
     let level = if version > ClusterVersion::FIRST { info.level } else { ClusterVersion::FIRST };
-    let gpus = if version >= ClusterVersion(4) { info.gpus } else { Vec::new() };
-    NodeInfo { level, gpus, ..info }
+    let (gpus, network) = if version >= ClusterVersion(4) { (info.gpus, info.network) } else { (Vec::new(), None) };
+    NodeInfo { level, gpus, network, ..info }
 }
 
 fn message(content: Message) -> ControlMessage {
@@ -372,9 +379,13 @@ fn enqueue<T>(queue: &mpsc::Sender<T>, request: T) -> Result<(), SessionEnd> {
     queue.try_send(request).map_err(|_| SessionEnd::goodbye("too many requests wait to be committed"))
 }
 
-fn parse_info(info: Option<ring_proto::state::v1::NodeInfo>) -> Result<NodeInfo, SessionEnd> {
+fn parse_info(info: Option<ring_proto::state::v1::NodeInfo>, source: IpAddr) -> Result<NodeInfo, SessionEnd> {
     let info = info.ok_or_else(|| SessionEnd::goodbye("the hello does not describe the host"))?;
-    NodeInfo::from_wire(info).map_err(|e| SessionEnd::goodbye(e.to_string()))
+    let mut info = NodeInfo::from_wire(info).map_err(|e| SessionEnd::goodbye(e.to_string()))?;
+    if let Some(reported) = &mut info.network {
+        network::normalize(reported, source);
+    }
+    Ok(info)
 }
 
 #[cfg(test)]
@@ -383,8 +394,13 @@ mod tests {
     use crate::fixtures::NODE;
 
     #[test]
-    fn a_node_with_gpus_can_register_at_each_cluster_version() {
-        let full = NodeInfo { level: ClusterVersion(4), gpus: vec!["0".to_owned()], ..NodeInfo::default() };
+    fn a_node_with_gpus_and_a_network_can_register_at_each_cluster_version() {
+        let full = NodeInfo {
+            level: ClusterVersion(4),
+            gpus: vec!["0".to_owned()],
+            network: Some(Box::default()),
+            ..NodeInfo::default()
+        };
         for version in (1..=4).map(ClusterVersion) {
             let info = downgrade_node_info(version, full.clone());
             assert_eq!(info == full, version == ClusterVersion(4));

@@ -122,6 +122,7 @@ fn assignment(state: &State, instance: &Instance, jobs: &mut BTreeSet<Deployment
         image_digest: state.pinned_image_digest(instance.deployment).map(str::to_owned),
         hold: instance.hold,
         gpus: instance.gpus.clone(),
+        network_address: instance.network_address.map(u32::from),
     })
 }
 

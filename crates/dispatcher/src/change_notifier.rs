@@ -25,6 +25,8 @@ const FULL_PLAN: usize = limits::ACTIONS_PER_PLAN * 9 / 10;
 pub enum Topic {
     /// Control nodes, the cluster version, and certificate authorities.
     Cluster,
+    /// The views of the cluster network. Each change is reported as the row of the cluster.
+    Network,
     /// A node and its instances, and the images that these instances wait for.
     Node(NodeId),
     /// A deployment, its instances and its events.
@@ -140,6 +142,9 @@ impl ChangeNotifier {
         }
         if inner.subscribers.is_empty() {
             return;
+        }
+        if change.state.network_changed_since(before) {
+            inner.notify(Topic::Network, &RowKey::Meta);
         }
         for key in change.keys.iter() {
             inner.notify_row(before, &change.state, key);

@@ -20,6 +20,7 @@ mod foreign_reports;
 mod heartbeat;
 mod logs;
 mod members;
+mod network;
 mod password_reset;
 mod peer_auth;
 mod peers;

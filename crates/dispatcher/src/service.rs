@@ -65,7 +65,8 @@ impl AgentService for AgentApi {
             return Err(Status::unavailable("this control node has no contact with a leader: use another control node"));
         }
         let (out, receiver) = mpsc::channel(MAX_OUTGOING);
-        let session = AgentSession::new(self.context.clone(), node, out.clone());
+        let source = PeerAuthorizer::peer(&request)?.address.ip();
+        let session = AgentSession::new(self.context.clone(), node, source, out.clone());
         let incoming = request.into_inner();
         tokio::spawn(async move {
             match session.run(incoming).await {

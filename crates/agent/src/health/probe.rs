@@ -112,10 +112,12 @@ impl ProbeTarget {
     /// Addresses of a port: at the instance's own address, or on loopback when the instance uses the host's network.
     fn addresses(&self, port: u16) -> Result<Vec<SocketAddr>, String> {
         let shares = self.spec.runtime == RuntimeKind::Process || self.spec.network == NetworkMode::Host;
-        if shares {
-            return Ok(vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()]);
-        }
         let address = self.address.as_deref().and_then(|address| address.parse::<IpAddr>().ok());
+        if shares {
+            // A process in the cluster network can listen on its own address alone.
+            let all = address.into_iter().chain([Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]);
+            return Ok(all.map(|ip| (ip, port).into()).collect());
+        }
         let address = address.ok_or("the instance has no known network address")?;
         Ok(vec![(address, port).into()])
     }

@@ -13,6 +13,7 @@ use ring_proto::agent::v1::{
     agent_message::Message as Ours, control_message::Message as Theirs,
 };
 use ring_runtime::Runtime;
+use ring_types::network::NetworkUpdate;
 use ring_types::{Epoch, InstanceId, NodeInfo};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -37,8 +38,8 @@ const MAX_MISSED_HEARTBEATS: u64 = 3;
 const RESEND_DELAY: Duration = Duration::from_millis(500);
 /// Limits of the heartbeat interval that a control node may request.
 const HEARTBEAT_LIMITS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(30));
-/// First cluster version that stores the GPUs of nodes.
-const STORES_GPUS: u32 = 4;
+/// First cluster version that stores the GPUs and tunnels of nodes.
+const STORES_FULL_INFO: u32 = 4;
 
 /// One session after the welcome message.
 pub(super) struct SessionLoop {
@@ -136,7 +137,7 @@ impl SessionLoop {
         let context = Arc::clone(&self.context);
         let mut info = self.info.clone();
         let mut leaving = None;
-        if let Err(end) = self.send_gpus() {
+        if let Err(end) = self.repeat_info() {
             return end;
         }
         loop {
@@ -172,11 +173,11 @@ impl SessionLoop {
         sent.map_err(|_| SessionEnd::Disconnected("the control node does not read its messages".into()))
     }
 
-    /// Repeats the description of a host with GPUs after a welcome message. Control nodes drop GPUs below [`STORES_GPUS`], and
-    /// the version can also grow between the registration and the first welcome message.
-    fn send_gpus(&self) -> Result<(), SessionEnd> {
+    /// Repeats the description of a host with GPUs or a tunnel after a welcome message. Control nodes drop them below
+    /// [`STORES_FULL_INFO`], and the version can also grow between the registration and the first welcome message.
+    fn repeat_info(&self) -> Result<(), SessionEnd> {
         let info = self.info.borrow();
-        if info.gpus.is_empty() || self.context.cluster_version() < STORES_GPUS {
+        if (info.gpus.is_empty() && info.network.is_none()) || self.context.cluster_version() < STORES_FULL_INFO {
             return Ok(());
         }
         self.send(Ours::Info(NodeInfoUpdate { info: Some(info.to_wire()) }))
@@ -251,6 +252,7 @@ impl SessionLoop {
                 tracing::debug!(revision = %assigned.revision, complete = assigned.complete, named = assigned.listed.len(), "assignments");
                 self.instances.assign(assigned);
             }
+            Some(Theirs::Network(update)) => self.update_network(update)?,
             Some(Theirs::Claim(reply)) => self.claim_answered(reply),
             Some(Theirs::Report(reply)) => self.report_answered(&reply),
             Some(Theirs::Leave(reply)) => self.context.drain_on_stop.handle_reply(reply),
@@ -289,10 +291,18 @@ impl SessionLoop {
             Some(Theirs::Welcome(welcome)) => {
                 self.context.cluster_version.store(welcome.level, Ordering::Relaxed);
                 self.instances.session_opened(Epoch(self.epoch));
-                self.send_gpus()?;
+                self.repeat_info()?;
             }
             // A message type of a later release.
             None => {}
+        }
+        Ok(())
+    }
+
+    fn update_network(&self, update: ring_proto::state::v1::NetworkUpdate) -> Result<(), SessionEnd> {
+        let unreadable = |reason| SessionEnd::Disconnected(format!("unreadable network view: {reason}"));
+        if let Some(network) = &self.context.network {
+            network.update(NetworkUpdate::from_wire(update).map_err(unreadable)?);
         }
         Ok(())
     }

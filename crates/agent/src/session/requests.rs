@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use ring_proto::Wire as _;
 use ring_proto::agent::v1::question::About;
 use ring_proto::agent::v1::{self as wire, AgentMessage, Answer, Question, agent_message::Message, answer};
 use ring_runtime::{Runtime, RuntimeErrorKind, StoredVolume};
@@ -14,7 +15,7 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use crate::context::Context;
+use crate::context::{Context, NO_NETWORK};
 use crate::health::ProbeResult;
 use crate::instances::Instances;
 use crate::stats::Usage;
@@ -91,6 +92,9 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
     if let Some(About::DeleteVolume(request)) = &agent_request.about {
         return delete_volume(context, request).await.map_err(|error| RequestError { error, not_found: false });
     }
+    if let Some(About::Tunnels(request)) = &agent_request.about {
+        return tunnels(context, request.test).await.map_err(|error| RequestError { error, not_found: false });
+    }
     let not_found =
         || RequestError { error: format!("instance {} is not on this node", agent_request.instance_id), not_found: true };
     let instance = super::wire::instance(&agent_request.instance_id).map_err(|_| not_found())?;
@@ -104,10 +108,15 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
             let runtime = instances.runtime_of(instance).ok_or_else(not_found)?;
             Ok(answer::About::Stats(stats(measure(context, &*runtime, instance).await?)))
         }
-        Some(About::DeleteVolume(_)) | None => {
+        Some(About::DeleteVolume(_) | About::Tunnels(_)) | None => {
             Err(RequestError { error: "this agent does not support the request; upgrade the agent".into(), not_found: false })
         }
     }
+}
+
+async fn tunnels(context: &Context, test: bool) -> Result<answer::About, String> {
+    let status = context.network.as_ref().ok_or(NO_NETWORK)?.status(test).await?;
+    Ok(answer::About::Tunnels(status.to_wire()))
 }
 
 /// Deletes the data of a volume in all runtimes, because each of them can have some.

@@ -69,6 +69,7 @@ fn assignment(
         hold: message.hold,
         slot: message.slot,
         gpus: message.gpus,
+        network_address: message.network_address.map(Into::into),
     })
 }
 
