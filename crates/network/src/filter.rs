@@ -1,0 +1,143 @@
+//! The packet filter of the cluster network: isolation of namespaces, virtual IPs and the addresses of processes.
+//!
+//! The nftables table `ring` makes all decisions. The sending node rejects a forbidden connection, so the client fails at once.
+//! The receiving node drops it, because its view can be older. The client then repeats its packet.
+
+mod cgroups;
+mod conntrack;
+mod forwarding;
+mod hairpin;
+mod iptables;
+mod program;
+mod rules;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::path::Path;
+
+use ring_types::NodeId;
+use ring_types::network::{Endpoint, LocalNetwork, NetworkView};
+
+pub(crate) use cgroups::{process_cgroup, supports_processes};
+use forwarding::Forwarding;
+use rules::Backends;
+use table::Table;
+
+/// Checks that this process can change the packet filter. The error contains the next step.
+pub(crate) fn check_requirements() -> Result<(), String> {
+    if !rustix::process::geteuid().is_root() {
+        return Err("the cluster network needs root: run ring as root, or set server.network.enabled = false".to_owned());
+    }
+    program::find("nft")
+        .map(drop)
+        .ok_or_else(|| "the cluster network needs the program nft: install the package nftables".to_owned())
+}
+
+/// The packet filter of this host. The rules stay in effect after a drop.
+pub(crate) struct Filter {
+    node: NodeId,
+    forwarding: Forwarding,
+    /// The content of the kernel table. None if it is unknown.
+    table: Option<Table>,
+    /// The rules of iptables and the local endpoints at the last configuration of the host.
+    host: Option<(iptables::Exceptions, Vec<Endpoint>)>,
+    /// All endpoints that tracked UDP flows can use. None if they are unknown.
+    backends: Option<Backends>,
+    removed: bool,
+}
+
+impl Filter {
+    /// Changes nothing on the host. `dir` stores the record of IP forwarding.
+    pub(crate) fn new(dir: &Path, node: NodeId) -> Self {
+        Self { node, forwarding: Forwarding::new(dir), table: None, host: None, backends: None, removed: false }
+    }
+
+    /// Applies a view. Starts no program if nothing changed.
+    pub(crate) async fn apply(&mut self, view: &NetworkView) -> io::Result<()> {
+        let Some(local) = view.local else { return self.remove().await };
+        self.removed = false;
+        let backends = rules::backends(view);
+        self.update_table(view, local, &backends).await?;
+        let host = self.update_host(view, local).await;
+        self.update_flows(local, backends).await;
+        host
+    }
+
+    /// Applies a view, and restores the rules and settings that other programs removed.
+    pub(crate) async fn repair(&mut self, view: &NetworkView) -> io::Result<()> {
+        if self.table.is_some() && !program::forward_chain_drops(table::NAME).await {
+            tracing::warn!("another program removed the rules of the cluster network; restoring them");
+            self.table = None;
+            self.backends = None;
+        }
+        self.host = None;
+        self.apply(view).await
+    }
+
+    /// Removes the rules and the empty cgroups, including those of an earlier process.
+    pub(crate) async fn remove(&mut self) -> io::Result<()> {
+        if self.removed {
+            return Ok(());
+        }
+        (self.table, self.host, self.backends) = (None, None, None);
+        // The exceptions are safe only while the table exists.
+        iptables::remove().await?;
+        program::nft(&table::deletion(table::NAME)).await?;
+        cgroups::remove_unused(self.node, &cgroups::Cgroups::new());
+        self.forwarding.restore().await?;
+        self.removed = true;
+        Ok(())
+    }
+
+    async fn update_table(&mut self, view: &NetworkView, local: LocalNetwork, backends: &Backends) -> io::Result<()> {
+        let cgroups = cgroups::create(self.node, rules::process_subnets(view))?;
+        let table = rules::build(view, local, backends, &cgroups);
+        if self.table.as_ref() == Some(&table) {
+            return Ok(());
+        }
+        let updated = match self.table.take().and_then(|old| table.changes_since(&old)) {
+            Some(script) => {
+                program::nft(&script).await.inspect_err(|error| tracing::warn!(%error, "replacing the nft table")).is_ok()
+            }
+            None => false,
+        };
+        if !updated {
+            program::nft(&table.replacement()).await?;
+        }
+        self.table = Some(table);
+        cgroups::remove_unused(self.node, &cgroups);
+        Ok(())
+    }
+
+    /// An engine adds rules and a bridge port when it starts an instance. So each change of a local endpoint repeats this step.
+    async fn update_host(&mut self, view: &NetworkView, local: LocalNetwork) -> io::Result<()> {
+        let endpoints: Vec<_> = view.endpoints.values().filter(|endpoint| view.is_local(endpoint.address)).cloned().collect();
+        let host = (iptables::Exceptions::new(local, rules::process_subnets(view)), endpoints);
+        if self.host.as_ref() == Some(&host) {
+            return Ok(());
+        }
+        self.host = None;
+        self.forwarding.enable().await?;
+        host.0.apply().await?;
+        if let Err(error) = hairpin::enable(local.block).await {
+            tracing::warn!(%error, "cannot enable hairpin mode; a container may not reach its own virtual IP");
+        }
+        self.host = Some(host);
+        Ok(())
+    }
+
+    /// A failure must not block the start of instances. The next call tries again.
+    async fn update_flows(&mut self, local: LocalNetwork, backends: Backends) {
+        let is_kept =
+            |old: Backends| old.iter().all(|(address, old)| backends.get(address).is_some_and(|new| old.is_subset(new)));
+        if !self.backends.take().is_some_and(is_kept)
+            && let Err(error) = conntrack::delete_stale(local.plan.service_range(), backends.clone()).await
+        {
+            tracing::warn!(%error, "cannot delete the UDP flows of removed endpoints");
+            return;
+        }
+        self.backends = Some(backends);
+    }
+}

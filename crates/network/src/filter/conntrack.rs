@@ -1,0 +1,128 @@
+//! Deletes tracked UDP flows to removed endpoints. A client that keeps sending would otherwise never reach another endpoint.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
+
+use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload};
+use netlink_packet_netfilter::conntrack::{ConntrackAttribute, ConntrackMessage, IPTuple, ProtoTuple, Protocol, Tuple};
+use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessageInner, NetfilterProtoFamily};
+use netlink_sys::protocols::NETLINK_NETFILTER;
+use netlink_sys::{Socket, SocketAddr};
+use ring_types::network::Ipv4Net;
+use rustix::net::sockopt::{Timeout, set_socket_timeout};
+
+use super::rules::Backends;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Deletes each UDP flow to a virtual IP in `services` whose endpoint is not in `backends`.
+pub(super) async fn delete_stale(services: Ipv4Net, backends: Backends) -> io::Result<()> {
+    let mut socket = Socket::new(NETLINK_NETFILTER)?;
+    socket.bind_auto()?;
+    socket.connect(&SocketAddr::new(0, 0))?;
+    set_socket_timeout(&socket, Timeout::Recv, Some(TIMEOUT))?;
+    let task = tokio::task::spawn_blocking(move || -> io::Result<()> {
+        let mut stale = Vec::new();
+        request(&socket, NLM_F_DUMP, ConntrackMessage::Get(Vec::new()), |flow| {
+            stale.extend(stale_tuple(flow, services, &backends))
+        })?;
+        for tuple in stale {
+            match request(&socket, NLM_F_ACK, ConntrackMessage::Delete(vec![ConntrackAttribute::CtaTupleOrig(tuple)]), drop) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    });
+    task.await.map_err(io::Error::other)?
+}
+
+fn request(
+    socket: &Socket,
+    flags: u16,
+    message: ConntrackMessage,
+    mut visit: impl FnMut(Vec<ConntrackAttribute>),
+) -> io::Result<()> {
+    let message = NetfilterMessage::new(NetfilterHeader::new(NetfilterProtoFamily::IPv4, 0, 0), message);
+    let mut packet = NetlinkMessage::new(NetlinkHeader::default(), NetlinkPayload::InnerMessage(message));
+    packet.header.flags = NLM_F_REQUEST | flags;
+    packet.finalize();
+    let mut bytes = vec![0; packet.buffer_len()];
+    packet.serialize(&mut bytes);
+    socket.send(&bytes, 0)?;
+    loop {
+        let (datagram, _) = socket.recv_from_full()?;
+        let mut rest = datagram.as_slice();
+        while let Some(length) = rest.first_chunk::<4>().map(|length| u32::from_ne_bytes(*length) as usize) {
+            match NetlinkMessage::<NetfilterMessage>::deserialize(rest).map(|reply| reply.payload) {
+                Ok(NetlinkPayload::Error(error)) if error.code.is_some() => return Err(error.to_io()),
+                Ok(NetlinkPayload::Done(_) | NetlinkPayload::Error(_)) => return Ok(()),
+                Ok(NetlinkPayload::InnerMessage(NetfilterMessage {
+                    inner: NetfilterMessageInner::Conntrack(ConntrackMessage::New(flow)),
+                    ..
+                })) => visit(flow),
+                // An unreadable flow must not hide the following ones.
+                _ => {}
+            }
+            rest = rest.get(length.max(1).next_multiple_of(4)..).unwrap_or_default();
+        }
+    }
+}
+
+/// Returns the original tuple of a stale flow.
+fn stale_tuple(flow: Vec<ConntrackAttribute>, services: Ipv4Net, backends: &Backends) -> Option<Vec<Tuple>> {
+    let (mut original, mut reply) = (Vec::new(), Vec::new());
+    for attribute in flow {
+        match attribute {
+            ConntrackAttribute::CtaTupleOrig(tuple) => original = tuple,
+            ConntrackAttribute::CtaTupleReply(tuple) => reply = tuple,
+            _ => {}
+        }
+    }
+    let is_udp =
+        original.iter().any(|part| matches!(part, Tuple::Proto(fields) if fields.contains(&ProtoTuple::Protocol(Protocol::Udp))));
+    let ((_, virtual_ip), (endpoint, _)) = (addresses(&original)?, addresses(&reply)?);
+    let is_ready = backends.get(&virtual_ip).is_some_and(|ready| ready.contains(&endpoint));
+    (is_udp && services.contains(&virtual_ip) && !is_ready).then_some(original)
+}
+
+/// Source and destination.
+fn addresses(tuple: &[Tuple]) -> Option<(Ipv4Addr, Ipv4Addr)> {
+    tuple.iter().find_map(|part| {
+        let Tuple::Ip(fields) = part else { return None };
+        match fields.as_slice() {
+            [IPTuple::SourceAddress(IpAddr::V4(from)), IPTuple::DestinationAddress(IpAddr::V4(to))] => Some((*from, *to)),
+            _ => None,
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_stale(protocol: Protocol, destination: &str, endpoint: &str) -> bool {
+        let ip = |from: &str, to: &str| {
+            Tuple::Ip(vec![IPTuple::SourceAddress(from.parse().unwrap()), IPTuple::DestinationAddress(to.parse().unwrap())])
+        };
+        let flow = vec![
+            ConntrackAttribute::CtaTupleOrig(vec![
+                ip("10.160.0.34", destination),
+                Tuple::Proto(vec![ProtoTuple::Protocol(protocol)]),
+            ]),
+            ConntrackAttribute::CtaTupleReply(vec![ip(endpoint, "10.160.0.34")]),
+        ];
+        let backends = Backends::from([(Ipv4Addr::new(10, 175, 0, 1), [Ipv4Addr::new(10, 160, 8, 34)].into())]);
+        stale_tuple(flow, "10.175.0.0/16".parse().unwrap(), &backends).is_some()
+    }
+
+    #[test]
+    fn only_udp_flows_to_removed_endpoints_are_stale() {
+        assert!(is_stale(Protocol::Udp, "10.175.0.1", "10.160.8.35"));
+        assert!(is_stale(Protocol::Udp, "10.175.0.2", "10.160.8.34"));
+        assert!(!is_stale(Protocol::Udp, "10.175.0.1", "10.160.8.34"));
+        assert!(!is_stale(Protocol::Tcp, "10.175.0.1", "10.160.8.35"));
+        assert!(!is_stale(Protocol::Udp, "10.160.8.35", "10.160.8.35"));
+    }
+}

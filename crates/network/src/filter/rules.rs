@@ -1,0 +1,166 @@
+//! Translates a view into the chains and sets that `hooks.nft` uses.
+//!
+//! Identifiers contain only addresses. The lowest local subnet identifies a namespace. The chains `sender` and `receiver` return
+//! for an allowed connection. Sets contain a subnet as its first address, so they need no intervals.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+
+use ring_types::network::{
+    ALL_NAMESPACES, Endpoint, INTERFACE, Ipv4Net, LocalNetwork, NetworkView, SUBNET_PREFIX, Service, Subnet, instance_addresses,
+};
+use ring_types::{Name, RuntimeKind};
+
+use super::cgroups::Cgroups;
+use super::table::Table;
+
+const MASK: Ipv4Addr = Ipv4Addr::from_bits(u32::MAX << (32 - SUBNET_PREFIX));
+/// The upper half of the connection mark of a process. The lower half comes from its address.
+const PROCESS_MARK: u32 = 0x5200_0000;
+
+/// The ready endpoints of each virtual IP that has some.
+pub(super) type Backends = BTreeMap<Ipv4Addr, BTreeSet<Ipv4Addr>>;
+
+pub(super) fn backends(view: &NetworkView) -> Backends {
+    let mut backends = Backends::new();
+    for (endpoint, service) in service_endpoints(view) {
+        if let Some(virtual_ip) = service.virtual_ip.filter(|_| endpoint.ready) {
+            backends.entry(virtual_ip).or_default().insert(endpoint.address);
+        }
+    }
+    backends
+}
+
+/// The subnets of processes on this node.
+pub(super) fn process_subnets(view: &NetworkView) -> Vec<Ipv4Net> {
+    local_subnets(view).filter(|subnet| subnet.runtime == RuntimeKind::Process).map(|subnet| subnet.prefix).collect()
+}
+
+pub(super) fn build(view: &NetworkView, local: LocalNetwork, backends: &Backends, cgroups: &Cgroups) -> Table {
+    let mut table = Table { hooks: hooks(local), ..Table::default() };
+    for chain in ["hairpin", "process_sender", "process_listener", "process_source"] {
+        table.chains.insert(chain.to_owned(), Vec::new());
+    }
+    let shared: Vec<_> = service_endpoints(view).filter(|(_, service)| !service.allow_from.is_empty()).collect();
+    let mut namespaces = BTreeMap::new();
+    for Subnet { prefix, namespace, runtime } in local_subnets(view) {
+        let id = namespaces.entry(namespace).or_insert_with(|| identifier(prefix.network())).as_str();
+        table.add_rule("sender", format!("ip saddr {prefix} goto from_{id}"));
+        table.add_rule("receiver", format!("ip daddr {prefix} ip saddr & {MASK} @subnets_{id} return"));
+        // A reply must pass the host, which restores the virtual IP.
+        match runtime {
+            RuntimeKind::Docker | RuntimeKind::Podman => {
+                table.add_rule("hairpin", format!("ip saddr {prefix} ip daddr {prefix} masquerade"))
+            }
+            RuntimeKind::CloudHypervisor => {
+                for address in instance_addresses(*prefix, *runtime) {
+                    table.add_rule("hairpin", format!("ip saddr {address} ip daddr {address} masquerade"));
+                }
+            }
+            RuntimeKind::Process => add_processes(&mut table, *prefix, id, cgroups),
+        }
+    }
+    for (namespace, id) in &namespaces {
+        add_namespace(&mut table, view, namespace, id, &shared);
+    }
+    add_allowed_clients(&mut table, view, &shared);
+    table.add_rule("sender", "goto refuse".to_owned());
+    table.add_rule("receiver", "drop".to_owned());
+    table.add_set("process_subnets", "ipv4_addr", process_subnets(view).iter().map(Ipv4Net::network));
+    table.add_set(
+        "process_marks",
+        "mark : ipv4_addr",
+        cgroups.keys().map(|address| format!("{:#x} : {address}", mark(*address))),
+    );
+    add_virtual_ips(&mut table, backends);
+    table
+}
+
+fn hooks(local: LocalNetwork) -> String {
+    include_str!("hooks.nft")
+        .replace("$tunnel", &format!("\"{INTERFACE}\""))
+        .replace("$range", &local.plan.range.to_string())
+        .replace("$services", &local.plan.service_range().to_string())
+        .replace("$block", &local.block.to_string())
+        .replace("$host_mask", &local.block.hostmask().to_string())
+        .replace("$subnet_mask", &MASK.to_string())
+}
+
+/// Adds the destinations that a local namespace may reach.
+fn add_namespace(table: &mut Table, view: &NetworkView, namespace: &Name, id: &str, shared: &[(&Endpoint, &Service)]) {
+    let subnets = view.subnets.values().filter(|subnet| subnet.namespace == *namespace);
+    table.add_set(&format!("subnets_{id}"), "ipv4_addr", subnets.map(|subnet| subnet.prefix.network()));
+    let allowed = shared.iter().filter(|(_, service)| service.namespace != *namespace && service.allows(namespace));
+    table.add_set(&format!("allowed_{id}"), "ipv4_addr", allowed.map(|(endpoint, _)| endpoint.address));
+    let rules = vec![
+        format!("ip daddr & {MASK} @subnets_{id} return"),
+        format!("ip daddr @allowed_{id} return"),
+        "goto refuse".to_owned(),
+    ];
+    table.chains.insert(format!("from_{id}"), rules);
+}
+
+/// Adds the other namespaces that may reach local endpoints.
+fn add_allowed_clients(table: &mut Table, view: &NetworkView, shared: &[(&Endpoint, &Service)]) {
+    let (mut open, mut clients) = (Vec::new(), Vec::new());
+    for (endpoint, service) in shared.iter().filter(|(endpoint, _)| view.is_local(endpoint.address)) {
+        if service.allow_from.iter().any(|allowed| allowed == ALL_NAMESPACES) {
+            open.push(endpoint.address);
+        } else {
+            let subnets =
+                view.subnets.values().filter(|subnet| subnet.namespace != service.namespace && service.allows(&subnet.namespace));
+            clients.extend(subnets.map(|subnet| format!("{} . {}", endpoint.address, subnet.prefix.network())));
+        }
+    }
+    table.add_set("open_endpoints", "ipv4_addr", open);
+    table.add_set("clients", "ipv4_addr . ipv4_addr", clients);
+    table.add_rule("receiver", "ip daddr @open_endpoints return".to_owned());
+    table.add_rule("receiver", format!("ip daddr . (ip saddr & {MASK}) @clients return"));
+}
+
+/// The hook for source NAT cannot match sockets, so a connection mark carries the address there.
+fn add_processes(table: &mut Table, subnet: Ipv4Net, id: &str, cgroups: &Cgroups) {
+    for (address, cgroup) in cgroups.range(subnet.network()..=subnet.broadcast()) {
+        let socket = &cgroup.expression;
+        // The kernel compares the inode. The comment causes an update when a cgroup was created again.
+        let comment = format!("comment \"inode {}\"", cgroup.inode);
+        table.add_rule("process_sender", format!("{socket} ct mark set {:#x} goto process_{id} {comment}", mark(*address)));
+        table.add_rule("process_listener", format!("ip daddr {address} {socket} accept {comment}"));
+        table.add_rule("process_source", format!("{socket} ip saddr set {address} accept {comment}"));
+    }
+    let to_host = format!("ip daddr & {MASK} != @process_subnets fib daddr type local accept");
+    table.chains.insert(format!("process_{id}"), vec![to_host, format!("jump from_{id}"), "accept".to_owned()]);
+}
+
+/// A virtual IP without endpoints gets no translation, so the sender rejects it.
+fn add_virtual_ips(table: &mut Table, backends: &Backends) {
+    let chain = |address: &Ipv4Addr| format!("vip_{}", identifier(*address));
+    for (address, endpoints) in backends {
+        let choices: Vec<_> = endpoints.iter().enumerate().map(|(index, endpoint)| format!("{index} : {endpoint}")).collect();
+        table.add_rule(&chain(address), format!("dnat to numgen random mod {} map {{ {} }}", choices.len(), choices.join(", ")));
+    }
+    table.add_set(
+        "virtual_ips",
+        "ipv4_addr : verdict",
+        backends.keys().map(|address| format!("{address} : goto {}", chain(address))),
+    );
+}
+
+fn local_subnets(view: &NetworkView) -> impl Iterator<Item = &Subnet> {
+    view.subnets.values().filter(move |subnet| view.is_local(subnet.prefix.network()))
+}
+
+fn service_endpoints(view: &NetworkView) -> impl Iterator<Item = (&Endpoint, &Service)> {
+    view.endpoints
+        .values()
+        .filter_map(move |endpoint| Some((endpoint, view.services.get(&(endpoint.namespace.clone(), endpoint.service.clone()))?)))
+}
+
+fn identifier(address: Ipv4Addr) -> String {
+    format!("{:08x}", address.to_bits())
+}
+
+/// Unique on a node, because a block is at most a /16.
+fn mark(address: Ipv4Addr) -> u32 {
+    PROCESS_MARK | (address.to_bits() & 0xffff)
+}

@@ -1,0 +1,68 @@
+//! Tests of the translation from views to scripts.
+
+use ring_types::network::{AddressPlan, Service, Subnet, subnet_of};
+use ring_types::{InstanceId, Name, RuntimeKind};
+
+use super::*;
+
+/// Each namespace has one service with one endpoint. Only `billing` runs on another node.
+fn view(allow_from: &[&str]) -> NetworkView {
+    let plan = AddressPlan { range: AddressPlan::DEFAULT_RANGES[0], node_prefix: AddressPlan::NODE_PREFIX };
+    let mut view =
+        NetworkView { local: Some(LocalNetwork { plan, block: plan.blocks().next().unwrap() }), ..NetworkView::default() };
+    for (namespace, address, virtual_ip) in [("shop", "10.160.0.34", "10.175.0.1"), ("billing", "10.160.8.34", "10.175.0.2")] {
+        let (namespace, name, address) =
+            (Name::new(namespace).unwrap(), Name::new("storefront").unwrap(), address.parse().unwrap());
+        let prefix = subnet_of(address);
+        view.subnets.insert(prefix, Subnet { prefix, namespace: namespace.clone(), runtime: RuntimeKind::Docker });
+        let allow_from = allow_from.iter().copied().map(str::to_owned).collect();
+        let service =
+            Service { namespace: namespace.clone(), name: name.clone(), virtual_ip: virtual_ip.parse().ok(), allow_from };
+        view.services.insert((namespace.clone(), name.clone()), service);
+        let instance = InstanceId(uuid::Uuid::nil());
+        view.endpoints.insert(address, Endpoint { address, namespace, service: name, instance, slot: 0, ready: true });
+    }
+    view
+}
+
+fn table_of(view: &NetworkView) -> Table {
+    rules::build(view, view.local.unwrap(), &rules::backends(view), &cgroups::Cgroups::new())
+}
+
+#[test]
+fn a_script_contains_no_names_and_no_variables() {
+    let script = table_of(&view(&["shop", "billing"])).replacement();
+    for text in ["shop", "billing", "storefront", "$"] {
+        assert!(!script.contains(text), "{text} in {script}");
+    }
+}
+
+#[test]
+fn allow_from_changes_only_elements() {
+    let changes = |allowed: &str| table_of(&view(&[allowed])).changes_since(&table_of(&view(&[]))).unwrap();
+    assert_eq!(changes("other"), "");
+    assert_eq!(changes("shop"), "add element ip ring allowed_0aa00020 { 10.160.8.34 }\n");
+    assert_eq!(changes("billing"), "add element ip ring clients { 10.160.0.34 . 10.160.8.32 }\n");
+    assert!(changes("*").ends_with("add element ip ring open_endpoints { 10.160.0.34 }\n"));
+}
+
+#[test]
+fn a_virtual_ip_without_ready_endpoints_loses_its_chain() {
+    let mut view = view(&[]);
+    let old = table_of(&view);
+    view.endpoints.values_mut().next().unwrap().ready = false;
+    let expected = [
+        "delete element ip ring virtual_ips { 10.175.0.1 : goto vip_0aaf0001 }\n",
+        "flush chain ip ring vip_0aaf0001\n",
+        "delete chain ip ring vip_0aaf0001\n",
+    ];
+    assert_eq!(table_of(&view).changes_since(&old), Some(expected.concat()));
+}
+
+#[test]
+fn a_new_block_replaces_the_table() {
+    let mut view = view(&[]);
+    let old = table_of(&view);
+    view.local.as_mut().unwrap().block = "10.160.8.0/21".parse().unwrap();
+    assert_eq!(table_of(&view).changes_since(&old), None);
+}
