@@ -1,6 +1,7 @@
 //! The runtime operations of the Docker driver.
 
 use std::fmt;
+use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use ring_runtime::{
     ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, NativeHealth, Observed, Prepared, Runtime,
     RuntimeError, RuntimeErrorKind, StoredVolume, Workload,
 };
-use ring_types::{InstanceId, NetworkMode, RuntimeKind, RuntimeReport, Span, StartFailure};
+use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, StartFailure};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{FILES_TIMEOUT, error_message, status};
@@ -68,18 +69,26 @@ impl Runtime for DockerRuntime {
         RuntimeReport { kind: self.kind(), version, problem }
     }
 
+    fn supports_cluster_network(&self) -> bool {
+        // A slow engine does not describe itself during a probe, so the owner of its socket also counts.
+        let address = self.containers.config.address();
+        let is_rootful = |socket: &str| std::fs::metadata(socket).ok().is_none_or(|socket| socket.uid() == 0);
+        address.strip_prefix("unix://").is_some_and(is_rootful) && !self.containers.probe_cache.is_rootless()
+    }
+
     async fn prepare(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
-        if workload.spec.network == NetworkMode::Host {
+        let Some(network) = network::name_for(workload) else {
             return prepare(&self.containers, workload).await;
-        }
-        let network = labels::network_name(&workload.spec.namespace);
+        };
         let needed = self.containers.networks.acquire(network.clone()).await;
         let prepared = prepare(&self.containers, workload).await;
         drop(needed);
         if matches!(&prepared, Err(error) if !error.retryable()) {
             network::remove_unused(&self.containers, &[network]).await;
         }
-        prepared
+        let prepared = prepared?;
+        network::transition::connect(&self.containers, workload).await?;
+        Ok(prepared)
     }
 
     async fn start(&self, instance: InstanceId) -> Result<(), RuntimeError> {

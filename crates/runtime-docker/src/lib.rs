@@ -10,6 +10,7 @@
 //! | label `ring_node` | id of the node, if configured, because several agents may share one engine |
 //! | name | `<namespace>_<name>_<last 8 hex digits of the instance id>` |
 //! | network | `ring_<namespace>` with the deployment name as alias, removed with its last container; or the host's network |
+//! | network, with a cluster address | `ring-<namespace>-<subnet address>`, removed with its last container |
 //!
 //! # Exit status
 //!

@@ -1,9 +1,12 @@
-//! The network of a namespace. It is created for the first container of the namespace on this engine, and removed with the last
-//! one.
+//! The network of a namespace or of a [subnet](cluster). It is created for its first container, and removed with the last one.
 //!
 //! Networks must be removed because engines have addresses for only a few dozen of them. [`Networks::acquire`] protects a network
 //! while a container is created for it. Another agent of the same engine can still remove the network before the container
 //! starts. It is then created again.
+
+pub(crate) mod cluster;
+mod libpod;
+pub(crate) mod transition;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,11 +15,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bollard::errors::Error;
 use bollard::models::{ContainerInspectResponse, Network, NetworkCreateRequest};
 use bollard::query_parameters::{ListContainersOptions, ListNetworksOptions};
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
-use ring_types::{InstanceId, StartFailure};
+use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
+use ring_types::{InstanceId, NetworkMode, StartFailure};
 
 use crate::client::{Client, error_message, status};
 use crate::containers::Containers;
+use crate::labels;
 
 /// Label of the networks that ring creates.
 const LABEL: &str = "ring_network";
@@ -99,10 +103,25 @@ impl Drop for RemovalGuard<'_> {
     }
 }
 
+/// The main network of a workload. None for the network of the host.
+pub(crate) fn name_for(workload: &Workload) -> Option<String> {
+    let namespace = &workload.spec.namespace;
+    match (workload.spec.network, &workload.network) {
+        (NetworkMode::Host, _) => None,
+        (NetworkMode::Bridge, Some(attachment)) => Some(cluster::name(namespace, attachment.address)),
+        (NetworkMode::Bridge, None) => Some(labels::network_name(namespace)),
+    }
+}
+
 /// Names of the ring networks of a container, also before its start.
 pub(crate) fn container_networks(container: &ContainerInspectResponse) -> Vec<String> {
     let networks = container.network_settings.as_ref().and_then(|settings| settings.networks.as_ref());
-    networks.into_iter().flat_map(|networks| networks.keys()).filter(|name| name.starts_with("ring_")).cloned().collect()
+    networks
+        .into_iter()
+        .flat_map(|networks| networks.keys())
+        .filter(|name| name.starts_with("ring_") || cluster::subnet(name).is_some())
+        .cloned()
+        .collect()
 }
 
 /// Whether a start failed because a network was removed after the creation of the container.
@@ -112,10 +131,11 @@ pub(crate) fn is_missing(refused: &RuntimeError) -> bool {
 
 /// Creates the missing networks of a container. Returns false when it has none.
 pub(crate) async fn restore(containers: &Containers, instance: InstanceId) -> Result<bool, RuntimeError> {
-    let networks = containers.inspect(instance).await?.as_ref().map(container_networks).unwrap_or_default();
+    let Some(container) = containers.inspect(instance).await? else { return Ok(false) };
+    let networks = container_networks(&container);
     let _lock = containers.networks.lock().await;
     for name in &networks {
-        ensure(&containers.client, name).await?;
+        ensure(containers, name, cluster::mtu(&container)).await?;
     }
     Ok(!networks.is_empty())
 }
@@ -178,24 +198,32 @@ async fn list(client: &Client, filters: HashMap<String, Vec<String>>) -> Result<
 
 /// Ensures that exactly one network with this name exists. Older engines can create duplicates for concurrent requests and then
 /// reject the ambiguous name. One agent never sends concurrent requests. Several agents on one engine all keep the oldest
-/// network.
-pub(crate) async fn ensure(client: &Client, name: &str) -> Result<(), RuntimeError> {
+/// network. `mtu` applies only to a subnet of the cluster network.
+pub(crate) async fn ensure(containers: &Containers, name: &str, mtu: Option<u16>) -> Result<(), RuntimeError> {
+    let client = &containers.client;
     if remove_duplicates(client, name).await? {
         return Ok(());
     }
-    let request = NetworkCreateRequest {
-        name: name.to_owned(),
-        driver: Some("bridge".to_owned()),
-        labels: Some(HashMap::from([(LABEL.to_owned(), "true".to_owned())])),
-        ..NetworkCreateRequest::default()
+    let created = match cluster::subnet(name).zip(mtu) {
+        Some((subnet, mtu)) => cluster::create(containers, name, subnet, mtu).await?,
+        None => client.request(|docker| async move { docker.create_network(bridge(name)).await.map(drop) }).await?,
     };
-    match client.request(|docker| async move { docker.create_network(request).await }).await? {
-        Ok(_) => {}
+    match created {
+        Ok(()) => {}
         // Another client has created the network.
         Err(error) if status(&error) == Some(409) => {}
         Err(error) => return Err(failed(client, name, &error)),
     }
     remove_duplicates(client, name).await.map(drop)
+}
+
+fn bridge(name: &str) -> NetworkCreateRequest {
+    NetworkCreateRequest {
+        name: name.to_owned(),
+        driver: Some("bridge".to_owned()),
+        labels: Some(HashMap::from([(LABEL.to_owned(), "true".to_owned())])),
+        ..NetworkCreateRequest::default()
+    }
 }
 
 /// Whether exactly one network with this name exists.

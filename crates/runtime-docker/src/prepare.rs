@@ -5,7 +5,7 @@ use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::CreateContainerOptions;
 use ring_runtime::registry::login;
 use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind, Workload};
-use ring_types::{DeploymentSpec, NetworkMode, StartFailure};
+use ring_types::StartFailure;
 use tokio::join;
 
 use crate::client::{FILES_TIMEOUT, error_message, status};
@@ -27,7 +27,7 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     // These requests change nothing, so they run concurrently.
     let (image, images) = (workload.image(), Images { client, pulls: &containers.pulls, engine: config.engine });
     let (existing, local_image, network_exists) =
-        join!(containers.inspect(workload.instance), images.local_image(&image), has_network(containers, spec));
+        join!(containers.inspect(workload.instance), images.local_image(&image), has_network(containers, workload));
     if let Some(existing) = existing? {
         return Ok(earlier_result(existing));
     }
@@ -43,14 +43,17 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     // An unused network may be removed during a long pull, so it is checked again.
     let fetches = wanted.needs_pull(local_image.as_ref());
     let image = images.ensure(wanted, local_image).await?;
-    if !network_exists? || fetches && spec.network == NetworkMode::Bridge {
+    if (!network_exists? || fetches)
+        && let Some(name) = network::name_for(workload)
+    {
         let _lock = containers.networks.lock().await;
-        network::ensure(client, &labels::network_name(&spec.namespace)).await?;
+        network::ensure(containers, &name, workload.network.as_ref().map(|attachment| attachment.mtu)).await?;
     }
     mounts::ensure_volumes(client, config, workload).await?;
     containers.files.write(workload.instance, &workload.files).await?;
     let prepared = image.prepared();
     let mut body = create::container(workload, config.node, mounts);
+    network::cluster::attach(&mut body, workload);
     devices::attach(body.host_config.get_or_insert_default(), workload, config.engine);
     if let Some(digest) = prepared.image_digest.clone().filter(|_| prepared.from_registry) {
         body.labels.get_or_insert_default().insert(DIGEST.to_owned(), digest);
@@ -72,10 +75,10 @@ fn earlier_result(container: ContainerInspectResponse) -> Prepared {
 }
 
 /// Whether the network of the workload exists.
-async fn has_network(containers: &Containers, spec: &DeploymentSpec) -> Result<bool, RuntimeError> {
-    match spec.network {
-        NetworkMode::Bridge => network::is_unique(&containers.client, &labels::network_name(&spec.namespace)).await,
-        NetworkMode::Host => Ok(true),
+async fn has_network(containers: &Containers, workload: &Workload) -> Result<bool, RuntimeError> {
+    match network::name_for(workload) {
+        Some(name) => network::is_unique(&containers.client, &name).await,
+        None => Ok(true),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Checks whether the engine is available, and which limits it does not support.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -33,7 +34,10 @@ impl EngineFacts {
 
 /// Cached facts about an engine. Read again after each start and for each new version of the engine.
 #[derive(Default)]
-pub(crate) struct ProbeCache(Mutex<Option<EngineFacts>>);
+pub(crate) struct ProbeCache {
+    facts: Mutex<Option<EngineFacts>>,
+    rootless: AtomicBool,
+}
 
 impl ProbeCache {
     /// The engine's version with its unsupported features.
@@ -45,10 +49,13 @@ impl ProbeCache {
         }
         // The engine answered the first request, so it is usable even if the second one fails.
         let facts = match timeout(INFO_TIMEOUT, docker.info()).await {
-            Ok(Ok(info)) => EngineFacts::of(version.clone(), &info),
+            Ok(Ok(info)) => {
+                self.rootless.store(is_rootless(&info), Ordering::Relaxed);
+                EngineFacts::of(version.clone(), &info)
+            }
             _ => EngineFacts { version: version.clone(), ..EngineFacts::default() },
         };
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(facts.clone());
+        *self.facts.lock().unwrap_or_else(PoisonError::into_inner) = Some(facts.clone());
         Ok(facts.description.unwrap_or(version))
     }
 
@@ -64,12 +71,21 @@ impl ProbeCache {
 
     /// Clears the cache, because the engine was restarted and may have other settings.
     pub(crate) fn forget(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.facts.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
+    /// Whether the engine ran without root when it last described itself.
+    pub(crate) fn is_rootless(&self) -> bool {
+        self.rootless.load(Ordering::Relaxed)
     }
 
     fn current(&self) -> Option<EngineFacts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.facts.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
+}
+
+fn is_rootless(info: &SystemInfo) -> bool {
+    info.security_options.iter().flatten().any(|option| option.contains("name=rootless"))
 }
 
 /// One line such as `20.10.24, cgroup v1; not supported: cpu limits`.
@@ -79,7 +95,7 @@ fn describe(version: &str, info: &SystemInfo) -> String {
         Some(SystemInfoCgroupVersionEnum::_2) => ", cgroup v2",
         _ => "",
     };
-    let rootless = info.security_options.iter().flatten().any(|option| option.contains("name=rootless"));
+    let rootless = is_rootless(info);
     let missing = [
         ("memory limits", info.memory_limit == Some(false)),
         ("memory limits without swap", info.swap_limit == Some(false) && info.memory_limit != Some(false)),

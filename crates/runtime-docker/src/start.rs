@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use crate::client::{Client, error_message, status};
 use crate::containers::{Containers, absent};
 use crate::create::cause;
-use crate::devices;
 use crate::state::{command_error, command_outcome, was_started};
+use crate::{devices, network};
 
 /// Timeout for the caller. The request itself continues.
 const CALLER_TIMEOUT: Duration = Duration::from_mins(1);
@@ -62,6 +62,7 @@ async fn start_once(containers: &Containers, instance: InstanceId) -> Result<(),
         None => not_started(containers, instance).await?,
     };
     let Some(id) = id else { return Ok(()) };
+    network::transition::before_start(containers, instance, &id).await?;
     let client: &Client = &containers.client;
     match client.request_within(REQUEST_TIMEOUT, |docker| async move { docker.start_container(&id, None).await }).await? {
         Ok(()) => Ok(()),

@@ -4,6 +4,7 @@ use bollard::models::{ContainerInspectResponse, ContainerState, ContainerStateSt
 use ring_runtime::Observed;
 use ring_types::{ExitOutcome, Timestamp, UnknownExit};
 
+use crate::network::cluster;
 use crate::outages::Outages;
 
 /// Signals that end a process by default.
@@ -90,12 +91,13 @@ fn is_unclean_exit(started: Timestamp, finished: Option<Timestamp>, boot: Option
     boot.is_some_and(|boot| started < boot && finished.is_none_or(|finished| finished >= boot))
 }
 
-/// Address in the network of the namespace.
+/// Address in the cluster network, or else in the network of the namespace.
 fn address(container: &ContainerInspectResponse) -> Option<String> {
     let networks = container.network_settings.as_ref()?.networks.as_ref()?;
     let of = |settings: &EndpointSettings| settings.ip_address.clone().filter(|address| !address.is_empty());
     let ring = networks.iter().find(|(name, _)| name.starts_with("ring_")).and_then(|(_, settings)| of(settings));
-    ring.or_else(|| networks.values().find_map(of))
+    let in_cluster = networks.iter().find(|(name, _)| cluster::subnet(name).is_some()).and_then(|(_, settings)| of(settings));
+    in_cluster.or(ring).or_else(|| networks.values().find_map(of))
 }
 
 /// Parses a time of the engine, which uses the year 1 for "never".

@@ -22,6 +22,7 @@ pub(crate) fn workload() -> Workload {
         image_digest: None,
         volume_ids: BTreeMap::new(),
         gpus: Vec::new(),
+        network: None,
     }
 }
 

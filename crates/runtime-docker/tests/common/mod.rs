@@ -208,6 +208,7 @@ fn launch_podman(dir: &Path, host: &str) -> Child {
     Command::new("unshare")
         .args(["--net", "--mount", "--", "sh", "-c", "ip link set lo up; exec podman \"$@\"", "podman"])
         .args(["--root", &path("root"), "--runroot", &path("run"), "--storage-driver", "vfs"])
+        .args(["--network-config-dir", &path("networks")])
         .args(["--cgroup-manager", "cgroupfs", "--events-backend", "file"])
         .args(["system", "service", "--time=0", host])
         .env("CONTAINERS_CONF", dir.join("containers.conf"))
@@ -246,6 +247,7 @@ pub(crate) fn workload(command: &[&str]) -> Workload {
         image_digest: None,
         volume_ids: BTreeMap::new(),
         gpus: Vec::new(),
+        network: None,
     }
 }
 

@@ -1,0 +1,80 @@
+//! Tests of containers in the cluster network, with real engines.
+#![allow(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "this file contains only test code, which clippy recognizes only in test functions"
+)]
+
+mod common;
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use common::{Daemon, workload};
+use ring_runtime::conformance::exec::run;
+use ring_runtime::{ClusterAttachment, Observed, Runtime, Workload};
+use ring_types::{Name, Span};
+
+fn member(namespace: &str, host: u8) -> Workload {
+    let mut member = workload(&["sleep", "60"]);
+    Arc::make_mut(&mut member.spec).namespace = Name::new(namespace).unwrap();
+    member.network = Some(ClusterAttachment {
+        address: Ipv4Addr::new(10, 160, 0, host),
+        range: "10.160.0.0/12".parse().unwrap(),
+        dns: Ipv4Addr::new(10, 160, 0, 1),
+        host_search: Vec::new(),
+        mtu: 1380,
+        cgroup: None,
+    });
+    member
+}
+
+/// Starts a container and returns its interfaces, routes and resolver settings.
+async fn launch(runtime: &dyn Runtime, workload: &Workload) -> String {
+    runtime.prepare(workload).await.unwrap();
+    runtime.start(workload.instance).await.unwrap();
+    run(runtime, workload.instance, &["sh", "-c", "busybox ip address; busybox ip route; cat /etc/resolv.conf"]).await.0
+}
+
+async fn check(daemon: &Daemon, runtime: &dyn Runtime, first: Workload) {
+    assert_eq!(runtime.probe().await.problem, None);
+    assert!(runtime.supports_cluster_network());
+    let settings = launch(runtime, &first).await;
+    for expected in ["10.160.0.34/27", "02:42:0a:a0:00:22", "mtu 1380", "via 10.160.0.33", "search early.ring.internal"] {
+        assert!(settings.contains(expected), "{expected}: {settings}");
+    }
+    assert!(!settings.contains("eth1"), "{settings}");
+    runtime.stop(first.instance, Span(0)).await.unwrap();
+
+    // The subnet goes to a namespace that has a container outside the cluster network.
+    let (old, mut new) = (Workload { network: None, ..member("late", 0) }, member("late", 35));
+    Arc::make_mut(&mut new.spec).name = Name::new("api").unwrap();
+    launch(runtime, &old).await;
+    let settings = launch(runtime, &new).await;
+    assert!(settings.matches("default via").count() == 1 && settings.contains("default via 10.160.0.33"), "{settings}");
+    assert_eq!(run(runtime, old.instance, &["busybox", "ping", "-c1", "-W5", "api"]).await.2, 0);
+    let Observed::Running { address, .. } = runtime.inspect(new.instance).await.unwrap() else { panic!("not running") };
+    assert_eq!(address.as_deref(), Some("10.160.0.35"));
+
+    for instance in [first.instance, old.instance, new.instance] {
+        runtime.stop(instance, Span(0)).await.unwrap();
+        runtime.remove(instance).await.unwrap();
+    }
+    let left = daemon.docker(&["network", "ls"]);
+    assert!(!left.contains("10.160.0.32") && !left.contains("ring_late"), "{left}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn docker_restores_replaces_and_removes_subnets() {
+    let Some(daemon) = Daemon::get() else { return };
+    let (runtime, first) = (daemon.runtime(), member("early", 34));
+    runtime.prepare(&first).await.unwrap();
+    daemon.docker(&["network", "rm", "ring-early-10.160.0.32"]);
+    check(&daemon, &runtime, first).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn podman_replaces_and_removes_subnets() {
+    let Some(daemon) = Daemon::podman() else { return };
+    check(&daemon, &daemon.runtime(), member("early", 34)).await;
+}
