@@ -1,7 +1,8 @@
 //! Control groups (v1 or v2), which enforce the limits of instances if the host has writable hierarchies.
 //!
 //! The groups are created below `ring/` at the top of each hierarchy, as container engines do. Only instances with limits get
-//! one.
+//! one. An instance in the cluster network always has a leaf group of cgroup v2 below the group of its address. A process has
+//! only one group in each hierarchy, so the leaf also holds the limits of cgroup v2.
 
 use std::fs;
 use std::io;
@@ -9,7 +10,11 @@ use std::path::{Path, PathBuf};
 
 use ring_types::InstanceId;
 
-use crate::record::Limits;
+use crate::layout::InstanceDir;
+use crate::record::{self, Limits, Record};
+
+/// The group that contains all groups of ring in a hierarchy.
+const TOP: &str = "ring";
 
 /// Period for the measurement of processor time in microseconds: the default of the kernel.
 const PERIOD_US: u64 = 100_000;
@@ -37,7 +42,11 @@ pub(crate) struct Cgroups(Vec<(Controller, PathBuf)>);
 
 /// The control groups of one instance.
 #[derive(Clone, Debug)]
-pub(crate) struct Cgroup(Vec<(Controller, PathBuf)>);
+pub(crate) struct Cgroup {
+    limited: Vec<(Controller, PathBuf)>,
+    /// The group below the group of the address.
+    leaf: Option<PathBuf>,
+}
 
 /// Measured usage of an instance. None for values that the groups do not measure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +60,7 @@ impl Cgroups {
     /// Finds hierarchies in which groups can be created.
     pub(crate) fn detect() -> Self {
         let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
-        let usable = hierarchies(&mounts).into_iter().map(|(control, top)| (control, top.join("ring")));
+        let usable = hierarchies(&mounts).into_iter().map(|(control, top)| (control, top.join(TOP)));
         Self(usable.filter(|(control, dir)| open_hierarchy(*control, dir)).collect())
     }
 
@@ -74,15 +83,56 @@ impl Cgroups {
     }
 
     /// The groups of an instance. They do not have to exist.
-    pub(crate) fn of(&self, instance: InstanceId) -> Cgroup {
-        Cgroup(self.0.iter().map(|(control, dir)| (*control, dir.join(instance.to_string()))).collect())
+    pub(crate) fn of(&self, instance: InstanceId, record: &Record) -> Cgroup {
+        let name = instance.to_string();
+        let leaf = record.network.as_ref().map(|network| network.cgroup.join(&name));
+        let limited = self.0.iter().filter(|_| record.limits.any()).map(|(control, dir)| match (control, &leaf) {
+            (Controller::Unified, Some(leaf)) => (*control, leaf.clone()),
+            _ => (*control, dir.join(&name)),
+        });
+        Cgroup { limited: limited.collect(), leaf }
+    }
+
+    /// The groups of a stored instance. None without a readable record.
+    pub(crate) fn of_stored(&self, dir: &InstanceDir) -> Option<Cgroup> {
+        Some(self.of(dir.instance()?, &record::read::<Record>(&dir.record()).ok()??))
     }
 }
 
 impl Cgroup {
+    /// The groups for a shim. None if the instance needs none.
+    pub(crate) fn detect(dir: &InstanceDir, record: &Record) -> Option<Self> {
+        let instance = dir.instance().filter(|_| record.limits.any() || record.network.is_some())?;
+        Some(Cgroups::detect().of(instance, record))
+    }
+
+    /// Creates the leaf. The group of the address must exist, because the packet filter would not know a new one.
+    pub(crate) fn make_leaf(&self) -> io::Result<()> {
+        self.with_leaf(make_dir)
+    }
+
+    /// Moves the calling process into the leaf.
+    pub(crate) fn enter_leaf(&self) -> io::Result<()> {
+        self.with_leaf(|leaf| fs::write(leaf.join("cgroup.procs"), "0"))
+    }
+
+    fn with_leaf(&self, action: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+        let Some(leaf) = self.leaf.as_deref() else { return Ok(()) };
+        action(leaf).map_err(|error| {
+            io::Error::other(format!("cannot use control group '{}': {error}; run `ring doctor`", leaf.display()))
+        })
+    }
+
+    fn dirs(&self) -> impl Iterator<Item = &PathBuf> {
+        self.leaf.iter().chain(self.limited.iter().map(|(_, dir)| dir))
+    }
+
     /// Creates the groups and sets the limits.
     pub(crate) fn make(&self, limits: Limits) -> io::Result<()> {
-        self.0.iter().try_for_each(|(control, dir)| {
+        self.limited.iter().try_for_each(|(control, dir)| {
+            if self.leaf.as_ref() == Some(dir) {
+                enable_controllers(dir)?;
+            }
             make_dir(dir)?;
             set_limits(*control, dir, limits)
         })
@@ -90,13 +140,14 @@ impl Cgroup {
 
     /// Moves the calling process into the groups. Its new child processes start there.
     pub(crate) fn enter(&self) -> io::Result<()> {
-        self.0.iter().try_for_each(|(_, dir)| fs::write(dir.join("cgroup.procs"), "0"))
+        self.limited.iter().try_for_each(|(_, dir)| fs::write(dir.join("cgroup.procs"), "0"))
     }
 
     /// Moves the calling process to the groups of the shims, which have no limits.
     pub(crate) fn move_to_shims(&self) -> io::Result<()> {
-        self.0.iter().try_for_each(|(_, dir)| {
-            let shims_dir = dir.with_file_name("supervisors");
+        self.dirs().try_for_each(|dir| {
+            let top = dir.ancestors().find(|parent| parent.ends_with(TOP)).ok_or(io::ErrorKind::NotFound)?;
+            let shims_dir = top.join("supervisors");
             make_dir(&shims_dir)?;
             fs::write(shims_dir.join("cgroup.procs"), "0")
         })
@@ -104,7 +155,7 @@ impl Cgroup {
 
     /// Whether the kernel has killed one of the processes because of the memory limit.
     pub(crate) fn oom_killed(&self) -> bool {
-        self.0.iter().any(|(control, dir)| match control {
+        self.limited.iter().any(|(control, dir)| match control {
             Controller::Memory => counter(&dir.join("memory.oom_control"), "oom_kill") > 0,
             Controller::Unified => counter(&dir.join("memory.events"), "oom_kill") > 0,
             Controller::Cpu => false,
@@ -112,7 +163,7 @@ impl Cgroup {
     }
 
     pub(crate) fn usage(&self) -> Usage {
-        self.0.iter().fold(Usage::default(), |sum, (control, dir)| {
+        self.limited.iter().fold(Usage::default(), |sum, (control, dir)| {
             let found = usage(*control, dir);
             Usage { cpu_time_us: sum.cpu_time_us.or(found.cpu_time_us), memory: sum.memory.or(found.memory) }
         })
@@ -120,7 +171,7 @@ impl Cgroup {
 
     /// Ids of the processes in the groups.
     pub(crate) fn processes(&self) -> Vec<i32> {
-        let listed = self.0.iter().filter_map(|(_, dir)| fs::read_to_string(dir.join("cgroup.procs")).ok());
+        let listed = self.dirs().filter_map(|dir| fs::read_to_string(dir.join("cgroup.procs")).ok());
         let mut pids: Vec<i32> =
             listed.flat_map(|text| text.lines().filter_map(|l| l.parse().ok()).collect::<Vec<_>>()).collect();
         pids.sort_unstable();
@@ -130,7 +181,7 @@ impl Cgroup {
 
     /// Removes the groups. They must be empty.
     pub(crate) fn remove(&self) {
-        for (_, dir) in &self.0 {
+        for dir in self.dirs() {
             // A busy group stays. The next removal of the instance tries again.
             let _ = fs::remove_dir(dir);
         }
@@ -170,6 +221,12 @@ fn open_hierarchy(control: Controller, dir: &Path) -> bool {
         return dir.parent().is_some_and(enable) && make_dir(dir).is_ok() && enable(dir);
     }
     make_dir(dir).is_ok()
+}
+
+/// Passes the controllers from [`TOP`] down to a leaf.
+fn enable_controllers(leaf: &Path) -> io::Result<()> {
+    let parents: Vec<_> = leaf.ancestors().skip(1).take_while(|parent| !parent.ends_with(TOP)).collect();
+    parents.iter().rev().try_for_each(|parent| fs::write(parent.join("cgroup.subtree_control"), "+cpu +memory"))
 }
 
 fn make_dir(dir: &Path) -> io::Result<()> {
@@ -238,6 +295,30 @@ fn counter(file: &Path, name: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_leaf_holds_the_limits_of_version_2() {
+        let temp = tempfile::tempdir().unwrap();
+        let (top, id) = (temp.path().join(TOP), "00000000-0000-0000-0000-000000000001");
+        let address = top.join("net-1/10.160.0.34");
+        fs::create_dir_all(&address).unwrap();
+        let record = Record {
+            deployment: id.parse().unwrap(),
+            generation: ring_types::Generation(1),
+            command: Vec::new(),
+            user: None,
+            group: None,
+            limits: Limits { cpu_milli: None, memory: Some(64 << 20) },
+            mounts: Vec::new(),
+            network: Some(record::Network { cgroup: address.clone(), dns: [10, 160, 0, 1].into(), search: Vec::new() }),
+        };
+        Cgroups(vec![(Controller::Unified, top.clone())]).of(id.parse().unwrap(), &record).make(record.limits).unwrap();
+        assert_eq!(fs::read_to_string(address.join(id).join("memory.max")).unwrap(), "67108864");
+        for parent in [top.join("net-1"), address] {
+            assert_eq!(fs::read_to_string(parent.join("cgroup.subtree_control")).unwrap(), "+cpu +memory");
+        }
+        assert!(!top.join(id).exists());
+    }
 
     #[test]
     fn version_1_hierarchies_are_found_in_the_mount_table() {

@@ -106,6 +106,10 @@ impl Runtime for ProcessRuntime {
         RuntimeReport { kind: RuntimeKind::Process, version, problem: writable.err().map(|error| error.message) }
     }
 
+    fn supports_cluster_network(&self) -> bool {
+        rustix::process::geteuid().is_root()
+    }
+
     async fn prepare(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
         prepare::check(workload)?;
         let dir = self.shared.dir(workload.instance);
@@ -234,12 +238,14 @@ impl Shared {
         let dir = self.dir(instance);
         self.secret_files.forget(instance);
         self.kill_leftovers(&dir)?;
+        if let Some(cgroup) = self.cgroups.of_stored(&dir) {
+            cgroup.remove();
+        }
         let trash_dir = self.config.root.join(format!("{REMOVING}{instance}"));
         match fs::rename(dir.path(), &trash_dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             other => other?,
         }
-        self.cgroups.of(instance).remove();
         remove_all(&trash_dir)
     }
 }

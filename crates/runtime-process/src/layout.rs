@@ -9,6 +9,7 @@
 //!     work/       working directory of the instance
 //!     logs/       numbered files with the output
 //!     volumes/    anonymous volumes
+//!     resolver/   files for name resolution in the cluster network
 //!     files/      mount point of the configs and secrets, which only the instance can see
 //! ```
 
@@ -67,6 +68,10 @@ impl InstanceDir {
 
     pub(crate) fn files(&self) -> PathBuf {
         self.0.join("files")
+    }
+
+    pub(crate) fn resolver(&self) -> PathBuf {
+        self.0.join("resolver")
     }
 
     pub(crate) fn logs(&self) -> PathBuf {

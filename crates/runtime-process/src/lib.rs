@@ -25,6 +25,7 @@ mod mounts;
 mod observe;
 mod prepare;
 mod record;
+mod resolver;
 mod secret_files;
 mod shim;
 mod start;

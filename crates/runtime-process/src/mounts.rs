@@ -134,7 +134,7 @@ pub(crate) fn make_volumes(record: &Record) -> io::Result<()> {
 
 /// Moves the calling process to a new mount namespace and creates the mounts of its order. The process must have one thread.
 pub(crate) fn enter(order: &StartOrder, dir: &InstanceDir) -> io::Result<()> {
-    if order.record.mounts.is_empty() {
+    if !order.record.has_mount_namespace() {
         return Ok(());
     }
     unshare_mounts()?;
@@ -182,7 +182,7 @@ fn write_files(order: &StartOrder, dir: &InstanceDir) -> io::Result<PathBuf> {
     Ok(files)
 }
 
-fn bind_mount(source: &Path, requested: &Mount) -> io::Result<()> {
+pub(crate) fn bind_mount(source: &Path, requested: &Mount) -> io::Result<()> {
     create_mount_point(&requested.destination, source.is_dir())?;
     mount_bind_recursive(source, &requested.destination)?;
     if requested.read_only {

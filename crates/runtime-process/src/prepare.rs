@@ -10,12 +10,15 @@ use ring_types::{StartFailure, UserConfig};
 
 use crate::layout::InstanceDir;
 use crate::mounts::make_volumes;
-use crate::record::{self, Limits, Mount, Record};
+use crate::record::{self, Limits, Mount, Network, Record};
 
 /// Rejects workloads that cannot run as a process of the host.
 pub(crate) fn check(workload: &Workload) -> Result<(), RuntimeError> {
     if workload.spec.command.is_empty() {
         return Err(refuse(StartFailure::Create, "the process runtime needs a command, because it has no image with a default"));
+    }
+    if workload.network.as_ref().is_some_and(|attachment| attachment.cgroup.is_none()) {
+        return Err(refuse(StartFailure::Network, "a process in the cluster network needs cgroup v2; mount it on this host"));
     }
     check_user(workload.spec.config.user)
 }
@@ -60,6 +63,9 @@ pub(crate) fn record(workload: &Workload, mounts: Vec<Mount>) -> Record {
         group: group(spec.config.user),
         limits: Limits::new(spec.resources.limits.cpu, spec.resources.limits.memory),
         mounts,
+        network: workload.network.as_ref().and_then(|attachment| {
+            Some(Network { cgroup: attachment.cgroup.clone()?, dns: attachment.dns, search: attachment.search(&spec.namespace) })
+        }),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The record files of an instance.
 
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use ring_runtime_host::proc::ProcessId;
@@ -19,6 +20,24 @@ pub(crate) struct Record {
     /// Mounts of the instance.
     #[serde(default)]
     pub(crate) mounts: Vec<Mount>,
+    /// None if the instance is not in the cluster network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) network: Option<Network>,
+}
+
+impl Record {
+    pub(crate) fn has_mount_namespace(&self) -> bool {
+        !self.mounts.is_empty() || self.network.is_some()
+    }
+}
+
+/// The settings of an instance in the cluster network.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Network {
+    /// The control group of the address.
+    pub(crate) cgroup: PathBuf,
+    pub(crate) dns: Ipv4Addr,
+    pub(crate) search: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,4 +97,15 @@ pub(crate) struct Exit {
     pub(crate) outcome: ExitOutcome,
     pub(crate) started_at: Option<Timestamp>,
     pub(crate) finished_at: Timestamp,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_without_network_settings_loads() {
+        let text = r#"{"deployment":"00000000-0000-0000-0000-000000000001","generation":1,"command":["true"],"limits":{}}"#;
+        assert_eq!(serde_json::from_str::<Record>(text).unwrap().network, None);
+    }
 }

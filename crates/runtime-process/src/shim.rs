@@ -19,12 +19,12 @@ use ring_types::{ExitOutcome, UnknownExit};
 use rustix::process::{Pid, WaitOptions, WaitStatus};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::cgroup::{Cgroup, Cgroups};
+use crate::cgroup::Cgroup;
 use crate::env::{ShimAnswer, StartOrder};
 use crate::exec::EXEC;
 use crate::layout::InstanceDir;
-use crate::mounts;
 use crate::record::{self, Exit, Started, Starting};
+use crate::{mounts, resolver};
 use execute::{ExecuteResult, execute};
 use log_copy::LogCopier;
 use ring_runtime_host::logs::LogWriter;
@@ -60,9 +60,10 @@ fn supervisor(dir: &InstanceDir) -> ExitCode {
 fn begin(dir: &InstanceDir) -> io::Result<(StartOrder, tokio::runtime::Runtime)> {
     let mut bytes = Vec::new();
     io::stdin().read_to_end(&mut bytes)?;
-    let order = serde_json::from_slice(&bytes)?;
+    let order: StartOrder = serde_json::from_slice(&bytes)?;
     lead_session()?;
     mounts::enter(&order, dir)?;
+    resolver::install(&order.record, dir)?;
     Ok((order, tokio::runtime::Builder::new_current_thread().enable_all().build()?))
 }
 
@@ -79,7 +80,7 @@ async fn supervise(dir: &InstanceDir, order: StartOrder) -> io::Result<()> {
     let mut children = signal(SignalKind::child())?;
     let mut logs = LogWriter::open(&dir.logs())?;
     std::env::set_current_dir(dir.work())?;
-    let cgroup = make_cgroup(dir, &order, &mut logs);
+    let cgroup = make_cgroup(dir, &order, &mut logs)?;
     if !record::write_new(&dir.starting(), &this_supervisor()?)? {
         answer(&ShimAnswer::Already);
         return Ok(());
@@ -87,6 +88,9 @@ async fn supervise(dir: &InstanceDir, order: StartOrder) -> io::Result<()> {
     match execute(&order, &dir.work(), cgroup.as_ref()) {
         ExecuteResult::Running(child) => run(dir, *child, &mut children, logs, cgroup).await,
         ExecuteResult::Failed { outcome, message } => {
+            if let Some(cgroup) = &cgroup {
+                cgroup.remove();
+            }
             let at = ring_runtime::now();
             logs.write(at, &log_copy::note(at, &message));
             write_exit(dir, &Exit { outcome, started_at: None, finished_at: at }).await;
@@ -111,6 +115,10 @@ async fn run(dir: &InstanceDir, mut child: std::process::Child, children: &mut S
     orphans::kill_all(Pid::from_child(&child), cgroup.as_ref(), children).await;
     pumps.finish().await;
     let oom = cgroup.as_ref().is_some_and(Cgroup::oom_killed);
+    // A remaining leaf would prevent the removal of the group of the address.
+    if let Some(cgroup) = &cgroup {
+        cgroup.remove();
+    }
     write_exit(dir, &Exit { outcome: outcome(status, oom), started_at: Some(started_at), finished_at }).await;
 }
 
@@ -153,14 +161,15 @@ fn this_supervisor() -> io::Result<Starting> {
     Ok(Starting { boot: proc::boot_id(), shim, at: ring_runtime::now() })
 }
 
-fn make_cgroup(dir: &InstanceDir, order: &StartOrder, logs: &mut LogWriter) -> Option<Cgroup> {
+fn make_cgroup(dir: &InstanceDir, order: &StartOrder, logs: &mut LogWriter) -> io::Result<Option<Cgroup>> {
     let limits = order.record.limits;
-    let cgroup = limits.any().then(|| dir.instance().map(|instance| Cgroups::detect().of(instance))).flatten()?;
+    let Some(cgroup) = Cgroup::detect(dir, &order.record) else { return Ok(None) };
+    cgroup.make_leaf()?;
     if let Err(error) = cgroup.make(limits) {
         let at = ring_runtime::now();
         logs.write(at, &log_copy::note(at, &format!("cannot enforce the limits: {error}")));
     }
-    Some(cgroup)
+    Ok(Some(cgroup))
 }
 
 fn ignore_signals() -> io::Result<[Signal; 4]> {

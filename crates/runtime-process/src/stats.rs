@@ -9,7 +9,6 @@ use std::sync::Arc;
 use ring_runtime::{InstanceStats, RuntimeError};
 use ring_types::{InstanceId, Memory};
 
-use crate::cgroup::Usage;
 use crate::driver::Shared;
 use crate::layout::InstanceDir;
 use crate::record::{self, Record, Starting};
@@ -25,7 +24,7 @@ impl Shared {
         self.blocking(move |shared| {
             let limits = record::read::<Record>(&dir.record())?.map(|record| record.limits).unwrap_or_default();
             let used = process_usage(&dir)?;
-            let groups = if limits.any() { shared.cgroups.of(instance).usage() } else { Usage::default() };
+            let groups = shared.cgroups.of_stored(&dir).map(|cgroup| cgroup.usage()).unwrap_or_default();
             let enforced = limits.memory.filter(|_| shared.cgroups.enforces(limits));
             Ok(InstanceStats {
                 at: ring_runtime::now(),

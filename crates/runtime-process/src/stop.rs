@@ -61,7 +61,7 @@ impl Shared {
             others.extend(proc::session_of(starting.shim).iter().map(|id| id.pid));
         }
         if signal == Signal::KILL {
-            others.extend(dir.instance().map(|instance| self.cgroups.of(instance).processes()).unwrap_or_default());
+            others.extend(self.cgroups.of_stored(dir).map(|cgroup| cgroup.processes()).unwrap_or_default());
         }
         for pid in others.into_iter().filter_map(Pid::from_raw) {
             let _ = kill_process(pid, signal);

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::execute::{command, exit_code, spawn_inside};
 use super::terminal::{self, CommandInput, Terminal};
 use super::{ignore_signals, lead_session, orphans, wait_for};
-use crate::cgroup::Cgroups;
+use crate::cgroup::Cgroup;
 use crate::exec::ExecOrder;
 use crate::exec::frame::{self, Frame};
 use crate::layout::InstanceDir;
@@ -51,7 +51,7 @@ async fn run_command(dir: &InstanceDir) -> io::Result<u8> {
     let Some(Frame::Order(order)) = frame::read(&mut frames).await? else { return Ok(NOT_RUN) };
     let order: ExecOrder = serde_json::from_slice(&order)?;
     lead_session()?;
-    if !order.record.mounts.is_empty() {
+    if order.record.has_mount_namespace() {
         mounts::join(order.process)?;
     }
     std::env::set_current_dir(dir.work())?;
@@ -80,8 +80,7 @@ fn start(dir: &InstanceDir, order: &ExecOrder, terminal: Option<&OwnedFd>) -> io
     } else {
         command.stdin(if order.stdin { Stdio::piped() } else { Stdio::null() }).process_group(0);
     }
-    let limited = order.record.limits.any();
-    let cgroup = limited.then(|| dir.instance().map(|instance| Cgroups::detect().of(instance))).flatten();
+    let cgroup = Cgroup::detect(dir, &order.record);
     spawn_inside(&mut command, cgroup.as_ref())
 }
 

@@ -55,6 +55,8 @@ pub(super) fn command(words: &[String], environment: &BTreeMap<String, String>, 
 
 /// Starts a child in the control group. A child starts in the group of its parent, so this process enters the group for a moment.
 pub(super) fn spawn_inside(command: &mut Command, cgroup: Option<&Cgroup>) -> io::Result<Child> {
+    // A process outside its leaf would have the network access of the host.
+    cgroup.map_or(Ok(()), Cgroup::enter_leaf)?;
     let entered = cgroup.map(Cgroup::enter);
     let child = command.spawn();
     if entered.is_some() {

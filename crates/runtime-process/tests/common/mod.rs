@@ -47,6 +47,7 @@ pub(crate) fn workload(command: &[&str]) -> Workload {
         image_digest: None,
         volume_ids: BTreeMap::new(),
         gpus: Vec::new(),
+        network: None,
     }
 }
 
