@@ -151,6 +151,7 @@ const ROWS: &[Row] = &[
     ("User", "privileged", "config: {user: {privileged: true}}", |d| d.spec.config.user.privileged),
     ("Deployment", "network", "", |d| d.spec.network == NetworkMode::Bridge),
     ("Network", "mode", "network: {mode: host}", |d| d.spec.network == NetworkMode::Host),
+    ("Network", "allow_from", "network: {allow_from: [shop, '*']}", |d| d.spec.allow_from == ["shop", "*"]),
     ("Deployment", "autoscale", "", |d| d.spec.autoscale.is_none()),
     ("Autoscale", "min", "autoscale: {min: 1, max: 3, target_cpu: 70}", |d| d.spec.autoscale == Some(Autoscale { min: 1, max: 3, target_cpu: 70 })),
     ("Autoscale", "max", "autoscale: {min: 2, max: 2, target_cpu: 1}", |d| d.spec.autoscale.unwrap().max == 2),

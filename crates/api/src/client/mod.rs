@@ -13,6 +13,7 @@ mod hosts;
 mod jobs;
 mod logs;
 mod long_poll;
+mod network;
 mod ordered;
 mod proxy;
 mod send;

@@ -1,8 +1,8 @@
 //! All fields of a manifest: one row for each. The parser, the reference and the JSON schema use these rows.
 
 use ring_types::{
-    Autoscale, Concurrency, Dependency, Name, NetworkMode, Placement, Port, ResourceAmounts, Resources, RestartPolicy, Schedule,
-    Ulimit, UserConfig,
+    Autoscale, Concurrency, Dependency, Name, Placement, Port, ResourceAmounts, Resources, RestartPolicy, Schedule, Ulimit,
+    UserConfig,
 };
 
 use super::config::{self, ConfigFields};
@@ -10,7 +10,7 @@ use super::container::{self, DeviceFields, GpuFields};
 use super::deployment::{self, DeploymentFields};
 use super::health_check::CheckFields;
 use super::mount::{self, MountFields};
-use super::parts::{self, ImageFields};
+use super::parts::{self, ImageFields, NetworkFields};
 use super::table::{Field, FromNode, Section, Table, tables};
 use super::{Manifest, command};
 
@@ -52,7 +52,7 @@ tables! {
         "resources", "[resources](#resources)", "none", "", deployment.spec.resources;
         "health_checks", "list of [health checks](#health-check)", "none", "", deployment.spec.health_checks;
         "config", "[image and user](#image-and-user)", "none", "", deployment.image;
-        "network", "[network](#network)", "`bridge`", "", deployment.spec.network, parts::network;
+        "network", "[network](#network)", "`bridge`", "", (deployment.spec.network, deployment.spec.allow_from), parts::network;
         "autoscale", "[autoscale](#autoscale)", "none", "Only for workers.", deployment.spec.autoscale;
         "placement", "[placement](#placement)", "spread over nodes", "", deployment.spec.placement;
         "restart", "[restart](#restart), or `always`, `unless-stopped`, `no`", "no limit, with growing delays", "Only for workers.", deployment.spec.restart;
@@ -136,8 +136,9 @@ tables! {
         "group", "whole number", "the image's own", "Group id.", user.group;
         "privileged", "boolean", "`false`", "Access to all capabilities and devices of the node.", user.privileged;
     }
-    NETWORK(mode: NetworkMode) "Network" "" {
-        "mode", "`bridge`, `host`", "`bridge`", "`host` uses the network of the node. It allows no `ports` and only one replica.", *mode;
+    NETWORK(network: NetworkFields) "Network" "" {
+        "mode", "`bridge`, `host`", "`bridge`", "`host` uses the network of the node. It allows no `ports` and only one replica.", network.mode;
+        "allow_from", "list of texts such as `shop`, `*`", "none", "Other namespaces that may connect through the cluster network. `\"*\"` allows all. At most 100 entries. Not with mode `host`.", network.allow_from;
     }
     AUTOSCALE(autoscale: Autoscale) "Autoscale" "Changes the number of instances with their processor load." {
         "min", "whole number", "", "Minimum number of instances, at least 1.", autoscale.min;

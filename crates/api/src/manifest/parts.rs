@@ -48,8 +48,15 @@ impl FromNode for Placement {
     }
 }
 
-pub(super) fn network(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<NetworkMode> {
-    read_object(&fields::NETWORK, NetworkMode::default(), reader, node, at)
+/// The fields of `network`.
+#[derive(Default)]
+pub(super) struct NetworkFields {
+    pub(super) mode: NetworkMode,
+    pub(super) allow_from: Vec<String>,
+}
+
+pub(super) fn network(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<(NetworkMode, Vec<String>)> {
+    read_object(&fields::NETWORK, NetworkFields::default(), reader, node, at).map(|read| (read.mode, read.allow_from))
 }
 
 /// Reads a name for a field that stores a text.

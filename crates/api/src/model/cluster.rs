@@ -6,7 +6,7 @@ use ring_types::{ClusterId, JoinTokenId, MemberId, NodeCapacity, NodeId, NodeSta
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::words;
+use super::{NetworkNode, words};
 
 /// The progress of a drain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -77,6 +77,9 @@ pub struct Node {
     /// GPUs. Absent if the node has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpus: Option<NodeGpus>,
+    /// The part of the node in the cluster network. Older control nodes omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<NetworkNode>,
     /// Number of assigned or running instances.
     #[serde(default)]
     pub instances: u32,

@@ -1,6 +1,7 @@
 //! Deployments.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use ring_types::{
     Autoscale, Condition, Dependency, DeploymentId, DeploymentStatus, EnvValue, HealthCheck, ImageConfig, Kind, NetworkMode,
@@ -26,11 +27,14 @@ pub enum RolloutPhase {
 words!(RolloutPhase { Progressing = "progressing", Completed = "completed", Failed = "failed" });
 
 /// Network settings of the instances.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Network {
     /// `bridge` or `host`.
     #[schema(value_type = String)]
     pub mode: NetworkMode,
+    /// Other namespaces that may connect through the cluster network, or `*` for all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow_from: Vec<String>,
 }
 
 /// A deployment: its specification and its state.
@@ -117,9 +121,13 @@ pub struct Deployment {
     #[serde(default)]
     #[schema(value_type = Object)]
     pub config: ImageConfig,
-    /// Network mode.
+    /// Network mode and allowed namespaces.
     #[serde(default)]
     pub network: Network,
+    /// The address that distributes connections over the ready instances. Only workers in the cluster network have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub virtual_ip: Option<Ipv4Addr>,
     /// Autoscaling.
     #[serde(default)]
     #[schema(value_type = Option<Object>)]

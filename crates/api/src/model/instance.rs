@@ -30,7 +30,7 @@ pub struct Instance {
     /// Attempt of a job, from 1.
     #[serde(default)]
     pub attempt: u32,
-    /// Network address.
+    /// Address in the cluster network. Outside of this network, the address that the runtime reports.
     pub address: Option<String>,
     /// Ids of the assigned GPUs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -12,6 +12,7 @@ mod index;
 mod instance;
 mod metrics;
 mod namespace;
+mod network;
 mod objects;
 mod options;
 mod plan;
@@ -35,6 +36,9 @@ pub use index::{IndexCounts, JobIndex};
 pub use instance::{FailingCheck, Instance};
 pub use metrics::{DeploymentMetrics, InstanceMetrics, Usage};
 pub use namespace::{CreateNamespace, Namespace, NamespaceSecurity, Prune, PruneReply};
+pub use network::{
+    ConfigureNetwork, MissingAddresses, NetworkNamespace, NetworkNode, NetworkStatus, SetNamespaceNetwork, TunnelPeer, Tunnels,
+};
 pub use objects::{Config, Contents, CreateConfig, CreateSecret, KeyRotation, PutConfig, PutSecret, Secret};
 pub use options::DeploymentOptions;
 pub use plan::{

@@ -2,6 +2,7 @@
 
 mod container;
 mod job;
+mod network;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,6 +17,7 @@ pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     memory(spec, found);
     job::rules(spec, found);
     container::rules(spec, found);
+    network::rules(spec, found);
 }
 
 fn image(spec: &DeploymentSpec, found: &mut Vec<Violation>) {

@@ -3,7 +3,7 @@
 /// The reason for a top-level key.
 pub(super) fn top_level(key: &str) -> String {
     match key {
-        "networks" => "the instances of a namespace share one network on each host, and there are no other networks".to_owned(),
+        "networks" => "the instances of a namespace share one network, and there are no other networks".to_owned(),
         "include" => WRITE_ONE_FILE.to_owned(),
         _ => format!("ring has no equivalent of {key}"),
     }
@@ -17,7 +17,7 @@ pub(super) fn service(key: &str) -> String {
         "extends" => WRITE_ONE_FILE,
         "container_name" | "hostname" | "domainname" => "other instances on the same host find it by the name of its deployment",
         "expose" => "instances of a namespace reach all ports of each other on the same host, so this key is not needed",
-        "networks" => "the instances of a namespace share one network on each host, without aliases or fixed addresses",
+        "networks" => "the instances of a namespace share one network, without aliases or fixed addresses",
         "links" | "external_links" => "instances of a namespace find each other by the name of the deployment on the same host",
         "logging" => "ring stores the output itself: read it with ring deployment logs",
         "working_dir" => "ring uses the working directory of the image: write cd into the command, or change the image",

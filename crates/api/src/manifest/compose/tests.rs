@@ -127,7 +127,7 @@ fn each_key_without_an_equivalent_is_reported_with_its_line() {
         ("services.web.deploy.update_config", "one instance at a time"),
         ("services.debug", "profiles tools: convert it with --profile NAME"),
         ("secrets.db_password", "ring secret create db_password -n shop --value-file ./password.txt"),
-        ("networks", "one network on each host"),
+        ("networks", "share one network"),
         ("env_file", "--env-file web.env"),
     ] {
         assert!(notes.iter().any(|note| note.starts_with(&format!("{path}: ")) && note.contains(reason)), "{path}: {notes:#?}");

@@ -1,0 +1,43 @@
+//! Rules for `network.allow_from`.
+
+use crate::network::ALL_NAMESPACES;
+use crate::{DeploymentSpec, Name, NetworkMode, Rule, Violation};
+
+const MAX_ALLOWED: usize = 100;
+const PATH: &str = "network.allow_from";
+const FIELD: &str = "deployment.network.allow_from";
+
+pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+    let count = spec.allow_from.len();
+    if count > 0 && spec.network == NetworkMode::Host {
+        let message = "network mode host does not use the cluster network: remove allow_from, or use mode bridge";
+        found.push(Violation::new(PATH, FIELD, Rule::Ambiguous, message));
+    }
+    if count > MAX_ALLOWED {
+        let message = format!("allow_from has {count} entries: list at most {MAX_ALLOWED} namespaces, or '*' for all");
+        found.push(Violation::new(PATH, FIELD, Rule::TooMany, message));
+        return;
+    }
+    for (i, entry) in spec.allow_from.iter().enumerate().filter(|(_, entry)| *entry != ALL_NAMESPACES) {
+        if let Err(error) = Name::new(entry) {
+            let message = format!("the name {error}: write the name of a namespace, or '*' for all");
+            found.push(Violation::new(format!("{PATH}[{i}]"), FIELD, Rule::Invalid, message));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Kind, RuntimeKind, check};
+
+    #[test]
+    fn the_number_of_entries_is_limited() {
+        let name = Name::new("web").unwrap();
+        let mut spec = DeploymentSpec::new(name.clone(), name, Kind::Worker, RuntimeKind::Docker, "web:1");
+        spec.allow_from = (0..100).map(|i| format!("n{i}")).collect();
+        assert!(check(&spec).is_empty());
+        spec.allow_from.push("*".to_owned());
+        assert_eq!(check(&spec)[0].code, "deployment.network.allow_from.too_many");
+    }
+}
