@@ -187,6 +187,11 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::GET, "/nodes/{id}", Permission(Read, Nodes)),
     (Method::PATCH, "/nodes/{id}", Permission(Write, Nodes)),
     (Method::DELETE, "/nodes/{id}", Permission(Write, Nodes)),
+    (Method::GET, "/nodes/{id}/tunnels", Permission(Read, Nodes)),
+    (Method::GET, "/network", Permission(Read, Cluster)),
+    (Method::PUT, "/network", Permission(Write, Cluster)),
+    // The cluster network changes the routes and packet filters of hosts.
+    (Method::PUT, "/namespaces/{name}/network", Permission(Write, Cluster)),
     (Method::GET, "/cluster", Permission(Read, Cluster)),
     (Method::POST, "/cluster/ca/rotate", Permission(Write, Cluster)),
     // A snapshot contains all encrypted values, password hashes, and the encrypted key of the certificate authority.

@@ -21,6 +21,7 @@ mod metrics;
 mod missing_references;
 mod namespaced;
 mod namespaces;
+mod network;
 mod nodes;
 mod rebalance;
 mod restart_rollback;
@@ -63,6 +64,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         meta::routes(),
         metrics::routes(),
         namespaces::routes(),
+        network::routes(),
         nodes::routes(),
         rebalance::routes(),
         restart_rollback::routes(),

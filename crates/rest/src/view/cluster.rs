@@ -23,6 +23,7 @@ pub(crate) fn node(state: &State, node: &Node) -> model::Node {
         capacity: node.info.capacity,
         reserved: NodeCapacity { cpu: usage.cpu, memory: usage.memory },
         gpus: (total > 0 || usage.gpus > 0).then_some(model::NodeGpus { total, reserved: usage.gpus }),
+        network: Some(super::network_node(state, node)),
         instances: usage.instances,
         runtimes: node.info.runtimes.clone(),
         address: node.info.address.clone(),

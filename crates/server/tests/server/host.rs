@@ -50,6 +50,7 @@ impl Host {
             labels: host.labels,
             address: host.address,
             capacity: None,
+            network: None,
             drain_on_stop: None,
             rules: ring_agent::HostRules::default(),
             timing: AgentTiming::default(),

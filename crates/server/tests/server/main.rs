@@ -14,6 +14,7 @@ mod host;
 mod https;
 mod job_guide;
 mod limits;
+mod network;
 mod plans;
 mod rest;
 mod rollouts;

@@ -186,6 +186,8 @@ async fn lists_are_filtered_by_the_namespaces_of_the_token() {
     }
     let spaces = bound.get("/namespaces").await.expect(200);
     assert_eq!((spaces.as_array().unwrap().len(), &spaces[0]["name"]), (1, &json!(HERE)));
+    let network = bound.client().network().await.unwrap();
+    assert_eq!(network.namespaces.iter().map(|one| one.name.as_str()).collect::<Vec<_>>(), [HERE]);
     // Other lists must not contain data of other namespaces either.
     for route in world.routes().await.iter().filter(|route| route.method == "GET" && !route.path.contains('{')) {
         let answer = world.call(&bound, route, "", true).await;

@@ -127,13 +127,14 @@ fn fields(current: Option<&Deployment>, then: Option<&Deployment>, entry: &Deplo
 fn shape(spec: &DeploymentSpec) -> Value {
     let mut value = serde_json::to_value(spec).unwrap_or_default();
     if let Some(network) = value.get_mut("network") {
-        *network = serde_json::json!({ "mode": network.take() });
+        *network = serde_json::json!({ "mode": network.take(), "allow_from": spec.allow_from });
     }
     if let (Some(fields), Ok(Value::Object(options))) =
         (value.as_object_mut(), serde_json::to_value(DeploymentOptions::from(spec)))
     {
         fields.remove("parallel");
         fields.remove("container");
+        fields.remove("allow_from");
         fields.extend(options);
     }
     value

@@ -46,6 +46,8 @@ impl AccessRule {
             ("GET", "/cluster/snapshot") => may("cluster", true),
             // The security level controls access to hosts.
             ("PUT", "/namespaces/{name}/security") => may("cluster", true),
+            // The cluster network changes the routes and packet filters of hosts.
+            (_, "/network" | "/namespaces/{name}/network") => may("cluster", method != "GET"),
             // The route deletes deployments.
             ("POST", "/namespaces/{name}/prune") => may("deployments", true),
             // A schedule is a deployment.

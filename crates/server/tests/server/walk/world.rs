@@ -230,6 +230,7 @@ impl World {
             }
             found.push(listed);
         }
+        found.push(self.admin.get("/network").await.expect(200));
         found
     }
 }
@@ -249,6 +250,7 @@ fn body(method: &str, path: &str) -> Option<Value> {
         (_, "/volumes") => named(json!({})),
         (_, "/namespaces") => Some(json!({ "name": HERE })),
         (_, "/cluster/tokens") => Some(json!({ "role": "agent" })),
+        (_, "/network" | "/namespaces/{name}/network") => Some(json!({ "enabled": false })),
         _ => Some(json!({})),
     }
 }
