@@ -7,7 +7,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
     apply, cluster, completions, config, context, convert, delete, deployment, dev, diff, doctor, init, login, namespace,
-    namespaced, node, run, schedule, schema, secret, snapshot, token, user, volume, webhook,
+    namespaced, network, node, run, schedule, schema, secret, snapshot, token, user, volume, webhook,
 };
 use crate::completion::{NamesOf, names};
 use crate::context::env_var;
@@ -92,7 +92,7 @@ pub(crate) enum Command {
     Nodes(ListArgs),
     /// Create a configuration file and a secret key, and check this host
     Init(init::InitArgs),
-    /// Check this host: runtimes, keys, ports, clock and disk
+    /// Check this host: runtimes, keys, ports, clock, disk and tunnels
     Doctor(doctor::DoctorArgs),
     /// Run a node in the background for development, and select its context
     Dev(dev::DevArgs),
@@ -108,6 +108,9 @@ pub(crate) enum Command {
     /// Manage nodes, the hosts that run instances
     #[command(subcommand)]
     Node(node::NodeCommandArgs),
+    /// Manage the cluster network, which connects instances across nodes
+    #[command(subcommand)]
+    Network(network::NetworkCommand),
     /// Log in and store the token
     Login(login::LoginArgs),
     /// Log out and delete the stored token

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use futures::future::BoxFuture;
+use ring_types::network::TunnelStatus;
 
 use crate::config::RuntimeSection;
 
@@ -23,4 +24,9 @@ pub trait HostChecks: fmt::Debug + Sync {
     /// Checks the requirements of micro-VMs with this configuration and data directory. The results are in the order in which a
     /// user would fix them. The checks take a few seconds at most and change nothing.
     fn micro_vms<'a>(&'a self, section: &'a RuntimeSection, data_dir: &'a Path) -> BoxFuture<'a, Vec<Finding>>;
+
+    /// Tests the tunnels of the node with this data directory. `None` if this host has no tunnel.
+    fn tunnels(&self, _data_dir: &Path) -> Option<Result<TunnelStatus, String>> {
+        None
+    }
 }

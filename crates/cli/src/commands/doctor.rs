@@ -2,6 +2,7 @@
 
 mod cluster;
 mod engines;
+mod network;
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -16,7 +17,7 @@ use crate::context::Context;
 use crate::error::{CliError, io_message};
 use crate::format::{Format, OutputArgs};
 use crate::host_checks::{Finding, HostChecks};
-use crate::output::{Cell, ListView, Reply, Row, print_data, stdout_info};
+use crate::output::{Cell, ListView, Reply, Row, print_data, print_note, stdout_info};
 
 /// `ring doctor`
 #[derive(Debug, Args)]
@@ -91,13 +92,20 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
     } else {
         checks.push(Check::missing("micro-VMs", false, "not checked; to check them: ring doctor --micro-vms"));
     }
-    checks.extend(cluster::check_cluster(context).await);
+    let cluster = cluster::check_cluster(context).await;
+    let logged_in = cluster.first().is_some_and(|check| check.result == CheckResult::Ok);
+    let client = if logged_in { context.client().ok() } else { None };
+    let (network, firewall) = network::check_network(client, host, &context.paths.data_dir).await;
+    checks.extend(cluster.into_iter().chain(network));
     let failed = checks.iter().filter(|check| check.result == CheckResult::Failed).count();
     let reply = Reply::view(ListView(checks), args.output.format);
     if failed == 0 {
         return Ok(reply);
     }
     print_data(&reply.text(stdout_info())?)?;
+    for line in &firewall {
+        print_note(line);
+    }
     Err(CliError::ChecksFailed(failed))
 }
 

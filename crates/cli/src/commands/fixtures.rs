@@ -109,6 +109,7 @@ pub(crate) fn worker() -> Deployment {
         health_checks: Vec::new(),
         config: ImageConfig::default(),
         network: Network::default(),
+        virtual_ip: None,
         autoscale: None,
         placement: Placement::default(),
         restart: RestartPolicy::default(),

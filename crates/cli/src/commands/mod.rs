@@ -20,6 +20,7 @@ pub(crate) mod init;
 pub(crate) mod login;
 pub(crate) mod namespace;
 pub(crate) mod namespaced;
+pub(crate) mod network;
 pub(crate) mod node;
 mod plan;
 mod poll;
@@ -66,6 +67,7 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Dev(args) => dev::run(context, host, args).await,
         Command::Cluster(command) => cluster::run(context, command).await,
         Command::Node(command) => node::run(context, command).await,
+        Command::Network(command) => network::run(context.client()?, command).await,
         Command::Login(args) => login::login(context, args).await,
         Command::Logout(_) => login::logout(context).await,
         Command::Context(args) => context::run(context, args),

@@ -1,16 +1,20 @@
 //! `ring node`: the nodes of the cluster.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::{Node, NodePatch};
+use ring_api::model::{Node, NodePatch, Tunnels};
 use ring_types::NodeStatus;
+use serde::Serialize;
 
 use super::drain::{self, Drain};
+use super::network::check::has_tunnel;
 use super::rebalance::{self, Rebalance};
 use super::token::confirm;
 use super::watch::show_list;
 use crate::completion::{NamesOf, names};
-use crate::context::Context;
+use crate::context::{Context, single_attempt};
 use crate::error::CliError;
 use crate::format::{ListArgs, OutputArgs};
 use crate::output::{ListView, ObjectView, Reply, print_note};
@@ -102,7 +106,7 @@ pub(crate) async fn run(context: &Context, command: NodeCommandArgs) -> Result<R
         NodeCommandArgs::Get(output) => Ok(Reply::view(ObjectView(client.own_node().await?), output.format)),
         NodeCommandArgs::Inspect(args) => {
             let node = client.node(find(&client, &args.node).await?.id).await?;
-            Ok(Reply::view(ObjectView(node), args.output.format))
+            Ok(Reply::view(ObjectView(with_tunnels(client, node).await), args.output.format))
         }
         NodeCommandArgs::Label(args) => {
             let patch = NodePatch { labels: args.labels.into_iter().collect(), ..NodePatch::default() };
@@ -125,6 +129,25 @@ pub(crate) async fn run(context: &Context, command: NodeCommandArgs) -> Result<R
             patch_node(&client, &args.node, &patch, "uncordoned").await
         }
     }
+}
+
+/// A node with the current state of its tunnels.
+#[derive(Serialize)]
+struct NodeDetails {
+    #[serde(flatten)]
+    node: Node,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tunnels: Option<Tunnels>,
+}
+
+/// The timeout is short, because users often inspect a node that does not answer.
+async fn with_tunnels(client: Client, node: Node) -> NodeDetails {
+    if node.status != NodeStatus::Ready || !has_tunnel(&node) {
+        return NodeDetails { node, tunnels: None };
+    }
+    let tunnels = client.with_patience(single_attempt(Duration::from_secs(2))).tunnels(node.id, false).await;
+    let silent = |_| Tunnels { problem: Some(format!("no answer; run: ring network check {}", node.name)), ..Tunnels::default() };
+    NodeDetails { tunnels: Some(tunnels.unwrap_or_else(silent)), node }
 }
 
 /// Checks all nodes and asks for confirmation before it changes any of them.

@@ -7,6 +7,7 @@ mod deployment;
 mod instance;
 mod jobs;
 mod metrics;
+mod network;
 mod objects;
 mod rebalance;
 mod webhook;

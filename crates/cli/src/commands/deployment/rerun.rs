@@ -187,6 +187,14 @@ mod tests {
     }
 
     #[test]
+    fn allowed_namespaces_are_kept() {
+        let mut job = fixtures::job();
+        job.network.allow_from = vec!["shop".to_owned()];
+        let read = Manifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
+        assert_eq!(read.deployments[0].spec.allow_from, ["shop"]);
+    }
+
+    #[test]
     fn a_process_has_no_image() {
         let job = Deployment { runtime: RuntimeKind::Process, image: String::new(), ..fixtures::job() };
         assert!(Manifest::from_json(manifest(&job).to_string().as_bytes()).is_ok());

@@ -1,0 +1,29 @@
+//! The places that lack the cluster network, each with the next command.
+
+use ring_api::model::{MissingAddresses, NetworkStatus};
+
+pub(super) fn next_steps(status: &NetworkStatus) -> Vec<String> {
+    if !status.enabled {
+        return vec!["the cluster network is disabled; to enable it: ring network enable NAMESPACE".to_owned()];
+    }
+    let nodes = status.nodes.iter().filter_map(|node| Some(format!("node {}: {}", node.name, node.problem.as_ref()?)));
+    let mut steps: Vec<_> = nodes.collect();
+    for namespace in &status.namespaces {
+        let name = &namespace.name;
+        if namespace.enabled {
+            steps.extend(namespace.missing.iter().map(|missing| deployment_step(status, name, missing)));
+        } else {
+            steps.push(format!("namespace {name} is outside the network; run: ring network enable {name}"));
+        }
+    }
+    steps
+}
+
+fn deployment_step(status: &NetworkStatus, namespace: &str, missing: &MissingAddresses) -> String {
+    let name = format!("{namespace}/{}", missing.deployment);
+    let count = if missing.instances == 1 { "1 instance".to_owned() } else { format!("{} instances", missing.instances) };
+    let blocked = status.nodes.iter().find(|node| node.problem.is_some() && missing.nodes.contains(&node.name));
+    let first = blocked.map(|node| format!("solve the problem of node {}, then ", node.name)).unwrap_or_default();
+    let nodes = missing.nodes.join(", ");
+    format!("deployment {name} has {count} outside the network on {nodes}; {first}run: ring deployment restart {name}")
+}
