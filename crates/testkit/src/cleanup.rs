@@ -64,10 +64,13 @@ pub fn in_networks(pid: i32, networks: &[(u64, u64)]) -> bool {
     namespace_id(Path::new(&format!("/proc/{pid}/ns/net"))).is_some_and(|id| networks.contains(&id))
 }
 
-/// Returns true if the process is in or below the top-level control group `name`.
+/// Returns true if the process is in or below the control group `name`, a path from the root.
 pub fn in_cgroup(pid: i32, name: &str) -> bool {
     let Ok(groups) = fs::read_to_string(format!("/proc/{pid}/cgroup")) else { return false };
-    groups.lines().filter_map(|line| line.splitn(3, ':').nth(2)).any(|path| path.split('/').nth(1) == Some(name))
+    groups
+        .lines()
+        .filter_map(|line| line.splitn(3, ':').nth(2))
+        .any(|path| Path::new(path.trim_start_matches('/')).starts_with(name))
 }
 
 /// Returns true if the process has a working directory or an open file below `dir`.
@@ -98,7 +101,7 @@ fn unescape(field: &str) -> String {
     field.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n").replace("\\134", "\\")
 }
 
-/// Removes the top-level control group `name` from all hierarchies. Its processes must have ended.
+/// Removes the control group `name` from all hierarchies. Its processes must have ended.
 pub fn remove_cgroup(name: &str) -> Result<()> {
     let root = Path::new("/sys/fs/cgroup");
     remove_cgroup_tree(&root.join(name))?;

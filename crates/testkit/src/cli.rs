@@ -46,7 +46,10 @@ impl RingCli {
             binary: binary()?,
             place: Place::Here,
             dir: None,
-            variables: BTreeMap::from([("NO_COLOR".to_owned(), "1".to_owned())]),
+            // The cluster network changes routes and packet filters, so only tests in a lab enable it.
+            variables: [("NO_COLOR", "1"), ("RING_NETWORK", "false")]
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .into(),
             deadline: DEADLINE,
         })
     }

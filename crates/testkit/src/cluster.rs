@@ -86,7 +86,7 @@ impl Options {
         site.variables.clone_from(&self.variables);
         let own = self.node_variables.iter().filter(|(node, ..)| *node == site.name);
         site.variables.extend(own.map(|(_, name, value)| (name.clone(), value.clone())));
-        site.config.clone_from(&self.config);
+        site.config.insert_str(0, &self.config);
         site.binary.clone_from(&self.binary);
         if let Some(tls) = self.tls {
             site.tls = tls;
@@ -164,6 +164,19 @@ impl Cluster {
         let control_sites = controls.iter().map(|name| site(name, Role::Control)).collect();
         let agent_sites = agents.iter().map(|name| site(name, Role::Agent)).collect();
         Self::start(control_sites, agent_sites, &lab.dir().join("user"), None)
+    }
+
+    /// Starts more agents on hosts of `lab`, and waits until all agents are ready.
+    pub fn add_agents(&mut self, lab: &Lab, hosts: &[&str], options: &Options) -> Result<()> {
+        let members: Vec<SocketAddr> = self.controls.iter().map(RingNode::cluster_address).collect();
+        for host in hosts {
+            let mut site = lab_site(lab, host, Role::Agent);
+            options.apply_to(&mut site);
+            let agent = RingNode::new(site, Role::Agent, PASSWORD)?;
+            agent.join(&members, &self.join_token(Role::Agent)?)?;
+            self.agents.push(agent);
+        }
+        self.wait_agents()
     }
 
     fn start(
@@ -378,7 +391,7 @@ fn lab_site(lab: &Lab, name: &str, role: Role) -> NodeConfig {
         data_dir: host.dir().join("data"),
         docker: lab.docker_of(name).map(crate::lab::Docker::url),
         variables: Vec::new(),
-        config: String::new(),
+        config: flags::podman_config(lab.podman_url(name).as_deref()),
         tls: true,
         binary: None,
     }

@@ -91,6 +91,20 @@ pub fn config_toml(docker: Option<&str>, more: &str) -> String {
     docker + more
 }
 
+/// Returns the configuration for the address of a Podman service, or for a host without one.
+pub fn podman_config(url: Option<&str>) -> String {
+    match url {
+        Some(url) => format!("\n[server.runtime.podman]\nenabled = true\nhost = \"{url}\"\n"),
+        None => "\n[server.runtime.podman]\nenabled = false\n".to_owned(),
+    }
+}
+
+/// Returns the control group that the network process of a node creates. None if the host has not joined.
+pub fn network_cgroup(data_dir: &Path) -> Option<String> {
+    let record: Value = serde_json::from_slice(&std::fs::read(data_dir.join("identity/host.json")).ok()?).ok()?;
+    Some(format!("ring/net-{}", record["node"].as_str()?))
+}
+
 /// Returns the configuration for TLS on loopback, or for plain HTTP on other addresses.
 pub const fn tls_mode(tls: bool) -> &'static str {
     if tls { "[server.tls]\nmode = \"cluster\"\n" } else { "[server.tls]\nmode = \"plain\"\n" }

@@ -5,6 +5,7 @@
 //! * [`guide`]: the example manifests of the guide "Run a job".
 //! * [`lab`]: hosts as network namespaces, with faults and Docker daemons. Needs root.
 //! * [`model`]: a sequential model of the deployment API, to check concurrent requests.
+//! * [`network`]: a lab cluster with the cluster network.
 //! * [`sim`]: a simulation of a complete cluster in one thread, from a seed.
 //! * [`cluster`]: control nodes and agents as `ring` processes, on loopback or in a lab.
 //!
@@ -21,6 +22,7 @@ pub mod http;
 pub mod lab;
 pub mod linear;
 pub mod model;
+pub mod network;
 pub mod node;
 pub mod place;
 pub mod ports;

@@ -18,6 +18,7 @@ mod faults;
 mod faulty_disk;
 mod host;
 mod network;
+mod podman;
 mod slot;
 mod slow;
 mod support;
@@ -37,6 +38,7 @@ pub use slow::SlowConnection;
 pub use support::unsupported;
 
 use crate::http::Request;
+use crate::process::Process;
 use crate::report;
 use slot::Slot;
 
@@ -47,6 +49,8 @@ pub struct Builder {
     hosts: Vec<String>,
     docker: Vec<String>,
     options: DockerOptions,
+    podman: bool,
+    resolver: Option<String>,
 }
 
 impl Builder {
@@ -73,13 +77,36 @@ impl Builder {
         self
     }
 
+    /// Adds a Podman service to each host with a Docker daemon.
+    #[must_use]
+    pub fn with_podman(mut self) -> Self {
+        self.podman = true;
+        self
+    }
+
+    /// Selects the host with the name server for the engines and for [`Lab::resolv_conf`].
+    #[must_use]
+    pub fn resolver(mut self, host: &str) -> Self {
+        self.resolver = Some(host.to_owned());
+        self
+    }
+
     /// Starts the lab and waits until all Docker daemons are ready.
-    pub fn start(self) -> Result<Lab> {
+    pub fn start(mut self) -> Result<Lab> {
         let slot = Slot::claim(&self.name)?;
         let hosts = network::build(&slot, &self.hosts).context("cannot create the network of the lab")?;
         // From here on, dropping the lab cleans up after an error.
-        let mut lab = Lab { name: self.name, slot, hosts, docker: BTreeMap::new() };
+        let mut lab = Lab { name: self.name, slot, hosts, docker: BTreeMap::new(), podman: BTreeMap::new() };
+        let resolver = self.resolver.map(|host| lab.host(&host).ip());
+        std::fs::write(lab.resolv_conf(), format!("nameserver {}\n", resolver.unwrap_or(Ipv4Addr::LOCALHOST)))?;
+        self.options.arguments.extend(resolver.map(|address| format!("--dns={address}")));
         lab.docker = lab.start_docker(&self.docker, &self.options)?;
+        if self.podman {
+            for name in self.docker {
+                let service = podman::start(lab.host(&name), &lab.resolv_conf())?;
+                lab.podman.insert(name, service);
+            }
+        }
         Ok(lab)
     }
 
@@ -89,7 +116,8 @@ impl Builder {
     /// If the lab does not start on a supported machine.
     pub fn start_or_skip(self) -> Option<Lab> {
         let name = self.name.clone();
-        if let Some(reason) = unsupported(!self.docker.is_empty()) {
+        let no_podman = (self.podman && !support::in_path("podman")).then(|| "`podman` is missing".to_owned());
+        if let Some(reason) = unsupported(!self.docker.is_empty()).or(no_podman) {
             report::skipped(&name, &reason);
             return None;
         }
@@ -107,12 +135,20 @@ pub struct Lab {
     slot: Slot,
     hosts: Vec<Host>,
     docker: BTreeMap<String, Docker>,
+    podman: BTreeMap<String, Process>,
 }
 
 impl Lab {
     /// Creates the settings of a lab. The name is that of the test.
     pub fn builder(name: &str) -> Builder {
-        Builder { name: name.to_owned(), hosts: Vec::new(), docker: Vec::new(), options: DockerOptions::default() }
+        Builder {
+            name: name.to_owned(),
+            hosts: Vec::new(),
+            docker: Vec::new(),
+            options: DockerOptions::default(),
+            podman: false,
+            resolver: None,
+        }
     }
 
     /// Returns a host by its name.
@@ -139,6 +175,16 @@ impl Lab {
     /// Returns the Docker daemon of a host, if it has one.
     pub fn docker_of(&self, host: &str) -> Option<&Docker> {
         self.docker.get(host)
+    }
+
+    /// Returns the address of the Podman service of a host, if it has one.
+    pub fn podman_url(&self, host: &str) -> Option<String> {
+        self.podman.contains_key(host).then(|| format!("unix://{}/podman/podman.sock", self.host(host).dir().display()))
+    }
+
+    /// Returns a `resolv.conf` with a name server inside the lab.
+    pub fn resolv_conf(&self) -> PathBuf {
+        self.dir().join("resolv.conf")
     }
 
     /// Returns the address of the test in the network of the lab.

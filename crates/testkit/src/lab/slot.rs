@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail};
 use rustix::fs::{FlockOperation, flock};
 
-use crate::{cleanup, command, report};
+use crate::{cleanup, command, flags, report};
 
 /// The highest number of labs on one machine.
 const SLOTS: u8 = 250;
@@ -117,6 +117,13 @@ impl Slot {
         let namespaces = self.namespaces();
         let networks: Vec<_> = namespaces.iter().filter_map(|name| cleanup::namespace_id(&Self::namespace_file(name))).collect();
         cleanup::kill_all(|pid| cleanup::in_networks(pid, &networks) || cleanup::in_cgroup(pid, &self.cgroup))?;
+        // Network processes and Podman have ended with their hosts. Their control groups are outside the group of the lab.
+        for host in fs::read_dir(&self.dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
+            for group in super::podman::cgroups(&host).into_iter().chain(flags::network_cgroup(&host.join("data"))) {
+                cleanup::kill_all(|pid| cleanup::in_cgroup(pid, &group))?;
+                cleanup::remove_cgroup(&group)?;
+            }
+        }
         cleanup::unmount_below(&self.dir)?;
         self.remove_network(&namespaces)?;
         cleanup::remove_cgroup(&self.cgroup)?;

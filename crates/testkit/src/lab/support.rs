@@ -19,7 +19,7 @@ pub fn unsupported(with_docker: bool) -> Option<String> {
     (with_docker && !mounted).then(|| "no cgroups are mounted (scripts/setup --tests mounts them)".to_owned())
 }
 
-fn in_path(program: &str) -> bool {
+pub(super) fn in_path(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }

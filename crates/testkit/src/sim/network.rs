@@ -100,5 +100,6 @@ pub(crate) fn assignment(view: &State, instance: &Instance) -> Option<Assignment
         hold: false,
         slot: instance.slot,
         gpus: instance.gpus.clone(),
+        network_address: instance.network_address,
     })
 }

@@ -1,0 +1,18 @@
+# Runs Podman in a new mount namespace. Arguments: its directory, a resolv.conf, scripts/test-image and the name of the image.
+dir=$1
+mount --bind "$2" /etc/resolv.conf
+# Podman keeps locks, addresses and DNS records at fixed paths. Each host needs its own.
+mount -t tmpfs tmpfs /run
+mount -t tmpfs tmpfs /dev/shm
+mkdir -p "$dir/networks"
+export CONTAINERS_CONF="$dir/containers.conf"
+cat >"$CONTAINERS_CONF" <<END
+[containers]
+default_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]
+[network]
+network_backend = "netavark"
+network_config_dir = "$dir/networks"
+END
+podman="podman --root $dir/root --runroot $dir/run --storage-driver vfs --cgroup-manager cgroupfs --events-backend file"
+$podman import --quiet --change 'ENV PATH=/bin' "$("$3" --tarball)" "docker.io/$4"
+exec $podman system service --time=0 "unix://$dir/podman.sock"
