@@ -16,6 +16,7 @@ mod job_guide;
 mod lab;
 mod lab_cluster;
 mod micro_vms;
+mod network;
 mod registry;
 #[path = "../seed/script.rs"]
 mod script;
