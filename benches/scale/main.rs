@@ -11,7 +11,7 @@ use ring_benches::fleet::{self, FleetOptions};
 use ring_benches::load::LoadDurations;
 use ring_benches::machine::Machine;
 use ring_benches::table::Table;
-use ring_benches::{etcd::Etcd, failover, jobs, memory, out, start, swarm};
+use ring_benches::{etcd::Etcd, failover, jobs, memory, network, out, start, swarm};
 use tokio::runtime::Runtime;
 
 /// The agents of the fleet run in this process, so it uses the allocator of `ring`.
@@ -37,6 +37,8 @@ enum Figure {
     Indexes,
     /// Jobs and services, compared with Docker Swarm (needs root)
     Swarm,
+    /// The cluster network, compared with plain TCP, VXLAN and wireguard-go (needs root)
+    Network,
 }
 
 /// Measure clusters of `ring` processes on this machine
@@ -51,7 +53,7 @@ struct Arguments {
     /// Seconds of each measurement of commits and of idle agents
     #[arg(long, default_value_t = 8)]
     seconds: u64,
-    /// Number of measurements of commits, fleets and the cases with Swarm; the median counts
+    /// Number of measurements of commits, fleets, transfers and the cases with Swarm; the median counts
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Do not measure etcd
@@ -121,6 +123,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Failover => vec![failover::measure(runtime, arguments.kills)?],
         Figure::Jobs => vec![jobs::measure(runtime, arguments.jobs)?],
         Figure::Swarm => swarm::measure(runtime, arguments.rounds)?.into_iter().collect(),
+        Figure::Network => network::measure(arguments.rounds)?,
         Figure::Fleet => vec![fleet::measure(runtime, &fleet_options(arguments))?],
         Figure::Indexes => fleet::indexes::measure(runtime)?,
     })

@@ -41,6 +41,11 @@ impl Reading {
         Ok(Self { busy, total, servers, own: process(std::process::id() as i32)? })
     }
 
+    /// Returns the busy seconds of the whole machine since an earlier reading.
+    pub fn busy_since(&self, earlier: &Self) -> f64 {
+        (self.busy - earlier.busy) as f64 / TICKS
+    }
+
     /// Returns the processor time since an earlier reading of the same processes.
     pub fn since(&self, earlier: &Self) -> CpuUsage {
         let servers = self.servers - earlier.servers;

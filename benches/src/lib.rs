@@ -14,6 +14,7 @@ pub mod jobs;
 pub mod load;
 pub mod machine;
 pub mod memory;
+pub mod network;
 pub mod out;
 pub mod ring;
 pub mod start;
