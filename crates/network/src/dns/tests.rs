@@ -1,0 +1,328 @@
+//! Tests of names without sockets, and of the server with mock servers on loopback addresses.
+
+use std::collections::BTreeSet;
+
+use hickory_proto::op::ResponseCode::{self, FormErr, NXDomain, NoError, NotImp, Refused, ServFail};
+use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query};
+use hickory_proto::rr::{self, RecordType};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use ring_types::network::{AddressPlan, Endpoint, LocalNetwork, Service, Subnet, subnet_of};
+use ring_types::{InstanceId, Name, RuntimeKind};
+use tempfile::NamedTempFile;
+
+use super::*;
+
+const HOST: &str = "10.160.0.1";
+const PROD: &str = "10.160.0.34";
+const TEST: &str = "10.160.0.66";
+const REMOTE: &str = "10.160.8.34";
+const VIP: &str = "10.175.0.1";
+const REMOTE_ID: &str = "00000000-0000-0000-0000-00000aa00822";
+
+fn name(text: &str) -> Name {
+    Name::new(text).unwrap()
+}
+
+fn add(view: &mut NetworkView, namespace: &str, service: &str, slot: u32, address: &str, ready: bool) {
+    let address: Ipv4Addr = address.parse().unwrap();
+    let (prefix, instance) = (subnet_of(address), InstanceId(uuid::Uuid::from_u128(address.to_bits().into())));
+    view.subnets.insert(prefix, Subnet { prefix, namespace: name(namespace), runtime: RuntimeKind::Docker });
+    view.endpoints
+        .insert(address, Endpoint { address, namespace: name(namespace), service: name(service), instance, slot, ready });
+}
+
+fn add_service(view: &mut NetworkView, namespace: &str, service: &str, virtual_ip: &str, allowed: &str) {
+    let (virtual_ip, allow_from) = (virtual_ip.parse().ok(), vec![allowed.to_owned()]);
+    let new = Service { namespace: name(namespace), name: name(service), virtual_ip, allow_from };
+    view.services.insert((name(namespace), name(service)), new);
+}
+
+fn view() -> NetworkView {
+    let plan = AddressPlan { range: AddressPlan::DEFAULT_RANGES[0], node_prefix: 21 };
+    let mut view = NetworkView { local: Some(LocalNetwork { plan, block: plan.blocks().next().unwrap() }), ..Default::default() };
+    add_service(&mut view, "prod", "api", VIP, "other");
+    add_service(&mut view, "prod", "idle", "10.175.0.2", "other");
+    add_service(&mut view, "Test.EU", "Web.v2", "10.175.0.3", "prod");
+    add(&mut view, "prod", "api", 0, PROD, true);
+    add(&mut view, "prod", "api", 1, REMOTE, true);
+    add(&mut view, "prod", "api", 2, "10.160.0.35", false);
+    add(&mut view, "Test.EU", "Web.v2", 0, TEST, true);
+    view
+}
+
+fn query(name: &str, kind: RecordType) -> Message {
+    let mut query = Message::new(7, MessageType::Query, OpCode::Query);
+    query.add_query(Query::query(rr::Name::from_labels(name.split('.').map(str::as_bytes)).unwrap(), kind));
+    query
+}
+
+/// None if the query is forwarded.
+fn local_reply(view: &NetworkView, source: &str, query: &Message, transport: Transport) -> Option<Vec<u8>> {
+    match answer::decide(&Zone::new(view), source.parse().unwrap(), &query.to_vec().unwrap(), transport).unwrap() {
+        Decision::Reply(reply) => Some(reply),
+        Decision::Forward { .. } => None,
+    }
+}
+
+#[track_caller]
+fn assert_reply(reply: &[u8], code: ResponseCode, expected: &[&str]) {
+    let reply = Message::from_vec(reply).unwrap();
+    let mut data: Vec<_> = reply.answers.iter().map(|record| record.data.to_string()).collect();
+    data.sort();
+    assert_eq!((reply.id, reply.response_code), (7, code), "{reply}");
+    assert_eq!(data, expected, "{reply}");
+    assert!(reply.answers.iter().all(|record| record.ttl == 0));
+}
+
+#[track_caller]
+fn check(view: &NetworkView, source: &str, name: &str, code: ResponseCode, expected: &[&str]) {
+    let kind = if name.contains("in-addr") { RecordType::PTR } else { RecordType::A };
+    assert_reply(&local_reply(view, source, &query(name, kind), Transport::Udp).expect(name), code, expected);
+}
+
+#[test]
+fn all_forms_of_a_name_give_the_ready_endpoints() {
+    let view = view();
+    for domain in ["", ".ring.internal", ".PROD.Ring.Internal"] {
+        for service in ["api", "API.prod"] {
+            check(&view, PROD, &format!("{service}{domain}"), NoError, &[PROD, REMOTE]);
+            for (label, address) in [("vip", VIP), ("0", PROD), (REMOTE_ID, REMOTE)] {
+                check(&view, PROD, &format!("{label}.{service}{domain}"), NoError, &[address]);
+            }
+        }
+        check(&view, PROD, &format!("prod_api_0aa00822{domain}"), NoError, &[REMOTE]);
+        check(&view, PROD, &format!("web.v2.test.eu{domain}"), NoError, &[TEST]);
+    }
+    check(&view, TEST, "web.v2", NoError, &[TEST]);
+    check(&view, HOST, "api.prod", NoError, &[PROD, REMOTE]);
+}
+
+#[test]
+fn a_known_name_without_an_address_has_an_empty_answer() {
+    for name in ["idle", "2.api", "9.api", "prod_api_0aa00023"] {
+        check(&view(), PROD, name, NoError, &[]);
+    }
+    assert_reply(&local_reply(&view(), PROD, &query("api", RecordType::AAAA), Transport::Udp).unwrap(), NoError, &[]);
+}
+
+#[test]
+fn a_forbidden_service_looks_like_an_unknown_name() {
+    for (source, name) in [(TEST, "api.prod"), (TEST, "vip.api.prod"), (TEST, "prod_api_0aa00822"), (HOST, "api"), (PROD, "x")] {
+        check(&view(), source, &format!("{name}.ring.internal"), NXDomain, &[]);
+        assert_eq!(local_reply(&view(), source, &query(name, RecordType::A), Transport::Udp), None);
+    }
+}
+
+#[test]
+fn similar_names_do_not_hide_each_other() {
+    let mut view = view();
+    add_service(&mut view, "api", "vip", "10.175.0.4", "*");
+    add_service(&mut view, "PROD", "api", "10.175.0.5", "*");
+    add(&mut view, "prod", "API", 0, "10.160.0.40", true);
+    add(&mut view, "prod", "api.prod", 0, "10.160.0.41", true);
+    check(&view, PROD, "vip.api", NoError, &[VIP]);
+    check(&view, PROD, "api.prod.ring.internal", NoError, &[PROD, REMOTE]);
+    check(&view, PROD, "API", NoError, &["10.160.0.40"]);
+    check(&view, PROD, "api.prod", NoError, &["10.160.0.41"]);
+}
+
+#[test]
+fn addresses_of_the_range_have_local_names() {
+    check(&view(), PROD, "34.8.160.10.in-addr.arpa", NoError, &[&format!("{REMOTE_ID}.api.prod.ring.internal.")]);
+    check(&view(), TEST, "34.8.160.10.in-addr.arpa", NXDomain, &[]);
+    check(&view(), PROD, "9.9.161.10.in-addr.arpa", NXDomain, &[]);
+    assert_eq!(local_reply(&view(), PROD, &query("1.2.0.192.in-addr.arpa", RecordType::PTR), Transport::Udp), None);
+}
+
+#[test]
+fn other_hosts_and_other_operations_are_rejected() {
+    check(&view(), REMOTE, "api", Refused, &[]);
+    check(&view(), "192.0.2.1", "a.example", Refused, &[]);
+    let mut update = query("a.example", RecordType::SOA);
+    update.metadata.op_code = OpCode::Update;
+    let empty = Message::new(7, MessageType::Query, OpCode::Query);
+    for (query, code) in [(update, NotImp), (empty, FormErr), (query("a.example", RecordType::AXFR), Refused)] {
+        assert_reply(&local_reply(&view(), PROD, &query, Transport::Tcp).unwrap(), code, &[]);
+    }
+}
+
+#[test]
+fn a_large_answer_is_shuffled_and_fits_the_transport() {
+    let mut view = view();
+    for slot in 0..200 {
+        add(&mut view, "prod", "big", slot, &format!("10.160.9.{slot}"), true);
+    }
+    let plain = query("big", RecordType::A);
+    let mut extended = plain.clone();
+    extended.edns.insert(Edns::new()).set_max_payload(4096);
+    for (query, transport, count) in
+        [(&plain, Transport::Udp, 30), (&extended, Transport::Udp, 75), (&plain, Transport::Tcp, 100)]
+    {
+        let bytes = local_reply(&view, PROD, query, transport).unwrap();
+        let reply = Message::from_vec(&bytes).unwrap();
+        assert_eq!((reply.answers.len(), reply.truncation), (count, transport == Transport::Udp));
+        assert_eq!((reply.edns.is_some(), reply.to_vec().unwrap().len()), (query.edns.is_some(), bytes.len()));
+        assert_ne!(local_reply(&view, PROD, query, transport).unwrap(), bytes);
+    }
+}
+
+#[test]
+fn garbage_gets_a_valid_reply_or_none() {
+    let (zone, mut random, mut codes) = (Zone::new(&view()), StdRng::seed_from_u64(1), BTreeSet::new());
+    let mut valid = query("0.api.prod.ring.internal", RecordType::A);
+    valid.set_edns(Edns::new());
+    for _ in 0..10_000 {
+        let mut bytes = valid.to_vec().unwrap();
+        let changes = if random.random_bool(0.2) { 100 } else { 2 };
+        for _ in 0..changes {
+            let index = random.random_range(0..bytes.len());
+            bytes[index] = random.random();
+        }
+        bytes.truncate(random.random_range(0..200));
+        let Some(decision) = answer::decide(&zone, PROD.parse().unwrap(), &bytes, Transport::Udp) else { continue };
+        let (Decision::Reply(reply) | Decision::Forward { failure: reply }) = decision;
+        assert!(bytes[2] < 0x80 && reply[2] >= 0x80 && reply[..2] == bytes[..2] && reply.len() <= 512, "{bytes:?}");
+        codes.insert(u16::from(Message::from_vec(&reply).unwrap().response_code));
+    }
+    assert!(codes.len() >= 6, "{codes:?}");
+}
+
+#[test]
+fn one_client_cannot_take_all_permits() {
+    let quota = Quota::new(2, 1);
+    let acquire = |client: &str| quota.acquire(client.parse().unwrap());
+    let first = acquire(PROD).unwrap();
+    assert!(acquire(PROD).is_none());
+    let _second = acquire(TEST).unwrap();
+    assert!(acquire(HOST).is_none());
+    drop(first);
+    assert!(acquire(PROD).is_some());
+}
+
+#[test]
+fn invalid_lines_of_the_host_are_skipped() {
+    let file = NamedTempFile::new().unwrap();
+    std::fs::write(&file, "nonsense\nnameserver x\nnameserver 192.0.2.1\nsearch a.example. .\n").unwrap();
+    let expected = HostResolver { servers: vec!["192.0.2.1:53".parse().unwrap()], search: vec!["a.example".to_owned()] };
+    assert_eq!(host::read(file.path(), PORT), expected);
+}
+
+// The last byte of the loopback address of each server. All of them use the same port.
+const OWN: u8 = 1;
+const WORKING: u8 = 2;
+const REFUSING: u8 = 3;
+const SILENT: u8 = 4;
+
+type Sockets = (UdpSocket, TcpListener);
+
+struct Lab {
+    server: DnsServer,
+    address: SocketAddr,
+    resolv_conf: NamedTempFile,
+    silent: Sockets,
+}
+
+fn bind_all() -> io::Result<[Sockets; 4]> {
+    let mut port = 0;
+    let mut bind = |host: u8| -> io::Result<Sockets> {
+        let tcp = bind_tcp(SocketAddr::from(([127, 0, 19, host], port)))?;
+        port = tcp.local_addr()?.port();
+        Ok((bind_udp(tcp.local_addr()?)?, tcp))
+    };
+    Ok([bind(OWN)?, bind(WORKING)?, bind(REFUSING)?, bind(SILENT)?])
+}
+
+/// The final bytes would not survive decoding and encoding.
+fn mock_reply(query: &[u8], code: ResponseCode) -> Vec<u8> {
+    let mut reply = [query, b"mock".as_slice()].concat();
+    reply[2] |= 0x80;
+    reply[3] = code.low();
+    reply
+}
+
+fn mock((udp, tcp): Sockets, code: ResponseCode) {
+    tokio::spawn(async move {
+        let mut buffer = [0; 512];
+        while let Ok((length, source)) = udp.recv_from(&mut buffer).await {
+            udp.send_to(b"a datagram with another id", source).await.unwrap();
+            udp.send_to(&mock_reply(&buffer[..length], code), source).await.unwrap();
+        }
+    });
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = tcp.accept().await {
+            let query = frame::read(&mut stream).await.unwrap();
+            frame::write(&mut stream, &mock_reply(&query, code)).await.unwrap();
+        }
+    });
+}
+
+impl Lab {
+    fn new(servers: &[u8]) -> Self {
+        let [(udp, tcp), working, refusing, silent] = (0..20).find_map(|_| bind_all().ok()).unwrap();
+        mock(working, NoError);
+        mock(refusing, Refused);
+        let (address, resolv_conf) = (udp.local_addr().unwrap(), NamedTempFile::new().unwrap());
+        let server = DnsServer::start(udp, tcp, resolv_conf.path().to_owned(), address.port()).unwrap();
+        let lab = Self { server, address, resolv_conf, silent };
+        lab.use_servers(servers);
+        lab.server.update(&view());
+        lab
+    }
+
+    fn use_servers(&self, servers: &[u8]) {
+        let lines: Vec<_> = servers.iter().map(|host| format!("nameserver 127.0.19.{host}")).collect();
+        std::fs::write(&self.resolv_conf, lines.join("\n")).unwrap();
+    }
+
+    async fn ask(&self, name: &str, transport: Transport) -> Vec<u8> {
+        let query = query(name, RecordType::A).to_vec().unwrap();
+        timeout(Duration::from_secs(20), forward::exchange(self.address, &query, transport)).await.unwrap().unwrap()
+    }
+}
+
+#[tokio::test]
+async fn the_next_answer_uses_the_new_view() {
+    for transport in [Transport::Udp, Transport::Tcp] {
+        let (lab, mut view) = (Lab::new(&[SILENT]), view());
+        assert_reply(&lab.ask("api.prod", transport).await, NoError, &[PROD, REMOTE]);
+        add(&mut view, "prod", "api", 1, REMOTE, false);
+        lab.server.update(&view);
+        assert_reply(&lab.ask("api.prod", transport).await, NoError, &[PROD]);
+    }
+}
+
+#[tokio::test]
+async fn the_first_working_server_of_the_current_file_answers() {
+    let expected = mock_reply(&query("A.example", RecordType::A).to_vec().unwrap(), NoError);
+    for transport in [Transport::Udp, Transport::Tcp] {
+        let lab = Lab::new(&[REFUSING]);
+        assert_reply(&lab.ask("A.example", transport).await, ServFail, &[]);
+        lab.use_servers(&[OWN, SILENT, REFUSING, WORKING]);
+        assert_eq!(lab.ask("A.example", transport).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_silent_server_delays_no_local_name() {
+    let lab = Lab::new(&[SILENT]);
+    let mut external = std::pin::pin!(lab.ask("a.example", Transport::Udp));
+    let local = async {
+        lab.silent.0.recv_from(&mut [0; 512]).await.unwrap();
+        lab.ask("vip.api.prod", Transport::Udp).await
+    };
+    tokio::select! {
+        reply = local => assert_reply(&reply, NoError, &[VIP]),
+        _ = &mut external => panic!("the local name waited for the silent server"),
+    }
+    assert_reply(&external.await, ServFail, &[]);
+}
+
+#[tokio::test]
+async fn a_dropped_server_closes_its_connections() {
+    let lab = Lab::new(&[SILENT]);
+    let mut stream = TcpStream::connect(lab.address).await.unwrap();
+    lab.ask("api.prod", Transport::Tcp).await;
+    drop(lab);
+    assert!(timeout(IDLE_TIMEOUT / 2, frame::read(&mut stream)).await.unwrap().is_err());
+}

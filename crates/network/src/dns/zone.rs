@@ -1,0 +1,209 @@
+//! The names of a view, and their meaning for each client.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::{IpAddr, Ipv4Addr};
+
+use ring_types::network::{DOMAIN, Endpoint, Ipv4Net, LocalNetwork, NetworkView, Service, node_address, subnet_of};
+use ring_types::{InstanceId, Name};
+
+/// The sender of a query.
+#[derive(Clone, Copy)]
+pub(super) enum Client<'a> {
+    Host,
+    Namespace(&'a Name),
+}
+
+/// The meaning of a name.
+pub(super) enum Lookup {
+    /// The name exists. The list is empty if no instance is ready.
+    Addresses(Vec<Ipv4Addr>),
+    /// The name of an address.
+    Pointer(String),
+    /// The name belongs to the cluster, but does not exist for the client.
+    Missing,
+    /// The servers of the host decide.
+    External,
+}
+
+struct Entry {
+    service: Service,
+    ready: Vec<Endpoint>,
+}
+
+impl Entry {
+    fn belongs_to(&self, client: Client<'_>) -> bool {
+        matches!(client, Client::Namespace(namespace) if *namespace == self.service.namespace)
+    }
+
+    fn allows(&self, client: Client<'_>) -> bool {
+        match client {
+            Client::Host => true,
+            Client::Namespace(namespace) => self.service.allows(namespace),
+        }
+    }
+
+    fn addresses(&self, selection: Selection) -> Vec<Ipv4Addr> {
+        let selected = self.ready.iter().filter(|endpoint| match selection {
+            Selection::All => true,
+            Selection::VirtualIp => false,
+            Selection::Slot(slot) => endpoint.slot == slot,
+            Selection::Instance(id) => endpoint.instance == id,
+            Selection::Container(end) => endpoint.instance.0.as_u128() as u32 == end,
+        });
+        let virtual_ip = self.service.virtual_ip.filter(|_| matches!(selection, Selection::VirtualIp));
+        selected.map(|endpoint| endpoint.address).chain(virtual_ip).collect()
+    }
+}
+
+/// The addresses of a service that a name stands for.
+#[derive(Clone, Copy)]
+enum Selection {
+    All,
+    VirtualIp,
+    Slot(u32),
+    Instance(InstanceId),
+    /// The last 32 bits of the instance id.
+    Container(u32),
+}
+
+impl Selection {
+    fn of_label(label: &str) -> Option<Self> {
+        if label.eq_ignore_ascii_case("vip") {
+            return Some(Self::VirtualIp);
+        }
+        label.parse().ok().map(Self::Slot).or_else(|| label.parse().ok().map(Self::Instance))
+    }
+}
+
+/// Positions in [`Zone::entries`] by a name in lower case. Names can contain dots and capitals, so services can share a key.
+type Index = HashMap<String, Vec<usize>>;
+
+#[derive(Default)]
+pub(super) struct Zone {
+    local: Option<LocalNetwork>,
+    /// The namespace of each subnet of this node.
+    subnets: HashMap<Ipv4Net, Name>,
+    entries: Vec<Entry>,
+    /// By `NAME.NAMESPACE`.
+    services: Index,
+    /// By `NAMESPACE_NAME`.
+    containers: Index,
+    /// The entry and the instance of each address. A virtual IP has no instance.
+    owners: HashMap<Ipv4Addr, (usize, Option<InstanceId>)>,
+}
+
+impl Zone {
+    pub(super) fn new(view: &NetworkView) -> Self {
+        let mut zone = Self { local: view.local, ..Self::default() };
+        for subnet in view.subnets.values().filter(|subnet| view.is_local(subnet.prefix.network())) {
+            zone.subnets.insert(subnet.prefix, subnet.namespace.clone());
+        }
+        let mut positions = BTreeMap::new();
+        for service in view.services.values() {
+            positions.insert((&service.namespace, &service.name), zone.add(service.clone()));
+        }
+        for endpoint in view.endpoints.values() {
+            let (namespace, name) = (&endpoint.namespace, &endpoint.service);
+            // Most jobs have endpoints without a service.
+            let position = *positions.entry((namespace, name)).or_insert_with(|| {
+                zone.add(Service { namespace: namespace.clone(), name: name.clone(), virtual_ip: None, allow_from: Vec::new() })
+            });
+            zone.owners.insert(endpoint.address, (position, Some(endpoint.instance)));
+            if endpoint.ready {
+                zone.entries[position].ready.push(endpoint.clone());
+            }
+        }
+        zone
+    }
+
+    fn add(&mut self, service: Service) -> usize {
+        let position = self.entries.len();
+        let Service { namespace, name, .. } = &service;
+        self.services.entry(format!("{name}.{namespace}").to_ascii_lowercase()).or_default().push(position);
+        self.containers.entry(format!("{namespace}_{name}").to_ascii_lowercase()).or_default().push(position);
+        if let Some(address) = service.virtual_ip {
+            self.owners.insert(address, (position, None));
+        }
+        self.entries.push(Entry { service, ready: Vec::new() });
+        position
+    }
+
+    /// None if the source is neither this host nor in one of its subnets.
+    pub(super) fn client(&self, source: IpAddr) -> Option<Client<'_>> {
+        let IpAddr::V4(source) = source else { return None };
+        if source.is_loopback() || self.local.is_some_and(|local| node_address(local.block) == source) {
+            return Some(Client::Host);
+        }
+        self.subnets.get(&subnet_of(source)).map(Client::Namespace)
+    }
+
+    /// Looks up a name without its final dot.
+    pub(super) fn lookup(&self, client: Client<'_>, name: &str) -> Lookup {
+        if let Some(reversed) = strip_domain(name, "in-addr.arpa") {
+            return self.reverse(client, reversed);
+        }
+        if name.eq_ignore_ascii_case(DOMAIN) {
+            return Lookup::Addresses(Vec::new());
+        }
+        let Some(name) = strip_domain(name, DOMAIN) else {
+            return self.find(client, name).map_or(Lookup::External, Lookup::Addresses);
+        };
+        let searched = match client {
+            Client::Namespace(own) => strip_domain(name, own.as_str()).and_then(|name| self.find(client, name)),
+            Client::Host => None,
+        };
+        searched.or_else(|| self.find(client, name)).map_or(Lookup::Missing, Lookup::Addresses)
+    }
+
+    /// The namespace of the client comes first, so that no other namespace can hide its names.
+    fn find(&self, client: Client<'_>, name: &str) -> Option<Vec<Ipv4Addr>> {
+        let is_own = |entry: &Entry| entry.belongs_to(client);
+        let own = match client {
+            Client::Namespace(own) => self.qualified(&format!("{name}.{own}"), &is_own).or_else(|| self.qualified(name, &is_own)),
+            Client::Host => None,
+        };
+        own.or_else(|| self.qualified(name, &|entry: &Entry| entry.allows(client)))
+    }
+
+    /// Looks up a name that contains its namespace.
+    fn qualified(&self, name: &str, visible: &dyn Fn(&Entry) -> bool) -> Option<Vec<Ipv4Addr>> {
+        let select = |index: &Index, key: &str, selection: Selection| -> Option<Vec<Ipv4Addr>> {
+            let entries = index.get(&key.to_ascii_lowercase())?.iter().map(|position| &self.entries[*position]);
+            // If names differ only in their capitals, the exact spelling decides.
+            let entry = entries.filter(|entry| visible(entry)).min_by_key(|entry| {
+                (!key.contains(entry.service.namespace.as_str()), !key.contains(entry.service.name.as_str()))
+            })?;
+            Some(entry.addresses(selection))
+        };
+        select(&self.services, name, Selection::All)
+            .or_else(|| {
+                let (label, service) = name.split_once('.')?;
+                select(&self.services, service, Selection::of_label(label)?)
+            })
+            .or_else(|| {
+                let (service, end) = name.rsplit_once('_').filter(|(_, end)| end.len() == 8)?;
+                select(&self.containers, service, Selection::Container(u32::from_str_radix(end, 16).ok()?))
+            })
+    }
+
+    fn reverse(&self, client: Client<'_>, reversed: &str) -> Lookup {
+        let Ok(reversed) = reversed.parse::<Ipv4Addr>() else { return Lookup::External };
+        let address = Ipv4Addr::from_bits(reversed.to_bits().swap_bytes());
+        if !self.local.is_some_and(|local| local.plan.range.contains(&address)) {
+            return Lookup::External;
+        }
+        match self.owners.get(&address) {
+            Some(&(position, instance)) if self.entries[position].allows(client) => {
+                let Service { namespace, name, .. } = &self.entries[position].service;
+                let label = instance.map_or_else(|| "vip".to_owned(), |id| id.to_string());
+                Lookup::Pointer(format!("{label}.{name}.{namespace}.{DOMAIN}"))
+            }
+            _ => Lookup::Missing,
+        }
+    }
+}
+
+fn strip_domain<'a>(name: &'a str, domain: &str) -> Option<&'a str> {
+    let (start, end) = name.split_at_checked(name.len().checked_sub(domain.len())?)?;
+    start.strip_suffix('.').filter(|_| end.eq_ignore_ascii_case(domain))
+}
