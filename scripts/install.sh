@@ -236,6 +236,7 @@ main() {
     say "$new_version is installed."
     describe_services "$old_version" "$new_version"
     describe_docker
+    has nft || [ -x /usr/sbin/nft ] || say "The cluster network needs the program nft: install the package nftables."
     if [ "$#" -gt 0 ]; then join "$@"; fi
 }
 
