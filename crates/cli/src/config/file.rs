@@ -7,6 +7,7 @@ use ring_api::client::BY_HOST;
 use ring_types::{Memory, Name, SecurityLevel, Span};
 use serde::{Deserialize, Serialize};
 
+use super::network::NetworkSection;
 use super::unknown_keys::unknown_keys;
 use super::values::{namespaced_names, port, span, word_or_bool};
 use crate::error::CliError;
@@ -76,6 +77,8 @@ pub struct ServerSection {
     pub members: MembersSection,
     /// The agent on this host.
     pub agent: AgentSection,
+    /// The cluster network on this host.
+    pub network: NetworkSection,
     /// Upgrades of the cluster.
     pub upgrade: UpgradeSection,
     /// The runtimes on this host.

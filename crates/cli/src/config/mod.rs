@@ -6,6 +6,7 @@ mod engine_sockets;
 mod file;
 mod key_location;
 mod local_api;
+mod network;
 mod paths;
 mod private;
 mod reference;
@@ -22,6 +23,7 @@ pub use file::{
     SecuritySection, ServerSection, TelemetrySection, TelemetrySignal, TlsMode, TlsSection, UpgradeSection, WebhooksSection,
 };
 pub(crate) use key_location::KeyLocation;
+pub use network::NetworkSection;
 pub use paths::Paths;
 pub use private::write_private;
 pub use reference::configuration_reference;

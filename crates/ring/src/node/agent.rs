@@ -13,18 +13,19 @@ use ring_server::pki::HostRecord;
 use ring_types::{RuntimeKind, Span};
 use tokio_util::sync::CancellationToken;
 
+use super::network::HostNetwork;
 use super::options::host_paths;
 use super::{runtimes, signals};
 
 /// Pause before a restart after an internal error. The agent then continues from its ledger.
 const RESTART: Duration = Duration::from_secs(1);
 
-/// `ring agent start`
-pub(super) async fn start(settings: &NodeSettings, args: &AgentStart) -> anyhow::Result<()> {
+/// `ring agent start`. `joined` means that the host has just joined.
+pub(super) async fn start(settings: &NodeSettings, args: &AgentStart, joined: bool) -> anyhow::Result<()> {
     let stop = signals::shutdown_token()?;
     let control_nodes: Vec<String> = args.control_nodes.iter().map(ToString::to_string).collect();
     let host = AgentHost::load(&settings.paths.data_dir, &control_nodes, stop.clone())?;
-    run(settings, host, stop).await
+    run(settings, host, joined, stop).await
 }
 
 /// `ring cluster join --role agent`
@@ -35,7 +36,7 @@ pub(super) async fn join(settings: &NodeSettings, args: ClusterJoin) -> anyhow::
     let options = options(settings, args, JoinRole::Agent)?;
     let record = join_cluster(&options).await?;
     print_joined(&options, &record);
-    start(settings, &AgentStart::default()).await
+    start(settings, &AgentStart::default(), true).await
 }
 
 /// Prints the name of a host that has joined. It differs from the requested name if another host has that name.
@@ -77,10 +78,11 @@ fn join_token(path: &Path) -> anyhow::Result<String> {
 }
 
 /// Runs the agent until `stop`. After an internal error, it restarts. If the cluster has removed the node, it returns an error.
-pub(super) async fn run(settings: &NodeSettings, host: AgentHost, stop: CancellationToken) -> anyhow::Result<()> {
+pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, stop: CancellationToken) -> anyhow::Result<()> {
     std::fs::create_dir_all(&host.data_dir)?;
     let rules = rules(settings)?;
     let runtimes = runtimes::all(settings, &host).await?;
+    let network = HostNetwork::start(&settings.config.server.network, &host, joined);
     loop {
         let config = AgentConfig {
             data_dir: host.data_dir.clone(),
@@ -90,6 +92,7 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, stop: Cancella
             runtimes: runtimes.clone(),
             labels: host.labels.clone(),
             address: host.address.clone(),
+            network: Some(network.network.clone()),
             capacity: None,
             drain_on_stop: settings.config.server.agent.drain_on_stop.map(Span::duration),
             rules: rules.clone(),
@@ -105,6 +108,10 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, stop: Cancella
         match ended {
             Ok(()) => return Ok(()),
             Err(AgentError::Internal(what)) => tracing::error!("{what} failed because of an internal error; the agent restarts"),
+            Err(error @ AgentError::NodeRemoved(_)) => {
+                network.remove().await;
+                return Err(error.into());
+            }
             Err(error) => return Err(error.into()),
         }
         tokio::select! {
@@ -136,9 +143,10 @@ fn rules(settings: &NodeSettings) -> anyhow::Result<HostRules> {
 pub(super) async fn run_with_control_node(
     settings: &NodeSettings,
     host: AgentHost,
+    joined: bool,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    match run(settings, host, stop.clone()).await {
+    match run(settings, host, joined, stop.clone()).await {
         Err(error) if matches!(error.downcast_ref(), Some(AgentError::NodeRemoved(_))) => {
             tracing::warn!("{error}; this host continues only as a control node");
             stop.cancelled().await;

@@ -13,10 +13,17 @@ use tokio_util::sync::CancellationToken;
 
 use super::first_start::FirstStart;
 use super::options::{admin_password, prepared_key, settings as node_settings, with_plain_http};
-use super::{agent, signals};
+use super::{agent, network, signals};
 
 /// The cluster address of a one-node cluster. Other hosts do not need it.
 const SINGLE_HOST: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), ring_server::CLUSTER_PORT);
+
+/// The occasion of a start. It selects the messages for the user.
+enum Start {
+    First(FirstStart),
+    Joined,
+    Again,
+}
 
 /// `ring server start`
 pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow::Result<()> {
@@ -31,7 +38,7 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
         };
         let node = ControlNode::start(options).await?;
         print_login_hint(settings, &node);
-        return serve(settings, node, !args.no_agent, None, stop).await;
+        return serve(settings, node, !args.no_agent, Start::Again, stop).await;
     }
     if !args.control_nodes.is_empty() {
         bail!("--control-nodes needs a host that belongs to a cluster; to join a cluster, use: ring cluster join");
@@ -47,7 +54,7 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
     options.with_agent = !args.no_agent;
     let (node, info) = init_cluster(options).await?;
     let first = FirstStart { info, login: login_command(settings, &node), is_single_host: advertise.ip().is_loopback() };
-    serve(settings, node, true, Some(first), stop).await
+    serve(settings, node, true, Start::First(first), stop).await
 }
 
 /// `ring cluster init`
@@ -60,7 +67,7 @@ pub(super) async fn init(settings: &NodeSettings, args: ClusterInit) -> anyhow::
     options.with_agent = !args.no_agent;
     let (node, info) = init_cluster(options).await?;
     let first = FirstStart { info, login: login_command(settings, &node), is_single_host: false };
-    serve(settings, node, true, Some(first), stop).await
+    serve(settings, node, true, Start::First(first), stop).await
 }
 
 /// `ring cluster join --role control`
@@ -79,7 +86,7 @@ pub(super) async fn join(settings: &NodeSettings, args: ClusterJoin) -> anyhow::
     };
     let node = ControlNode::start(options).await?;
     print_login_hint(settings, &node);
-    serve(settings, node, true, None, stop).await
+    serve(settings, node, true, Start::Joined, stop).await
 }
 
 fn init_options(
@@ -128,18 +135,20 @@ async fn serve(
     settings: &NodeSettings,
     node: ControlNode,
     with_agent: bool,
-    first: Option<FirstStart>,
+    start: Start,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let host = node.agent_host().filter(|_| with_agent).cloned();
+    let joined = matches!(start, Start::Joined);
+    let first = if let Start::First(first) = start { Some(first) } else { None };
     let printed = first.map(|first| tokio::spawn(first.print_when_ready(&node, host.as_ref(), stop.clone())));
     let mut tasks: JoinSet<anyhow::Result<()>> = JoinSet::new();
     let control = if host.is_some() { CancellationToken::new() } else { stop.clone() };
     let control_stop = control.clone();
     tasks.spawn(async move { Ok(node.run(control_stop.cancelled()).await?) });
-    if let Some(host) = host {
+    if let Some(host) = host.clone() {
         let (settings, agent_stop) = (settings.clone(), stop.clone());
-        tasks.spawn(async move { agent::run_with_control_node(&settings, host, agent_stop).await });
+        tasks.spawn(async move { agent::run_with_control_node(&settings, host, joined, agent_stop).await });
     }
     let mut result = Ok(());
     while let Some(ended) = tasks.join_next().await {
@@ -147,6 +156,11 @@ async fn serve(
         stop.cancel();
         control.cancel();
         result = result.and(ended);
+    }
+    if let Some(host) = &host
+        && result.as_ref().is_err_and(super::was_removed)
+    {
+        network::remove_from(host).await;
     }
     if let Some(printed) = printed {
         printed.await.context("cannot print the password of the user 'admin'; set a new one with: ring user reset-password")?;

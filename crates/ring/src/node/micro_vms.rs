@@ -8,6 +8,7 @@ use ring_cli::{Finding, HostChecks};
 use ring_runtime_vm::requirements::{Requirement, RequirementPaths, Severity, requirements};
 use ring_runtime_vm::{SettingError, Settings, VmConfig};
 use ring_server::node::AgentHost;
+use ring_types::network::TunnelStatus;
 
 /// Directory for all files of micro-VMs, below the data directory of the agent.
 const DIR: &str = "vm";
@@ -53,6 +54,10 @@ impl HostChecks for Drivers {
                 Err(error) => vec![Finding { name: "configuration".to_owned(), result: Err(error.to_string()), required: true }],
             }
         })
+    }
+
+    fn tunnels(&self, data_dir: &Path) -> Option<Result<TunnelStatus, String>> {
+        super::network::test(data_dir)
     }
 }
 

@@ -5,6 +5,7 @@ mod control;
 mod first_start;
 mod logging;
 mod micro_vms;
+mod network;
 mod options;
 mod recovery;
 mod reset;
@@ -32,15 +33,22 @@ pub(super) const SHIM: &str = "__shim";
 /// Hidden subcommand that starts the log trimmer of a micro-VM.
 const VM_LOG_TRIMMER: &str = "__vm-keeper";
 
+/// Hidden subcommand that starts the network process.
+const NETWORK: &str = "__network";
+
 /// Maximum number of worker threads.
 const MAX_WORKERS: usize = 8;
 
-/// Runs a helper process of a runtime, if this process was started as one. The process must not have other threads yet.
+/// Runs a helper process, if this process was started as one. The process must not have other threads yet.
 pub(super) fn run_helper() -> Option<ExitCode> {
     let mut args = std::env::args_os().skip(1);
     let first = args.next()?;
     if first == OsStr::new(SHIM) {
         return Some(ring_runtime_process::shim_main(args));
+    }
+    if first == OsStr::new(NETWORK) {
+        logging::start();
+        return Some(ring_network::process_main(args));
     }
     (first == OsStr::new(VM_LOG_TRIMMER)).then(|| ring_runtime_vm::log_trimmer_main(args))
 }
@@ -96,7 +104,7 @@ async fn dispatch(settings: &NodeSettings, command: NodeCommand) -> anyhow::Resu
         | NodeCommand::ClusterRecover(_) => Ok(()),
         NodeCommand::ServerStart(args) => control::start(settings, &args).await,
         NodeCommand::ClusterInit(args) => control::init(settings, args).await,
-        NodeCommand::AgentStart(args) => agent::start(settings, &args).await,
+        NodeCommand::AgentStart(args) => agent::start(settings, &args, false).await,
         NodeCommand::ClusterJoin(args) => match args.role {
             JoinAs::Control => control::join(settings, args).await,
             JoinAs::Agent => agent::join(settings, args).await,

@@ -15,7 +15,7 @@ use ring_types::RuntimeKind;
 use super::micro_vms;
 
 /// This program. The path stays valid if the file is replaced after the start.
-const SELF: &str = "/proc/self/exe";
+pub(super) const SELF: &str = "/proc/self/exe";
 
 /// Creates the process runtime, and all other runtimes that are enabled or found.
 pub(super) async fn all(settings: &NodeSettings, host: &AgentHost) -> anyhow::Result<Vec<Arc<dyn Runtime>>> {

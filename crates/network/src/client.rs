@@ -1,0 +1,237 @@
+//! The connection of the agent to the network process.
+
+use std::io;
+use std::net::Ipv4Addr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use ring_runtime::{ClusterAttachment, ClusterNetwork, RuntimeError, RuntimeErrorKind};
+use ring_types::network::{NetworkUpdate, NetworkView, NodeNetwork, TunnelStatus, node_address};
+use ring_types::{InstanceId, StartFailure};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::directory::{DESCRIPTION, Directory};
+use crate::protocol::{Attached, Connection, Request, STATUS_TIMEOUT, no_answer};
+use crate::settings::NetworkConfig;
+use crate::{dns, filter, launch, lock};
+
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(4);
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY: Duration = Duration::from_millis(50);
+const RESTART: Duration = Duration::from_secs(1);
+/// The complete view replaces a longer queue of updates.
+const MAX_QUEUED: usize = 1024;
+/// Each waiting instance needs a connection.
+const MAX_ATTACHING: usize = 64;
+
+/// Keeps a network process running, and sends it the view. The process continues when the client is dropped.
+pub struct NetworkClient {
+    shared: Arc<Shared>,
+    attaching: Semaphore,
+    supervisor: Mutex<Option<AbortOnDropHandle<()>>>,
+}
+
+struct Shared {
+    config: NetworkConfig,
+    outbox: Mutex<Outbox>,
+    changed: Notify,
+    /// The error of the last start.
+    failure: Mutex<Option<String>>,
+}
+
+#[derive(Default)]
+struct Outbox {
+    /// None before the first update. The process then keeps its own view.
+    view: Option<NetworkView>,
+    /// None if the process needs the complete view.
+    queue: Option<Vec<NetworkUpdate>>,
+}
+
+impl Outbox {
+    fn push(&mut self, update: NetworkUpdate) {
+        match &mut self.queue {
+            Some(queue) if queue.len() < MAX_QUEUED => queue.push(update.clone()),
+            queue => *queue = None,
+        }
+        self.view.get_or_insert_default().apply(update);
+    }
+
+    fn take(&mut self) -> Vec<NetworkUpdate> {
+        self.queue.replace(Vec::new()).unwrap_or_else(|| self.view.iter().map(NetworkView::to_update).collect())
+    }
+}
+
+impl Shared {
+    async fn supervise(self: Arc<Self>) {
+        let mut attempts = tokio::time::interval(RESTART);
+        loop {
+            attempts.tick().await;
+            attempts.reset();
+            match launch::connect(&self.config).await {
+                Ok(connection) => {
+                    *lock(&self.failure) = None;
+                    if let Err(error) = self.send_updates(connection).await {
+                        tracing::warn!("{}", no_answer(&self.config.dir, error));
+                    }
+                }
+                Err(error) => {
+                    if lock(&self.failure).replace(error.to_string()).is_none() {
+                        tracing::warn!("{}", no_answer(&self.config.dir, error));
+                    }
+                }
+            }
+        }
+    }
+
+    async fn send_updates(&self, mut connection: Connection) -> io::Result<()> {
+        lock(&self.outbox).queue = None;
+        loop {
+            let updates = lock(&self.outbox).take();
+            for update in updates {
+                connection.send(&Request::Update(update)).await?;
+            }
+            tokio::select! {
+                () = self.changed.notified() => {}
+                ended = connection.receive::<()>() => return ended,
+            }
+        }
+    }
+
+    async fn exchange<T: DeserializeOwned>(&self, request: &Request) -> io::Result<Result<T, String>> {
+        let mut connection = Connection::open(&self.config.dir).await?;
+        let found: Value = connection.receive().await?;
+        if found != launch::identity(&self.config)? {
+            return Err(io::Error::other("the process is outdated"));
+        }
+        connection.send(request).await?;
+        connection.receive().await
+    }
+
+    /// Repeats a request until it succeeds or the time ends.
+    async fn call<T: DeserializeOwned>(&self, request: Request, limit: Duration, slots: Option<&Semaphore>) -> Result<T, String> {
+        let mut refusal = None;
+        let attempts = async {
+            loop {
+                let slot = if let Some(slots) = slots { slots.acquire().await.ok() } else { None };
+                match self.exchange(&request).await {
+                    Ok(Ok(reply)) => return reply,
+                    Ok(Err(reason)) => refusal = Some(reason),
+                    Err(_) => refusal = None,
+                }
+                drop(slot);
+                sleep(RETRY).await;
+            }
+        };
+        let reply = timeout(limit, attempts).await;
+        reply.map_err(|_| {
+            refusal.unwrap_or_else(|| no_answer(&self.config.dir, lock(&self.failure).as_deref().unwrap_or("timed out")))
+        })
+    }
+}
+
+impl NetworkClient {
+    /// Starts or adopts the network process in the background. The caller must be in a Tokio runtime.
+    pub fn start(config: NetworkConfig) -> Self {
+        let shared = Arc::new(Shared { config, outbox: Mutex::default(), changed: Notify::new(), failure: Mutex::default() });
+        let supervisor = AbortOnDropHandle::new(tokio::spawn(shared.clone().supervise()));
+        Self { shared, attaching: Semaphore::new(MAX_ATTACHING), supervisor: Mutex::new(Some(supervisor)) }
+    }
+
+    /// Stops updates and restarts of the process.
+    pub async fn disconnect(&self) {
+        let supervisor = lock(&self.supervisor).take();
+        if let Some(supervisor) = supervisor {
+            supervisor.abort();
+            let _ = supervisor.await;
+        }
+    }
+}
+
+#[async_trait]
+impl ClusterNetwork for NetworkClient {
+    async fn describe(&self) -> NodeNetwork {
+        self.shared.call(Request::Describe, DESCRIBE_TIMEOUT, None).await.unwrap_or_else(|problem| {
+            // The tunnel can still work, so the peers must keep its key.
+            let last: Option<NodeNetwork> = Directory::open(&self.shared.config.dir).ok().and_then(|dir| dir.read(DESCRIPTION));
+            NodeNetwork { problem: Some(problem), ..last.unwrap_or_default() }
+        })
+    }
+
+    fn update(&self, update: NetworkUpdate) {
+        lock(&self.shared.outbox).push(update);
+        self.shared.changed.notify_one();
+    }
+
+    async fn attach(&self, instance: InstanceId, address: Ipv4Addr) -> Result<ClusterAttachment, RuntimeError> {
+        let reply =
+            self.shared.call::<Attached>(Request::Attach { instance, address }, ATTACH_TIMEOUT, Some(&self.attaching)).await;
+        let Attached { local, mtu, is_process } = reply.map_err(|reason| {
+            let message = format!("cannot attach the address {address} to the cluster network: {reason}");
+            RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Network), message)
+        })?;
+        Ok(ClusterAttachment {
+            address,
+            range: local.plan.range,
+            dns: node_address(local.block),
+            host_search: dns::host_resolver().search,
+            mtu,
+            cgroup: if is_process { filter::process_cgroup(self.shared.config.settings.node, address) } else { None },
+        })
+    }
+
+    async fn status(&self, test: bool) -> Result<TunnelStatus, String> {
+        self.shared.call(Request::Status { test }, STATUS_TIMEOUT, None).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring_types::NodeId;
+    use ring_types::network::{AddressPlan, LocalNetwork};
+
+    use super::*;
+    use crate::Settings;
+    use crate::directory::SOCKET;
+
+    fn update() -> NetworkUpdate {
+        let plan = AddressPlan { range: AddressPlan::DEFAULT_RANGES[0], node_prefix: 21 };
+        NetworkUpdate {
+            complete: true,
+            local: plan.blocks().next().map(|block| LocalNetwork { plan, block }),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn no_view_precedes_the_first_update_and_the_queue_is_bounded() {
+        let mut outbox = Outbox::default();
+        assert!(outbox.take().is_empty());
+        for _ in 0..=MAX_QUEUED {
+            outbox.push(NetworkUpdate { complete: false, ..update() });
+        }
+        assert_eq!(outbox.take(), [update()]);
+    }
+
+    #[tokio::test]
+    async fn each_connection_below_a_long_path_receives_the_view() {
+        let root = tempfile::tempdir().unwrap();
+        let (dir, settings) = (root.path().join("d".repeat(200)), Settings::new(NodeId(uuid::Uuid::nil())));
+        let listener = tokio::net::UnixListener::bind(Directory::create(&dir).unwrap().path(SOCKET)).unwrap();
+        let config = NetworkConfig { dir, program: "/bin/false".into(), subcommand: String::new(), settings };
+        let client = NetworkClient::start(config.clone());
+        client.update(update());
+        let twice = async {
+            for _ in 0..2 {
+                let mut connection = Connection::new(listener.accept().await.unwrap().0);
+                connection.send(&launch::identity(&config).unwrap()).await.unwrap();
+                assert_eq!(connection.receive::<Request>().await.unwrap(), Request::Update(update()));
+            }
+        };
+        timeout(Duration::from_secs(20), twice).await.unwrap();
+    }
+}

@@ -1,0 +1,69 @@
+//! Decides whether a peer is reachable, and which of its endpoints to try.
+//!
+//! The decisions count rounds of probes, not seconds. So a stall of this process makes no peer unreachable.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+const DOWN_AFTER_ROUNDS: u32 = 5;
+/// WireGuard repeats a handshake after 5 seconds, and each endpoint must receive one.
+const ROUNDS_PER_ENDPOINT: u32 = 6;
+const RECENT: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PeerState {
+    pub(crate) mtu: u16,
+    /// Rounds since the last answer.
+    pub(crate) missed: u32,
+    pub(crate) answered: Option<Instant>,
+    pub(crate) answered_large: Option<Instant>,
+    /// The arrival of the last probe of the peer.
+    pub(crate) heard: Option<Instant>,
+    pub(crate) round_trip: Option<Duration>,
+}
+
+impl PeerState {
+    pub(crate) fn is_down(&self) -> bool {
+        // A new peer appears between two rounds, so its first round is shorter.
+        self.missed >= DOWN_AFTER_ROUNDS + u32::from(self.answered.is_none())
+    }
+
+    pub(crate) fn outbound(&self) -> bool {
+        self.answered.is_some() && !self.is_down()
+    }
+
+    pub(crate) fn inbound(&self) -> bool {
+        self.heard.is_some_and(|at| at.elapsed() < RECENT)
+    }
+
+    /// The endpoint to try from this round. The last working endpoint stays a candidate: a peer behind NAT has no other one.
+    pub(crate) fn next_endpoint(&self, learned: Option<SocketAddr>, candidates: &[SocketAddr]) -> Option<SocketAddr> {
+        if self.missed == 0 || !self.missed.is_multiple_of(ROUNDS_PER_ENDPOINT) {
+            return None;
+        }
+        let all: Vec<_> = learned.into_iter().chain(candidates.iter().copied().filter(|one| Some(*one) != learned)).collect();
+        all.get(((self.missed / ROUNDS_PER_ENDPOINT) as usize).checked_rem(all.len())?).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn silent(missed: u32) -> PeerState {
+        PeerState { missed, ..PeerState::default() }
+    }
+
+    #[test]
+    fn a_new_peer_is_up_for_five_complete_rounds() {
+        assert_eq!((silent(5).is_down(), silent(5).outbound(), silent(6).is_down()), (false, false, true));
+    }
+
+    #[test]
+    fn the_rotation_returns_to_the_learned_endpoint() {
+        let [learned, first, second] = [1_u16, 2, 3].map(|port| SocketAddr::from(([192, 0, 2, 1], port)));
+        let tried: Vec<_> = (0..20).filter_map(|round| silent(round).next_endpoint(Some(learned), &[first, second])).collect();
+        assert_eq!(tried, [first, second, learned]);
+        assert_eq!(silent(6).next_endpoint(None, &[]), None);
+    }
+}
