@@ -131,6 +131,10 @@ impl Runtime for VmRuntime {
         self.probe.probe().await
     }
 
+    fn supports_cluster_network(&self) -> bool {
+        self.config.network.is_some()
+    }
+
     async fn prepare(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
         let lock = self.instances.lock(workload.instance);
         let _held = lock.lock().await;

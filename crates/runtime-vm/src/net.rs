@@ -21,6 +21,8 @@
 //! | connections from outside | published ports only | published ports only, from the address of the gateway |
 //! | IPv6 | none by default | none |
 //!
+//! A guest in the cluster network has the address that the cluster assigned. The table `ring` decides which instances it reaches.
+//!
 //! # Names and records
 //!
 //! The name of a tap is `rvm-<namespace>-<slot>`, with two hexadecimal numbers that are local to the host. Each instance has a
@@ -29,6 +31,7 @@
 
 mod attach;
 mod blocked_networks;
+mod cluster;
 mod dns_relay;
 mod forwarding;
 mod host;
@@ -52,6 +55,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
+pub use cluster::ClusterGuest;
 use host::HostNetwork;
 pub use ports::PortCounters;
 use ports::PortForwarder;
@@ -200,9 +204,27 @@ impl Network {
         namespace: &Name,
         ports: &[Port],
     ) -> Result<NetworkAttachment, RuntimeError> {
+        self.attach_with(instance, namespace, ports, None).await
+    }
+
+    /// Like [`Self::attach`], with optional settings of the cluster network. Detaches an earlier instance with the same address:
+    /// the cluster assigns an address again after an exit, which is recorded before the tap is removed.
+    pub async fn attach_with(
+        &self,
+        instance: InstanceId,
+        namespace: &Name,
+        ports: &[Port],
+        cluster: Option<&ClusterGuest>,
+    ) -> Result<NetworkAttachment, RuntimeError> {
+        if let Some(cluster) = cluster {
+            let owner = self.state.lock().await.owner_of(cluster.address);
+            if let Some(earlier) = owner.filter(|owner| *owner != instance) {
+                self.detach(earlier).await.map_err(|error| failed(instance, &io::Error::other(error.message)))?;
+            }
+        }
         let mut state = self.state.lock().await;
         let fresh = !state.records.contains_key(&instance);
-        let attached = self.attach_locked(&mut state, instance, namespace, ports).await;
+        let attached = self.attach_locked(&mut state, instance, namespace, ports, cluster).await;
         if attached.is_err() && fresh {
             // The first error is more important. If the removal fails, the next cleanup finds the tap by its name.
             let _ = self.detach_locked(&mut state, instance).await;
@@ -219,7 +241,7 @@ impl Network {
             let state = self.state.lock().await;
             let record = state.records.get(&instance).ok_or_else(|| not_attached(instance))?;
             let addresses = state.addresses(record).map_err(|error| failed(instance, &error))?;
-            let relayed = self.rules(&state).and_then(|rules| rules.relayed_dns().next());
+            let relayed = self.rules(&state).and_then(|rules| rules.relayed_dns().next()).filter(|_| record.cluster.is_none());
             (record.ports.clone(), addresses, relayed)
         };
         let mut published = self.published.lock().await;

@@ -96,6 +96,7 @@ fn workload() -> Workload {
         files: Vec::new(),
         registry: None,
         image_digest: None,
+        network: None,
         volume_ids: BTreeMap::new(),
         gpus: Vec::new(),
     }

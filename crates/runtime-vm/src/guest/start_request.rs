@@ -118,6 +118,7 @@ mod tests {
         InstanceRecord {
             deployment,
             generation: Generation(1),
+            cluster: None,
             spec,
             boot: BootSource::Image(image),
             cpus: 1,

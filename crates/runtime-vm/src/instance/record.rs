@@ -11,6 +11,7 @@ use ring_types::{DeploymentId, DeploymentSpec, ExitOutcome, Generation, ImageCon
 use serde::{Deserialize, Serialize};
 
 use crate::image::rootfs::RootImage;
+use crate::net::ClusterGuest;
 use crate::vmm::ExitBehaviour;
 
 /// Data of a prepared instance, without secrets, which must never be on disk.
@@ -27,6 +28,9 @@ pub(crate) struct InstanceRecord {
     /// Ids of the volumes whose data is stored under their ids.
     #[serde(default)]
     pub(crate) volume_ids: BTreeMap<String, VolumeId>,
+    /// None for an instance outside of the cluster network.
+    #[serde(default)]
+    pub(crate) cluster: Option<ClusterGuest>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +48,8 @@ impl InstanceRecord {
         spec.environment.clear();
         spec.config = ImageConfig { user: spec.config.user, ..ImageConfig::default() };
         let volume_ids = workload.volume_ids.clone();
-        Self { deployment: workload.deployment, generation: workload.generation, spec, boot, cpus, memory, volume_ids }
+        let cluster = workload.network.as_ref().map(|attachment| ClusterGuest::new(attachment, &spec.namespace));
+        Self { deployment: workload.deployment, generation: workload.generation, spec, boot, cpus, memory, volume_ids, cluster }
     }
 }
 

@@ -103,7 +103,7 @@ impl DeviceManager {
         record: &InstanceRecord,
     ) -> Result<Option<NetworkAttachment>, RuntimeError> {
         let Some(network) = &self.network else { return Ok(None) };
-        let attached = network.attach(instance, &record.spec.namespace, &record.spec.ports).await?;
+        let attached = network.attach_with(instance, &record.spec.namespace, &record.spec.ports, record.cluster.as_ref()).await?;
         // The ports are bound before the guest boots, so that a conflict is detected early.
         network.forward(instance).await?;
         Ok(Some(attached))

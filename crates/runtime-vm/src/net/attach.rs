@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::net::Ipv4Addr;
 
+use ring_types::network::INTERFACE;
 use ring_types::{InstanceId, Name, Port};
 
 use super::forwarding;
@@ -11,7 +13,7 @@ use super::range::{self, Addresses};
 use super::record::{NetworkRecord, TapRecord};
 use super::resolver::{self, Resolver};
 use super::rules::{FilterProgram, PublishedPort, Rules};
-use super::{Network, NetworkAttachment, PacketFilter, State, mac};
+use super::{ClusterGuest, Network, NetworkAttachment, PacketFilter, State, mac};
 
 impl Network {
     pub(super) async fn attach_locked(
@@ -20,6 +22,7 @@ impl Network {
         instance: InstanceId,
         namespace: &Name,
         ports: &[Port],
+        cluster: Option<&ClusterGuest>,
     ) -> io::Result<NetworkAttachment> {
         let host = HostNetwork::open()?;
         let known = state.records.get(&instance).cloned();
@@ -27,7 +30,7 @@ impl Network {
         self.prepare_host(state, &host, &used).await?;
         let record = match known {
             Some(record) => TapRecord { ports: ports.to_vec(), ..record },
-            None => self.allocate_slot(state, &host, &used, namespace, ports).await?,
+            None => self.allocate_slot(state, &host, &used, namespace, ports, cluster).await?,
         };
         self.files.save_instance(instance, &record)?;
         state.records.insert(instance, record.clone());
@@ -99,7 +102,10 @@ impl Network {
     }
 
     fn attached(&self, instance: InstanceId, record: &TapRecord, addresses: Addresses) -> NetworkAttachment {
-        let found = self.resolver();
+        let found = match &record.cluster {
+            Some(cluster) => Resolver { servers: vec![cluster.dns], search: cluster.search.clone() },
+            None => self.resolver(),
+        };
         NetworkAttachment {
             tap: self.tap(record),
             mac: mac(instance),
@@ -177,6 +183,7 @@ impl Network {
         used: &[UsedNetwork],
         namespace: &Name,
         ports: &[Port],
+        cluster: Option<&ClusterGuest>,
     ) -> io::Result<TapRecord> {
         let Some(network) = &state.network else { return Err(io::Error::other("no address range is selected")) };
         let (range, ours) = (network.range, self.interfaces(host).await?);
@@ -189,8 +196,11 @@ impl Network {
             .ok_or_else(|| io::Error::other(format!("the range {range} is full: it has {} instances", occupied.len())))?;
         state.last_slot = slot;
         let number = state.number(namespace)?;
-        let mtu = host.uplink_mtu().await?;
-        Ok(TapRecord { namespace: namespace.to_string(), number, slot, ports: ports.to_vec(), mtu })
+        let mtu = match cluster {
+            Some(cluster) => u32::from(cluster.mtu),
+            None => host.uplink_mtu().await?,
+        };
+        Ok(TapRecord { namespace: namespace.to_string(), number, slot, ports: ports.to_vec(), mtu, cluster: cluster.cloned() })
     }
 
     pub(super) fn rules(&self, state: &State) -> Option<Rules> {
@@ -201,6 +211,7 @@ impl Network {
             range: network.range,
             namespaces: state.records.values().map(|record| record.number).collect(),
             host_interfaces: network.switched_on.clone().unwrap_or_default(),
+            cluster: state.records.values().filter_map(|record| record.cluster.clone()).collect(),
             blocked: self.config.blocked.clone(),
             dns: self.resolver().servers,
             published: bound.flat_map(|record| &record.ports).filter_map(PublishedPort::new).collect(),
@@ -242,8 +253,8 @@ impl Network {
         state.applied = None;
         if let Some(before) = &network.switched_on {
             let now = forwarding::interfaces(&host, &self.config.prefix).await?;
-            if !now.is_subset(before) {
-                tracing::warn!("IP forwarding stays enabled, because new interfaces may need it");
+            if now.contains(INTERFACE) || !now.is_subset(before) {
+                tracing::warn!("IP forwarding stays enabled, because the cluster network or new interfaces may need it");
                 return self.apply_rules(state).await;
             }
             forwarding::set_enabled(false)?;
@@ -268,7 +279,15 @@ impl State {
         (1..=u16::MAX).find(|number| !used.contains(number)).ok_or_else(|| io::Error::other("too many namespaces"))
     }
 
+    /// Returns the instance with an address of the cluster network.
+    pub(super) fn owner_of(&self, address: Ipv4Addr) -> Option<InstanceId> {
+        self.records.iter().find_map(|(instance, record)| (record.cluster.as_ref()?.address == address).then_some(*instance))
+    }
+
     pub(super) fn addresses(&self, record: &TapRecord) -> io::Result<Addresses> {
+        if let Some(cluster) = &record.cluster {
+            return Ok(cluster.addresses());
+        }
         let addresses = self.network.as_ref().and_then(|network| range::addresses(network.range, record.slot));
         addresses.ok_or_else(|| io::Error::other("its address is outside of the current range"))
     }

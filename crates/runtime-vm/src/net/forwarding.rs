@@ -2,7 +2,7 @@
 //!
 //! A guest must not turn its host into a router. So when ring enables forwarding, it records the existing interfaces, and blocks
 //! forwarding between them (see [`super::rules`]). After the last guest, ring disables forwarding, unless there are new
-//! interfaces that may need it.
+//! interfaces that may need it, or the tunnel of the cluster network.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -11,7 +11,7 @@ use ipnet::Ipv4Net;
 use super::host::UsedNetwork;
 
 /// Prefix length of the network of a guest.
-const PREFIX: u8 = 30;
+pub(super) const PREFIX: u8 = 30;
 
 /// Default ranges in order of preference. The first ones are not default ranges of container engines.
 pub(super) const CANDIDATES: [&str; 4] = ["10.214.0.0/16", "10.87.0.0/16", "172.26.0.0/16", "192.168.208.0/20"];

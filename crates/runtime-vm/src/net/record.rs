@@ -17,6 +17,8 @@ use ring_types::{InstanceId, Port};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::ClusterGuest;
+
 /// Network record of an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct TapRecord {
@@ -30,6 +32,9 @@ pub(super) struct TapRecord {
     pub(super) ports: Vec<Port>,
     /// Maximum packet size of the tap in bytes.
     pub(super) mtu: u32,
+    /// Settings in the cluster network. With them, the slot only names the tap.
+    #[serde(default)]
+    pub(super) cluster: Option<ClusterGuest>,
 }
 
 /// Network record of the host.
@@ -115,13 +120,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_record_without_cluster_settings_is_loaded() {
+        let record: TapRecord = serde_json::from_str(r#"{"namespace":"a","number":1,"slot":7,"ports":[],"mtu":1400}"#).unwrap();
+        assert_eq!((record.slot, record.cluster), (7, None));
+    }
+
+    #[test]
     fn complete_records_are_loaded_and_truncated_ones_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let files = RecordFiles::new(&dir.path().join("net"));
         assert_eq!(files.open().unwrap(), (None, BTreeMap::new()));
         let instance: InstanceId = "01890000-0000-7000-8000-0000deadbeef".parse().unwrap();
         let other: InstanceId = "01890000-0000-7000-8000-0000deadbee0".parse().unwrap();
-        let record = TapRecord { namespace: "a".to_owned(), number: 1, slot: 7, ports: Vec::new(), mtu: 1400 };
+        let record = TapRecord { namespace: "a".to_owned(), number: 1, slot: 7, ports: Vec::new(), mtu: 1400, cluster: None };
         let settled =
             NetworkRecord { range: "10.0.0.0/24".parse().unwrap(), switched_on: Some(BTreeSet::from(["eth0".to_owned()])) };
         files.save_instance(instance, &record).unwrap();

@@ -13,6 +13,7 @@
 //! | from a tap, with a source address that has no route to this tap | dropped |
 //! | from a tap to a blocked network, see [`super::blocked_networks`] | dropped, also after a changed destination |
 //! | from a tap to port 53 of a name server in a blocked network | redirected to the agent, see [`super::dns_relay`] |
+//! | from or to a tap, between two addresses of the cluster network | decided by the table `ring` |
 //! | from a tap to a tap of the same namespace | accepted |
 //! | from a tap to a tap of another namespace | dropped |
 //! | from a tap to a bridge of a container engine or other VMs | decided by the rules of the host |
@@ -21,6 +22,7 @@
 //! | to a tap, otherwise | dropped, because the agent forwards published ports |
 //! | between two interfaces that existed before ring enabled forwarding | dropped, so that the host does not become a router |
 //! | from a tap to the host: reply, published port, or DNS of a configured name server | decided by the rules of the host |
+//! | from a tap to the host, within the cluster network: DNS, or the address of a process | decided by the table `ring` |
 //! | from a tap to the host, otherwise | dropped |
 //!
 //! If a firewall of the host uses `nft` and drops forwarded packets, it must accept the taps, because a drop in nftables is
@@ -37,11 +39,12 @@ use std::process::Stdio;
 
 use futures::future::try_join_all;
 use ipnet::Ipv4Net;
+use ring_types::network::{INTERFACE, SUBNET_PREFIX};
 use ring_types::{Port, Protocol};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-use super::PacketFilter;
+use super::{ClusterGuest, PacketFilter};
 use crate::host::which::find_program;
 
 /// Bridges of container engines and other VMs. Their own rules decide whether guests can reach them.
@@ -52,6 +55,9 @@ const EXACT_NAMES: usize = 2;
 
 /// Protocols of DNS.
 const DNS_PROTOCOLS: [Protocol; 2] = [Protocol::Udp, Protocol::Tcp];
+
+/// The host bits of a subnet in the cluster network. They are 1 in the address of the node and in the gateways of containers.
+const SUBNET_HOST_MASK: Ipv4Addr = Ipv4Addr::from_bits(u32::MAX >> SUBNET_PREFIX);
 
 /// Input for the rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +70,8 @@ pub(super) struct Rules {
     pub(super) namespaces: BTreeSet<u16>,
     /// Interfaces between which the host must not forward packets.
     pub(super) host_interfaces: BTreeSet<String>,
+    /// Guests in the cluster network.
+    pub(super) cluster: Vec<ClusterGuest>,
     /// Networks that guests cannot reach.
     pub(super) blocked: Vec<Ipv4Net>,
     /// Name servers of the guests.
@@ -242,6 +250,11 @@ impl Rules {
         self.dns.iter().copied().filter(|server| !self.is_blocked(*server))
     }
 
+    /// Returns the range and the name server of the cluster network. There are two entries only during a change of the range.
+    fn cluster_networks(&self) -> BTreeSet<(Ipv4Net, Ipv4Addr)> {
+        self.cluster.iter().map(|guest| (guest.range, guest.dns)).collect()
+    }
+
     fn is_blocked(&self, address: Ipv4Addr) -> bool {
         self.blocked.iter().any(|network| network.contains(&address))
     }
@@ -255,10 +268,10 @@ impl Rules {
         format!("{}-{namespace:04x}-", self.prefix)
     }
 
-    /// Skips names with special characters, which could change the meaning of a rule. Normal interfaces have none.
+    /// Skips the tunnel, and names with special characters, which could change the meaning of a rule. Normal interfaces have none.
     fn guarded(&self) -> impl Iterator<Item = &String> {
         let plain = |name: &&String| name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '@'));
-        self.host_interfaces.iter().filter(plain).filter(|name| !name.starts_with('-'))
+        self.host_interfaces.iter().filter(plain).filter(|name| !name.starts_with('-') && name.as_str() != INTERFACE)
     }
 }
 
@@ -322,6 +335,7 @@ mod tests {
             range: "10.214.0.0/16".parse().expect("a network"),
             namespaces: BTreeSet::from([1, 10]),
             host_interfaces: BTreeSet::from(["eth0".to_owned(), "we\"ird".to_owned()]),
+            cluster: Vec::new(),
             blocked: default_networks(),
             dns: vec![SERVER, CLOUD],
             published: ["0.0.0.0", "192.0.2.2", "127.0.0.1", "::1"]

@@ -41,6 +41,7 @@ pub(crate) fn workload(image: &str, policy: PullPolicy, password: Option<&str>) 
             password: password.to_owned(),
         }),
         image_digest: None,
+        network: None,
         volume_ids: BTreeMap::new(),
         gpus: Vec::new(),
     }

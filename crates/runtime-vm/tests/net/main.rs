@@ -2,6 +2,7 @@
 #![allow(missing_docs, clippy::print_stdout)]
 
 mod closed;
+mod cluster;
 mod filter;
 mod life;
 #[path = "../common/loud.rs"]

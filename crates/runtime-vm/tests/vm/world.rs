@@ -137,6 +137,7 @@ impl World {
             files: Vec::new(),
             registry: None,
             image_digest: None,
+            network: None,
             volume_ids: BTreeMap::new(),
             gpus: Vec::new(),
         }

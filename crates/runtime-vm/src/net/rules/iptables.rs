@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{DNS_PROTOCOLS, EXACT_NAMES, FOREIGN_BRIDGES, Jump, Rules};
+use super::{DNS_PROTOCOLS, EXACT_NAMES, FOREIGN_BRIDGES, Jump, Rules, SUBNET_HOST_MASK};
 use crate::net::dns_relay::PORT as DNS;
 
 impl Rules {
@@ -46,6 +46,11 @@ impl Rules {
         for network in &self.blocked {
             let _ = writeln!(text, "-A {chain} -i {taps}+ -d {network} -j DROP");
         }
+        // A drop in the table `ring` is final, also for packets that are accepted here.
+        for (range, _) in self.cluster_networks() {
+            let _ = writeln!(text, "-A {chain} -i {taps}+ -s {range} -d {range} -j ACCEPT");
+            let _ = writeln!(text, "-A {chain} -o {taps}+ -s {range} -d {range} -j ACCEPT");
+        }
         for namespace in &self.namespaces {
             let peers = self.taps_of(*namespace);
             let _ = writeln!(text, "-A {chain} -i {peers}+ -o {peers}+ -j ACCEPT");
@@ -81,6 +86,16 @@ impl Rules {
                 let _ = writeln!(text, "-A {chain} -d {server} -p {protocol} --dport {DNS} -j RETURN");
             }
         }
+        for guest in &self.cluster {
+            let _ = writeln!(text, "-A {chain} -d {} -j DROP", guest.gateway());
+        }
+        for (range, dns) in self.cluster_networks() {
+            for protocol in DNS_PROTOCOLS {
+                let _ = writeln!(text, "-A {chain} -s {range} -d {dns} -p {protocol} --dport {DNS} -j ACCEPT");
+            }
+            let _ = writeln!(text, "-A {chain} -d 0.0.0.1/{SUBNET_HOST_MASK} -j DROP");
+            let _ = writeln!(text, "-A {chain} -s {range} -d {range} -j ACCEPT");
+        }
         let _ = writeln!(text, "-A {chain} -j DROP");
     }
 
@@ -88,6 +103,9 @@ impl Rules {
         let (chain, queries, taps) = (self.chain(), self.dns_chain(), self.taps());
         let _ = writeln!(text, "*nat\n:{chain} - [0:0]\n:{queries} - [0:0]");
         let _ = writeln!(text, "-A {chain} -s {} ! -o {taps}+ -j MASQUERADE", self.range);
+        for guest in &self.cluster {
+            let _ = writeln!(text, "-A {chain} -s {} ! -d {} ! -o {taps}+ -j MASQUERADE", guest.address, guest.range);
+        }
         for server in self.relayed_dns() {
             for protocol in DNS_PROTOCOLS {
                 let _ = writeln!(text, "-A {queries} -i {taps}+ -d {server} -p {protocol} --dport {DNS} -j REDIRECT");

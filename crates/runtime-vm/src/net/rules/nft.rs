@@ -2,7 +2,8 @@
 
 use std::fmt::{Display, Write as _};
 
-use super::Rules;
+use super::{Rules, SUBNET_HOST_MASK};
+use crate::net::ClusterGuest;
 use crate::net::dns_relay::PORT as DNS;
 
 impl Rules {
@@ -47,6 +48,10 @@ impl Rules {
         let taps = self.taps();
         let _ = writeln!(text, "chain forward {{\ntype filter hook forward priority filter;");
         self.write_nft_blocked(text);
+        for (range, _) in self.cluster_networks() {
+            let _ = writeln!(text, "iifname \"{taps}*\" ip saddr {range} ip daddr {range} accept");
+            let _ = writeln!(text, "oifname \"{taps}*\" ip saddr {range} ip daddr {range} accept");
+        }
         for namespace in &self.namespaces {
             let peers = self.taps_of(*namespace);
             let _ = writeln!(text, "iifname \"{peers}*\" oifname \"{peers}*\" accept");
@@ -74,6 +79,13 @@ impl Rules {
         if let Some(servers) = set(self.direct_dns()) {
             let _ = writeln!(text, "ip daddr {servers} meta l4proto {{ tcp, udp }} th dport {DNS} accept");
         }
+        if let Some(gateways) = set(self.cluster.iter().map(ClusterGuest::gateway)) {
+            let _ = writeln!(text, "ip daddr {gateways} drop");
+        }
+        for (range, dns) in self.cluster_networks() {
+            let _ = writeln!(text, "ip saddr {range} ip daddr {dns} meta l4proto {{ tcp, udp }} th dport {DNS} accept");
+            let _ = writeln!(text, "ip saddr {range} ip daddr {range} ip daddr & {SUBNET_HOST_MASK} != 0.0.0.1 accept");
+        }
         text.push_str("drop\n}\n");
     }
 
@@ -83,6 +95,9 @@ impl Rules {
             let _ = writeln!(text, "chain queries {{\ntype nat hook prerouting priority dstnat;\n{queries} redirect\n}}");
         }
         let _ = writeln!(text, "chain out {{\ntype nat hook postrouting priority srcnat;");
+        for guest in &self.cluster {
+            let _ = writeln!(text, "ip saddr {} ip daddr != {} oifname != \"{taps}*\" masquerade", guest.address, guest.range);
+        }
         let _ = writeln!(text, "ip saddr {} oifname != \"{taps}*\" masquerade\n}}", self.range);
     }
 }
