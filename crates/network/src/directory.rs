@@ -34,7 +34,7 @@ impl Directory {
     pub(crate) fn create(path: &Path) -> io::Result<Self> {
         match DirBuilder::new().mode(0o700).create(path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                fs::set_permissions(path, Permissions::from_mode(0o700))?
+                fs::set_permissions(path, Permissions::from_mode(0o700))?;
             }
             other => other?,
         }

@@ -126,6 +126,7 @@ mod tests {
             security: None,
             created_at: Timestamp(1),
             version: Revision(1),
+            network: false,
         };
         let rows = names.iter().map(|name| Row::Namespace(Arc::new(namespace(name))));
         let clock = Row::Clock(Clock { now: Timestamp(now), next_event: 1 });

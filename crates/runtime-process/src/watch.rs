@@ -43,10 +43,11 @@ impl Shared {
             }
         }
         self.changed(instance);
-        let cgroup = self.cgroups.of(instance);
         // The removal of the instance repeats this clean-up after a failure.
         let removed = self.blocking(move |shared| {
-            cgroup.remove();
+            if let Some(cgroup) = shared.cgroups.of_stored(&shared.dir(instance)) {
+                cgroup.remove();
+            }
             // An exited instance does not need its secrets.
             if matches!(observe(&shared.dir(instance)), Ok(State::Exited(_))) {
                 shared.secret_files.forget(instance);

@@ -108,6 +108,7 @@ mod tests {
             prepared: false,
             gpus: Vec::new(),
             version: Revision(1),
+            network_address: None,
         }
     }
 

@@ -139,6 +139,7 @@ mod tests {
             image_digest: None,
             hold: false,
             gpus: Vec::new(),
+            network_address: None,
         }
     }
 

@@ -36,6 +36,7 @@ pub(crate) fn assignment(state: InstanceState, goal: Goal) -> Assignment {
         hold: false,
         slot: 0,
         gpus: Vec::new(),
+        network_address: None,
     }
 }
 

@@ -39,6 +39,7 @@ fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathReso
         path_resolver,
         timing: AgentTiming::default(),
         cluster_version: AtomicU32::new(0),
+        network: None,
     }
 }
 

@@ -106,6 +106,7 @@ impl Host {
                 min_uptime: self.settle,
                 ..AgentTiming::default()
             },
+            network: None,
         };
         let (stop, mut stopped) = oneshot::channel::<()>();
         let task = tokio::spawn(async move {

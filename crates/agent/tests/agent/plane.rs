@@ -220,6 +220,7 @@ impl Plane {
             image_digest: known.image_digest.clone(),
             hold: known.hold,
             gpus: known.gpus.clone(),
+            network_address: None,
         }
     }
 

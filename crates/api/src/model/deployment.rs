@@ -27,14 +27,11 @@ pub enum RolloutPhase {
 words!(RolloutPhase { Progressing = "progressing", Completed = "completed", Failed = "failed" });
 
 /// Network settings of the instances.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Network {
     /// `bridge` or `host`.
     #[schema(value_type = String)]
     pub mode: NetworkMode,
-    /// Other namespaces that may connect through the cluster network, or `*` for all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub allow_from: Vec<String>,
 }
 
 /// A deployment: its specification and its state.
@@ -121,9 +118,12 @@ pub struct Deployment {
     #[serde(default)]
     #[schema(value_type = Object)]
     pub config: ImageConfig,
-    /// Network mode and allowed namespaces.
+    /// Network mode.
     #[serde(default)]
     pub network: Network,
+    /// `network.allow_from` of the manifest: other namespaces that may connect through the cluster network, or `*` for all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow_from: Vec<String>,
     /// The address that distributes connections over the ready instances. Only workers in the cluster network have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]

@@ -128,5 +128,6 @@ pub(crate) fn worker() -> Deployment {
         exit_status: None,
         instances: vec![instance(1), instance(2)],
         version: 42,
+        allow_from: Vec::new(),
     }
 }

@@ -72,6 +72,12 @@ async fn change(client: &Client, scope: Scope, settings: &ConfigureNetwork) -> R
     let namespace = namespace.map_err(|error| CliError::Usage(format!("the name of the namespace {error}")))?;
     // The range comes first, because it cannot change after an instance has got an address.
     if namespace.is_none() || settings.range.is_some() || settings.node_prefix.is_some() {
+        if let Some(name) = &namespace
+            && client.network().await?.namespaces.iter().all(|known| known.name != name.as_str())
+        {
+            let hint = Some(format!("create it with: ring namespace create {name}"));
+            return Err(CliError::Failed { message: format!("namespace '{name}' not found"), details: Vec::new(), hint });
+        }
         client.configure_network(settings).await?;
     }
     if let Some(name) = &namespace {

@@ -48,6 +48,8 @@ pub(super) fn decide(zone: &Zone, source: IpAddr, bytes: &[u8], transport: Trans
         // The servers of the host may trust its address, so they receive no updates and no requests for a zone transfer.
         _ if header.op_code != OpCode::Query => ResponseCode::NotImp,
         _ if matches!(query.query_type, RecordType::AXFR | RecordType::IXFR) => ResponseCode::Refused,
+        // Podman's own server has these names. A container asks it only after an error of this server.
+        Some(Lookup::External) if name.ends_with(".dns.podman") => ResponseCode::Refused,
         Some(Lookup::External) => {
             reply.metadata.response_code = ResponseCode::ServFail;
             return Some(Decision::Forward { failure: reply.to_vec().ok()? });

@@ -25,7 +25,7 @@ pub(super) async fn delete_stale(services: Ipv4Net, backends: Backends) -> io::R
     let task = tokio::task::spawn_blocking(move || -> io::Result<()> {
         let mut stale = Vec::new();
         request(&socket, NLM_F_DUMP, ConntrackMessage::Get(Vec::new()), |flow| {
-            stale.extend(stale_tuple(flow, services, &backends))
+            stale.extend(stale_tuple(flow, services, &backends));
         })?;
         for tuple in stale {
             match request(&socket, NLM_F_ACK, ConntrackMessage::Delete(vec![ConntrackAttribute::CtaTupleOrig(tuple)]), drop) {

@@ -50,7 +50,7 @@ pub(super) fn build(view: &NetworkView, local: LocalNetwork, backends: &Backends
         // A reply must pass the host, which restores the virtual IP.
         match runtime {
             RuntimeKind::Docker | RuntimeKind::Podman => {
-                table.add_rule("hairpin", format!("ip saddr {prefix} ip daddr {prefix} masquerade"))
+                table.add_rule("hairpin", format!("ip saddr {prefix} ip daddr {prefix} masquerade"));
             }
             RuntimeKind::CloudHypervisor => {
                 for address in instance_addresses(*prefix, *runtime) {

@@ -45,7 +45,7 @@ fn objects() -> Vec<Row> {
     vec![
         Row::Meta(Arc::new(meta())),
         Row::Clock(Clock { now: LATER, next_event: 77 }),
-        Row::Namespace(Arc::new(Namespace { name: name("shop"), security: None, created_at, version })),
+        Row::Namespace(Arc::new(Namespace { name: name("shop"), security: None, created_at, version, network: false })),
         Row::Deployment(Arc::new(deployment())),
         Row::Instance(Arc::new(instance())),
         Row::Node(Arc::new(node())),
@@ -250,6 +250,7 @@ pub(crate) fn deployment() -> Deployment {
         order: 0,
         completed_before: Vec::new(),
         version: VERSION,
+        virtual_ip: None,
     }
 }
 
@@ -295,6 +296,7 @@ pub(crate) fn instance() -> Instance {
         prepared: false,
         gpus: Vec::new(),
         version: VERSION,
+        network_address: None,
     }
 }
 
@@ -324,6 +326,7 @@ pub(crate) fn node() -> Node {
         status_since: LATER,
         silent_since: None,
         version: VERSION,
+        block: None,
     }
 }
 
@@ -338,7 +341,13 @@ pub(crate) fn cut_off() -> [(&'static str, Row); 2] {
 
 /// Rows of cluster version 4.
 pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
-    let namespace = Namespace { name: name("shop"), security: Some(SecurityLevel::Baseline), created_at: AT, version: VERSION };
+    let namespace = Namespace {
+        name: name("shop"),
+        security: Some(SecurityLevel::Baseline),
+        created_at: AT,
+        version: VERSION,
+        network: false,
+    };
     let config = Config {
         id: CONFIG,
         namespace: name("shop"),
@@ -381,6 +390,7 @@ pub(crate) fn info() -> NodeInfo {
         address: "10.0.0.9".to_owned(),
         level: ClusterVersion::FIRST,
         gpus: Vec::new(),
+        network: None,
     }
 }
 

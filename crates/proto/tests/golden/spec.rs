@@ -70,6 +70,7 @@ pub(crate) fn full() -> DeploymentSpec {
         parallel: None,
         concurrency: None,
         container: None,
+        allow_from: Vec::new(),
     }
 }
 

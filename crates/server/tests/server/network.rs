@@ -33,7 +33,7 @@ async fn allowed_namespaces_appear_in_the_deployment_and_in_plans() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     let id = apply(&admin, "ns", "one", json!({ "network": { "allow_from": ["shop"] } })).await;
-    assert_eq!(admin.get(&format!("/deployments/{id}")).await.expect(200)["network"]["allow_from"], json!(["shop"]));
+    assert_eq!(admin.get(&format!("/deployments/{id}")).await.expect(200)["allow_from"], json!(["shop"]));
     let plan = admin.post("/deployments?dry_run=true", &job("ns", "one")).await.expect(200);
     let changes = plan["deployments"][0]["changes"].as_array().unwrap();
     assert_eq!((changes.len(), &changes[0]["path"]), (1, &json!("network.allow_from")));

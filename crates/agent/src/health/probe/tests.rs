@@ -141,6 +141,7 @@ fn probes_use_the_instance_address_except_on_the_host_network() {
     assert_eq!(at(RuntimeKind::Docker, bridge, Some("172.18.0.2")), Ok(vec!["172.18.0.2:80".to_owned()]));
     assert_eq!(at(RuntimeKind::Docker, host, None), here);
     assert_eq!(at(RuntimeKind::Process, bridge, None), here);
+    assert_eq!(at(RuntimeKind::Process, bridge, Some("10.160.0.34")).unwrap()[..2], ["10.160.0.34:80", "127.0.0.1:80"]);
     assert!(at(RuntimeKind::Docker, bridge, None).is_err(), "no fallback to the host's own address");
 }
 

@@ -147,6 +147,9 @@ pub(super) fn specification(deployment: &Deployment) -> Map<String, Value> {
     let Ok(Value::Object(mut object)) = serde_json::to_value(deployment) else { return Map::new() };
     // The image of a process is empty, which a manifest does not allow.
     object.retain(|field, value| FIELDS.contains(&field.as_str()) && value != "");
+    if let Some(network) = object.get_mut("network").filter(|_| !deployment.allow_from.is_empty()) {
+        network["allow_from"] = deployment.allow_from.clone().into();
+    }
     match without_null(Value::Object(object)) {
         Value::Object(fields) => fields,
         _ => Map::new(),
@@ -189,7 +192,7 @@ mod tests {
     #[test]
     fn allowed_namespaces_are_kept() {
         let mut job = fixtures::job();
-        job.network.allow_from = vec!["shop".to_owned()];
+        job.allow_from = vec!["shop".to_owned()];
         let read = Manifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
         assert_eq!(read.deployments[0].spec.allow_from, ["shop"]);
     }

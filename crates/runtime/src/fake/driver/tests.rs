@@ -24,6 +24,7 @@ fn workload() -> Workload {
         image_digest: None,
         volume_ids: BTreeMap::new(),
         gpus: Vec::new(),
+        network: None,
     }
 }
 
