@@ -12,7 +12,7 @@ use ring_types::network::{INTERFACE, Ipv4Net, NetworkView, NodeTunnel, Peer, Pee
 use ring_types::{NodeId, Span, Timestamp};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::dns::DnsServer;
+use crate::dns::{DnsServer, LISTEN_PORT};
 use crate::filter::Filter;
 use crate::netlink::Netlink;
 use crate::probes::Probes;
@@ -123,9 +123,9 @@ impl DataPlane {
         let address = self.address;
         let dns = match self.dns.take() {
             Some(dns) => dns,
-            None => DnsServer::bind(address).await.map_err(|error| {
-                format!("the DNS server cannot listen on {address}:53: {error}; bind other DNS servers to their own addresses")
-            })?,
+            None => DnsServer::bind(address)
+                .await
+                .map_err(|error| format!("the DNS server cannot listen on {address}:{LISTEN_PORT}: {error}; free this port"))?,
         };
         self.dns.insert(dns).update(view);
         Ok(())

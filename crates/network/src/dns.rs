@@ -29,6 +29,8 @@ use quota::Quota;
 use zone::Zone;
 
 const PORT: u16 = 53;
+/// The packet filter redirects the queries here. So other programs and published ports can use port 53 on all addresses.
+pub(crate) const LISTEN_PORT: u16 = 3029;
 const MAX_FORWARDS: usize = 256;
 const MAX_FORWARDS_OF_CLIENT: usize = 128;
 const MAX_CONNECTIONS: usize = 128;
@@ -58,10 +60,10 @@ pub(crate) struct DnsServer {
 }
 
 impl DnsServer {
-    /// Opens port 53 for UDP and TCP. Queries wait for the first [`Self::update`], so that a restart denies no name.
+    /// Opens the port for UDP and TCP. Queries wait for the first [`Self::update`], so that a restart denies no name.
     #[allow(clippy::unused_async)] // The sockets need the runtime of the caller.
     pub(crate) async fn bind(address: Ipv4Addr) -> io::Result<Self> {
-        let address = SocketAddr::from((address, PORT));
+        let address = SocketAddr::from((address, LISTEN_PORT));
         Self::start(bind_udp(address)?, bind_tcp(address)?, host::path(), PORT)
     }
 

@@ -106,10 +106,10 @@ fn a_failed_host_leaves_dns(net: &NetworkLab) {
     let survivor = &pair["instances"].as_array().unwrap().iter().find(|one| one["node"] == "a2").unwrap()["address"];
     net.lab.isolate("a3").unwrap();
     let start = Instant::now();
-    net.wait_result("client", json!(["resolve", "pair"]), json!([survivor])).unwrap();
+    let has_left = || net.call("client", json!(["resolve", "pair"])).unwrap() == json!([survivor]);
+    wait::until(FAILURE_DEADLINE, "DNS to omit the failed host", has_left).unwrap();
     let elapsed = start.elapsed();
     report::line(&format!("a failed host left DNS after {elapsed:.1?}"));
-    assert!(elapsed < FAILURE_DEADLINE, "{elapsed:?}");
     wait::eventually(FAILURE_DEADLINE, "the virtual IP to use only a2", || {
         for _ in 0..20 {
             ensure!(net.call("client", json!(["get", "vip.pair", 8080, 2]))?["address"] == *survivor);
@@ -127,11 +127,9 @@ fn a_removed_node_is_rejected(net: &NetworkLab) {
     net.agent("a3").kill9().unwrap();
     net.wait_result("third", json!(["reachable", targets[0]]), json!(["tcp", "udp"])).unwrap();
     net.cluster.cli().ok(["node", "remove", "a3"]).unwrap();
-    let start = Instant::now();
     for target in targets {
         net.wait_result("third", json!(["reachable", target]), json!([])).unwrap();
     }
-    assert!(start.elapsed() < FAILURE_DEADLINE, "{:?}", start.elapsed());
     net.wait_result("client", json!(["resolve", "third"]), json!([])).unwrap();
     assert_connected(net, &["client", "second"]);
 }

@@ -88,16 +88,25 @@ fn ports_of_the_host_work(net: &NetworkLab) {
         worker["ports"] = json!([{ "published": port, "target": 8080 }]);
         worker
     };
+    // The name server must neither block this port nor lose its queries to it.
+    let mut name_server = published("port-53", "docker", 53);
+    name_server["ports"].as_array_mut().unwrap().push(json!({ "published": 53, "target": 8080, "protocol": "udp" }));
     let mut host_mode = net.worker("host-mode", "docker", &["a2"]);
     host_mode["network"] = json!({ "mode": "host" });
     host_mode["environment"]["PORT"] = "9003".into();
     let mut wildcard = net.worker("wildcard", "process", &["a2"]);
     wildcard["environment"]["PORT"] = "9004".into();
     wildcard["environment"]["LISTEN"] = "0.0.0.0".into();
-    net.deploy([published("docker-port", "docker", 9001), published("podman-port", "podman", 9002), host_mode, wildcard])
-        .unwrap();
+    net.deploy([
+        published("docker-port", "docker", 9001),
+        published("podman-port", "podman", 9002),
+        host_mode,
+        wildcard,
+        name_server,
+    ])
+    .unwrap();
     let host = net.lab.host("a2").ip().to_string();
-    for (name, port) in [("docker-port", 9001), ("podman-port", 9002), ("host-mode", 9003), ("wildcard", 9004)] {
+    for (name, port) in [("port-53", 53), ("docker-port", 9001), ("podman-port", 9002), ("host-mode", 9003), ("wildcard", 9004)] {
         let reply = wait::eventually(IN_TIME, name, || net.lab.http("a2", "GET", port, "/").send()?.json().map(Some)).unwrap();
         assert_eq!(reply["name"], name);
         assert_eq!(reply["address"] == "", name == "host-mode", "{reply}");

@@ -7,6 +7,7 @@ use std::io;
 use ring_types::network::{INTERFACE, Ipv4Net, LocalNetwork, node_address};
 
 use super::program;
+use crate::dns::LISTEN_PORT;
 
 struct Chain {
     table: &'static str,
@@ -32,7 +33,9 @@ impl Exceptions {
         let (range, block, node) = (local.plan.range, local.block, node_address(local.block));
         let mut input =
             vec![format!("-i {INTERFACE}"), format!("-s {range} -d {block} -m conntrack --ctstate RELATED,ESTABLISHED")];
-        input.extend(["udp", "tcp"].map(|protocol| format!("-s {block} -d {node}/32 -p {protocol} -m {protocol} --dport 53")));
+        input.extend(
+            ["udp", "tcp"].map(|protocol| format!("-s {block} -d {node}/32 -p {protocol} -m {protocol} --dport {LISTEN_PORT}")),
+        );
         input.extend(process_subnets.into_iter().map(|subnet| format!("-s {block} -d {subnet}")));
         Self { forward: vec![format!("-s {range} -d {range}")], input }
     }

@@ -8,11 +8,13 @@ use std::net::Ipv4Addr;
 
 use ring_types::network::{
     ALL_NAMESPACES, Endpoint, INTERFACE, Ipv4Net, LocalNetwork, NetworkView, SUBNET_PREFIX, Service, Subnet, instance_addresses,
+    node_address,
 };
 use ring_types::{Name, RuntimeKind};
 
 use super::cgroups::Cgroups;
 use super::table::Table;
+use crate::dns::LISTEN_PORT;
 
 const MASK: Ipv4Addr = Ipv4Addr::from_bits(u32::MAX << (32 - SUBNET_PREFIX));
 /// The upper half of the connection mark of a process. The lower half comes from its address.
@@ -79,6 +81,8 @@ pub(super) fn build(view: &NetworkView, local: LocalNetwork, backends: &Backends
 fn hooks(local: LocalNetwork) -> String {
     include_str!("hooks.nft")
         .replace("$tunnel", &format!("\"{INTERFACE}\""))
+        .replace("$node", &node_address(local.block).to_string())
+        .replace("$dns_port", &LISTEN_PORT.to_string())
         .replace("$range", &local.plan.range.to_string())
         .replace("$services", &local.plan.service_range().to_string())
         .replace("$block", &local.block.to_string())
