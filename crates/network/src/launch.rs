@@ -19,7 +19,7 @@ const POLL: Duration = Duration::from_millis(20);
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The process receives no other variables of the agent, because they can contain secrets.
-const INHERITED: [&str; 3] = ["PATH", "RUST_LOG", "RING_LOG_FORMAT"];
+const INHERITED: [&str; 4] = ["PATH", "RUST_LOG", "RING_LOG_FORMAT", "RING_NETWORK_RESOLV_CONF"];
 
 /// The identity of a current process.
 pub(crate) fn identity(config: &NetworkConfig) -> io::Result<Value> {
