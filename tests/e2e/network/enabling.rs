@@ -6,7 +6,7 @@ use ring_testkit::work::IN_TIME;
 use ring_testkit::{Lab, wait};
 use serde_json::{Value, json};
 
-use super::assert_connected;
+use super::{address, assert_connected};
 
 const WORKERS: [&str; 2] = ["web", "api"];
 
@@ -32,12 +32,17 @@ fn a_running_namespace_joins_and_leaves_the_network() {
     assert_eq!(namespace(&net, "other")["enabled"], false);
     assert_eq!(instances(), before, "enabling must replace no instance");
     restart(&net, &WORKERS);
-    assert_connected(&net, &WORKERS);
+    for (client, server) in [("web", "api"), ("api", "web")] {
+        assert_eq!(net.wait_reply(client, server, 8080).unwrap()["peer"], address(&net, client));
+    }
     // Instances with and without an address still reach each other on one host.
     assert_eq!(net.wait_reply("web", "db", 8080).unwrap()["address"], "");
     assert_eq!(net.wait_reply("db", "web", 8080).unwrap()["name"], "web");
     restart(&net, &["db"]);
     assert_eq!(namespace(&net, "test")["missing"], json!([]));
+    // The second restart disconnects the workers from the network of the host.
+    restart(&net, &WORKERS);
+    assert_connected(&net, &WORKERS);
 
     net.cluster.cli().ok(["network", "disable"]).unwrap();
     assert_connected(&net, &WORKERS);
