@@ -7,7 +7,7 @@ use bollard::models::{
     RestartPolicyNameEnum,
 };
 use ring_runtime::Workload;
-use ring_types::{ContainerOptions, DeploymentSpec, NetworkMode, NodeId, Port, StartFailure, UserConfig};
+use ring_types::{ContainerOptions, DeploymentSpec, NetworkMode, NodeId, Port, RuntimeKind, StartFailure, UserConfig};
 
 use crate::labels;
 
@@ -37,7 +37,7 @@ fn host_config(spec: &DeploymentSpec, mounts: Vec<Mount>) -> HostConfig {
             NetworkMode::Bridge => labels::network_name(&spec.namespace),
             NetworkMode::Host => "host".to_owned(),
         }),
-        port_bindings: Some(bindings(&spec.ports)),
+        port_bindings: Some(bindings(&spec.ports, spec.runtime)),
         mounts: Some(mounts),
         nano_cpus: limits.cpu.and_then(|cpu| i64::try_from(cpu.0.saturating_mul(1_000_000)).ok()),
         memory,
@@ -93,10 +93,12 @@ fn target(port: &Port) -> String {
     format!("{}/{}", port.target, port.protocol)
 }
 
-fn bindings(ports: &[Port]) -> HashMap<String, Option<Vec<PortBinding>>> {
+fn bindings(ports: &[Port], runtime: RuntimeKind) -> HashMap<String, Option<Vec<PortBinding>>> {
     let mut bindings: HashMap<String, Option<Vec<PortBinding>>> = HashMap::new();
     for port in ports {
-        let binding = PortBinding { host_ip: Some(port.host_ip.clone()), host_port: Some(port.published.to_string()) };
+        // Some versions of Podman take 0.0.0.0 as a destination address, and then forward no connection.
+        let host_ip = if runtime == RuntimeKind::Podman && port.host_ip == "0.0.0.0" { "" } else { &port.host_ip };
+        let binding = PortBinding { host_ip: Some(host_ip.to_owned()), host_port: Some(port.published.to_string()) };
         bindings.entry(target(port)).or_default().get_or_insert_default().push(binding);
     }
     bindings
