@@ -11,7 +11,7 @@ use hyper::Uri;
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use tokio::time::timeout;
 
-use crate::config::DockerConfig;
+use crate::config::{DockerConfig, Engine};
 
 /// Timeout of a normal request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -115,6 +115,10 @@ impl Client {
         self.forget();
         let message = format!("{} at {} does not answer in time", self.name(), self.config.address());
         RuntimeError::new(RuntimeErrorKind::Unavailable, message)
+    }
+
+    pub(crate) fn engine(&self) -> Engine {
+        self.config.engine
     }
 
     fn name(&self) -> &'static str {

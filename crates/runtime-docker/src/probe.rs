@@ -1,6 +1,6 @@
 //! Checks whether the engine is available, and which limits it does not support.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -9,9 +9,13 @@ use ring_runtime::RuntimeError;
 use tokio::time::timeout;
 
 use crate::client::Client;
+use crate::config::Engine;
 
 /// Timeout of the request for details. Some engines answer it slowly, and the details are optional.
 const INFO_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Only one of this many probes asks Podman for its version.
+const PROBES_PER_VERSION: u32 = 60;
 
 /// Description of an engine and its host.
 #[derive(Clone, Debug, Default)]
@@ -37,13 +41,21 @@ impl EngineFacts {
 pub(crate) struct ProbeCache {
     facts: Mutex<Option<EngineFacts>>,
     rootless: AtomicBool,
+    probes: AtomicU32,
 }
 
 impl ProbeCache {
     /// The engine's version with its unsupported features.
     pub(crate) async fn probe(&self, client: &Client) -> Result<String, RuntimeError> {
-        let docker = client.connect().await?;
-        let version = docker.version().await.map_err(|error| client.unavailable(&error))?.version.unwrap_or_default();
+        // Podman queries the package manager for each version request, which takes seconds on a busy host.
+        let is_podman = client.engine() == Engine::Podman;
+        let docker = if is_podman { client.docker().await? } else { client.connect().await? };
+        let is_due = self.probes.fetch_add(1, Ordering::Relaxed).is_multiple_of(PROBES_PER_VERSION);
+        let version = match self.current() {
+            Some(facts) if is_podman && !is_due => docker.ping().await.map(|_| facts.version),
+            _ => docker.version().await.map(|answer| answer.version.unwrap_or_default()),
+        };
+        let version = version.map_err(|error| client.unavailable(&error))?;
         if let Some(description) = self.current().filter(|facts| facts.version == version).and_then(|facts| facts.description) {
             return Ok(description);
         }
