@@ -106,9 +106,8 @@ impl Mailbox {
     }
 }
 
-/// The first eight digits of an instance id, for log messages.
+/// The last eight digits of an instance id, for log messages. The first ones are a time, and often equal.
 pub(crate) fn short_id(instance: InstanceId) -> String {
     let mut text = instance.to_string();
-    text.truncate(8);
-    text
+    text.split_off(text.len() - 8)
 }
