@@ -110,6 +110,9 @@ pub(crate) fn start_failure(cause: StartFailure, detail: &str) -> String {
         StartFailure::ImageNotFound => "check the name and tag of the image; ring retries with growing delays",
         StartFailure::ImagePull => "check registry and credentials; ring retries with growing delays",
         StartFailure::Create => "check command, user and resources; ring retries with growing delays",
+        StartFailure::Network if detail.starts_with("network '") || detail.contains("cluster network") => {
+            "ring retries with growing delays"
+        }
         StartFailure::Network => "free the port or publish another one; ring retries with growing delays",
         StartFailure::Config => "check the secrets and configs that it uses; ring retries with growing delays",
         StartFailure::FileSystem => "check volumes and disk space on the node; ring retries with growing delays",
