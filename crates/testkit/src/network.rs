@@ -106,7 +106,8 @@ impl NetworkLab {
     /// Applies workers and waits until all their instances are ready.
     pub fn deploy(&self, workers: impl IntoIterator<Item = Value>) -> Result<()> {
         for id in self.cluster.apply(&work::manifest(workers))? {
-            let ready = self.cluster.wait_deployment(&id, "all replicas", |one| one["ready_replicas"] == one["replicas"])?;
+            let ready =
+                self.cluster.wait_deployment(&id, "all replicas", |one| one["ready_replicas"] == one["desired_replicas"])?;
             let name = ready["name"].as_str().context("the deployment has no name")?;
             wait::eventually(IN_TIME, "the workload to listen", || self.call(name, json!(["progress"])).map(Some))?;
         }
@@ -117,7 +118,7 @@ impl NetworkLab {
     pub fn deployment(&self, name: &str) -> Result<Value> {
         wait::eventually(2 * IN_TIME, &format!("one version of {name}"), || {
             let all = self.cluster.get_any(&format!("/deployments?name={name}"))?;
-            let complete = all[0]["instances"].as_array().is_some_and(|instances| all[0]["replicas"] == instances.len());
+            let complete = all[0]["instances"].as_array().is_some_and(|instances| all[0]["desired_replicas"] == instances.len());
             ensure!(complete && all[1].is_null(), "{all}");
             Ok(Some(all[0].clone()))
         })

@@ -39,7 +39,8 @@ fn a_running_namespace_joins_and_leaves_the_network() {
     assert_eq!(net.wait_reply("web", "db", 8080).unwrap()["address"], "");
     assert_eq!(net.wait_reply("db", "web", 8080).unwrap()["name"], "web");
     restart(&net, &["db"]);
-    assert_eq!(namespace(&net, "test")["missing"], json!([]));
+    let is_complete = || Ok((namespace(&net, "test")["missing"] == json!([])).then_some(()));
+    wait::eventually(IN_TIME, "the end of the last instance without an address", is_complete).unwrap();
     // The second restart disconnects the workers from the network of the host.
     restart(&net, &WORKERS);
     assert_connected(&net, &WORKERS);

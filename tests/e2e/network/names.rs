@@ -105,6 +105,9 @@ fn ports_of_the_host_work(net: &NetworkLab) {
         name_server,
     ])
     .unwrap();
+    // The forwarding policy of Docker blocks the published ports of Podman, also without ring.
+    let accept = "iptables -A FORWARD -p tcp -m conntrack --ctorigdstport 9002 -j ACCEPT";
+    net.lab.host("a2").exec("sh", ["-c", accept]).unwrap().ok().unwrap();
     let host = net.lab.host("a2").ip().to_string();
     for (name, port) in [("port-53", 53), ("docker-port", 9001), ("podman-port", 9002), ("host-mode", 9003), ("wildcard", 9004)] {
         let reply = wait::eventually(IN_TIME, name, || net.lab.http("a2", "GET", port, "/").send()?.json().map(Some)).unwrap();
