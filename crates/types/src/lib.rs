@@ -11,6 +11,7 @@ mod exit;
 mod health;
 mod id;
 mod incarnation;
+pub mod ingress;
 mod job;
 mod name;
 pub mod network;

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ingress::Route;
 use crate::status::words;
 use crate::{
     Autoscale, CheckKind, Concurrency, ContainerOptions, Dependency, EnvValue, HealthCheck, ImageConfig, Name, Parallel,
@@ -136,6 +137,9 @@ pub struct DeploymentSpec {
     /// Other namespaces that may connect through the cluster network, or `*` for all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allow_from: Vec<String>,
+    /// Host names and ports that ingress nodes forward to the instances.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<Route>,
 }
 
 impl DeploymentSpec {
@@ -174,6 +178,7 @@ impl DeploymentSpec {
             concurrency: None,
             container: None,
             allow_from: Vec::new(),
+            routes: Vec::new(),
         }
     }
 

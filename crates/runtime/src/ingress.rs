@@ -1,0 +1,14 @@
+//! The interface between the agent and the ingress process of its host.
+
+use async_trait::async_trait;
+use ring_types::ingress::{IngressStatus, IngressUpdate};
+
+/// The ingress of this host.
+#[async_trait]
+pub trait Ingress: Send + Sync + 'static {
+    /// Receives the next update of the view. The call does not wait, and no update is lost.
+    fn update(&self, update: IngressUpdate);
+
+    /// Asks the process for its status, for at most 2 seconds.
+    async fn status(&self) -> Result<IngressStatus, String>;
+}

@@ -1,0 +1,45 @@
+//! Ingress: routes of deployments, settings of the cluster, and the view and status of an ingress node.
+
+mod route;
+mod status;
+mod view;
+
+use serde::{Deserialize, Serialize};
+
+pub use ipnet::IpNet;
+pub use route::{Route, RouteKey, RouteProtocol, RouteTls};
+pub use status::{IngressStatus, LATENCY_BUCKETS, RouteMetrics};
+pub use view::{Backend, IngressEntry, IngressKey, IngressOptions, IngressUpdate, IngressView, ServedCertificate, ServedRoute};
+
+/// The path of HTTP-01 challenges. The token follows it.
+pub const CHALLENGE_PATH: &str = "/.well-known/acme-challenge/";
+/// The directory of Let's Encrypt.
+pub const DEFAULT_ACME_DIRECTORY: &str = "https://acme-v02.api.letsencrypt.org/directory";
+
+/// The ingress settings of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IngressSettings {
+    /// The URL of the ACME directory. None selects [`DEFAULT_ACME_DIRECTORY`].
+    pub acme_directory: Option<String>,
+    /// The contact address of the ACME account.
+    pub acme_email: Option<String>,
+    /// Additional root certificates for the connection to the ACME service, as PEM.
+    pub acme_ca: Option<String>,
+    /// The key id for external account binding.
+    pub acme_eab_key_id: Option<String>,
+    /// The secret with the base64url key for external account binding, as `NAMESPACE/NAME`.
+    pub acme_eab_secret: Option<String>,
+    /// The leader orders a certificate without first testing that its name leads to an ingress node.
+    pub skip_dns_check: bool,
+    /// Load balancers in front of the ingress nodes. Only they may name the address of a client.
+    pub trusted_proxies: Vec<IpNet>,
+    /// Connections from `trusted_proxies` start with a header of the PROXY protocol.
+    pub proxy_protocol: bool,
+}
+
+impl IngressSettings {
+    /// The URL of the ACME directory.
+    pub fn directory(&self) -> &str {
+        self.acme_directory.as_deref().unwrap_or(DEFAULT_ACME_DIRECTORY)
+    }
+}

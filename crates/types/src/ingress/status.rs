@@ -1,0 +1,42 @@
+//! The status and the metrics of an ingress process. They never enter the log.
+
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+/// The upper bounds of the latency histogram, in seconds.
+pub const LATENCY_BUCKETS: [f64; 12] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+
+/// The counters of one route since the start of the process.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RouteMetrics {
+    /// The text of the route key. Empty for requests without a route.
+    pub route: String,
+    /// Requests, or connections of a TCP route.
+    pub requests: u64,
+    /// Responses by status class, from 1xx to 5xx.
+    pub responses: Vec<u64>,
+    /// Requests or connections that no instance answered.
+    pub errors: u64,
+    /// Requests or connections in progress.
+    pub active: u64,
+    /// Times until the response header: one count for each of [`LATENCY_BUCKETS`], and one for longer times. Not cumulative.
+    pub latency: Vec<u64>,
+    /// The sum of these times.
+    pub latency_micros: u64,
+}
+
+/// The status of the ingress process of one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct IngressStatus {
+    /// The open ports.
+    pub listening: Vec<SocketAddr>,
+    /// Current problems, such as an occupied port, each with its next step.
+    pub problems: Vec<String>,
+    /// Open client connections.
+    pub connections: u64,
+    /// The routes that have had requests.
+    pub routes: Vec<RouteMetrics>,
+}

@@ -1,0 +1,132 @@
+//! The ingress view: all data that an ingress node needs to serve requests.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::{IpNet, Route, RouteKey, RouteProtocol};
+use crate::{InstanceId, Name};
+
+/// A ready instance behind a route. Port and protocol come from its own version of the deployment.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Backend {
+    /// Instance id.
+    pub instance: InstanceId,
+    /// Address and port. Another instance can get the address later.
+    pub address: SocketAddr,
+    /// The protocol of the port.
+    pub protocol: RouteProtocol,
+    /// See [`Route::proxy_protocol`].
+    pub proxy_protocol: bool,
+}
+
+/// A route with its instances.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServedRoute {
+    /// The route.
+    pub route: Route,
+    /// Namespace.
+    pub namespace: Name,
+    /// Name of the deployment.
+    pub deployment: Name,
+    /// The instances that may receive new requests.
+    pub backends: Vec<Backend>,
+}
+
+/// The certificate for the host of a route.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServedCertificate {
+    /// See [`Route::host`].
+    pub host: String,
+    /// The chain, starting with the certificate of the host, and the private key.
+    pub pem: String,
+}
+
+impl fmt::Debug for ServedCertificate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ServedCertificate").field("host", &self.host).finish_non_exhaustive()
+    }
+}
+
+/// The settings for all routes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IngressOptions {
+    /// The thumbprint of the ACME account key. The answer to an HTTP-01 challenge is `TOKEN.THUMBPRINT`.
+    pub acme_thumbprint: Option<String>,
+    /// See [`super::IngressSettings::trusted_proxies`].
+    pub trusted_proxies: Vec<IpNet>,
+    /// See [`super::IngressSettings::proxy_protocol`].
+    pub proxy_protocol: bool,
+}
+
+/// One entry of a view.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs)] // Each variant is the object with this name.
+pub enum IngressEntry {
+    Route(ServedRoute),
+    Certificate(ServedCertificate),
+}
+
+/// The key of an entry.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum IngressKey {
+    /// A route.
+    Route(RouteKey),
+    /// The host of a certificate.
+    Certificate(String),
+}
+
+/// A complete view, or its changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IngressUpdate {
+    /// The update replaces all entries.
+    pub complete: bool,
+    /// The current [`IngressView::options`].
+    pub options: Option<IngressOptions>,
+    /// New and changed entries.
+    pub entries: Vec<IngressEntry>,
+    /// Removed entries.
+    pub removed: Vec<IngressKey>,
+}
+
+/// The ingress view of one node. It contains private keys, so it exists only in memory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct IngressView {
+    /// None if the node does not have the ingress role. The view is then empty.
+    pub options: Option<IngressOptions>,
+    /// All routes of the cluster.
+    pub routes: BTreeMap<RouteKey, ServedRoute>,
+    /// Their certificates by host.
+    pub certificates: BTreeMap<String, ServedCertificate>,
+}
+
+impl IngressView {
+    /// Applies an update.
+    pub fn apply(&mut self, update: IngressUpdate) {
+        if update.complete {
+            *self = Self::default();
+        }
+        self.options = update.options;
+        for key in update.removed {
+            match key {
+                IngressKey::Route(key) => drop(self.routes.remove(&key)),
+                IngressKey::Certificate(host) => drop(self.certificates.remove(&host)),
+            }
+        }
+        for entry in update.entries {
+            match entry {
+                IngressEntry::Route(new) => drop(self.routes.insert(new.route.key(), new)),
+                IngressEntry::Certificate(new) => drop(self.certificates.insert(new.host.clone(), new)),
+            }
+        }
+    }
+
+    /// The update that creates this view.
+    pub fn to_update(&self) -> IngressUpdate {
+        let routes = self.routes.values().cloned().map(IngressEntry::Route);
+        let entries = routes.chain(self.certificates.values().cloned().map(IngressEntry::Certificate)).collect();
+        IngressUpdate { complete: true, options: self.options.clone(), entries, removed: Vec::new() }
+    }
+}
