@@ -39,7 +39,7 @@ pub(crate) struct DataPlane {
     peers: Vec<Peer>,
     routes: BTreeSet<Route>,
     /// The blocks of unreachable peers.
-    down: Vec<Ipv4Net>,
+    pub(crate) down: Vec<Ipv4Net>,
     _receiver: AbortOnDropHandle<()>,
 }
 

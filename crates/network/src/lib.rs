@@ -20,6 +20,7 @@ mod routes;
 mod server;
 mod settings;
 mod unavailable;
+mod unreachable;
 
 pub use client::NetworkClient;
 pub use launch::remove;

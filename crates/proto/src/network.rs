@@ -11,10 +11,10 @@ message! {
     NodeTunnel => NodeTunnel { public_key, port, endpoints, mtu }
     NetworkUpdate => NetworkUpdate { complete, local, entries, removed }
     LocalNetwork => LocalNetwork { plan, block }
-    Peer => NetworkPeer { node, name, block, tunnel }
+    Peer => NetworkPeer { node, name, block, tunnel, ingress }
     Subnet => NetworkSubnet { prefix, namespace, runtime }
     Service => NetworkService { namespace, name, virtual_ip, allow_from }
-    Endpoint => NetworkEndpoint { address, namespace, service, instance, slot, ready }
+    Endpoint => NetworkEndpoint { address, namespace, service, instance, slot, ready, routed_ports }
     TunnelStatus => TunnelStatus { device, port, problem, peers }
     PeerStatus => PeerStatus {
         node, name, port, endpoint, last_handshake, outbound, inbound, large_packets, round_trip, received, sent,

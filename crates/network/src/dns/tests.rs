@@ -28,8 +28,10 @@ fn add(view: &mut NetworkView, namespace: &str, service: &str, slot: u32, addres
     let address: Ipv4Addr = address.parse().unwrap();
     let (prefix, instance) = (subnet_of(address), InstanceId(uuid::Uuid::from_u128(address.to_bits().into())));
     view.subnets.insert(prefix, Subnet { prefix, namespace: name(namespace), runtime: RuntimeKind::Docker });
-    view.endpoints
-        .insert(address, Endpoint { address, namespace: name(namespace), service: name(service), instance, slot, ready });
+    view.endpoints.insert(
+        address,
+        Endpoint { address, namespace: name(namespace), service: name(service), instance, slot, ready, routed_ports: Vec::new() },
+    );
 }
 
 fn add_service(view: &mut NetworkView, namespace: &str, service: &str, virtual_ip: &str, allowed: &str) {

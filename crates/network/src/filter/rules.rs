@@ -66,6 +66,7 @@ pub(super) fn build(view: &NetworkView, local: LocalNetwork, backends: &Backends
         add_namespace(&mut table, view, namespace, id, &shared);
     }
     add_allowed_clients(&mut table, view, &shared);
+    add_ingress(&mut table, view);
     table.add_rule("sender", "goto refuse".to_owned());
     table.add_rule("receiver", "drop".to_owned());
     table.add_set("process_subnets", "ipv4_addr", process_subnets(view).iter().map(Ipv4Net::network));
@@ -120,6 +121,16 @@ fn add_allowed_clients(table: &mut Table, view: &NetworkView, shared: &[(&Endpoi
     table.add_set("clients", "ipv4_addr . ipv4_addr", clients);
     table.add_rule("receiver", "ip daddr @open_endpoints return".to_owned());
     table.add_rule("receiver", format!("ip daddr . (ip saddr & {MASK}) @clients return"));
+}
+
+/// Ingress nodes connect from their node address, which no instance can use.
+fn add_ingress(table: &mut Table, view: &NetworkView) {
+    let nodes = view.peers.values().filter(|peer| peer.ingress).map(|peer| node_address(peer.block));
+    table.add_set("ingress_nodes", "ipv4_addr", nodes);
+    let local = view.endpoints.values().filter(|endpoint| view.is_local(endpoint.address));
+    let ports = local.flat_map(|endpoint| endpoint.routed_ports.iter().map(|port| format!("{} . {port}", endpoint.address)));
+    table.add_set("routed_ports", "ipv4_addr . inet_service", ports);
+    table.add_rule("receiver", "ip saddr @ingress_nodes ip daddr . tcp dport @routed_ports return".to_owned());
 }
 
 /// The hook for source NAT cannot match sockets, so a connection mark carries the address there.

@@ -1,6 +1,6 @@
 //! Tests of the translation from views to scripts.
 
-use ring_types::network::{AddressPlan, Service, Subnet, subnet_of};
+use ring_types::network::{AddressPlan, NodeTunnel, Peer, Service, Subnet, subnet_of};
 use ring_types::{InstanceId, Name, RuntimeKind};
 
 use super::*;
@@ -20,7 +20,10 @@ fn view(allow_from: &[&str]) -> NetworkView {
             Service { namespace: namespace.clone(), name: name.clone(), virtual_ip: virtual_ip.parse().ok(), allow_from };
         view.services.insert((namespace.clone(), name.clone()), service);
         let instance = InstanceId(uuid::Uuid::nil());
-        view.endpoints.insert(address, Endpoint { address, namespace, service: name, instance, slot: 0, ready: true });
+        view.endpoints.insert(
+            address,
+            Endpoint { address, namespace, service: name, instance, slot: 0, ready: true, routed_ports: Vec::new() },
+        );
     }
     view
 }
@@ -65,4 +68,18 @@ fn a_new_block_replaces_the_table() {
     let old = table_of(&view);
     view.local.as_mut().unwrap().block = "10.160.8.0/21".parse().unwrap();
     assert_eq!(table_of(&view).changes_since(&old), None);
+}
+
+#[test]
+fn ingress_nodes_reach_only_routed_ports_of_local_endpoints() {
+    let mut view = view(&[]);
+    let old = table_of(&view);
+    for endpoint in view.endpoints.values_mut() {
+        endpoint.routed_ports.push(8080);
+    }
+    let tunnel = NodeTunnel { public_key: [1; 32], port: 3032, endpoints: Vec::new(), mtu: 1420 };
+    let (node, name) = (NodeId(uuid::Uuid::nil()), Name::new("edge").unwrap());
+    view.peers.insert(node, Peer { node, name, block: "10.160.8.0/21".parse().unwrap(), tunnel, ingress: true });
+    let expected = "add element ip ring ingress_nodes { 10.160.8.1 }\nadd element ip ring routed_ports { 10.160.0.34 . 8080 }\n";
+    assert_eq!(table_of(&view).changes_since(&old).unwrap(), expected);
 }

@@ -19,6 +19,7 @@ use crate::netlink::Netlink;
 use crate::ownership::Ownership;
 use crate::server::{Event, Published};
 use crate::settings::Settings;
+use crate::unreachable::UnreachableFile;
 
 const REPAIR_ROUNDS: u64 = 5;
 /// A shorter failure does not enter the description.
@@ -46,6 +47,7 @@ pub(super) struct State {
     /// The last error, and the time of the first error since the last success.
     failure: Option<(String, Instant)>,
     rounds: u64,
+    unreachable: UnreachableFile,
     published: watch::Sender<Published>,
 }
 
@@ -69,6 +71,7 @@ impl State {
             offer: NodeNetwork::default(),
             failure: None,
             rounds: 0,
+            unreachable: UnreachableFile::new(path),
             published: watch::Sender::new(Published::default()),
             dir,
             settings,
@@ -143,6 +146,7 @@ impl State {
                 changed = plane.probe().await;
             }
         }
+        self.unreachable.update(self.plane.as_ref().map_or(&[], |plane| &plane.down));
         if repair && let Err(error) = self.inspect().await {
             tracing::warn!("cannot read the interfaces of the host: {error}");
         }

@@ -53,6 +53,7 @@ impl State {
                 name: node.name.clone(),
                 block: node.block?,
                 tunnel: node.info.network.as_ref()?.tunnel.clone()?,
+                ingress: node.ingress,
             })
         });
         self.network.set(NetworkKey::Peer(id), peer.map(NetworkEntry::Peer));
@@ -106,6 +107,7 @@ impl State {
             instance: new.id,
             slot: new.slot,
             ready: new.serves(&spec),
+            routed_ports: crate::ingress::routed_ports(&spec),
         });
         // The address of an ended instance may already belong to another one.
         if endpoint.is_some() || old.is_some_and(Instance::uses_resources) {

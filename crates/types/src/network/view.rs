@@ -20,6 +20,9 @@ pub struct Peer {
     pub block: Ipv4Net,
     /// Key and endpoints.
     pub tunnel: NodeTunnel,
+    /// The node has the ingress role, and may connect to routed ports.
+    #[serde(default)]
+    pub ingress: bool,
 }
 
 /// A subnet in the block of a node.
@@ -68,6 +71,9 @@ pub struct Endpoint {
     pub slot: u32,
     /// The instance is ready, and no stop was requested.
     pub ready: bool,
+    /// The TCP ports of its routes.
+    #[serde(default)]
+    pub routed_ports: Vec<u16>,
 }
 
 /// One entry of a view.
