@@ -10,6 +10,7 @@ mod authority;
 mod cluster;
 mod deployments;
 mod incarnation;
+mod ingress;
 mod instances;
 mod keys;
 mod migration;
@@ -30,8 +31,8 @@ use ring_types::{DeploymentId, InstanceId, NodeId, RequestId, Revision, Timestam
 
 use crate::command_properties::Rejection;
 use crate::{
-    AppliedEntry, ApplyConfig, Clock, Command, Entry, Event, EventKind, EventLevel, Instance, PastRequest, Refusal, Reply, Row,
-    RowChange, RowKey, State, limits,
+    AppliedEntry, ApplyConfig, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance, PastRequest, Refusal,
+    Reply, Row, RowChange, RowKey, State, limits,
 };
 
 use deployments::ApplyOptions;
@@ -102,10 +103,10 @@ impl<'a> Tx<'a> {
             Command::Bootstrap(bootstrap) => self.bootstrap(bootstrap),
             Command::Apply { namespaces, configs, deployments, force, rollout_deadline } => {
                 let options = ApplyOptions::new(*force, *rollout_deadline);
-                self.apply_manifest(namespaces, configs, deployments, options)
+                self.with_route_check(|tx| tx.apply_manifest(namespaces, configs, deployments, options))
             }
             Command::RestartDeployment(replacement) => self.restart_deployment(replacement),
-            Command::RollbackDeployment(replacement) => self.rollback_deployment(replacement),
+            Command::RollbackDeployment(replacement) => self.with_route_check(|tx| tx.rollback_deployment(replacement)),
             Command::RerunFailed(replacement) => self.rerun_failed(replacement),
             Command::RunSchedule(request) => self.run_schedule(request),
             Command::SuspendSchedule { id, suspended } => self.suspend_schedule(*id, *suspended),
@@ -152,10 +153,7 @@ impl<'a> Tx<'a> {
             Command::Claim { node, epoch, instances } => self.claim(*node, *epoch, instances),
             Command::Report { node, epoch, reports } => self.report(*node, *epoch, reports),
             Command::Audited(audited) => self.run(&audited.command),
-            Command::RecordAudit { records } => {
-                self.audit(records.clone());
-                Ok(Reply::Done)
-            }
+            Command::RecordAudit { records } => self.record_audit(records),
             Command::RotateDataKey(request) => self.rotate_data_key(request),
             Command::Reseal(request) => self.rekey(request),
             Command::SettleDataKey { key } => self.settle_data_key(*key),
@@ -163,9 +161,15 @@ impl<'a> Tx<'a> {
             Command::ConfirmCa(request) => self.confirm_ca(request),
             Command::StepCa(request) => self.step_ca(request),
             Command::BeginGeneration(request) => self.begin_incarnation(request),
+            Command::Ingress(command) => self.apply_ingress_command(command),
             Command::Hook(command) => self.apply_webhook_command(command),
             Command::Plan { actions } => self.plan(actions),
         }
+    }
+
+    fn record_audit(&mut self, records: &[AuditRecord]) -> CommandResult {
+        self.audit(records.to_vec());
+        Ok(Reply::Done)
     }
 
     fn put(&mut self, row: Row) {

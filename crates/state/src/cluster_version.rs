@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use ring_types::{ClusterVersion, DeploymentSpec, Epoch, ExitOutcome, NodeInfo, UnknownExit};
 
 use crate::{
-    Action, ApplyConfig, ApplyDeployment, Command, InstanceReport, NodeChange, NodeUpdate, Refusal, RefusalCode, Row, State,
-    UserUpdate,
+    Action, ApplyConfig, ApplyDeployment, Command, InstanceReport, NodeChange, NodeUpdate, Refusal, RefusalCode, Rekey, Row,
+    SealedValue, State, UserUpdate,
 };
 
 /// The cluster version that this release supports. It grows with each release whose log entries or rows an older one cannot read:
@@ -18,7 +18,7 @@ use crate::{
 ///    last contact ([`RECORDS_LAST_CONTACT`]). Finished jobs receive no more instances ([`FINISHED_JOBS_ARE_FINAL`]).
 /// 4. Security levels of namespaces. Restart counts for each slot. Instances that are prepared before the old ones stop. One
 ///    image digest for each deployment. Configs with binary contents. Volumes that are stored by id. Schedules, parallel jobs,
-///    concurrency groups, GPUs and container options. The cluster network.
+///    concurrency groups, GPUs and container options. The cluster network. The ingress.
 pub const SUPPORTED_VERSION: ClusterVersion = ClusterVersion(4);
 
 /// From this version on, reports contain the epoch of their node.
@@ -54,6 +54,7 @@ pub(crate) const SECURITY: RequiredVersion = (ClusterVersion(4), "the security l
 pub(crate) const SCHEDULE: RequiredVersion = (ClusterVersion(4), "a schedule");
 pub(crate) const PARALLEL: RequiredVersion = (ClusterVersion(4), "a parallel job");
 pub(crate) const NETWORK: RequiredVersion = (ClusterVersion(4), "the cluster network");
+pub(crate) const INGRESS: RequiredVersion = (ClusterVersion(4), "the ingress");
 const BINARY_CONFIG: RequiredVersion = (ClusterVersion(4), "a config with binary contents");
 const ON_HOLD: RequiredVersion = (ClusterVersion(4), "preparing instances before the old ones stop");
 
@@ -83,6 +84,8 @@ pub(crate) fn of_manifest(configs: &[ApplyConfig], deployments: &[ApplyDeploymen
         (ClusterVersion(4), "a concurrency group")
     } else if any(|spec| !spec.allow_from.is_empty()) {
         (NETWORK.0, "network.allow_from")
+    } else if any(|spec| !spec.routes.is_empty()) {
+        (INGRESS.0, "a route")
     } else if any(|spec| spec.container.is_some()) {
         (ClusterVersion(4), "a container option such as gpus, devices or cap_add")
     } else {
@@ -92,6 +95,11 @@ pub(crate) fn of_manifest(configs: &[ApplyConfig], deployments: &[ApplyDeploymen
 
 pub(crate) fn of_config(binary: &BTreeMap<String, Vec<u8>>) -> RequiredVersion {
     if binary.is_empty() { ANY } else { BINARY_CONFIG }
+}
+
+pub(crate) fn of_rekey(request: &Rekey) -> RequiredVersion {
+    let used = request.values.iter().any(|one| matches!(one.value, SealedValue::Certificate { .. } | SealedValue::AcmeAccount));
+    if used { INGRESS } else { ANY }
 }
 
 pub(crate) fn of_user_update(update: &UserUpdate) -> RequiredVersion {

@@ -11,9 +11,9 @@ use ring_types::{
 };
 
 use crate::{
-    Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, JoinToken, NewCa, NewDataKey,
-    NewIncarnation, NodeChange, NodeUpdate, Rebalance, RegistryPassword, Rekey, ReplaceDeployment, Role, RunSchedule,
-    TokenRotation, TokenUse, UserUpdate,
+    Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, IngressCommand, JoinToken,
+    NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, Rebalance, RegistryPassword, Rekey, ReplaceDeployment, Role,
+    RunSchedule, TokenRotation, TokenUse, UserUpdate,
 };
 
 /// A log entry: a command with the time of the leader.
@@ -74,6 +74,8 @@ pub enum Command {
         /// True also enables the network of the cluster.
         enabled: bool,
     },
+    /// Changes the ingress. Requires cluster version 4.
+    Ingress(IngressCommand),
     /// Marks deployments for deletion.
     DeleteDeployments {
         /// The deployments.

@@ -5,9 +5,9 @@ use std::slice::from_ref;
 
 use ring_types::{ConfigId, DeploymentId, MemberId, Name, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId};
 
-use crate::cluster_version::{self as version, RequiredVersion};
+use crate::cluster_version::{self as version, ANY, RequiredVersion};
 use crate::webhook::origin;
-use crate::{ApplyConfig, ApplyDeployment, Command, HookCommand, MigrationRequest, RunSchedule};
+use crate::{ApplyConfig, ApplyDeployment, Command, HookCommand, IngressCommand, MigrationRequest, RunSchedule};
 
 /// The properties of a command that its application does not show.
 pub(crate) struct Properties<'c> {
@@ -72,7 +72,6 @@ impl Command {
         use Access::{Revoked, Unchanged};
         use AuditedObjects as Objects;
         use Rejection::{Anytime, BeforeChange};
-        const ANY: RequiredVersion = version::ANY;
         let (version, access, rejection, objects) = match self {
             Self::Audited(audited) => return audited.command.properties(),
             Self::Bootstrap(_) | Self::RaiseLevel { .. } | Self::RecordAudit { .. } => (ANY, Unchanged, Anytime, Objects::None),
@@ -126,11 +125,13 @@ impl Command {
             Self::Claim { .. } => (ANY, Unchanged, BeforeChange, Objects::None),
             Self::Report { epoch, reports, .. } => (version::of_report(*epoch, reports), Unchanged, BeforeChange, Objects::None),
             Self::RotateDataKey(new) => (ANY, Unchanged, Anytime, Objects::Global("data-key", "", &new.id)),
-            Self::Reseal(_) | Self::SettleDataKey { .. } => (ANY, Unchanged, Anytime, Objects::None),
+            Self::Reseal(request) => (version::of_rekey(request), Unchanged, Anytime, Objects::None),
+            Self::SettleDataKey { .. } => (ANY, Unchanged, Anytime, Objects::None),
             Self::RotateCa(_) => (ANY, Unchanged, Anytime, Objects::Authority("new")),
             Self::StepCa(step) if step.force => (ANY, Unchanged, Anytime, Objects::Authority("forced")),
             Self::StepCa(_) | Self::ConfirmCa(_) => (ANY, Unchanged, Anytime, Objects::None),
             Self::BeginGeneration(new) => (ANY, Unchanged, Anytime, Objects::Global("generation", "", &new.generation)),
+            Self::Ingress(command) => return command.properties(),
             Self::Hook(command) => return command.properties(),
             Self::Plan { actions } => (version::of_plan(actions), Unchanged, Anytime, Objects::None),
         };
@@ -147,7 +148,23 @@ impl HookCommand {
             }
             Self::Settle { .. } | Self::NoteLeader { .. } => (Rejection::BeforeChange, AuditedObjects::None),
         };
-        Properties { version: version::ANY, access: Access::Unchanged, rejection, objects }
+        Properties { version: ANY, access: Access::Unchanged, rejection, objects }
+    }
+}
+
+impl IngressCommand {
+    fn properties(&self) -> Properties<'_> {
+        let objects = match self {
+            Self::SetRole { node, .. } => AuditedObjects::Node(*node),
+            Self::Configure(_) | Self::CreateAccount(_) => AuditedObjects::None,
+            Self::PutCertificate(new) => AuditedObjects::Global("certificate", &new.host, &""),
+            Self::DeleteCertificate { host, .. } | Self::RenewCertificate { host } => {
+                AuditedObjects::Global("certificate", host, &"")
+            }
+        };
+        // A node without the role must not receive further private keys.
+        let access = if matches!(self, Self::SetRole { enabled: false, .. }) { Access::Revoked } else { Access::Unchanged };
+        Properties { version: version::INGRESS, access, rejection: Rejection::Anytime, objects }
     }
 }
 

@@ -60,6 +60,10 @@ pub enum EventKind {
     RunCreated,
     /// A scheduled job skipped runs. Requires cluster version 4.
     RunSkipped,
+    /// The ACME service issued a certificate for a route. Requires cluster version 4.
+    CertificateIssued,
+    /// The leader could not get a certificate for a route. Requires cluster version 4.
+    CertificateFailed,
 }
 
 /// An event of a deployment.

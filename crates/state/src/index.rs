@@ -31,6 +31,7 @@ impl State {
             Row::Audit(o) => self.audit.insert((o.revision, o.part), o).is_some(),
             Row::CaRotation(o) => self.ca_rotation.replace(o).is_some(),
             Row::Level(o) => std::mem::replace(&mut self.level, o.level) != ClusterVersion::FIRST,
+            Row::Certificate(o) => self.certificates.insert(o.host.clone(), o).is_some(),
             Row::DataKey(o) => self.data_keys.insert(o.id, o).is_some(),
             Row::Volume(o) => {
                 self.volume_names.insert((o.namespace.clone(), o.name.clone()), o.id);
@@ -81,6 +82,7 @@ impl State {
             RowKey::Node(id) => {
                 self.nodes.remove(id);
                 self.index_peer(*id);
+                self.index_ingress_node(*id);
             }
             RowKey::Secret(id) => {
                 if let Some(o) = self.secrets.remove(id) {
@@ -97,6 +99,7 @@ impl State {
             }
             RowKey::CaRotation => self.ca_rotation = None,
             RowKey::Level => self.level = ClusterVersion::FIRST,
+            RowKey::Certificate(host) => drop(self.certificates.remove(host)),
             RowKey::DataKey(id) => drop(self.data_keys.remove(id)),
             RowKey::Volume(id) => {
                 if let Some(o) = self.volumes.remove(id) {
@@ -132,6 +135,7 @@ impl State {
         let id = new.id;
         let existed = self.nodes.insert(id, new).is_some();
         self.index_peer(id);
+        self.index_ingress_node(id);
         existed
     }
 
@@ -146,6 +150,7 @@ impl State {
             self.remove_job_keys(old);
         }
         self.index_service(&new);
+        self.index_routes(&new);
         self.runs.extend(new.run_key());
         self.queues.extend(new.queue_key());
         // `completed_before` is set in the log entry that creates the job, so no instance exists yet.
@@ -167,6 +172,7 @@ impl State {
         }
         self.remove_job_keys(&old);
         self.index_service(&old);
+        self.index_routes(&old);
         self.index_progress.remove(&id);
     }
 
@@ -187,6 +193,7 @@ impl State {
             self.node_instances.insert((new.node, new.id));
         }
         self.index_endpoint(old.as_deref(), Some(&new));
+        self.index_target(new.deployment, new.id);
         // The resources of an instance never change. So the usage changes only when the instance starts or stops to count.
         let (existed, held) = (old.is_some(), old.as_ref().is_some_and(|old| old.uses_resources()));
         if held != new.uses_resources() {
@@ -208,6 +215,7 @@ impl State {
     fn delete_instance(&mut self, id: InstanceId) {
         let Some(o) = self.instances.remove(&id) else { return };
         self.index_endpoint(Some(&o), None);
+        self.index_target(o.deployment, id);
         self.deployment_instances.remove(&(o.deployment, o.id));
         self.slot_instances.remove(&(o.deployment, o.slot, o.id));
         if may_start(&o) {
@@ -328,6 +336,7 @@ impl State {
             RowKey::Event(deployment, id) => self.events.get(&(*deployment, *id)).cloned().map(Row::Event),
             RowKey::CaRotation => self.ca_rotation.clone().map(Row::CaRotation),
             RowKey::Level => self.cluster_version_row(),
+            RowKey::Certificate(host) => self.certificates.get(host).cloned().map(Row::Certificate),
             RowKey::DataKey(id) => self.data_keys.get(id).cloned().map(Row::DataKey),
             RowKey::Audit(revision, part) => self.audit.get(&(*revision, *part)).cloned().map(Row::Audit),
             RowKey::Volume(k) => self.volumes.get(k).cloned().map(Row::Volume),

@@ -1,4 +1,5 @@
-//! Secrets, and the data keys that encrypt them. Data keys also encrypt registry passwords and the signing secrets of webhooks.
+//! Secrets, and the data keys that encrypt them. Data keys also encrypt registry passwords, the signing secrets of webhooks,
+//! and the private keys of the ingress.
 //!
 //! The state contains each data key, encrypted with the secret key of the cluster. An encrypted value names its data key. The key
 //! with the highest id is the current one. A rotation adds a data key, and the leader then rekeys all values. The rotation is
@@ -92,6 +93,15 @@ pub enum SealedValue {
         /// The data key that encrypted the secret.
         key: KeyId,
     },
+    /// The private keys of a certificate.
+    Certificate {
+        /// The host.
+        host: String,
+        /// The version that was read.
+        version: Revision,
+    },
+    /// The key of the ACME account. It never changes.
+    AcmeAccount,
 }
 
 /// Values that were encrypted again with a new data key.
@@ -146,7 +156,11 @@ impl State {
         let secrets = secrets.map(|secret| SealedValue::Secret { id: secret.id, version: secret.version });
         let webhooks = self.webhooks().filter(move |webhook| webhook.key != key);
         let webhooks = webhooks.map(|webhook| SealedValue::Webhook { id: webhook.id, key: webhook.key });
-        secrets.chain(webhooks).chain(self.deployments().flat_map(move |deployment| old_passwords(deployment, key)))
+        let passwords = self.deployments().flat_map(move |deployment| old_passwords(deployment, key));
+        let certificates = self.certificates().filter(move |one| one.key != key && !one.sealed.is_empty());
+        let certificates = certificates.map(|one| SealedValue::Certificate { host: one.host.clone(), version: one.version });
+        let account = self.acme_account().filter(|account| account.key != key).map(|_| SealedValue::AcmeAccount);
+        secrets.chain(webhooks).chain(passwords).chain(certificates).chain(account)
     }
 
     /// A registry password of a deployment or of its previous version, unless the key `not_with` encrypted it.

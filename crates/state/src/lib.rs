@@ -23,6 +23,7 @@ mod finished;
 mod gpus;
 mod incarnation;
 mod index;
+mod ingress;
 mod keys;
 mod migration;
 mod network;
@@ -51,6 +52,10 @@ pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember,
 pub use dependencies::dependency_cycle;
 pub use event::{Event, EventKind, EventLevel};
 pub use incarnation::{MEMBER_ID_STEP, NewIncarnation};
+pub use ingress::{
+    AcmeAccount, Certificate, CertificateFailure, CertificateOrder, IngressCommand, IngressSnapshot, IssuedCertificate,
+    ListedRoute, TlsHost,
+};
 pub use keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue, Secret};
 pub use migration::{Migration, MigrationRequest, Rebalance};
 pub use network::NetworkSnapshot;
@@ -100,6 +105,10 @@ pub mod limits {
     pub const REKEYED_VALUES_PER_ENTRY: usize = 100;
     /// Bytes of rekeyed values in one log entry, unless a single value is larger.
     pub const REKEYED_BYTES_PER_ENTRY: usize = 1 << 20;
+    /// Routes in the manifests of a cluster.
+    pub const ROUTES: usize = 10_000;
+    /// TCP routes of a cluster.
+    pub const TCP_ROUTES: usize = 256;
     /// Webhooks of a cluster.
     pub const WEBHOOKS: usize = 50;
     /// Pending deliveries of one webhook. Above this number, the oldest are dropped and counted.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use ring_types::ingress::IngressSettings;
 use ring_types::network::{AddressPlan, Ipv4Net};
 use ring_types::{
     ClusterId, ClusterIncarnation, Condition, ConfigId, DeploymentId, DeploymentSpec, DeploymentStatus, Epoch, ExitStatus,
@@ -11,7 +12,8 @@ use ring_types::{
     Revision, SecurityLevel, Span, StopCause, Timestamp,
 };
 
-use crate::{Migration, PreviousVersion, RegistryPassword, Reply, Rollout, Run, Scale, ScheduleProgress};
+use crate::ingress::routed_ports;
+use crate::{AcmeAccount, Migration, PreviousVersion, RegistryPassword, Reply, Rollout, Run, Scale, ScheduleProgress};
 
 /// Properties of the whole cluster. There is one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +36,10 @@ pub struct ClusterMeta {
     pub network_enabled: bool,
     /// The addresses of the cluster network.
     pub address_plan: Option<AddressPlan>,
+    /// The settings of the ingress. Requires cluster version 4.
+    pub ingress: IngressSettings,
+    /// The ACME account. Requires cluster version 4.
+    pub acme_account: Option<AcmeAccount>,
 }
 
 /// Values that change with every log entry. They have a separate row because it is written so often.
@@ -256,14 +262,17 @@ impl Instance {
         self.goal == Goal::Run && self.is_ready(spec)
     }
 
-    /// Time between the stop request and SIGTERM. It lets proxies and DNS remove the instance first. It is zero if no other
-    /// instance takes over, or if the instance has neither health checks nor an address in the cluster network.
+    /// Time between the stop request and SIGTERM. It lets proxies and DNS remove the instance first. An instance without
+    /// routes has it only if another one takes over, and if it has health checks or an address in the cluster network.
     pub fn shutdown_delay(&self, spec: &DeploymentSpec) -> Span {
         use StopCause::{Drained, MakesRoom, Rebalanced, ScaledDown, Superseded};
         let moving = [Superseded, MakesRoom, ScaledDown, Drained, Rebalanced];
         let moves = self.stop_cause.is_some_and(|cause| moving.contains(&cause));
         let leaves_dns = self.network_address.is_some() && matches!(self.stop_cause, Some(ScaledDown | Drained | Rebalanced));
-        let has_delay = self.goal > Goal::Run && (leaves_dns || moves && !spec.health_checks.is_empty()) && self.is_ready(spec);
+        // The planner also uses `Deleted` for the last instances of a cancelled update.
+        let leaves_route = (moves || self.stop_cause == Some(StopCause::Deleted)) && !routed_ports(spec).is_empty();
+        let leaves_proxy = leaves_route || (moves && !spec.health_checks.is_empty());
+        let has_delay = self.goal > Goal::Run && (leaves_dns || leaves_proxy) && self.is_ready(spec);
         if has_delay { SHUTDOWN_DELAY } else { Span::ZERO }
     }
 }
@@ -317,6 +326,8 @@ pub struct Node {
     pub silent_since: Option<Timestamp>,
     /// The addresses of the node in the cluster network.
     pub block: Option<Ipv4Net>,
+    /// The node has the ingress role. Requires cluster version 4.
+    pub ingress: bool,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }

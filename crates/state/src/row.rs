@@ -8,8 +8,8 @@ use ring_types::{
 };
 
 use crate::{
-    Account, ApiToken, AuditEntry, CaRotation, Clock, ClusterMeta, ClusterVersionRow, Config, DataKey, Delivery, Deployment,
-    Event, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Secret, Volume, Webhook,
+    Account, ApiToken, AuditEntry, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow, Config, DataKey, Delivery,
+    Deployment, Event, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Secret, Volume, Webhook,
 };
 
 /// A table. The numbers are part of the stored format, so never change or reuse one.
@@ -39,11 +39,12 @@ pub enum Table {
     DataKey = 20,
     CaRotation = 21,
     Level = 22,
+    Certificate = 23,
 }
 
 impl Table {
     /// All tables by number.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::Meta,
         Self::Namespace,
         Self::Deployment,
@@ -66,6 +67,7 @@ impl Table {
         Self::DataKey,
         Self::CaRotation,
         Self::Level,
+        Self::Certificate,
     ];
 
     /// The name of the objects in this table, such as `join_token`.
@@ -116,6 +118,8 @@ pub enum RowKey {
     DataKey(KeyId),
     CaRotation,
     Level,
+    /// The host.
+    Certificate(String),
 }
 
 impl RowKey {
@@ -144,6 +148,7 @@ impl RowKey {
             Self::DataKey(_) => Table::DataKey,
             Self::CaRotation => Table::CaRotation,
             Self::Level => Table::Level,
+            Self::Certificate(_) => Table::Certificate,
         }
     }
 }
@@ -174,6 +179,7 @@ pub enum Row {
     DataKey(Arc<DataKey>),
     CaRotation(Arc<CaRotation>),
     Level(ClusterVersionRow),
+    Certificate(Arc<Certificate>),
 }
 
 impl Row {
@@ -202,6 +208,7 @@ impl Row {
             Self::DataKey(o) => RowKey::DataKey(o.id),
             Self::CaRotation(_) => RowKey::CaRotation,
             Self::Level(_) => RowKey::Level,
+            Self::Certificate(o) => RowKey::Certificate(o.host.clone()),
         }
     }
 }

@@ -10,10 +10,11 @@ use ring_types::{
 };
 
 use crate::concurrency::QueueKey;
+use crate::ingress::RouteIndex;
 use crate::network::NetworkIndex;
 use crate::{
-    Account, ApiToken, AuditEntry, Backlog, CaRotation, Clock, ClusterMeta, Config, DataKey, Delivery, Deployment, Event,
-    IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Row, Secret, Volume, Webhook,
+    Account, ApiToken, AuditEntry, Backlog, CaRotation, Certificate, Clock, ClusterMeta, Config, DataKey, Delivery, Deployment,
+    Event, IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Row, Secret, Volume, Webhook,
 };
 
 /// Resources that the instances of a node reserve.
@@ -61,6 +62,7 @@ pub struct Tables {
     pub(crate) data_keys: OrdMap<KeyId, Arc<DataKey>>,
     pub(crate) ca_rotation: Option<Arc<CaRotation>>,
     pub(crate) level: ClusterVersion,
+    pub(crate) certificates: OrdMap<String, Arc<Certificate>>,
     // Indexes. They are derived from the rows and not stored.
     pub(crate) request_ids: OrdMap<RequestId, Revision>,
     pub(crate) deployment_names: OrdSet<(Name, Name, DeploymentId)>,
@@ -84,6 +86,7 @@ pub struct Tables {
     pub(crate) index_progress: OrdMap<DeploymentId, Arc<IndexProgress>>,
     pub(crate) gpu_users: OrdSet<(NodeId, InstanceId)>,
     pub(crate) network: NetworkIndex,
+    pub(crate) routes: RouteIndex,
     pub(crate) pending: OrdSet<(WebhookId, u64)>,
     pub(crate) due: OrdSet<(WebhookId, Timestamp, u64)>,
     pub(crate) dead: OrdSet<(WebhookId, u64)>,
@@ -153,6 +156,7 @@ impl State {
             .chain(self.data_keys.values().cloned().map(Row::DataKey))
             .chain(self.ca_rotation.iter().cloned().map(Row::CaRotation))
             .chain(self.cluster_version_row())
+            .chain(self.certificates.values().cloned().map(Row::Certificate))
     }
 
     /// Index of the last log entry in this state.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ring_types::ingress::IngressSettings;
 use ring_types::{
     ClusterIncarnation, ClusterVersion, Epoch, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, Timestamp,
 };
@@ -31,6 +32,8 @@ impl Tx<'_> {
             first_member: MemberId(0),
             network_enabled: request.level >= NETWORK.0,
             address_plan: None,
+            ingress: IngressSettings::default(),
+            acme_account: None,
         };
         self.put(Row::Meta(Arc::new(meta)));
         if !request.data_key_sealed.is_empty() {
@@ -132,6 +135,7 @@ impl Tx<'_> {
             status_since: self.at,
             silent_since: None,
             block: None,
+            ingress: false,
             version: self.revision,
         };
         self.emit_node_status(&node, None, Some(node.status));
@@ -297,7 +301,7 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    fn node(&self, id: NodeId) -> Result<Arc<Node>, Refusal> {
+    pub(super) fn node(&self, id: NodeId) -> Result<Arc<Node>, Refusal> {
         self.state.node(id).cloned().ok_or_else(|| Refusal::not_found(format!("node '{id}'")))
     }
 }

@@ -67,6 +67,10 @@ impl Tx<'_> {
                         self.rekey_password(*deployment, digest, request.key, &one.sealed)
                     }
                     SealedValue::Webhook { id, key } => self.rekey_webhook(*id, *key, request.key, &one.sealed),
+                    SealedValue::Certificate { host, version } => {
+                        self.rekey_certificate(host, *version, request.key, &one.sealed)
+                    }
+                    SealedValue::AcmeAccount => self.rekey_acme_account(request.key, &one.sealed),
                 };
             skipped += u32::from(!fits);
         }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use ring_types::{ConfigId, KeyId, Name, SecretId, SecurityLevel};
+use ring_types::ingress::RouteTls;
+use ring_types::{ConfigId, DeploymentSpec, KeyId, Name, SecretId, SecurityLevel};
 
 use super::{CommandResult, Tx};
 use crate::{ApplyConfig, Config, Deployment, Namespace, Refusal, Reply, Row, RowKey, Secret};
@@ -84,12 +85,16 @@ impl Tx<'_> {
 
     pub(super) fn delete_secret(&mut self, id: SecretId, force: bool) -> CommandResult {
         let secret = self.state.secret(id).cloned().ok_or_else(|| Refusal::not_found(format!("secret '{id}'")))?;
-        let uses = |d: &&Arc<Deployment>| !d.deleting && d.spec.secret_refs().contains(&secret.name.as_str());
+        let uses = |d: &&Arc<Deployment>| !d.deleting && uses_secret(&d.spec, secret.name.as_str());
         let user = self.state.deployments_in(&secret.namespace).find(uses).map(|d| d.spec.name.clone());
         if let Some(user) = user.filter(|_| !force) {
             let message =
                 format!("secret '{}/{}' is used by deployment '{user}'; use force to delete it", secret.namespace, secret.name);
             return Err(Refusal::conflict(message));
+        }
+        let name = format!("{}/{}", secret.namespace, secret.name);
+        if !force && self.state.meta().is_some_and(|meta| meta.ingress.acme_eab_secret.as_ref() == Some(&name)) {
+            return Err(Refusal::conflict(format!("secret '{name}' is used by the ingress settings; use force to delete it")));
         }
         self.delete(RowKey::Secret(id));
         Ok(Reply::Done)
@@ -137,6 +142,12 @@ impl Tx<'_> {
         self.delete(RowKey::Config(id));
         Ok(Reply::Done)
     }
+}
+
+/// Certificates are not in `secret_refs`, because instances neither need nor receive them.
+fn uses_secret(spec: &DeploymentSpec, name: &str) -> bool {
+    let is_certificate = spec.routes.iter().any(|route| matches!(&route.tls, RouteTls::Secret(secret) if secret == name));
+    is_certificate || spec.secret_refs().contains(&name)
 }
 
 fn counted((count, what): (usize, &str)) -> String {

@@ -248,6 +248,8 @@ mod tests {
             first_member: MemberId(1001),
             address_plan: None,
             network_enabled: false,
+            ingress: Default::default(),
+            acme_account: None,
         };
         let namespace = |n: u32| {
             let name = format!("ns{n}").parse().unwrap();

@@ -1,0 +1,82 @@
+//! The ACME account and the certificates that the leader orders with it.
+
+use std::fmt;
+
+use ring_types::{KeyId, Revision, Timestamp};
+
+/// The ACME account of the cluster.
+#[derive(Clone, PartialEq, Eq)]
+pub struct AcmeAccount {
+    /// The thumbprint of the public key.
+    pub thumbprint: String,
+    /// The data key that encrypted the private key.
+    pub key: KeyId,
+    /// Nonce and ciphertext of the private key.
+    pub sealed: Vec<u8>,
+}
+
+impl fmt::Debug for AcmeAccount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AcmeAccount").field("thumbprint", &self.thumbprint).field("key", &self.key).finish_non_exhaustive()
+    }
+}
+
+/// The ACME certificate of one host, with the progress of its order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Certificate {
+    /// The host of a route.
+    pub host: String,
+    /// The latest certificate.
+    pub issued: Option<IssuedCertificate>,
+    /// The order in progress.
+    pub order: Option<CertificateOrder>,
+    /// The reason why the last attempt failed.
+    pub failure: Option<CertificateFailure>,
+    /// Time of the next renewal or retry.
+    pub due: Timestamp,
+    /// The data key that encrypted `sealed`. It has no meaning if `sealed` is empty.
+    pub key: KeyId,
+    /// Nonce and ciphertext of the private keys of the certificate and the order. Empty without keys.
+    pub sealed: Vec<u8>,
+    /// Index of the log entry that last changed the object.
+    pub version: Revision,
+}
+
+/// A certificate from the ACME service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IssuedCertificate {
+    /// The chain as PEM, starting with the certificate of the host.
+    pub chain: String,
+    /// The name of the issuer.
+    pub issuer: String,
+    /// The URL of the ACME directory.
+    pub directory: String,
+    /// Start of the validity.
+    pub not_before: Timestamp,
+    /// End of the validity.
+    pub not_after: Timestamp,
+}
+
+/// An order at the ACME service. A new leader continues it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificateOrder {
+    /// The URL of the order.
+    pub url: String,
+    /// The URL of the ACME directory.
+    pub directory: String,
+    /// Creation time.
+    pub created_at: Timestamp,
+}
+
+/// A failed attempt to get a certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificateFailure {
+    /// The cause.
+    pub message: String,
+    /// The next step for users.
+    pub next_step: String,
+    /// Time of the failure.
+    pub at: Timestamp,
+    /// Consecutive orders that failed.
+    pub failed_orders: u32,
+}

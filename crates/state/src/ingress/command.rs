@@ -1,0 +1,36 @@
+//! Commands for the ingress.
+
+use ring_types::ingress::IngressSettings;
+use ring_types::{NodeId, Revision};
+
+use super::{AcmeAccount, Certificate};
+
+/// A change of roles, settings or certificates. Requires cluster version 4.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum IngressCommand {
+    /// Gives a node the ingress role, or removes it.
+    SetRole {
+        /// The node.
+        node: NodeId,
+        /// False removes the role.
+        enabled: bool,
+    },
+    /// Replaces the settings. A change makes failed certificates due. The proposer checks the values.
+    Configure(IngressSettings),
+    /// Stores the ACME account, unless one exists.
+    CreateAccount(AcmeAccount),
+    /// Stores a certificate. Its `version` must be the stored one, or 0 for a new certificate.
+    PutCertificate(Certificate),
+    /// Deletes a certificate.
+    DeleteCertificate {
+        /// The host.
+        host: String,
+        /// The version that was read.
+        version: Revision,
+    },
+    /// Makes a certificate due.
+    RenewCertificate {
+        /// The host.
+        host: String,
+    },
+}

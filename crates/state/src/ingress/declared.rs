@@ -1,0 +1,78 @@
+//! The routes that one version of a deployment declares, before conflicts are resolved.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ring_types::ingress::{Route, label_routes};
+use ring_types::{DeploymentId, DeploymentSpec, Name, Timestamp};
+
+use crate::{Deployment, State};
+
+/// Decides conflicts: the lowest rank wins. The fields are compared in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    /// The version is being deleted, or its update failed. It owns no route, but its instances can still be backends.
+    pub(super) retired: bool,
+    pub(super) from_labels: bool,
+    /// A rolling update is replacing the version.
+    pub(super) outgoing: bool,
+    created_at: Timestamp,
+    pub(super) deployment: DeploymentId,
+    /// The position among the routes of the version. Those of the manifest come first.
+    pub(super) position: usize,
+}
+
+/// One route of one version.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct DeclaredRoute {
+    pub(super) rank: Rank,
+    pub(super) namespace: Name,
+    pub(super) name: Name,
+    pub(super) route: Route,
+}
+
+/// Routes, sorted by rank.
+pub(super) type Ranked = Vec<Arc<DeclaredRoute>>;
+
+impl DeclaredRoute {
+    /// The namespace and the name of the deployment.
+    pub(super) fn owner(&self) -> (&Name, &Name) {
+        (&self.namespace, &self.name)
+    }
+
+    /// The deployment, for messages.
+    pub(super) fn owner_text(&self) -> String {
+        format!("deployment '{}/{}'", self.namespace, self.name)
+    }
+
+    /// The route is in the manifest of the current version.
+    pub(super) fn is_in_current_manifest(&self) -> bool {
+        !(self.rank.retired || self.rank.from_labels || self.rank.outgoing)
+    }
+}
+
+fn routes_of(spec: &DeploymentSpec) -> impl Iterator<Item = Route> {
+    spec.routes.iter().cloned().chain(label_routes(spec).into_iter().flatten())
+}
+
+/// The instance ports of all routes from the manifest and from labels, sorted and without duplicates.
+pub(crate) fn routed_ports(spec: &DeploymentSpec) -> Vec<u16> {
+    let ports: BTreeSet<u16> = routes_of(spec).filter(|route| route.redirect.is_none()).map(|route| route.port).collect();
+    ports.into_iter().collect()
+}
+
+pub(super) fn declared_routes(state: &State, version: &Deployment) -> Ranked {
+    let spec = &*version.spec;
+    let declare = |(position, route): (usize, Route)| {
+        let rank = Rank {
+            retired: version.deleting || version.has_failed_rollout(),
+            from_labels: position >= spec.routes.len(),
+            outgoing: state.child_of(version).is_some(),
+            created_at: version.created_at,
+            deployment: version.id,
+            position,
+        };
+        Arc::new(DeclaredRoute { rank, namespace: spec.namespace.clone(), name: spec.name.clone(), route })
+    };
+    routes_of(spec).enumerate().map(declare).collect()
+}
