@@ -43,6 +43,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
         match key {
             RowKey::Deployment(id) => {
                 pending.update(*id, state);
+                capacity_changed |= frees_ingress_port(before, state, *id);
                 found.insert(*id);
                 changed.insert(*id);
             }
@@ -140,7 +141,15 @@ fn add_users(state: &State, namespace: &Name, uses: impl Fn(&Deployment) -> bool
     found.extend(state.deployments_in(namespace).filter(|d| uses(d)).map(|d| d.id));
 }
 
+/// Returns true if a TCP route of the deployment has ended.
+fn frees_ingress_port(before: &State, state: &State, id: DeploymentId) -> bool {
+    let mut ports = before.deployment(id).into_iter().flat_map(|old| &old.spec.routes).filter_map(|route| route.listen);
+    ports.any(|port| before.is_ingress_port(port) && !state.is_ingress_port(port))
+}
+
 /// Returns true if the change of a node can allow instances that the node rejected.
 fn accepts_more(old: &Node, new: &Node) -> bool {
-    (old.status, old.schedulable) != (new.status, new.schedulable) || old.info != new.info || old.labels != new.labels
+    (old.status, old.schedulable, old.ingress) != (new.status, new.schedulable, new.ingress)
+        || old.info != new.info
+        || old.labels != new.labels
 }

@@ -1,7 +1,7 @@
 //! Checks whether a node can run an instance, and gives the reason if it cannot.
 
 use ring_state::{Deployment, Node, RejectionReason, Usage};
-use ring_types::{ClusterVersion, Constraint, DeploymentSpec, NetworkMode, NodeId, NodeStatus, Port, VolumeDriver};
+use ring_types::{ClusterVersion, Constraint, DeploymentSpec, NetworkMode, NodeId, NodeStatus, Port, Protocol, VolumeDriver};
 
 use super::{InstanceCounts, Placer};
 
@@ -9,6 +9,8 @@ use super::{InstanceCounts, Placer};
 const STOPS_ON_DISCONNECT: ClusterVersion = ClusterVersion(2);
 /// The version of agents that support parallel jobs, GPUs and container options.
 const INDEXES_AND_CONTAINER_OPTIONS: ClusterVersion = ClusterVersion(4);
+/// The version of agents whose instances an ingress node can reach.
+const ROUTES: ClusterVersion = ClusterVersion(4);
 
 /// Returns a label of a node. Labels from the API override those from the configuration of the agent.
 pub(super) fn label<'n>(node: &'n Node, key: &str) -> Option<&'n str> {
@@ -35,6 +37,7 @@ impl Placer<'_> {
             .or_else(|| agent_too_old(node, spec))
             .or_else(|| (self.on_hold && !node.supports_hold()).then_some(RejectionReason::AgentTooOld))
             .or_else(|| violated_rule(node, spec))
+            .or_else(|| self.ingress_port(node, spec))
             .or_else(|| self.volume_elsewhere(node.id, spec))
             .or_else(|| (!node.schedulable).then_some(RejectionReason::Cordoned))
             .or_else(|| insufficient_capacity(node, usage, spec))
@@ -56,6 +59,14 @@ impl Placer<'_> {
         let (volume, holder) = bound.find(|(_, holder)| *holder != node)?;
         let holder = self.state.node(holder).map(|node| node.name.to_string());
         Some(RejectionReason::Volume { volume: volume.name.to_string(), node: holder })
+    }
+
+    /// Rejects an ingress node if the ingress needs a published port. Unlike a port of an instance, it does not become free.
+    fn ingress_port(&self, node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason> {
+        let is_needed =
+            |port: &&Port| node.ingress && port.protocol == Protocol::Tcp && self.state.is_ingress_port(port.published);
+        let port = spec.ports.iter().find(is_needed)?.published;
+        Some(RejectionReason::Constraint(format!("no ingress role (the ingress uses port {port})")))
     }
 
     fn port_taken(&self, node: NodeId, spec: &DeploymentSpec) -> Option<RejectionReason> {
@@ -82,6 +93,8 @@ fn runtime_missing(node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason
 pub(super) fn required_agent(spec: &DeploymentSpec) -> ClusterVersion {
     if spec.parallel.is_some() || spec.container.is_some() {
         INDEXES_AND_CONTAINER_OPTIONS
+    } else if !spec.routes.is_empty() {
+        ROUTES
     } else if spec.stop_on_disconnect.is_some() {
         STOPS_ON_DISCONNECT
     } else {

@@ -13,6 +13,7 @@ mod disconnected;
 mod drains;
 mod gpus;
 mod health;
+mod ingress;
 mod jobs;
 mod nodes;
 mod outdated;

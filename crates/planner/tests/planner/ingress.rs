@@ -1,0 +1,56 @@
+//! Tests placement on ingress nodes, and the stop of instances with routes.
+
+use ring_planner::{PendingDeployments, affected};
+use ring_state::{Command, IngressCommand, RowKey, SUPPORTED_VERSION};
+use ring_types::ingress::{Route, RouteProtocol, RouteTls};
+use ring_types::{DeploymentSpec, Goal, Port, Protocol, Span};
+
+use crate::world::{World, gated, worker};
+
+fn routed(spec: DeploymentSpec) -> DeploymentSpec {
+    let route = Route { listen: Some(5432), port: 1, protocol: RouteProtocol::Tcp, tls: RouteTls::Off, ..Route::default() };
+    DeploymentSpec { routes: vec![route], ..spec }
+}
+
+#[test]
+fn published_ports_of_the_ingress_avoid_its_nodes() {
+    let mut world = World::with_agents(1, SUPPORTED_VERSION);
+    let node = world.state.nodes().next().unwrap().id;
+    world.apply(Command::Ingress(IngressCommand::SetRole { node, enabled: true }));
+    let db = world.create(routed(worker("db", 0)));
+    let [http, tcp, udp] = [(80, Protocol::Tcp), (5432, Protocol::Tcp), (443, Protocol::Udp)].map(|(published, protocol)| {
+        let ports = vec![Port { published, target: 1, host_ip: "0.0.0.0".into(), protocol }];
+        world.create(DeploymentSpec { ports, ..worker(&format!("w{published}"), 1) })
+    });
+    world.settle();
+    assert_eq!([http, tcp, udp].map(|id| world.live(id).len()), [0, 0, 1]);
+    assert!(world.deployment(http).message.contains("the ingress uses port 80"));
+    let disable = Command::Ingress(IngressCommand::SetRole { node, enabled: false });
+    let delete = Command::DeleteDeployments { ids: vec![db] };
+    for (command, key, id) in [(delete, RowKey::Deployment(db), tcp), (disable, RowKey::Node(node), http)] {
+        let before = world.state.clone();
+        world.apply(command);
+        assert!(affected(&before, &[key], &world.state, &mut PendingDeployments::from_state(&before)).contains(&id));
+        world.settle();
+        assert_eq!(world.live(id).len(), 1);
+    }
+}
+
+#[test]
+fn a_replaced_instance_with_routes_has_a_shutdown_delay() {
+    for spec in [worker("db", 1), gated("db", 1, "old")].map(routed) {
+        let (mut world, mut delays) = (World::with_agents(2, SUPPORTED_VERSION), Vec::new());
+        for image in ["old", "new"] {
+            world.create(DeploymentSpec { image: image.into(), ..spec.clone() });
+            for _ in 0..10 {
+                world.settle();
+                let stopping = world.state.instances().filter(|i| i.goal > Goal::Run && i.state.is_live());
+                delays.extend(stopping.map(|i| i.shutdown_delay(&spec)));
+                world.run_agents();
+                world.pass_checks();
+                world.advance(Span::seconds(3));
+            }
+        }
+        assert_eq!(delays.first(), Some(&Span::seconds(2)));
+    }
+}
