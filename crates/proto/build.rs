@@ -25,12 +25,13 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Messages with secrets. `src/redact.rs` implements their `Debug`, so that no log line contains a secret.
-const SECRET: [&str; 5] = [
+const SECRET: [&str; 6] = [
     "ring.agent.v1.ClaimResult",
     "ring.agent.v1.MountedFile",
     "ring.agent.v1.RegistryLogin",
     "ring.cluster.v1.JoinRequest",
     "ring.cluster.v1.JoinReply",
+    "ring.state.v1.ServedCertificate",
 ];
 
 fn find(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), Box<dyn Error>> {

@@ -42,7 +42,7 @@ oneof! {
         values {
             Bootstrap, UpdateUser, CreateToken, CreateJoinToken, EnrolNode, EnrolMember, UpdateNode, CreateVolume,
             Audited, BeginGeneration, ConfirmCa, Hook, Rebalance, Reseal, RestartDeployment, RollbackDeployment, RotateCa, RotateDataKey, RotateToken, StepCa,
-            RerunFailed, RunSchedule,
+            RerunFailed, RunSchedule, Ingress,
         }
         records {
             Apply { namespaces, configs, deployments, force, rollout_deadline },
@@ -108,7 +108,13 @@ oneof! {
 oneof! {
     SealedValue => SealedValue in sealed_value {
         values {}
-        records { Secret { id, version }, Password { deployment, digest }, Webhook { id, key } }
+        records {
+            Secret { id, version },
+            Password { deployment, digest },
+            Webhook { id, key },
+            Certificate { host, version },
+            AcmeAccount {},
+        }
         tuples {}
     }
 }

@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use ring_state::{AuditedCommand, Command, Migration};
+use ring_types::ingress::IpNet;
 use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
     ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, ContainerOptions, Cpu, DeploymentId, Epoch, EventFilter, ExitStatus,
@@ -77,6 +78,14 @@ impl<T: Wire> Field for T {
     fn get(form: Self::Form, at: At) -> Result<Self, WireError> {
         T::from_wire(form.ok_or_else(|| at.missing())?)
     }
+}
+
+pub(crate) fn put_unless_default<T: Wire + Default + PartialEq>(value: &T) -> Option<T::Message> {
+    (*value != T::default()).then(|| value.to_wire())
+}
+
+pub(crate) fn get_or_default<T: Wire + Default>(form: Option<T::Message>) -> Result<T, WireError> {
+    form.map_or_else(|| Ok(T::default()), T::from_wire)
 }
 
 impl<T: Wire> Field for Arc<T> {
@@ -242,6 +251,7 @@ scalars! {
     Name as String: |v| v.as_str().to_owned(), name;
     Ipv4Addr as u32: |v| v.to_bits(), |v, _| Ok(Self::from_bits(v));
     Ipv4Net as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
+    IpNet as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     SocketAddr as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     EventFilter as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     ClusterId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);

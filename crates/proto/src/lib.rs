@@ -9,6 +9,7 @@ mod macros;
 
 mod command;
 mod field;
+mod ingress;
 mod network;
 mod node;
 mod object;

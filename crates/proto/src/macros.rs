@@ -29,24 +29,35 @@ macro_rules! take {
 }
 
 /// `Type => Message { fields }` maps a struct to a message with the same fields.
+///
+/// A field after a `;` is a message that is absent while it has its default value. It leaves older stored bytes unchanged.
 macro_rules! message {
-    ($($type:ty => $message:ident { $($field:ident),* $(,)? })*) => {$(
+    ($($type:ty => $message:ident { $($field:ident),* $(,)? $(; $added:ident)* })*) => {$(
         impl $crate::Wire for $type {
             type Message = $crate::state::v1::$message;
 
             fn to_wire(&self) -> Self::Message {
-                Self::Message { $($field: $crate::field::Field::put(&self.$field)),* }
+                Self::Message {
+                    $($field: $crate::field::Field::put(&self.$field),)*
+                    $($added: $crate::field::put_unless_default(&self.$added),)*
+                }
             }
 
             fn from_wire(message: Self::Message) -> Result<Self, $crate::WireError> {
-                Ok(Self { $($field: take!(stringify!($message), message.$field)),* })
+                Ok(Self {
+                    $($field: take!(stringify!($message), message.$field),)*
+                    $($added: $crate::field::get_or_default(message.$added)?,)*
+                })
             }
         }
 
         #[cfg(test)]
         impl $crate::testing::Sample for $type {
             fn sample(source: &mut $crate::testing::Source<'_>) -> Self {
-                Self { $($field: $crate::testing::Sample::sample(source)),* }
+                Self {
+                    $($field: $crate::testing::Sample::sample(source),)*
+                    $($added: $crate::testing::Sample::sample(source),)*
+                }
             }
         }
     )*};

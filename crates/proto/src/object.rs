@@ -11,6 +11,7 @@ use ring_types::{Condition, DeploymentStatus};
 message! {
     ClusterMeta => ClusterMeta {
         cluster, created_at, next_member, ca_certificate, ca_key_sealed, generation, first_member, network_enabled, address_plan,
+        acme_account; ingress
     }
     Clock => Clock { now, next_event }
     Namespace => Namespace { name, security, network, created_at, version }
@@ -38,7 +39,7 @@ message! {
     Migration => Move { to, order, until, begun }
     Node => Node {
         id, name, info, labels, status, held, schedulable, drain, epoch, boot, member, joined_at, status_since, version,
-        silent_since, block,
+        silent_since, block, ingress,
     }
     Drain => Drain { since, deadline, until_return }
     Secret => Secret { id, namespace, name, sealed, key, created_at, updated_at, version }
@@ -80,6 +81,6 @@ enumeration! {
     EventKind => EventKind {
         Created, Scaled, Deleting, StatusChanged, InstanceAssigned, InstanceStarted, InstanceExited, InstanceLost, ExitCorrected,
         NotPlaced, HealthCheckFailed, HealthCheckRecovered, InstanceReady, InstanceStopping, RolloutStarted, RolloutCompleted,
-        RolloutFailed, RestartRequested, Autoscaled, Retried, RunCreated, RunSkipped,
+        RolloutFailed, RestartRequested, Autoscaled, Retried, RunCreated, RunSkipped, CertificateIssued, CertificateFailed,
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::agent::v1::{ClaimResult, MountedFile, RegistryLogin};
 use crate::cluster::v1::{JoinReply, JoinRequest};
+use crate::state::v1::ServedCertificate;
 
 /// Placeholder for a secret value.
 struct Redacted;
@@ -77,6 +78,12 @@ impl fmt::Debug for JoinReply {
     }
 }
 
+impl fmt::Debug for ServedCertificate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ServedCertificate").field("host", &self.host).field("pem", &Redacted).finish()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,8 +98,9 @@ mod tests {
         };
         let request = JoinRequest { token_secret: "hunter2".to_owned(), ..Default::default() };
         let reply = JoinReply { secret_key: b"hunter2".to_vec(), ..Default::default() };
+        let certificate = ServedCertificate { pem: "hunter2".to_owned(), ..Default::default() };
         assert!(format!("{claim:?}").contains("KEY"));
-        for shown in [format!("{claim:?}"), format!("{request:?}"), format!("{reply:?}")] {
+        for shown in [format!("{claim:?}"), format!("{request:?}"), format!("{reply:?}"), format!("{certificate:?}")] {
             assert!(shown.contains("<hidden>"), "{shown}");
             assert!(!shown.contains("hunter2") && !shown.contains("104, 117, 110"), "{shown}");
         }

@@ -24,6 +24,9 @@ returns_unchanged! {
     a_specification_returns_unchanged: DeploymentSpec;
     network_update_returns_unchanged: ring_types::network::NetworkUpdate;
     tunnel_status_returns_unchanged: ring_types::network::TunnelStatus;
+    ingress_command_returns_unchanged: ring_state::IngressCommand;
+    ingress_update_returns_unchanged: ring_types::ingress::IngressUpdate;
+    ingress_status_returns_unchanged: ring_types::ingress::IngressStatus;
     node_info_returns_unchanged: NodeInfo;
     an_exit_status_returns_unchanged: ExitStatus;
     a_report_returns_unchanged: InstanceReport;
@@ -57,6 +60,7 @@ impl Sample for Row {
             |s| Self::DataKey(Sample::sample(s)),
             |s| Self::CaRotation(Sample::sample(s)),
             |s| Self::Level(Sample::sample(s)),
+            |s| Self::Certificate(Sample::sample(s)),
         ];
         source.one_of(&makers)(source)
     }

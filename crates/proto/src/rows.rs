@@ -13,6 +13,7 @@ pub fn encode_key(key: &RowKey) -> Vec<u8> {
     match key {
         RowKey::Meta | RowKey::Clock | RowKey::Leader | RowKey::CaRotation | RowKey::Level => Vec::new(),
         RowKey::Namespace(name) => name.as_str().as_bytes().to_vec(),
+        RowKey::Certificate(host) => host.as_bytes().to_vec(),
         RowKey::Deployment(id) => id_key(id.0),
         RowKey::Instance(id) => id_key(id.0),
         RowKey::Node(id) => id_key(id.0),
@@ -59,6 +60,7 @@ pub fn encode_row(row: &Row) -> Vec<u8> {
         Row::Leader(o) => o.encode(),
         Row::DataKey(o) => o.encode(),
         Row::CaRotation(o) => o.encode(),
+        Row::Certificate(o) => o.encode(),
         Row::Level(o) => o.encode(),
         Row::Clock(o) => o.encode(),
     }
@@ -90,6 +92,7 @@ pub fn decode_row(table: Table, bytes: &[u8]) -> Result<Row, WireError> {
         Table::Leader => Row::Leader(decode(bytes)?),
         Table::DataKey => Row::DataKey(decode(bytes)?),
         Table::CaRotation => Row::CaRotation(decode(bytes)?),
+        Table::Certificate => Row::Certificate(decode(bytes)?),
         Table::Level => Row::Level(Wire::decode(bytes)?),
         Table::Clock => Row::Clock(Wire::decode(bytes)?),
     })
@@ -174,6 +177,7 @@ mod tests {
         event.extend([0, 0, 0, 0, 0, 0, 1, 2]);
         assert_eq!(encode_key(&RowKey::Meta), b"");
         assert_eq!(encode_key(&RowKey::Namespace(Name::new("shop").unwrap())), b"shop");
+        assert_eq!(encode_key(&RowKey::Certificate("shop.example".into())), b"shop.example");
         assert_eq!(encode_key(&RowKey::Deployment(id)), [7; 16]);
         assert_eq!(encode_key(&RowKey::Event(id, 258)), event);
         assert_eq!(encode_key(&RowKey::Request(Revision(258))), [0, 0, 0, 0, 0, 0, 1, 2]);

@@ -11,7 +11,7 @@ message! {
     DeploymentSpec => DeploymentSpec {
         namespace, name, kind, runtime, image, replicas, command, environment, ports, volumes, labels, resources, health_checks,
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
-        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from,
+        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes,
     }
     Schedule => Schedule { cron, timezone, overlap, catch_up, keep }
     Parallel => Parallel { completions, parallelism, max_failed }

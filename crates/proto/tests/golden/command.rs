@@ -35,6 +35,7 @@ pub(crate) fn examples() -> Vec<Command> {
         hooks(),
         crate::jobs::commands(),
         crate::network::commands(),
+        vec![Command::Ingress(ring_state::IngressCommand::Configure(Default::default()))],
         vec![Command::Plan { actions: actions() }],
     ]
     .concat()

@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used)] // Tests may panic.
 
 mod command;
+mod ingress;
 mod jobs;
 mod names;
 mod network;
@@ -98,6 +99,17 @@ fn commands_about_webhooks_keep_their_bytes() {
         check_wire(&names::hook(&command), &ring_state::Command::Hook(command));
     }
     for (example, row) in webhook::others() {
+        check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
+    }
+}
+
+#[test]
+fn ingress_data_keeps_its_bytes() {
+    for command in ingress::commands() {
+        check_wire(&names::ingress(&command), &ring_state::Command::Ingress(command));
+    }
+    check_wire("reseal_ingress", &ingress::resealed());
+    for (example, row) in ingress::rows() {
         check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
     }
 }
@@ -211,6 +223,7 @@ fn examples_cover_all_kinds_and_files() {
         command::examples().iter().map(names::command).collect::<Vec<_>>(),
         command::actions().iter().chain(&command::newer_actions()).map(names::action).collect(),
         webhook::commands().iter().map(names::hook).collect(),
+        ingress::commands().iter().map(names::ingress).collect(),
         reply::examples().iter().map(names::reply).collect(),
         [object::examples(), object::rotations()].concat().iter().map(names::row).collect(),
     ]
@@ -249,6 +262,7 @@ fn examples_cover_all_kinds_and_files() {
         "secret_sealed",
         "deployment_sealed",
         "reseal_webhook",
+        "reseal_ingress",
         "webhook_create_sealed",
         "webhook_sealed",
     ]
@@ -256,6 +270,7 @@ fn examples_cover_all_kinds_and_files() {
     .chain(command::fourth_level().map(|(example, _)| example))
     .chain(object::fourth_level().map(|(example, _)| example))
     .chain(network::rows().map(|(example, _)| example))
+    .chain(ingress::rows().map(|(example, _)| example))
     .chain(jobs::rows().map(|(example, _)| example))
     .chain(object::exits().map(|(example, _)| example))
     .chain(webhook::others().map(|(example, _)| example));

@@ -1,6 +1,6 @@
 //! Names of the examples. The matches are exhaustive: each new variant needs a name here, and each name needs an example.
 
-use ring_state::{Action, Command, HookCommand, Reply, Row};
+use ring_state::{Action, Command, HookCommand, IngressCommand, Reply, Row};
 
 macro_rules! names {
     ($($function:ident($type:ident) { $($variant:ident),* $(,)? })*) => {
@@ -22,9 +22,10 @@ names! {
         EnrolMember, CreateVolume, DeleteVolume, UpdateMember, ActivateMember, RemoveMember, RegisterNode, SetNodeStatus,
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
-        RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork,
+        RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
+    ingress(IngressCommand) { SetRole, Configure, CreateAccount, PutCertificate, DeleteCertificate, RenewCertificate }
     action(Action) {
         CreateInstance, SetGoal, LoseInstance, ForgetInstance, SetStatus, NotePlacement, ForgiveRestarts, ForgetDeployment,
         NoteRollout, EndRollout, Autoscale, DropMove, ReleaseInstance, ForgiveInstance, AdvanceSchedule, ExpireRun,
@@ -32,7 +33,7 @@ names! {
     reply(Reply) { Done, Refused, Deployments, Deleted, Member, Node, Epoch, Claims, Planned }
     row(Row) {
         Meta, Namespace, Deployment, Instance, Node, Secret, Config, User, Token, JoinToken, Member, Event, Request, Clock,
-        Volume, Audit, Webhook, Delivery, Leader, DataKey, CaRotation, Level,
+        Volume, Audit, Webhook, Delivery, Leader, DataKey, CaRotation, Level, Certificate,
     }
 }
 
@@ -54,5 +55,5 @@ macro_rules! enums {
 enums! {
     CaPhase CheckAction Condition DependencyCondition DeploymentStatus EventKind EventLevel Goal HookKind InstanceState JoinRole Kind MemberState
     NetworkMode NodeStatus OnNodeLoss Permission Protocol PullPolicy RefusalCode Role RolloutPhase RuntimeKind SecurityLevel StartFailure StopCause UnknownExit
-    VolumeDriver VolumeKind Overlap
+    VolumeDriver VolumeKind Overlap RouteProtocol
 }

@@ -37,6 +37,8 @@ pub(crate) fn meta() -> ClusterMeta {
         first_member: MemberId(1001),
         network_enabled: false,
         address_plan: None,
+        ingress: Default::default(),
+        acme_account: None,
     }
 }
 
@@ -49,6 +51,7 @@ fn objects() -> Vec<Row> {
         Row::Deployment(Arc::new(deployment())),
         Row::Instance(Arc::new(instance())),
         Row::Node(Arc::new(node())),
+        Row::Certificate(Arc::new(crate::ingress::certificate())),
         Row::Secret(Arc::new(Secret {
             id: SECRET,
             namespace: name("shop"),
@@ -327,6 +330,7 @@ pub(crate) fn node() -> Node {
         silent_since: None,
         version: VERSION,
         block: None,
+        ingress: false,
     }
 }
 

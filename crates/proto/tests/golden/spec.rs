@@ -71,6 +71,7 @@ pub(crate) fn full() -> DeploymentSpec {
         concurrency: None,
         container: None,
         allow_from: Vec::new(),
+        routes: Vec::new(),
     }
 }
 

@@ -1,0 +1,90 @@
+//! Examples of routes, ingress settings and certificates.
+
+use std::sync::Arc;
+
+use ring_state::{
+    AcmeAccount, Certificate, CertificateFailure, CertificateOrder, ClusterMeta, Command, Deployment, IngressCommand,
+    IssuedCertificate, Node, Rekey, RekeyedValue, Row, SealedValue,
+};
+use ring_types::ingress::{IngressSettings, Route, RouteProtocol, RouteTls};
+use ring_types::{DeploymentSpec, KeyId, Revision, Span};
+
+use crate::{AT, LATER, NODE, object, spec};
+
+const HOST: &str = "shop.example";
+const DIRECTORY: &str = "https://acme.example/directory";
+
+fn settings() -> IngressSettings {
+    IngressSettings {
+        acme_directory: Some(DIRECTORY.into()),
+        acme_email: Some("admin@shop.example".into()),
+        acme_ca: Some("root".into()),
+        acme_eab_key_id: Some("key-1".into()),
+        acme_eab_secret: Some("shop/eab".into()),
+        skip_dns_check: true,
+        trusted_proxies: vec!["192.0.2.0/24".parse().unwrap(), "2001:db8::/32".parse().unwrap()],
+        proxy_protocol: true,
+    }
+}
+
+fn account() -> AcmeAccount {
+    AcmeAccount { thumbprint: "thumbprint".into(), key: KeyId(2), sealed: vec![0, 255, 3] }
+}
+
+pub(crate) fn certificate() -> Certificate {
+    Certificate {
+        host: HOST.into(),
+        issued: Some(IssuedCertificate {
+            chain: "chain".into(),
+            issuer: "Example CA".into(),
+            directory: DIRECTORY.into(),
+            not_before: AT,
+            not_after: LATER,
+        }),
+        order: Some(CertificateOrder { url: "https://acme.example/order/1".into(), directory: DIRECTORY.into(), created_at: AT }),
+        failure: Some(CertificateFailure {
+            message: "timeout".into(),
+            next_step: "open port 80".into(),
+            at: AT,
+            failed_orders: 3,
+        }),
+        due: LATER,
+        key: KeyId(2),
+        sealed: vec![0, 255, 4],
+        version: Revision(9),
+    }
+}
+
+pub(crate) fn commands() -> Vec<IngressCommand> {
+    vec![
+        IngressCommand::SetRole { node: NODE, enabled: true },
+        IngressCommand::Configure(settings()),
+        IngressCommand::CreateAccount(account()),
+        IngressCommand::PutCertificate(certificate()),
+        IngressCommand::DeleteCertificate { host: HOST.into(), version: Revision(9) },
+        IngressCommand::RenewCertificate { host: HOST.into() },
+    ]
+}
+
+pub(crate) fn resealed() -> Command {
+    let values = [SealedValue::Certificate { host: HOST.into(), version: Revision(9) }, SealedValue::AcmeAccount];
+    Command::Reseal(Rekey { key: KeyId(3), values: values.map(|value| RekeyedValue { value, sealed: vec![0, 255, 5] }).into() })
+}
+
+pub(crate) fn rows() -> [(&'static str, Row); 3] {
+    let base = || Route { host: HOST.into(), port: 8080, timeout: Span(30_000), ..Route::default() };
+    let routes = vec![
+        Route { path: "/api".into(), protocol: RouteProtocol::H2c, strip_path: true, https_redirect: false, ..base() },
+        Route { tls: RouteTls::Secret("tls".into()), redirect: Some("https://www.shop.example".into()), ..base() },
+        Route { protocol: RouteProtocol::Tcp, listen: Some(5432), tls: RouteTls::Off, proxy_protocol: true, ..base() },
+    ];
+    let spec = Arc::new(DeploymentSpec { routes, ..spec::plain() });
+    [
+        (
+            "meta_ingress",
+            Row::Meta(Arc::new(ClusterMeta { ingress: settings(), acme_account: Some(account()), ..object::meta() })),
+        ),
+        ("deployment_routes", Row::Deployment(Arc::new(Deployment { spec, ..object::deployment() }))),
+        ("node_ingress", Row::Node(Arc::new(Node { ingress: true, ..object::node() }))),
+    ]
+}
