@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use ring_proto::Wire;
 use ring_proto::agent::v1::control_message::Message;
-use ring_proto::agent::v1::question::{About, DeleteVolume, HealthHistory, Stats, Tunnels};
+use ring_proto::agent::v1::question::{About, DeleteVolume, HealthHistory, Ingress, Stats, Tunnels};
 use ring_proto::agent::v1::{Answer, InstanceStats, ProbeResult, Question, StreamEnd, answer};
 use ring_proto::cluster::v1::AskRequest;
 use ring_state::Volume;
+use ring_types::ingress::IngressStatus;
 use ring_types::network::TunnelStatus;
 use ring_types::{InstanceId, NodeId};
 use tokio::sync::{Semaphore, oneshot};
@@ -145,6 +146,18 @@ impl AgentClient {
     pub async fn tunnels(&self, node: NodeId, test: bool) -> Result<TunnelStatus, AgentRequestError> {
         match self.ask(node, String::new(), About::Tunnels(Tunnels { test })).await {
             Ok(answer::About::Tunnels(status)) => TunnelStatus::from_wire(status).map_err(|_| unexpected_answer()),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the status of the ingress process of a node.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached or has no ingress process.
+    pub async fn ingress(&self, node: NodeId) -> Result<IngressStatus, AgentRequestError> {
+        match self.ask(node, String::new(), About::Ingress(Ingress {})).await {
+            Ok(answer::About::Ingress(status)) => IngressStatus::from_wire(status).map_err(|_| unexpected_answer()),
             Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
         }

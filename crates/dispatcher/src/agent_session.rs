@@ -22,6 +22,7 @@ use super::claim_window::{Ticket, TicketRequest};
 use super::claims;
 use super::control_addresses;
 use super::drain_on_stop;
+use super::ingress;
 use super::network;
 use super::service::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
@@ -109,6 +110,9 @@ impl AgentSession {
         let registered = self.spawn_workers((epoch, boot, level), &mut workers);
         if reads_views {
             workers.spawn(network::send_views(self.context.clone(), self.node, self.out.clone()));
+        }
+        if level >= ingress::FIRST_AGENT_VERSION {
+            workers.spawn(ingress::send_views(self.context.clone(), self.node, self.out.clone()));
         }
         self.event_loop(incoming, changes, sent, registered).await
     }

@@ -27,6 +27,9 @@ pub enum Topic {
     Cluster,
     /// The views of the cluster network. Each change is reported as the row of the cluster.
     Network,
+    /// The ingress view of a node. A possible change of certificates is reported as a certificate without a host. Other changes
+    /// are reported as the row of the cluster.
+    Ingress(NodeId),
     /// A node and its instances, and the images that these instances wait for.
     Node(NodeId),
     /// A deployment, its instances and its events.
@@ -146,6 +149,7 @@ impl ChangeNotifier {
         if change.state.network_changed_since(before) {
             inner.notify(Topic::Network, &RowKey::Meta);
         }
+        inner.notify_ingress(before, change);
         for key in change.keys.iter() {
             inner.notify_row(before, &change.state, key);
         }
@@ -160,6 +164,21 @@ impl ChangeNotifier {
 }
 
 impl Inner {
+    /// Notifies the nodes that have the ingress role or have just lost it.
+    fn notify_ingress(&self, before: &State, change: &Change) {
+        let after = &change.state;
+        let key = if after.certificates_changed_since(before) || change.keys.iter().any(|key| matches!(key, RowKey::Secret(_))) {
+            RowKey::Certificate(String::new())
+        } else if after.ingress_changed_since(before) {
+            RowKey::Meta
+        } else {
+            return;
+        };
+        for node in before.ingress_nodes().chain(after.ingress_nodes()) {
+            self.notify(Topic::Ingress(node.id), &key);
+        }
+    }
+
     fn notify_row(&self, before: &State, after: &State, key: &RowKey) {
         match key {
             RowKey::Instance(id) => {

@@ -18,6 +18,7 @@ mod exec;
 mod fixtures;
 mod foreign_reports;
 mod heartbeat;
+mod ingress;
 mod logs;
 mod members;
 mod network;
