@@ -18,6 +18,7 @@ use crate::config::AgentConfig;
 use crate::context::{Context, backoff, boot_id};
 use crate::drain_on_stop::DrainOnStop;
 use crate::error::AgentError;
+use crate::ingress::HostIngress;
 use crate::instances::Instances;
 use crate::last_heartbeat::{LastHeartbeat, since_boot};
 use crate::ledger::Ledger;
@@ -71,6 +72,7 @@ impl Agent {
             drain_on_stop: DrainOnStop::default(),
             runtimes,
             network: config.network.clone(),
+            ingress: HostIngress::new(config.ingress.clone()),
             rules: config.rules.clone(),
             path_resolver: PathResolver::default(),
             timing: config.timing,

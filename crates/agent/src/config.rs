@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ring_runtime::{ClusterNetwork, Runtime};
+use ring_runtime::{ClusterNetwork, Ingress, Runtime};
 use ring_types::{NodeCapacity, NodeId};
 use tonic::transport::Channel;
 
@@ -42,6 +42,8 @@ pub struct AgentConfig {
     pub runtimes: Vec<Arc<dyn Runtime>>,
     /// The cluster network of this host.
     pub network: Option<Arc<dyn ClusterNetwork>>,
+    /// The ingress of this host.
+    pub ingress: Option<Arc<dyn Ingress>>,
     /// Labels of this node.
     pub labels: BTreeMap<String, String>,
     /// Address of this node for other hosts. Empty when unknown.

@@ -13,6 +13,7 @@ use ring_types::{InstanceId, NodeId, RuntimeKind, StartFailure};
 use crate::config::AgentTiming;
 use crate::drain_on_stop::DrainOnStop;
 use crate::host_rules::HostRules;
+use crate::ingress::HostIngress;
 use crate::last_heartbeat::LastHeartbeat;
 use crate::ledger::Ledger;
 use crate::outbox::Outbox;
@@ -34,6 +35,7 @@ pub(crate) struct Context {
     pub(crate) last_heartbeat: LastHeartbeat,
     pub(crate) runtimes: BTreeMap<RuntimeKind, Arc<dyn Runtime>>,
     pub(crate) network: Option<Arc<dyn ClusterNetwork>>,
+    pub(crate) ingress: HostIngress,
     pub(crate) rules: HostRules,
     pub(crate) path_resolver: PathResolver,
     pub(crate) timing: AgentTiming,

@@ -13,6 +13,7 @@ mod error;
 mod gpus;
 mod health;
 mod host_rules;
+mod ingress;
 mod instances;
 mod last_heartbeat;
 mod ledger;

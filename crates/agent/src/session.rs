@@ -105,7 +105,10 @@ impl Sessions {
             };
             self.connection.send_modify(|connection| connection.control_node = None);
             let reason = match end {
-                SessionEnd::NodeRemoved(reason) => return reason,
+                SessionEnd::NodeRemoved(reason) => {
+                    self.context.ingress.switch_off();
+                    return reason;
+                }
                 SessionEnd::Disconnected(reason) => reason,
             };
             failures = if welcomed { 1 } else { failures + 1 };

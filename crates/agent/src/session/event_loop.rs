@@ -9,10 +9,11 @@ use futures::Stream;
 use futures::stream::{PollNext, select_with_strategy};
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::{
-    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, Heartbeat, NodeInfoUpdate, ReportReply, ReportRequest,
+    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, Heartbeat, IngressPart, NodeInfoUpdate, ReportReply, ReportRequest,
     agent_message::Message as Ours, control_message::Message as Theirs,
 };
 use ring_runtime::Runtime;
+use ring_types::ingress::{IngressEntry, IngressUpdate};
 use ring_types::network::NetworkUpdate;
 use ring_types::{Epoch, InstanceId, NodeInfo};
 use tokio::sync::{mpsc, watch};
@@ -60,6 +61,8 @@ pub(super) struct SessionLoop {
     sequence: u64,
     claim: InFlight<Vec<InstanceId>>,
     report: InFlight<ReportBatch>,
+    /// The entries of an ingress update whose last part has not arrived.
+    ingress_entries: Vec<IngressEntry>,
 }
 
 /// A request type with one message in flight at a time, so that reports stay in order.
@@ -127,6 +130,7 @@ impl SessionLoop {
             sequence: 0,
             claim: InFlight::new(),
             report: InFlight::new(),
+            ingress_entries: Vec::new(),
         }
     }
 
@@ -253,6 +257,7 @@ impl SessionLoop {
                 self.instances.assign(assigned);
             }
             Some(Theirs::Network(update)) => self.update_network(update)?,
+            Some(Theirs::Ingress(part)) => self.update_ingress(part)?,
             Some(Theirs::Claim(reply)) => self.claim_answered(reply),
             Some(Theirs::Report(reply)) => self.report_answered(&reply),
             Some(Theirs::Leave(reply)) => self.context.drain_on_stop.handle_reply(reply),
@@ -303,6 +308,19 @@ impl SessionLoop {
         let unreadable = |reason| SessionEnd::Disconnected(format!("unreadable network view: {reason}"));
         if let Some(network) = &self.context.network {
             network.update(NetworkUpdate::from_wire(update).map_err(unreadable)?);
+        }
+        Ok(())
+    }
+
+    /// Joins the parts of an update, so that the ingress never serves a partial view.
+    fn update_ingress(&mut self, part: IngressPart) -> Result<(), SessionEnd> {
+        let unreadable = |reason: String| SessionEnd::Disconnected(format!("unreadable ingress view: {reason}"));
+        let update = part.update.ok_or_else(|| unreadable("the update is missing".into()))?;
+        let mut update = IngressUpdate::from_wire(update).map_err(|error| unreadable(error.to_string()))?;
+        self.ingress_entries.append(&mut update.entries);
+        if !part.more {
+            update.entries = std::mem::take(&mut self.ingress_entries);
+            self.context.ingress.update(update);
         }
         Ok(())
     }

@@ -95,6 +95,10 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
     if let Some(About::Tunnels(request)) = &agent_request.about {
         return tunnels(context, request.test).await.map_err(|error| RequestError { error, not_found: false });
     }
+    if let Some(About::Ingress(_)) = &agent_request.about {
+        let status = context.ingress.status().await.map_err(|error| RequestError { error, not_found: false })?;
+        return Ok(answer::About::Ingress(status.to_wire()));
+    }
     let not_found =
         || RequestError { error: format!("instance {} is not on this node", agent_request.instance_id), not_found: true };
     let instance = super::wire::instance(&agent_request.instance_id).map_err(|_| not_found())?;
@@ -108,7 +112,7 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
             let runtime = instances.runtime_of(instance).ok_or_else(not_found)?;
             Ok(answer::About::Stats(stats(measure(context, &*runtime, instance).await?)))
         }
-        Some(About::DeleteVolume(_) | About::Tunnels(_)) | None => {
+        Some(About::DeleteVolume(_) | About::Tunnels(_) | About::Ingress(_)) | None => {
             Err(RequestError { error: "this agent does not support the request; upgrade the agent".into(), not_found: false })
         }
     }

@@ -40,6 +40,7 @@ fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathReso
         timing: AgentTiming::default(),
         cluster_version: AtomicU32::new(0),
         network: None,
+        ingress: crate::ingress::HostIngress::new(None),
     }
 }
 

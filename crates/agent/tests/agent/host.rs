@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use ring_agent::{
     Agent, AgentConfig, AgentError, AgentTiming, ConnectError, ControlConnector, HostRules, Ledger, LedgerError, Record,
 };
-use ring_runtime::{FakeCall, FakeRuntime, Runtime};
+use ring_runtime::{FakeCall, FakeRuntime, Ingress, Runtime};
 use ring_types::{DeploymentSpec, InstanceId, Kind, Name, NodeId, RuntimeKind};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
@@ -40,6 +40,7 @@ pub(crate) struct Host {
     pub(crate) drain_on_stop: Option<Duration>,
     /// Time for which a process must run before it is reported as running.
     pub(crate) settle: Duration,
+    pub(crate) ingress: Option<Arc<dyn Ingress>>,
     agent: Option<Running>,
 }
 
@@ -73,6 +74,7 @@ impl Host {
             rules: HostRules::default(),
             drain_on_stop: None,
             settle: Duration::ZERO,
+            ingress: None,
             agent: None,
         }
     }
@@ -107,6 +109,7 @@ impl Host {
                 ..AgentTiming::default()
             },
             network: None,
+            ingress: self.ingress.clone(),
         };
         let (stop, mut stopped) = oneshot::channel::<()>();
         let task = tokio::spawn(async move {

@@ -9,6 +9,7 @@ mod gpus;
 mod health;
 mod host;
 mod images;
+mod ingress;
 mod life;
 mod logs;
 mod plane;
