@@ -1,6 +1,8 @@
 //! Tests of every field of the manifest and every validation rule.
 #![allow(missing_docs, clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "manifest/routes.rs"]
+mod routes;
 mod validator;
 
 use std::collections::BTreeSet;
@@ -8,6 +10,7 @@ use std::collections::BTreeSet;
 use ring_api::manifest::{
     ConfigEntry, Defaults, DeploymentEntry, Manifest, ManifestError, Node, SECTIONS, Section, set_defaults, take_in_files,
 };
+use ring_types::ingress::{RouteProtocol, RouteTls};
 use ring_types::{
     Autoscale, CheckAction, CheckKind, ContainerOptions, Cpu, Dependency, DependencyCondition, EnvValue, Kind, Memory, Name,
     NetworkMode, OnNodeLoss, Overlap, Parallel, Permission, Protocol, PullPolicy, RestartPolicy, RuntimeKind, Schedule, Span,
@@ -152,6 +155,20 @@ const ROWS: &[Row] = &[
     ("Deployment", "network", "", |d| d.spec.network == NetworkMode::Bridge),
     ("Network", "mode", "network: {mode: host}", |d| d.spec.network == NetworkMode::Host),
     ("Network", "allow_from", "network: {allow_from: [shop, '*']}", |d| d.spec.allow_from == ["shop", "*"]),
+    ("Deployment", "routes", "", |d| d.spec.routes.is_empty()),
+    ("Route", "host", "routes: [{host: Shop.Test., port: 81}]", |d| d.spec.routes[0].host == "shop.test"),
+    ("Route", "host", "routes: [{host: '*.Bücher.test', port: 81, tls: false}]", |d| d.spec.routes[0].host == "*.xn--bcher-kva.test"),
+    ("Route", "path", "routes: [{host: a.test, port: 81, path: /Api/}]", |d| d.spec.routes[0].path == "/Api"),
+    ("Route", "port", "routes: [{host: a.test, port: 81}]", |d| d.spec.routes[0].port == 81 && d.spec.routes[0].tls == RouteTls::Auto),
+    ("Route", "protocol", "routes: [{host: a.test, port: 81, protocol: grpc}]", |d| d.spec.routes[0].protocol == RouteProtocol::H2c),
+    ("Route", "listen", "routes: [{protocol: tcp, listen: 5432, port: 81}]", |d| d.spec.routes[0].listen == Some(5432) && d.spec.routes[0].tls == RouteTls::Off),
+    ("Route", "tls", "routes: [{host: a.test, port: 81, tls: false}]", |d| d.spec.routes[0].tls == RouteTls::Off),
+    ("Route", "certificate", "routes: [{host: a.test, port: 81, certificate: c}]", |d| d.spec.routes[0].tls == RouteTls::Secret("c".into())),
+    ("Route", "https_redirect", "routes: [{host: a.test, port: 81, https_redirect: false}]", |d| !d.spec.routes[0].https_redirect),
+    ("Route", "redirect", "routes: [{host: a.test, redirect: 'https://bücher.test/x'}]", |d| d.spec.routes[0].redirect.as_deref() == Some("https://xn--bcher-kva.test/x")),
+    ("Route", "strip_path", "routes: [{host: a.test, port: 81, path: /a, strip_path: true}]", |d| d.spec.routes[0].strip_path),
+    ("Route", "proxy_protocol", "routes: [{protocol: tcp, listen: 5432, port: 81, proxy_protocol: true}]", |d| d.spec.routes[0].proxy_protocol),
+    ("Route", "timeout", "routes: [{host: a.test, port: 81, timeout: 9s}]", |d| d.spec.routes[0].timeout == Span::seconds(9)),
     ("Deployment", "autoscale", "", |d| d.spec.autoscale.is_none()),
     ("Autoscale", "min", "autoscale: {min: 1, max: 3, target_cpu: 70}", |d| d.spec.autoscale == Some(Autoscale { min: 1, max: 3, target_cpu: 70 })),
     ("Autoscale", "max", "autoscale: {min: 2, max: 2, target_cpu: 1}", |d| d.spec.autoscale.unwrap().max == 2),
@@ -276,6 +293,7 @@ fn with_stray(section: &Section, field: &str) -> String {
         "Deployment" => format!("{field}: 1"),
         "Secret reference" => format!("environment: {{A: {{secretRef: s, {field}: 1}}}}"),
         "Port" => format!("ports: [{{published: 80, target: 80, {field}: 1}}]"),
+        "Route" => format!("routes: [{{host: a.test, port: 80, {field}: 1}}]"),
         "Mount" => format!("volumes: [{{type: volume, destination: /d, {field}: 1}}]"),
         "Resources" => format!("resources: {{{field}: 1}}"),
         "Amounts" => format!("resources: {{limits: {{{field}: 1}}}}"),

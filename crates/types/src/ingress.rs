@@ -1,16 +1,23 @@
 //! Ingress: routes of deployments, settings of the cluster, and the view and status of an ingress node.
 
+mod labels;
 mod route;
+mod settings_rules;
 mod status;
+pub(crate) mod syntax;
 mod view;
 
 use serde::{Deserialize, Serialize};
 
 pub use ipnet::IpNet;
+pub use labels::{LabelProblem, label_routes};
 pub use route::{Route, RouteKey, RouteProtocol, RouteTls};
 pub use status::{IngressStatus, LATENCY_BUCKETS, RouteMetrics};
+pub use syntax::{normal_host, normal_path};
 pub use view::{Backend, IngressEntry, IngressKey, IngressOptions, IngressUpdate, IngressView, ServedCertificate, ServedRoute};
 
+/// The maximum number of routes of a deployment. Its labels can describe the same number again.
+pub const MAX_ROUTES: usize = 100;
 /// The path of HTTP-01 challenges. The token follows it.
 pub const CHALLENGE_PATH: &str = "/.well-known/acme-challenge/";
 /// The directory of Let's Encrypt.

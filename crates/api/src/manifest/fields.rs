@@ -13,6 +13,7 @@ use super::mount::{self, MountFields};
 use super::parts::{self, ImageFields, NetworkFields};
 use super::table::{Field, FromNode, Section, Table, tables};
 use super::{Manifest, command};
+use crate::model::RouteSpec;
 
 tables! {
     MANIFEST(manifest: Manifest) "Manifest"
@@ -47,6 +48,7 @@ tables! {
         "command", "list of texts, or a text", "the image's own", "A text is split at spaces outside of quotes. Shell operators, comments and line breaks are errors. Required by the runtime `process`.", deployment.spec.command, command::command;
         "environment", "map of name to text or [secret reference](#secret-reference), or list of `NAME=value`", "none", "Names cannot contain `=` or NUL. Numbers and booleans keep their spelling.", deployment.spec.environment;
         "ports", "list of [ports](#port) or texts such as `8080:80`", "none", "", deployment.spec.ports;
+        "routes", "list of [routes](#route)", "none", "Only for workers. At most 100.", deployment.spec.routes;
         "volumes", "list of [mounts](#mount) or texts such as `/srv/app:/app:ro`", "none", "", deployment.spec.volumes;
         "labels", "map of name to text, or list of `NAME=value` or one-key maps", "none", "Also set on containers. `ring deployment list -l` filters by them.", deployment.spec.labels;
         "resources", "[resources](#resources)", "none", "", deployment.spec.resources;
@@ -88,6 +90,22 @@ tables! {
         "target", "1 to 65535", "", "Port in the instance.", port.target;
         "host_ip", "IP address", "`0.0.0.0`", "Address of the node on which the port is published.", port.host_ip;
         "protocol", "`tcp`, `udp`", "`tcp`", "", port.protocol;
+    }
+    ROUTE(route: RouteSpec) "Route"
+    "[Publishes a port](../how-to/publish-a-service.md) on all ingress nodes. With protocol `tcp`, only `port`, `listen` and \
+     `proxy_protocol` apply. A redirect has no `port`, `protocol`, `strip_path` and `timeout`." {
+        "host", "text such as `shop.example.com`, `*.example.com`", "required, except for `tcp`", "DNS name. Upper case, a final dot and international names are valid. A wildcard matches one part, and needs `certificate` or `tls: false`.", route.host;
+        "path", "absolute path", "`/`", "Prefix of whole segments. The longest one wins. No percent-encoding, patterns or dot segments.", route.path;
+        "port", "1 to 65535", "required, except with `redirect`", "Port of the instances. It needs no entry in `ports`.", route.port;
+        "protocol", "`http`, `h2c`, `grpc`, `tcp`", "`http`", "Protocol of the instances. `h2c` and `grpc` both mean HTTP/2 without TLS.", route.protocol;
+        "listen", "1 to 65535", "required for `tcp`", "Port of the ingress nodes. Not 80, 443 or 3029 to 3031.", route.listen;
+        "tls", "boolean", "`true`", "The host gets a certificate. Without `certificate`, ring orders it from the ACME service.", route.tls;
+        "certificate", "name", "none", "Secret with the chain and the private key as PEM.", route.certificate;
+        "https_redirect", "boolean", "`true`", "Requests without TLS get a redirect to HTTPS. Not with `tls: false`.", route.https_redirect;
+        "redirect", "URL", "none", "Target of a permanent redirect. ring appends the rest of the path and the query.", route.redirect;
+        "strip_path", "boolean", "`false`", "Instances receive the path without the prefix.", route.strip_path;
+        "proxy_protocol", "boolean", "`false`", "Connections start with a header of the PROXY protocol, version 2. Only for `tcp`.", route.proxy_protocol;
+        "timeout", "duration", "`5m`", "Maximum time between the end of a request and the start of its response. At most `24h`.", route.timeout;
     }
     MOUNT(mount: MountFields) "Mount"
     "A file or directory in the instance. Each mount of a deployment needs its own destination. The short form is `SOURCE:DESTINATION`, \

@@ -25,6 +25,7 @@ mod parse;
 mod parts;
 mod reader;
 mod replaced;
+mod route;
 mod schema;
 mod short_forms;
 mod table;

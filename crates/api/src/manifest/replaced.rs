@@ -14,6 +14,8 @@ pub(super) fn next_step(section: &str, entry: &Entry) -> Option<String> {
         ("Deployment" | "Schedule", "concurrencyPolicy" | "prohibit_overlap") => "write overlap in schedule",
         ("Deployment" | "Schedule", "startingDeadlineSeconds") => "write catch_up in schedule, with a duration such as 1h",
         ("Schedule", "suspend" | "suspended" | "enabled") => "remove the field, and run ring schedule suspend",
+        ("Deployment", "ingress" | "domain" | "domains") => "write routes: [{host: shop.example.com, port: 8080}]",
+        ("Route", "hosts" | "domain" | "domains") => "write one route for each name, with the field host",
         ("GPU request", "device_ids" | "capabilities" | "options") => "ring selects the GPUs: write only count",
         ("Restart", "stable_after") => "ring resets the count of restarts after max_backoff: remove the field",
         ("Restart", "base") => "write backoff, with a duration such as 10s",

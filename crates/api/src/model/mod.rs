@@ -17,6 +17,7 @@ mod objects;
 mod options;
 mod plan;
 mod rebalance;
+mod route_spec;
 mod schedule;
 mod stream;
 mod volume;
@@ -45,6 +46,7 @@ pub use plan::{
     ApplyAnswer, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance, PlannedNamespace,
 };
 pub use rebalance::{Move, MoveState, Rebalance, RebalanceRequest};
+pub use route_spec::RouteSpec;
 pub use schedule::{RunOrigin, Schedule, ScheduleRun, StartRun};
 pub use stream::{DeploymentEvent, EventLevel, LogGap, LogGaps, LogItem, LogLine, LogStream};
 pub use volume::{CreateVolume, Volume};

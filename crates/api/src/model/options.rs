@@ -1,4 +1,4 @@
-//! Optional fields of jobs and containers.
+//! Optional fields of workers, jobs and containers.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +6,15 @@ use ring_types::{Concurrency, DeploymentSpec, Device, Memory, Schedule, Ulimit};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::RouteSpec;
+
 /// Optional fields of a deployment, in the form of a manifest. Fields without a value are absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DeploymentOptions {
+    /// The routes of the manifest, without those from labels.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<Object>)]
+    pub routes: Vec<RouteSpec>,
     /// The times at which the job creates a run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
@@ -66,6 +72,7 @@ impl From<&DeploymentSpec> for DeploymentOptions {
         let container = spec.container.as_deref().cloned().unwrap_or_default();
         let mount = |(path, options): (String, String)| if options.is_empty() { path } else { format!("{path}:{options}") };
         Self {
+            routes: spec.routes.iter().map(RouteSpec::from).collect(),
             schedule: spec.schedule.clone(),
             completions: spec.parallel.map(|parallel| parallel.completions),
             parallelism: spec.parallel.map(|parallel| parallel.parallelism),

@@ -3,6 +3,7 @@
 mod container;
 mod job;
 mod network;
+mod routes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -18,6 +19,7 @@ pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     job::rules(spec, found);
     container::rules(spec, found);
     network::rules(spec, found);
+    routes::rules(spec, found);
 }
 
 fn image(spec: &DeploymentSpec, found: &mut Vec<Violation>) {

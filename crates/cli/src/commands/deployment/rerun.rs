@@ -94,7 +94,7 @@ pub(crate) async fn rerun_job(client: &Client, job: &Deployment) -> Result<Apply
     Ok(client.apply(&manifest(job), true).await?)
 }
 
-/// The manifest fields that a job can have. Workers also have `replicas` and `autoscale`.
+/// The manifest fields that `rerun` and `scale` copy: all except `replicas` and `autoscale`.
 const FIELDS: &[&str] = &[
     "name",
     "namespace",
@@ -104,6 +104,7 @@ const FIELDS: &[&str] = &[
     "command",
     "environment",
     "ports",
+    "routes",
     "volumes",
     "labels",
     "resources",
@@ -195,6 +196,14 @@ mod tests {
         job.allow_from = vec!["shop".to_owned()];
         let read = Manifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
         assert_eq!(read.deployments[0].spec.allow_from, ["shop"]);
+    }
+
+    #[test]
+    fn routes_are_kept() {
+        let read = |json: &str| Manifest::from_json(json.as_bytes()).unwrap().deployments.remove(0).spec;
+        let before = read(r#"{"deployments": {"w": {"image": "i", "routes": [{"host": "a.test", "port": 80, "tls": false}]}}}"#);
+        let worker = Deployment { options: (&before).into(), ..fixtures::worker() };
+        assert_eq!(read(&manifest(&worker).to_string()).routes, before.routes);
     }
 
     #[test]
