@@ -89,7 +89,7 @@ fn group_routes(spec: &DeploymentSpec, group: &Group<'_>, protected: &[String]) 
     let mut routes = Vec::new();
     for host in hosts(group) {
         check_host(&host, &tls).map_err(|message| format!("label host: {message}"))?;
-        // Without its own route, a protected `/admin` would be reachable through `/`. A host with a slash is a regular expression.
+        // Without its own route, a protected `/admin` would be reachable through `/`. A slash marks a regular expression.
         if protected.iter().any(|other| other.contains('/') || host_matches(&host, other) || host_matches(other, &host)) {
             return Err(format!("unsupported labels of another name may protect a part of {host}: remove them, or use routes"));
         }
