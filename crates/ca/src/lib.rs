@@ -1,5 +1,6 @@
 //! Certificates and keys of a cluster, mutual TLS between its hosts, and the encryption of stored values.
 
+pub mod certificates;
 mod clock;
 pub mod ids;
 pub mod keyring;

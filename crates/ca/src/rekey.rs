@@ -3,7 +3,7 @@
 use ring_state::{SealedValue, State};
 
 use crate::pki::{SealError, SecretKey};
-use crate::{registry_credentials, secrets, webhook_secrets};
+use crate::{certificates, registry_credentials, secrets, webhook_secrets};
 
 /// Returns a stored value, encrypted with the current data key.
 ///
@@ -14,6 +14,8 @@ pub fn rekey(secret: &SecretKey, state: &State, value: &SealedValue) -> Result<V
         SealedValue::Secret { id, .. } => secrets::rekey(secret, state, *id),
         SealedValue::Password { deployment, digest } => registry_credentials::rekey(secret, state, *deployment, digest),
         SealedValue::Webhook { id, .. } => webhook_secrets::rekey(secret, state, *id),
+        SealedValue::Certificate { host, .. } => certificates::rekey(secret, state, host),
+        SealedValue::AcmeAccount => certificates::rekey_account(secret, state),
     }
 }
 
@@ -30,12 +32,17 @@ pub fn unreadable(secret: &SecretKey, state: &State, value: &SealedValue) -> Opt
             format!("registry password of deployment {}/{}", spec.namespace, spec.name)
         }
         SealedValue::Webhook { id, .. } => format!("secret of webhook {id}"),
+        SealedValue::Certificate { host, .. } => format!("private key of certificate {host}"),
+        SealedValue::AcmeAccount => "key of the ACME account".to_owned(),
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use ring_state::{Bootstrap, Command, Entry, HookCommand, NewDataKey, NewWebhook, Rekey, RekeyedValue, Reply, Webhook};
+    use ring_state::{
+        AcmeAccount, Bootstrap, Certificate, Command, Entry, HookCommand, IngressCommand, NewDataKey, NewWebhook, Rekey,
+        RekeyedValue, Reply, Webhook,
+    };
     use ring_types::{ClusterId, EventFilter, KeyId, Name, RequestId, Revision, SecretId, Timestamp, UserId, WebhookId};
     use uuid::Uuid;
 
@@ -155,6 +162,28 @@ mod tests {
         // The encrypted secret is bound to its webhook and cannot be used for another one.
         let taken = Webhook { id: new, ..Webhook::clone(state.webhook(old).unwrap()) };
         assert_eq!(webhook_secrets::open(&secret, &state, &taken), Err(SealError::Open));
+    }
+
+    #[test]
+    fn certificate_keys_and_the_account_key_are_rekeyed() {
+        let secret = SecretKey::generate();
+        let mut state = cluster(new_data_key(&secret, CLUSTER, KeyId(1)).unwrap());
+        let (key, sealed) = certificates::seal_account(&secret, &state, b"account").unwrap();
+        let account = IngressCommand::CreateAccount(AcmeAccount { thumbprint: "print".to_owned(), key, sealed });
+        assert_eq!(apply(&mut state, Command::Ingress(account)), Reply::Done);
+        let keys = certificates::CertificateKeys { issued: Some("old".to_owned()), order: Some("new".to_owned()) };
+        let (key, sealed) = certificates::seal_keys(&secret, &state, "a.test", &keys).unwrap();
+        let (host, due, version) = ("a.test".to_owned(), Timestamp(1), Revision(0));
+        let row = Certificate { host, issued: None, order: None, failure: None, due, key, sealed, version };
+        assert_eq!(apply(&mut state, Command::Ingress(IngressCommand::PutCertificate(row))), Reply::Done);
+        rotate(&mut state, &secret);
+        rekey_all(&mut state, &secret);
+        assert_eq!(certificates::open_account(&secret, &state).unwrap().as_slice(), b"account");
+        let row = state.certificate("a.test").unwrap();
+        let keys = certificates::open_keys(&secret, &state, row).unwrap();
+        assert_eq!((row.key, keys.issued.as_deref(), keys.order.as_deref()), (KeyId(2), Some("old"), Some("new")));
+        let other = Certificate { host: "b.test".to_owned(), ..Certificate::clone(row) };
+        assert!(certificates::open_keys(&secret, &state, &other).is_err());
     }
 
     fn hook(state: &mut State, id: WebhookId, (key, sealed): (KeyId, Vec<u8>)) {
