@@ -23,7 +23,7 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("network", &["runtime", "tunnel", "types"]),
     ("proxy", &["types"]),
     ("ingress", &["proxy", "runtime", "types"]),
-    ("acme", &["types", "state", "api", "ca", "controller"]),
+    ("acme", &["types", "state", "api", "ca", "store"]),
     ("agent", &["runtime", "proto", "state", "types"]),
     ("ca", &["types", "state", "proto", "api"]),
     ("dispatcher", &["types", "state", "proto", "ca", "store"]),

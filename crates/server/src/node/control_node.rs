@@ -122,6 +122,8 @@ impl ControlNodeBuilder {
         let deliverer = Arc::new(HttpDeliverer::new(self.secret.clone(), self.settings.webhooks.clone()));
         let options = ControllerOptions { rollout_deadline: self.settings.rollout_deadline, ..self.settings.controllers.clone() };
         let controllers = Controllers::start(store.clone(), received_heartbeats, rekeyer, deliverer, options);
+        let certificates = ring_acme::run(store.clone(), self.secret.clone());
+        tasks.spawn(run_until_stopped(certificates, stop.clone(), "the ACME client"));
         let words = api_listener.notice(&member);
         tracing::info!(
             member = %member.id, cluster = %self.record.cluster, address = %member.address, %api, scheme = words.scheme,

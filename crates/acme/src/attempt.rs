@@ -1,0 +1,230 @@
+//! Runs one step for one host and stores its result. An attempt can be cancelled at any point.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use instant_acme::{Account, Order};
+use ring_ca::certificates::{CertificateKeys, check_pem, open_keys, seal_account, seal_keys};
+use ring_state::{AcmeAccount, Certificate, CertificateFailure, CertificateOrder, IngressCommand, IssuedCertificate, State};
+use ring_types::{Revision, Span, Timestamp};
+use tokio::time::{sleep, timeout};
+use zeroize::Zeroizing;
+
+use crate::account_key::AccountKey;
+use crate::cluster::Cluster;
+use crate::failure::{Failure, Kind, RENEW};
+use crate::schedule::{self, Outcome, Pace, Step};
+use crate::service::Service;
+use crate::{name_check, order};
+
+/// After this time, an order gives its place to other hosts. A later attempt continues the order.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(90);
+/// A new order replaces an older one.
+const MAX_ORDER_AGE: Span = Span::seconds(86_400);
+/// An older order continues only after another name check.
+const CHECK_LIFETIME: Span = Span::seconds(300);
+/// Time for a new route to reach the ingress nodes, if no name check confirms it.
+const UNCHECKED_DELAY: Span = Span::seconds(3);
+const SECOND_TRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Generates and stores the key of the ACME account.
+pub(crate) async fn create_account(cluster: &dyn Cluster, service: &Service) -> Result<(), Failure> {
+    let account = AccountKey::generate()?;
+    let (key, sealed) = seal_account(&service.secret, &cluster.state(), account.pkcs8()).map_err(Failure::internal)?;
+    cluster.commit(IngressCommand::CreateAccount(AcmeAccount { thumbprint: account.thumbprint(), key, sealed })).await
+}
+
+/// The stored row of a host, or its first row.
+pub(crate) fn row_of(state: &State, host: &str, now: Timestamp) -> Certificate {
+    match state.certificate(host) {
+        Some(row) => Certificate::clone(row),
+        None => Certificate {
+            host: host.to_owned(),
+            issued: None,
+            order: None,
+            failure: None,
+            due: now,
+            key: state.current_key_id(),
+            sealed: Vec::new(),
+            version: Revision(0),
+        },
+    }
+}
+
+pub(crate) struct Attempt {
+    pub(crate) cluster: Arc<dyn Cluster>,
+    pub(crate) service: Arc<Service>,
+    /// The row at the start, with the changes of this attempt.
+    pub(crate) row: Certificate,
+    pub(crate) pace: Pace,
+}
+
+impl Attempt {
+    pub(crate) async fn run(mut self, step: Step) -> Outcome {
+        let result = match step {
+            Step::Create => self.cluster.commit(IngressCommand::PutCertificate(self.row.clone())).await.map(|()| Outcome::Done),
+            Step::Delete => {
+                let delete = IngressCommand::DeleteCertificate { host: self.row.host.clone(), version: self.row.version };
+                self.cluster.commit(delete).await.map(|()| Outcome::Done)
+            }
+            Step::ReadWindow => self.read_window().await,
+            Step::Order => match Box::pin(self.obtain()).await {
+                Ok(()) => Ok(Outcome::Done),
+                Err(failure) => self.record(failure).await,
+            },
+        };
+        result.unwrap_or_else(|error| {
+            tracing::warn!(host = %self.row.host, ?step, %error, "could not update the certificate; retrying");
+            Outcome::Retry
+        })
+    }
+
+    /// Changes the stored row. A key rotation since the start is no conflict, but another time or order is one.
+    async fn update(&mut self, change: impl FnOnce(&mut Certificate, &mut CertificateKeys) + Send) -> Result<(), Failure> {
+        let state = self.cluster.state();
+        let stored = state.certificate(&self.row.host).filter(|row| row.due == self.row.due && row.order == self.row.order);
+        let stored = stored.ok_or_else(|| Failure::internal("another request changed the certificate"))?;
+        let mut row = Certificate::clone(stored);
+        // An order replaces keys that cannot be decrypted.
+        let mut keys = open_keys(&self.service.secret, &state, &row).unwrap_or_default();
+        change(&mut row, &mut keys);
+        (row.key, row.sealed) = seal_keys(&self.service.secret, &state, &row.host, &keys).map_err(Failure::internal)?;
+        self.cluster.commit(IngressCommand::PutCertificate(row.clone())).await?;
+        self.row = row;
+        Ok(())
+    }
+
+    async fn read_window(&mut self) -> Result<Outcome, Failure> {
+        let Some(issued) = self.row.issued.clone() else { return Ok(Outcome::WindowRead) };
+        let state = self.cluster.state();
+        let window = self.service.renewal_window(&state, &issued.chain).await;
+        let due = match window {
+            Ok(Some(window)) => schedule::time_in_window(&issued, window, self.row.due, self.cluster.now()),
+            Err(failure) if failure.kind == Kind::Transient && self.pace.retries < 3 => return Err(failure),
+            _ => self.row.due,
+        };
+        if due != self.row.due {
+            self.update(|row, _| row.due = due).await?;
+        }
+        Ok(Outcome::WindowRead)
+    }
+
+    /// The stored order and its key, if the order belongs to the current service and is younger than `max_age`.
+    fn open_order(&self, max_age: Span) -> Option<(String, Zeroizing<String>)> {
+        let order = self.row.order.as_ref()?;
+        if order.directory != self.service.settings.directory() || self.cluster.now().since(order.created_at) > max_age {
+            return None;
+        }
+        let state = self.cluster.state();
+        let mut keys = open_keys(&self.service.secret, &state, state.certificate(&self.row.host)?).ok()?;
+        Some((order.url.clone(), Zeroizing::new(keys.order.take()?)))
+    }
+
+    async fn obtain(&mut self) -> Result<(), Failure> {
+        if self.open_order(CHECK_LIFETIME).is_none() {
+            self.check_name().await?;
+        }
+        let result = timeout(ORDER_TIMEOUT, self.order_with_retry()).await;
+        result.unwrap_or_else(|_| Err(Failure::unusable_service("the order is not complete yet")))
+    }
+
+    async fn check_name(&self) -> Result<(), Failure> {
+        if !self.service.settings.skip_dns_check {
+            let (client, state) = (self.service.client()?, self.cluster.state());
+            return name_check::check(&client, &state, &self.row.host).await;
+        }
+        if self.row.issued.is_none() {
+            sleep((self.row.due + UNCHECKED_DELAY).since(self.cluster.now()).min(UNCHECKED_DELAY).duration()).await;
+        }
+        Ok(())
+    }
+
+    async fn order_with_retry(&mut self) -> Result<(), Failure> {
+        let Err(failure) = self.order().await else { return Ok(()) };
+        match failure.kind {
+            Kind::Transient => self.service.forget_account(),
+            // A service can reject a request that the previous leader has already sent. The status of the order decides.
+            Kind::Rejected if self.open_order(MAX_ORDER_AGE).is_some() => {}
+            _ => return Err(failure),
+        }
+        sleep(SECOND_TRY_DELAY).await;
+        self.order().await
+    }
+
+    async fn order(&mut self) -> Result<(), Failure> {
+        let state = self.cluster.state();
+        let account = self.service.account(&state).await?;
+        let (mut order, key) = match self.open_order(MAX_ORDER_AGE) {
+            Some((url, key)) => (account.order(url).await?, key),
+            None => self.create_order(&account).await?,
+        };
+        let chain = order::complete(&mut order, &self.row.host, &key).await?;
+        self.store_certificate(chain, &key).await
+    }
+
+    async fn create_order(&mut self, account: &Account) -> Result<(Order, Zeroizing<String>), Failure> {
+        let directory = self.service.settings.directory().to_owned();
+        let key = Zeroizing::new(rcgen::KeyPair::generate().map_err(Failure::internal)?.serialize_pem());
+        let replaces =
+            self.row.issued.as_ref().filter(|issued| issued.directory == directory).map(|issued| issued.chain.as_str());
+        let order = order::create(account, &self.row.host, replaces).await?;
+        let stored = CertificateOrder { url: order.url().to_owned(), directory, created_at: self.cluster.now() };
+        self.update(|row, keys| {
+            row.order = Some(stored);
+            row.failure = row.failure.take().filter(|failure| failure.failed_orders > 0);
+            keys.order = Some(key.as_str().to_owned());
+        })
+        .await?;
+        Ok((order, key))
+    }
+
+    async fn store_certificate(&mut self, chain: String, key: &str) -> Result<(), Failure> {
+        let now = self.cluster.now();
+        let pem = Zeroizing::new(format!("{chain}\n{key}"));
+        let info = check_pem(&pem, &self.row.host)
+            .map_err(|why| Failure::new(Kind::Rejected, format!("the issued certificate is unusable: {why}"), RENEW))?;
+        if info.not_after <= now {
+            let next_step = "check the clocks of the control nodes, then run `ring certificate renew HOST`";
+            return Err(Failure::new(Kind::Rejected, "the issued certificate has already expired", next_step));
+        }
+        let (directory, not_after) = (self.service.settings.directory().to_owned(), info.not_after);
+        let issued = IssuedCertificate { chain, issuer: info.issuer, directory, not_before: info.not_before, not_after };
+        tracing::info!(host = %self.row.host, %not_after, "received a certificate");
+        self.update(|row, keys| {
+            row.due = schedule::renewal_time(&issued, now);
+            (row.issued, row.order, row.failure) = (Some(issued), None, None);
+            keys.issued = keys.order.take();
+        })
+        .await
+    }
+
+    async fn record(&mut self, failure: Failure) -> Result<Outcome, Failure> {
+        let (now, kind) = (self.cluster.now(), failure.kind);
+        if kind == Kind::NameCheck && self.pace.in_grace(now) {
+            return Ok(Outcome::NotYet);
+        }
+        let earlier = self.row.failure.as_ref().map_or(0, |stored| stored.failed_orders);
+        let failed_orders = earlier.saturating_add(u32::from(kind == Kind::Rejected));
+        let next_step = failure.next_step.replace("HOST", &self.row.host);
+        let new = CertificateFailure { message: failure.message, next_step, at: now, failed_orders };
+        let (due, outcome) = match kind {
+            Kind::Rejected => (now + schedule::order_delay(failed_orders), Outcome::Done),
+            Kind::RateLimited(delay) => (now + delay, Outcome::Done),
+            Kind::NameCheck | Kind::Transient => {
+                if self.row.failure.as_ref().is_some_and(|stored| schedule::is_repeated(stored, &new, self.pace.retries)) {
+                    return Ok(Outcome::Retry);
+                }
+                (self.row.due.min(now), Outcome::Retry)
+            }
+        };
+        tracing::warn!(host = %self.row.host, "could not get a certificate: {}: {}", new.message, new.next_step);
+        self.update(|row, keys| {
+            (row.failure, row.due) = (Some(new), due);
+            if kind == Kind::Rejected {
+                (row.order, keys.order) = (None, None);
+            }
+        })
+        .await?;
+        Ok(outcome)
+    }
+}

@@ -1,0 +1,5 @@
+//! Tests of the schedule, and of attempts against an ACME service in memory.
+
+mod attempts;
+mod mock;
+mod schedule;
