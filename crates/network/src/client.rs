@@ -6,17 +6,19 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use ring_daemon::{Feed, Watchdog};
 use ring_runtime::{ClusterAttachment, ClusterNetwork, RuntimeError, RuntimeErrorKind};
 use ring_types::network::{NetworkUpdate, NetworkView, NodeNetwork, TunnelStatus, node_address};
 use ring_types::{InstanceId, StartFailure};
+use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::directory::{DESCRIPTION, Directory};
-use crate::protocol::{Attached, Connection, Request, STATUS_TIMEOUT, no_answer};
+use crate::protocol::{self, Attached, Connection, Request, STATUS_TIMEOUT, no_answer};
 use crate::settings::NetworkConfig;
 use crate::{dns, filter, launch, lock};
 
@@ -24,8 +26,9 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(4);
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY: Duration = Duration::from_millis(50);
 const RESTART: Duration = Duration::from_secs(1);
-/// The complete view replaces a longer queue of updates.
-const MAX_QUEUED: usize = 1024;
+const WATCHDOG: Watchdog = Watchdog { period: Duration::from_secs(5), seconds: 30 };
+/// The client kills a process after this number of consecutive connection attempts without an answer.
+const MAX_TIMEOUTS: u32 = 6;
 /// Each waiting instance needs a connection.
 const MAX_ATTACHING: usize = 64;
 
@@ -38,48 +41,31 @@ pub struct NetworkClient {
 
 struct Shared {
     config: NetworkConfig,
-    outbox: Mutex<Outbox>,
-    changed: Notify,
+    feed: Feed<NetworkView>,
     /// The error of the last start.
     failure: Mutex<Option<String>>,
-}
-
-#[derive(Default)]
-struct Outbox {
-    /// None before the first update. The process then keeps its own view.
-    view: Option<NetworkView>,
-    /// None if the process needs the complete view.
-    queue: Option<Vec<NetworkUpdate>>,
-}
-
-impl Outbox {
-    fn push(&mut self, update: NetworkUpdate) {
-        match &mut self.queue {
-            Some(queue) if queue.len() < MAX_QUEUED => queue.push(update.clone()),
-            queue => *queue = None,
-        }
-        self.view.get_or_insert_default().apply(update);
-    }
-
-    fn take(&mut self) -> Vec<NetworkUpdate> {
-        self.queue.replace(Vec::new()).unwrap_or_else(|| self.view.iter().map(NetworkView::to_update).collect())
-    }
 }
 
 impl Shared {
     async fn supervise(self: Arc<Self>) {
         let mut attempts = tokio::time::interval(RESTART);
+        let mut timeouts = 0;
         loop {
             attempts.tick().await;
             attempts.reset();
             match launch::connect(&self.config).await {
                 Ok(connection) => {
                     *lock(&self.failure) = None;
-                    if let Err(error) = self.send_updates(connection).await {
-                        tracing::warn!("{}", no_answer(&self.config.dir, error));
-                    }
+                    timeouts = 0;
+                    self.send_updates(connection).await;
                 }
                 Err(error) => {
+                    timeouts = if error.kind() == io::ErrorKind::TimedOut { timeouts % MAX_TIMEOUTS + 1 } else { 0 };
+                    if timeouts == MAX_TIMEOUTS
+                        && let Err(error) = launch::kill(&self.config)
+                    {
+                        tracing::warn!("cannot kill the network process: {error}");
+                    }
                     if lock(&self.failure).replace(error.to_string()).is_none() {
                         tracing::warn!("{}", no_answer(&self.config.dir, error));
                     }
@@ -88,22 +74,19 @@ impl Shared {
         }
     }
 
-    async fn send_updates(&self, mut connection: Connection) -> io::Result<()> {
-        lock(&self.outbox).queue = None;
-        loop {
-            let updates = lock(&self.outbox).take();
-            for update in updates {
-                connection.send(&Request::Update(update)).await?;
-            }
-            tokio::select! {
-                () = self.changed.notified() => {}
-                ended = connection.receive::<()>() => return ended,
-            }
+    /// Sends updates until the process ends or hangs. The main loop of the process answers the check.
+    async fn send_updates(&self, mut connection: Connection) {
+        let error = self.feed.send(&mut connection, Request::Update, Request::Status { test: false }, WATCHDOG).await;
+        tracing::warn!("{}", no_answer(&self.config.dir, &error));
+        if error.kind() == io::ErrorKind::TimedOut
+            && let Err(error) = connection.signal(Signal::KILL)
+        {
+            tracing::warn!("cannot kill the network process: {error}");
         }
     }
 
     async fn exchange<T: DeserializeOwned>(&self, request: &Request) -> io::Result<Result<T, String>> {
-        let mut connection = Connection::open(&self.config.dir).await?;
+        let mut connection = protocol::open(&self.config.dir).await?;
         let found: Value = connection.receive().await?;
         if found != launch::identity(&self.config)? {
             return Err(io::Error::other("the process is outdated"));
@@ -137,7 +120,7 @@ impl Shared {
 impl NetworkClient {
     /// Starts or adopts the network process in the background. The caller must be in a Tokio runtime.
     pub fn start(config: NetworkConfig) -> Self {
-        let shared = Arc::new(Shared { config, outbox: Mutex::default(), changed: Notify::new(), failure: Mutex::default() });
+        let shared = Arc::new(Shared { config, feed: Feed::default(), failure: Mutex::default() });
         let supervisor = AbortOnDropHandle::new(tokio::spawn(shared.clone().supervise()));
         Self { shared, attaching: Semaphore::new(MAX_ATTACHING), supervisor: Mutex::new(Some(supervisor)) }
     }
@@ -163,8 +146,7 @@ impl ClusterNetwork for NetworkClient {
     }
 
     fn update(&self, update: NetworkUpdate) {
-        lock(&self.shared.outbox).push(update);
-        self.shared.changed.notify_one();
+        self.shared.feed.push(update);
     }
 
     async fn attach(&self, instance: InstanceId, address: Ipv4Addr) -> Result<ClusterAttachment, RuntimeError> {
@@ -205,16 +187,6 @@ mod tests {
             local: plan.blocks().next().map(|block| LocalNetwork { plan, block }),
             ..Default::default()
         }
-    }
-
-    #[test]
-    fn no_view_precedes_the_first_update_and_the_queue_is_bounded() {
-        let mut outbox = Outbox::default();
-        assert!(outbox.take().is_empty());
-        for _ in 0..=MAX_QUEUED {
-            outbox.push(NetworkUpdate { complete: false, ..update() });
-        }
-        assert_eq!(outbox.take(), [update()]);
     }
 
     #[tokio::test]

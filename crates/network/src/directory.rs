@@ -1,16 +1,16 @@
 //! The private directory of the network process.
 
-use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+use std::ops::Deref;
+use std::path::Path;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub(crate) const SOCKET: &str = "socket";
 pub(crate) const LOG: &str = "network.log";
+pub(crate) const PID: &str = "pid";
 pub(crate) const PORT: &str = "port";
 /// The last view. The file exists from before the first change of the host until the end of the teardown.
 pub(crate) const VIEW: &str = "view.json";
@@ -21,49 +21,30 @@ pub(crate) const DESCRIPTION: &str = "description.json";
 /// This file requests the teardown and the end of the process, in all releases.
 pub(crate) const REMOVE: &str = "remove";
 const KEY: &str = "key";
-const MAX_LOG_BYTES: u64 = 1024 * 1024;
 
-/// An open directory.
-pub(crate) struct Directory(File);
+/// The open directory, with the files that only the network process has.
+pub(crate) struct Directory(ring_daemon::Directory);
+
+impl Deref for Directory {
+    type Target = ring_daemon::Directory;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
 
 impl Directory {
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        File::open(path).map(Self)
+        ring_daemon::Directory::open(path).map(Self)
     }
 
     pub(crate) fn create(path: &Path) -> io::Result<Self> {
-        match DirBuilder::new().mode(0o700).create(path) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                fs::set_permissions(path, Permissions::from_mode(0o700))?;
-            }
-            other => other?,
-        }
-        Self::open(path)
-    }
-
-    /// A path that is short enough for a socket address. It is valid while `self` exists.
-    pub(crate) fn path(&self, name: &str) -> PathBuf {
-        format!("/proc/self/fd/{}/{name}", self.0.as_raw_fd()).into()
-    }
-
-    pub(crate) fn has(&self, name: &str) -> bool {
-        self.path(name).exists()
-    }
-
-    pub(crate) fn delete(&self, name: &str) -> io::Result<()> {
-        match fs::remove_file(self.path(name)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            other => other,
-        }
-    }
-
-    pub(crate) fn append(&self, name: &str) -> io::Result<File> {
-        File::options().append(true).create(true).mode(0o600).open(self.path(name))
+        ring_daemon::Directory::create(path).map(Self)
     }
 
     /// Locks the file `pid`. None if a network process has the lock.
     pub(crate) fn lock(&self) -> io::Result<Option<File>> {
-        let file = self.append("pid")?;
+        let file = self.append(PID)?;
         match file.try_lock() {
             Ok(()) => Ok(Some(file)),
             Err(TryLockError::WouldBlock) => Ok(None),
@@ -100,21 +81,19 @@ impl Directory {
         }
         let key = ring_tunnel::generate_key();
         self.replace(KEY, &key)?.sync_all()?;
-        self.0.sync_all()?;
+        self.sync()?;
         Ok(key)
     }
 
-    /// Moves the content of a full log to a second file. Errors are ignored, because their messages would extend the log.
     pub(crate) fn trim_log(&self) {
-        if fs::metadata(self.path(LOG)).is_ok_and(|log| log.len() > MAX_LOG_BYTES) {
-            let _ = fs::copy(self.path(LOG), self.path("network.log.1"));
-            let _ = self.append(LOG).and_then(|log| log.set_len(0));
-        }
+        self.trim(LOG);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     #[test]
@@ -123,16 +102,5 @@ mod tests {
         let dir = Directory::create(root.path()).unwrap();
         assert_eq!(dir.key().unwrap(), dir.key().unwrap());
         assert_eq!(fs::metadata(dir.path(KEY)).unwrap().permissions().mode() & 0o777, 0o600);
-    }
-
-    #[test]
-    fn a_full_log_starts_again() {
-        let root = tempfile::tempdir().unwrap();
-        let dir = Directory::create(root.path()).unwrap();
-        let mut log = dir.append(LOG).unwrap();
-        log.set_len(MAX_LOG_BYTES + 1).unwrap();
-        dir.trim_log();
-        log.write_all(b"next").unwrap();
-        assert_eq!(fs::read(dir.path(LOG)).unwrap(), b"next");
     }
 }
