@@ -2,6 +2,9 @@
 #![cfg(all(feature = "node", target_os = "linux"))]
 #![allow(clippy::unwrap_used)]
 
+#[path = "dev/ingress.rs"]
+mod ingress;
+
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 

@@ -7,6 +7,7 @@ use ring_api::client::BY_HOST;
 use ring_types::{Memory, Name, SecurityLevel, Span};
 use serde::{Deserialize, Serialize};
 
+use super::ingress::IngressSection;
 use super::network::NetworkSection;
 use super::unknown_keys::unknown_keys;
 use super::values::{namespaced_names, port, span, word_or_bool};
@@ -79,6 +80,8 @@ pub struct ServerSection {
     pub agent: AgentSection,
     /// The cluster network on this host.
     pub network: NetworkSection,
+    /// The ingress on this host.
+    pub ingress: IngressSection,
     /// Upgrades of the cluster.
     pub upgrade: UpgradeSection,
     /// The runtimes on this host.

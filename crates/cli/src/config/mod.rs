@@ -4,6 +4,7 @@ mod credentials;
 pub(crate) mod edit;
 mod engine_sockets;
 mod file;
+mod ingress;
 mod key_location;
 mod local_api;
 mod network;
@@ -22,6 +23,7 @@ pub use file::{
     GuestImagesSection, GuestNetworkSection, LimitsSection, MembersSection, ProcessSection, RuntimeSection, SchedulerSection,
     SecuritySection, ServerSection, TelemetrySection, TelemetrySignal, TlsMode, TlsSection, UpgradeSection, WebhooksSection,
 };
+pub use ingress::{DEV_NODE_VARIABLE, IngressSection};
 pub(crate) use key_location::KeyLocation;
 pub use network::NetworkSection;
 pub use paths::Paths;

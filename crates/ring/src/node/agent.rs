@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::network::HostNetwork;
 use super::options::host_paths;
-use super::{runtimes, signals};
+use super::{ingress, runtimes, signals};
 
 /// Pause before a restart after an internal error. The agent then continues from its ledger.
 const RESTART: Duration = Duration::from_secs(1);
@@ -83,6 +83,7 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
     let rules = rules(settings)?;
     let runtimes = runtimes::all(settings, &host).await?;
     let network = HostNetwork::start(&settings.config.server.network, &host, joined);
+    let ingress = ingress::client(&settings.config.server.ingress, &host);
     loop {
         let config = AgentConfig {
             data_dir: host.data_dir.clone(),
@@ -93,6 +94,7 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
             labels: host.labels.clone(),
             address: host.address.clone(),
             network: Some(network.network.clone()),
+            ingress: Some(ingress.clone()),
             capacity: None,
             drain_on_stop: settings.config.server.agent.drain_on_stop.map(Span::duration),
             rules: rules.clone(),
@@ -109,6 +111,8 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
             Ok(()) => return Ok(()),
             Err(AgentError::Internal(what)) => tracing::error!("{what} failed because of an internal error; the agent restarts"),
             Err(error @ AgentError::NodeRemoved(_)) => {
+                ingress.disconnect().await;
+                ingress::stop(&host).await;
                 network.remove().await;
                 return Err(error.into());
             }

@@ -7,13 +7,15 @@ use anyhow::{Context, bail};
 use ring_cli::output::print_note;
 use ring_cli::{ClusterInit, ClusterJoin, NodeSettings, ServerStart};
 use ring_server::JoinRole;
-use ring_server::node::{ApiNotice, ControlNode, InitOptions, StartOptions, init as init_cluster, join as join_cluster};
+use ring_server::node::{
+    AgentHost, ApiNotice, ControlNode, InitOptions, StartOptions, init as init_cluster, join as join_cluster,
+};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::first_start::FirstStart;
 use super::options::{admin_password, prepared_key, settings as node_settings, with_plain_http};
-use super::{agent, network, signals};
+use super::{agent, ingress, network, signals};
 
 /// The cluster address of a one-node cluster. Other hosts do not need it.
 const SINGLE_HOST: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), ring_server::CLUSTER_PORT);
@@ -139,6 +141,10 @@ async fn serve(
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let host = node.agent_host().filter(|_| with_agent).cloned();
+    let cleanup = node.agent_host().filter(|_| !with_agent).cloned().map(|unused| {
+        // Without an agent, these processes would use an outdated view for ever.
+        tokio::spawn(async move { remove_daemons(&unused).await })
+    });
     let joined = matches!(start, Start::Joined);
     let first = if let Start::First(first) = start { Some(first) } else { None };
     let printed = first.map(|first| tokio::spawn(first.print_when_ready(&node, host.as_ref(), stop.clone())));
@@ -157,13 +163,22 @@ async fn serve(
         control.cancel();
         result = result.and(ended);
     }
-    if let Some(host) = &host
-        && result.as_ref().is_err_and(super::was_removed)
-    {
-        network::remove_from(host).await;
+    match &host {
+        Some(host) if result.as_ref().is_err_and(super::was_removed) => remove_daemons(host).await,
+        Some(host) if ingress::is_dev_node() => ingress::stop(host).await,
+        _ => {}
+    }
+    if let Some(cleanup) = cleanup {
+        cleanup.await.context("cannot stop the ingress process and the network process")?;
     }
     if let Some(printed) = printed {
         printed.await.context("cannot print the password of the user 'admin'; set a new one with: ring user reset-password")?;
     }
     result
+}
+
+/// Ends the processes that outlive an agent.
+async fn remove_daemons(host: &AgentHost) {
+    ingress::stop(host).await;
+    network::remove_from(host).await;
 }

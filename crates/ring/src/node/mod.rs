@@ -3,6 +3,8 @@
 mod agent;
 mod control;
 mod first_start;
+mod given;
+mod ingress;
 mod logging;
 mod micro_vms;
 mod network;
@@ -36,6 +38,9 @@ const VM_LOG_TRIMMER: &str = "__vm-keeper";
 /// Hidden subcommand that starts the network process.
 const NETWORK: &str = "__network";
 
+/// Hidden subcommand that starts the ingress process.
+const INGRESS: &str = "__ingress";
+
 /// Maximum number of worker threads.
 const MAX_WORKERS: usize = 8;
 
@@ -49,6 +54,11 @@ pub(super) fn run_helper() -> Option<ExitCode> {
     if first == OsStr::new(NETWORK) {
         logging::start();
         return Some(ring_network::process_main(args));
+    }
+    if first == OsStr::new(INGRESS) {
+        logging::start();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        return Some(ring_ingress::process_main(args));
     }
     (first == OsStr::new(VM_LOG_TRIMMER)).then(|| ring_runtime_vm::log_trimmer_main(args))
 }

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use super::options::variable;
 
 /// Directory of the network process, below the data directory of the agent.
-const DIR: &str = "network";
+pub(super) const DIR: &str = "network";
 
 /// The cluster network of this host. The network process continues after a drop.
 pub(super) struct HostNetwork {

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
 use super::Files;
-use crate::config::write_private;
+use crate::config::{DEV_NODE_VARIABLE, write_private};
 use crate::error::{CliError, io_message};
 
 /// The last started process of the node.
@@ -49,6 +49,7 @@ impl NodeProcess {
         command.args(["server", "start", "--api-listen", &api.to_string(), "--advertise", &cluster.to_string()]);
         command.arg("--config").arg(files.config()).arg("--data-dir").arg(&files.0);
         command.arg("--admin-password-file").arg(files.password());
+        command.env(DEV_NODE_VARIABLE, "1");
         // The node rejects a second password.
         command.env_remove("RING_ADMIN_PASSWORD").env_remove("RING_ADMIN_PASSWORD_FILE");
         // In its own process group, the node does not get Ctrl-C from the terminal.

@@ -6,18 +6,10 @@ use ring_cli::config::NetworkSection;
 use ring_network::{Device, Settings};
 use ring_types::network::NodeTunnel;
 
+use crate::node::given::Given;
+
 /// A jumbo frame without the headers of the tunnel.
 const MAX_MTU: u16 = 8920;
-
-/// The text of a setting, if there is one, and the name of its source.
-struct Given(Option<String>, String);
-
-impl Given {
-    fn parse<T>(self, expected: &str, parse: impl Fn(&str) -> Option<T>) -> Result<Option<T>, String> {
-        let Self(text, source) = self;
-        text.map(|text| parse(&text).ok_or_else(|| format!("{source}: '{text}' is invalid; use {expected}"))).transpose()
-    }
-}
 
 /// Fills `settings`, and returns the value of `enabled`.
 pub(super) fn read(
@@ -25,9 +17,8 @@ pub(super) fn read(
     variable: &dyn Fn(&str) -> Option<String>,
     settings: &mut Settings,
 ) -> Result<Option<bool>, String> {
-    let given = |name: &str, key: &str, configured: Option<String>| match variable(name) {
-        Some(text) => Given(Some(text), name.to_owned()),
-        None => Given(configured, format!("server.network.{key}")),
+    let given = |name: &str, key: &str, configured: Option<String>| {
+        Given::new(variable, name, format!("server.network.{key}"), configured)
     };
     let enabled = given("RING_NETWORK", "enabled", section.enabled.map(|enabled| enabled.to_string()));
     let enabled = enabled.parse("true or false", |text| text.parse::<bool>().ok())?;
