@@ -12,6 +12,7 @@ mod faults_leader;
 mod faults_quorum;
 mod health;
 mod hung_services;
+mod ingress;
 mod job_guide;
 mod lab;
 mod lab_cluster;

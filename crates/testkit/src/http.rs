@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ pub struct Request {
     body: Option<String>,
     timeout: Duration,
     authority: Option<PathBuf>,
+    address: Option<Ipv4Addr>,
 }
 
 /// A response.
@@ -52,6 +54,7 @@ impl Request {
             body: None,
             timeout: Duration::from_secs(10),
             authority: None,
+            address: None,
         }
     }
 
@@ -102,6 +105,13 @@ impl Request {
         self
     }
 
+    /// Connects to this address instead of resolving the host of the URL.
+    #[must_use]
+    pub fn via(mut self, address: Ipv4Addr) -> Self {
+        self.address = Some(address);
+        self
+    }
+
     /// Sets the timeout.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
@@ -118,6 +128,9 @@ impl Request {
         curl.args(["--write-out", "%{stderr}%{http_code}\n%{header_json}"]);
         if let Some(file) = &self.authority {
             curl.arg("--cacert").arg(file);
+        }
+        if let Some(address) = self.address {
+            curl.arg("--connect-to").arg(format!("::{address}:"));
         }
         for header in &self.headers {
             curl.args(["--header", header]);

@@ -6,11 +6,13 @@
 //! * [`lab`]: hosts as network namespaces, with faults and Docker daemons. Needs root.
 //! * [`model`]: a sequential model of the deployment API, to check concurrent requests.
 //! * [`network`]: a lab cluster with the cluster network.
+//! * [`ingress`], [`authority`]: ingress nodes in such a cluster, and certificates for them.
 //! * [`sim`]: a simulation of a complete cluster in one thread, from a seed.
 //! * [`cluster`]: control nodes and agents as `ring` processes, on loopback or in a lab.
 //!
 //! All functions are synchronous. So a test is a list of steps, and `Drop` cleans up.
 
+pub mod authority;
 pub mod cleanup;
 pub mod cli;
 pub mod cluster;
@@ -19,6 +21,7 @@ pub mod flags;
 pub mod guide;
 pub mod history;
 pub mod http;
+pub mod ingress;
 pub mod lab;
 pub mod linear;
 pub mod model;

@@ -22,9 +22,10 @@ use crate::{Cluster, Lab, Process, RingNode, report, wait};
 pub const CONTROL: &str = "c1";
 /// The only name of the mock resolver. It has the address of [`CONTROL`].
 pub const EXTERNAL_NAME: &str = "www.example.test";
-const PYTHON: &str = "/usr/bin/python3";
+/// The interpreter of the workloads.
+pub const PYTHON: &str = "/usr/bin/python3";
 
-/// A lab with one control node. After a panic, dropping it saves the network state of all hosts.
+/// A lab with a cluster. After a panic, dropping it saves the network state of all hosts.
 #[derive(Debug)]
 pub struct NetworkLab {
     /// The cluster.
@@ -37,11 +38,20 @@ pub struct NetworkLab {
 impl NetworkLab {
     /// Starts the lab with the additional host [`CONTROL`], and no agents. Returns `None` if the lab cannot run.
     pub fn start(hosts: Builder) -> Result<Option<Self>> {
+        Self::start_with(hosts, &[CONTROL], |_, options| Ok(options))
+    }
+
+    /// Starts the lab with additional hosts for `controls`, which must include [`CONTROL`]. `adapt` changes their options.
+    pub fn start_with(
+        hosts: Builder,
+        controls: &[&str],
+        adapt: impl FnOnce(&Lab, Options) -> Result<Options>,
+    ) -> Result<Option<Self>> {
         if let Some(missing) = [PYTHON, "/usr/sbin/nft", "/dev/net/tun"].into_iter().find(|path| !Path::new(path).exists()) {
             report::skipped("cluster network", &format!("{missing} is missing"));
             return Ok(None);
         }
-        let Some(lab) = hosts.hosts([CONTROL]).resolver(CONTROL).start_or_skip() else { return Ok(None) };
+        let Some(lab) = hosts.hosts(controls.iter().copied()).resolver(CONTROL).start_or_skip() else { return Ok(None) };
         fs::create_dir(lab.dir().join("shared"))?;
         let script = lab.dir().join("shared/workload.py");
         fs::write(&script, include_str!("network/workload.py"))?;
@@ -50,7 +60,7 @@ impl NetworkLab {
         python.arg("resolver").arg(host.ip().to_string());
         let resolver = host.spawn("resolver", python)?;
         resolver.wait_log("listening", IN_TIME)?;
-        let cluster = Cluster::in_lab_with(&lab, &[CONTROL], &[], &options(&lab))?;
+        let cluster = Cluster::in_lab_with(&lab, controls, &[], &adapt(&lab, options(&lab))?)?;
         Ok(Some(Self { cluster, _resolver: resolver, lab }))
     }
 

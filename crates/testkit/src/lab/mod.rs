@@ -35,7 +35,7 @@ pub use docker::{Docker, DockerOptions, IMAGE};
 pub use faulty_disk::{FaultyDisk, PowerLoss};
 pub use host::Host;
 pub use slow::SlowConnection;
-pub use support::unsupported;
+pub use support::{has_programs, unsupported};
 
 use crate::http::Request;
 use crate::process::Process;

@@ -19,6 +19,13 @@ pub fn unsupported(with_docker: bool) -> Option<String> {
     (with_docker && !mounted).then(|| "no cgroups are mounted (scripts/setup --tests mounts them)".to_owned())
 }
 
+/// Returns true if all programs are installed. Otherwise, reports the test as skipped.
+pub fn has_programs(test: &str, programs: &[&str]) -> bool {
+    let Some(missing) = programs.iter().find(|program| !in_path(program)) else { return true };
+    crate::report::skipped(test, &format!("`{missing}` is missing (scripts/setup --tests installs it)"));
+    false
+}
+
 pub(super) fn in_path(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|dir| dir.join(program).is_file())

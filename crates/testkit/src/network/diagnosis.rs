@@ -29,6 +29,7 @@ impl Drop for NetworkLab {
                 report::line(&format!("network process of {}: {line}", host.name()));
             }
             let _ = fs::write(host.dir().join("network.log"), log);
+            let _ = fs::copy(self.ingress_dir(host.name()).join("ingress.log"), host.dir().join("ingress.log"));
             if let Ok(state) = host.exec("sh", ["-c", HOST_STATE]) {
                 let _ = fs::write(host.dir().join("network-state.log"), state.stdout);
             }
