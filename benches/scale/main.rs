@@ -11,7 +11,7 @@ use ring_benches::fleet::{self, FleetOptions};
 use ring_benches::load::LoadDurations;
 use ring_benches::machine::Machine;
 use ring_benches::table::Table;
-use ring_benches::{etcd::Etcd, failover, jobs, memory, network, out, start, swarm};
+use ring_benches::{etcd::Etcd, failover, ingress, jobs, memory, network, out, start, swarm};
 use tokio::runtime::Runtime;
 
 /// The agents of the fleet run in this process, so it uses the allocator of `ring`.
@@ -39,6 +39,8 @@ enum Figure {
     Swarm,
     /// The cluster network, compared with plain TCP, VXLAN and wireguard-go (needs root)
     Network,
+    /// The ingress, compared with nginx, HAProxy and Caddy (needs root)
+    Ingress,
 }
 
 /// Measure clusters of `ring` processes on this machine
@@ -53,7 +55,7 @@ struct Arguments {
     /// Seconds of each measurement of commits and of idle agents
     #[arg(long, default_value_t = 8)]
     seconds: u64,
-    /// Number of measurements of commits, fleets, transfers and the cases with Swarm; the median counts
+    /// Number of measurements of commits, fleets, transfers, proxies and the cases with Swarm; the median counts
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Do not measure etcd
@@ -83,6 +85,12 @@ struct Arguments {
     /// Number of jobs that the simulated agents run
     #[arg(long, default_value_t = 5_000)]
     fleet_jobs: usize,
+    /// Proxies to compare
+    #[arg(long, value_delimiter = ',', value_parser = ingress::PROXIES, default_values = ingress::PROXIES)]
+    proxies: Vec<String>,
+    /// Kinds of traffic through the proxies
+    #[arg(long, value_delimiter = ',', value_parser = ingress::TRAFFIC, default_values = ingress::TRAFFIC)]
+    traffic: Vec<String>,
     /// An argument that `cargo bench` adds for every benchmark
     #[arg(long, hide = true)]
     bench: bool,
@@ -124,6 +132,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Jobs => vec![jobs::measure(runtime, arguments.jobs)?],
         Figure::Swarm => swarm::measure(runtime, arguments.rounds)?.into_iter().collect(),
         Figure::Network => network::measure(arguments.rounds)?,
+        Figure::Ingress => ingress::measure(&arguments.proxies, &arguments.traffic, arguments.rounds)?.into_iter().collect(),
         Figure::Fleet => vec![fleet::measure(runtime, &fleet_options(arguments))?],
         Figure::Indexes => fleet::indexes::measure(runtime)?,
     })

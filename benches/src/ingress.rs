@@ -1,0 +1,57 @@
+//! Compares the ingress with nginx, HAProxy and Caddy on one host, with the same instances and the same certificate.
+//!
+//! Each proxy has one thread on its own core. The load and the instances share another core. If a proxy does not fill its core,
+//! the load limits the rate, and only the CPU time per request is comparable.
+
+mod proxies;
+mod traffic;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::Result;
+
+use crate::out;
+use crate::stats::{median, ms};
+use crate::table::Table;
+use proxies::Setup;
+use traffic::Sample;
+
+/// The names of the proxies. Only `ring-log` writes an access log.
+pub const PROXIES: [&str; 5] = ["ring", "ring-log", "nginx", "haproxy", "caddy"];
+/// The kinds of traffic. `new-tls` has a full handshake for each request, which its latency does not include.
+pub const TRAFFIC: [&str; 4] = ["http1", "http1-tls", "http2-tls", "new-tls"];
+
+const HOST: &str = "bench.example.test";
+const NODE: &str = "a1";
+
+/// Returns the medians of `rounds` interleaved rounds, or `None` if the lab cannot run.
+pub fn measure(proxies: &[String], kinds: &[String], rounds: usize) -> Result<Option<Table>> {
+    let Some(setup) = Setup::start()? else { return Ok(None) };
+    let mut samples: BTreeMap<(usize, usize), Vec<Sample>> = BTreeMap::new();
+    for round in 0..rounds {
+        // Each round starts with another proxy.
+        for (index, name) in proxies.iter().enumerate().cycle().skip(round).take(proxies.len()) {
+            let proxy = setup.proxy(name)?;
+            traffic::warm_up(&setup, &proxy)?;
+            for (row, kind) in kinds.iter().enumerate() {
+                let sample = traffic::measure(&setup, &proxy, kind)?;
+                out::progress(&format!("round {}, {name}, {kind}: {:.0} requests/s", round + 1, sample.rate));
+                samples.entry((row, index)).or_default().push(sample);
+            }
+        }
+    }
+    let mut table = Table::new(&["traffic", "proxy", "requests/s", "p99", "CPU per request", "use of its core"]);
+    for ((row, index), samples) in samples {
+        let middle = |value: fn(&Sample) -> f64| median(samples.iter().map(value));
+        table.row([
+            kinds[row].clone(),
+            proxies[index].clone(),
+            format!("{:.0}", middle(|one| one.rate)),
+            ms(Duration::from_secs_f64(middle(|one| one.p99.as_secs_f64()))),
+            format!("{:.1} µs", 1e6 * middle(|one| one.cpu)),
+            format!("{:.0} %", 100.0 * middle(|one| one.cpu * one.rate)),
+        ]);
+    }
+    Ok(Some(table))
+}
