@@ -1,4 +1,4 @@
-"""Keeps schemathesis from requests that would end its own test run. All other requests stay as generated."""
+"""Keeps schemathesis from requests that would end its own test run or contact another host. Other requests stay as generated."""
 
 import os
 
@@ -20,6 +20,17 @@ def before_call(context, case, kwargs):
     # The test run needs the only control node.
     if path == "/cluster/members/{id}" and method == "DELETE" and str(parameters.get("id")) == OWN_MEMBER:
         parameters["id"] = "99"
+    # With an ingress node, the leader would contact the generated hosts and the ACME service.
+    if path == "/nodes/{id}/ingress":
+        parameters["id"] = NOBODY
+    if path == "/ingress" and isinstance(case.body, dict):
+        if isinstance(case.body.get("acme_directory"), str):
+            case.body["acme_directory"] = os.environ["RING_FUZZ_LOCAL_URL"]
+        if case.body.get("dns_check") is True:
+            case.body["dns_check"] = False
+    # The control node would resolve and contact the generated receiver of a webhook.
+    if path == "/webhooks" and isinstance(case.body, dict) and "http" in str(case.body.get("url")).lower():
+        case.body["url"] = os.environ["RING_FUZZ_LOCAL_URL"]
     # A followed stream does not end. The tests of the server cover such streams.
     if case.query and "follow" in case.query and path.startswith("/deployments/"):
         case.query.pop("follow")

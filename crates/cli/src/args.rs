@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
-    apply, cluster, completions, config, context, convert, delete, deployment, dev, diff, doctor, init, login, namespace,
-    namespaced, network, node, run, schedule, schema, secret, snapshot, token, user, volume, webhook,
+    apply, certificate, cluster, completions, config, context, convert, delete, deployment, dev, diff, doctor, ingress, init,
+    login, namespace, namespaced, network, node, route, run, schedule, schema, secret, snapshot, token, user, volume, webhook,
 };
 use crate::completion::{NamesOf, names};
 use crate::context::env_var;
@@ -111,6 +111,15 @@ pub(crate) enum Command {
     /// Manage the cluster network, which connects instances across nodes
     #[command(subcommand)]
     Network(network::NetworkCommand),
+    /// Manage the ingress nodes, which publish workers over HTTPS and TCP
+    #[command(subcommand)]
+    Ingress(ingress::IngressCommand),
+    /// Show the host names and ports that lead to workers
+    #[command(subcommand)]
+    Route(route::RouteCommand),
+    /// Show and renew the HTTPS certificates of routes
+    #[command(subcommand)]
+    Certificate(certificate::CertificateCommand),
     /// Log in and store the token
     Login(login::LoginArgs),
     /// Log out and delete the stored token

@@ -54,6 +54,7 @@ pub(crate) fn script(shell: &dyn EnvCompleter) -> Result<String, CliError> {
 /// The objects whose names can be completed.
 #[derive(Clone, Copy)]
 pub(crate) enum NamesOf {
+    AcmeCertificates,
     Configs,
     Deployments,
     Namespaces,
@@ -111,6 +112,9 @@ impl Request {
         let client = Context::load(self.globals.clone())?.client()?.with_patience(single_attempt(TIMEOUT));
         let namespace = self.namespace.as_deref();
         Ok(match of {
+            NamesOf::AcmeCertificates => {
+                client.certificates(namespace).await?.into_iter().filter(|one| one.secret.is_none()).map(|one| one.host).collect()
+            }
             NamesOf::Configs => full_names(&client.configs(namespace).await?),
             NamesOf::Deployments => deployments(&client, namespace).await?,
             NamesOf::Namespaces => client.namespaces().await?.into_iter().map(|namespace| namespace.name).collect(),

@@ -45,6 +45,8 @@ const COMMANDS: &[(&str, &str)] = &[
     ("events", "deployment events NAME"),
     ("help", "--help"),
     ("info", "status"),
+    ("ingress list", "ingress status"),
+    ("ingress ls", "ingress status"),
     ("inspect", "deployment inspect NAME"),
     ("job inspect", "deployment inspect NAME"),
     ("job plan", "diff FILE"),

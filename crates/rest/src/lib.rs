@@ -16,6 +16,7 @@ mod commit;
 mod conditional;
 mod error;
 mod http_server;
+mod ingress_reports;
 mod limit;
 mod openapi;
 mod prometheus;

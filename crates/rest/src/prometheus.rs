@@ -1,7 +1,9 @@
 //! Metrics of a control node in the text format of Prometheus.
 
+pub(crate) mod ingress;
+
 use std::collections::BTreeMap;
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 
 use super::App;
 
@@ -67,10 +69,31 @@ impl MetricsText {
         let _ = writeln!(self.0, "{name} {value}");
     }
 
-    fn labelled_metric(&mut self, (name, kind): (&str, &str), help: &str, label: &str, values: BTreeMap<&str, u64>) {
+    fn labelled_metric(&mut self, (name, kind): (&str, &str), help: &str, key: &str, values: BTreeMap<&str, u64>) {
+        self.family(name, kind, help, values.into_iter().map(|(word, value)| (label(key, word), value)));
+    }
+
+    fn family<T: Display>(&mut self, name: &str, kind: &str, help: &str, samples: impl Iterator<Item = (String, T)>) {
         self.head(name, kind, help);
-        for (word, value) in values {
-            let _ = writeln!(self.0, "{name}{{{label}=\"{word}\"}} {value}");
+        for (labels, value) in samples {
+            self.sample(name, &labels, value);
         }
+    }
+
+    fn sample(&mut self, name: &str, labels: &str, value: impl Display) {
+        let _ = writeln!(self.0, "{name}{{{labels}}} {value}");
+    }
+}
+
+/// One label with its escaped value.
+fn label(key: &str, value: &str) -> String {
+    format!("{key}=\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn label_values_are_escaped() {
+        assert_eq!(super::label("route", "a\\\"\n"), r#"route="a\\\"\n""#);
     }
 }

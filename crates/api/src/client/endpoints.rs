@@ -21,7 +21,7 @@ use crate::query::{AuditQuery, DeploymentQuery, EventQuery, HealthCheckQuery, Lo
 
 type Reply<T> = Result<T, ClientError>;
 
-fn encode_segment(text: &str) -> String {
+pub(super) fn encode_segment(text: &str) -> String {
     byte_serialize(text.as_bytes()).collect::<String>().replace('+', "%20")
 }
 

@@ -10,6 +10,7 @@ mod endpoints;
 mod error;
 mod exec;
 mod hosts;
+mod ingress;
 mod jobs;
 mod logs;
 mod long_poll;

@@ -61,6 +61,9 @@ pub struct Node {
     pub message: Option<String>,
     /// The planner may place new instances on the node.
     pub schedulable: bool,
+    /// The node has the ingress role.
+    #[serde(default)]
+    pub ingress: bool,
     /// Current or completed drain.
     #[serde(default)]
     pub drain: Option<Drain>,

@@ -4,11 +4,13 @@
 mod access;
 mod apply;
 mod audit;
+mod certificate;
 mod cluster;
 mod deployment;
 mod exit;
 mod health_check;
 mod index;
+mod ingress;
 mod instance;
 mod metrics;
 mod namespace;
@@ -26,6 +28,7 @@ mod webhook;
 pub use access::{ChangePassword, ChangeUser, CreateToken, CreateUser, LoginReply, LoginRequest, Role, Token, UpdateUser, User};
 pub use apply::{Applied, ApplyOutcome, ApplyReply, ApplyRequest, Outdated};
 pub use audit::{AuditEntry, AuditObject, AuditOutcome};
+pub use certificate::{Certificate, CertificateStatus};
 pub use cluster::{
     AuthorityPhase, AuthorityRotation, ClusterStatus, CreateJoinToken, Drain, DrainRequest, JoinRole, JoinToken, Member,
     MemberRole, Node, NodeCounts, NodeGpus, NodePatch, TransferLeader,
@@ -34,6 +37,7 @@ pub use deployment::{Deployment, Network, RolloutPhase};
 pub use exit::ExitStatus;
 pub use health_check::{HealthCheckResult, HealthCheckStatus};
 pub use index::{IndexCounts, JobIndex};
+pub use ingress::{ConfigureIngress, Ingress, IngressNode, IngressSettings, ListedRoute, SetIngressRole};
 pub use instance::{FailingCheck, Instance};
 pub use metrics::{DeploymentMetrics, InstanceMetrics, Usage};
 pub use namespace::{CreateNamespace, Namespace, NamespaceSecurity, Prune, PruneReply};

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use ring_types::network::{Ipv4Net, PeerStatus, TunnelStatus};
-use ring_types::{NodeId, RuntimeKind, Span, Timestamp};
+use ring_types::{Kind, NodeId, RuntimeKind, Span, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -74,6 +74,12 @@ pub struct NetworkNamespace {
 pub struct MissingAddresses {
     /// Name of the deployment.
     pub deployment: String,
+    /// `worker` or `job`.
+    #[schema(value_type = String)]
+    pub kind: Kind,
+    /// Runtime of the deployment.
+    #[schema(value_type = String)]
+    pub runtime: RuntimeKind,
     /// Number of instances.
     pub instances: u32,
     /// Names of their nodes.

@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 mod audit;
 mod authority;
+pub(crate) mod certificate;
 pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod config;
@@ -16,6 +17,7 @@ pub(crate) mod doctor;
 mod drain;
 #[cfg(test)]
 pub(crate) mod fixtures;
+pub(crate) mod ingress;
 pub(crate) mod init;
 pub(crate) mod login;
 pub(crate) mod namespace;
@@ -26,6 +28,7 @@ mod plan;
 mod poll;
 mod rebalance;
 mod rotate_key;
+pub(crate) mod route;
 pub(crate) mod run;
 pub(crate) mod schedule;
 pub(crate) mod schema;
@@ -68,6 +71,9 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Cluster(command) => cluster::run(context, command).await,
         Command::Node(command) => node::run(context, command).await,
         Command::Network(command) => network::run(context.client()?, command).await,
+        Command::Ingress(command) => ingress::run(context.client()?, command).await,
+        Command::Route(command) => route::run(context.client()?, command).await,
+        Command::Certificate(command) => certificate::run(context.client()?, command).await,
         Command::Login(args) => login::login(context, args).await,
         Command::Logout(_) => login::logout(context).await,
         Command::Context(args) => context::run(context, args),

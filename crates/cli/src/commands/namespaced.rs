@@ -7,8 +7,11 @@ use super::watch::watch;
 use crate::completion::{NamesOf, names};
 use crate::error::{CliError, did_you_mean};
 use crate::format::{Format, ListArgs};
-use crate::output::{ListView, Reply, Row, print_data};
+use crate::output::{ListView, Reply, Row, TerminalInfo, print_data, stdout_info};
 use crate::suggest::closest_name;
+
+/// The width of the notes after a table, if the output is not a terminal.
+const NOTE_WIDTH: usize = 100;
 
 /// The option `-n` of commands for existing objects.
 #[derive(Clone, Debug, Default, Args)]
@@ -44,7 +47,17 @@ impl List {
     pub(super) async fn show<T: Row + 'static>(
         self,
         client: &Client,
+        fetch: impl AsyncFnMut(Option<&str>) -> Result<Vec<T>, ClientError>,
+    ) -> Result<Reply, CliError> {
+        self.show_with_notes(client, fetch, |_| Vec::new()).await
+    }
+
+    /// Like [`Self::show`]. Notes about the objects follow a single table.
+    pub(super) async fn show_with_notes<T: Row + 'static>(
+        self,
+        client: &Client,
         mut fetch: impl AsyncFnMut(Option<&str>) -> Result<Vec<T>, ClientError>,
+        notes: impl FnOnce(&[T]) -> Vec<String>,
     ) -> Result<Reply, CliError> {
         let (namespace, format) = (self.namespace.as_deref(), self.output.format());
         if self.output.watch {
@@ -52,7 +65,9 @@ impl List {
         }
         let found = fetch(namespace).await?;
         let warnings = namespace_warnings(client, namespace.filter(|_| found.is_empty())).await;
-        Ok(Reply::view(ListView(found), format).warn(warnings))
+        let notes = if self.is_single_table() { notes(&found) } else { Vec::new() };
+        let screen = TerminalInfo { width: stdout_info().width.or(Some(NOTE_WIDTH)), ..TerminalInfo::default() };
+        Ok(notes.into_iter().fold(Reply::view(ListView(found), format), Reply::note).wrapped(screen).warn(warnings))
     }
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct Create {
     /// Value of the secret; without this option and --value-file, ring reads standard input
     #[arg(short, long, conflicts_with = "value_file", allow_hyphen_values = true)]
     value: Option<String>,
-    /// File with the exact value; '-' reads standard input
+    /// File with the exact value, such as a certificate chain with its key as PEM; '-' reads standard input
     #[arg(long, value_name = "FILE")]
     value_file: Option<PathBuf>,
 }

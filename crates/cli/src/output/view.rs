@@ -63,7 +63,9 @@ impl Cell {
     /// A status. Its meaning determines the colour.
     pub(crate) fn status(text: &str) -> Self {
         let style = match text {
-            "running" | "completed" | "ready" | "yes" | "leader" | "success" | "scheduled" | "active" => CellStyle::Good,
+            "running" | "completed" | "ready" | "yes" | "leader" | "success" | "scheduled" | "active" | "valid" => {
+                CellStyle::Good
+            }
             "pending" | "creating" | "joining" | "deleted" | "unreachable" | "learner" | "draining" | "assigned" | "claimed"
             | "preparing" | "starting" | "not ready" | "queued" => CellStyle::Pending,
             "no" | "voter" | "drained" | "exit 0" | "suspended" => CellStyle::Plain,

@@ -34,6 +34,7 @@ impl Row for Node {
         ("Name", false),
         ("Status", false),
         ("Schedulable", false),
+        ("Ingress", false),
         ("Runtimes", false),
         ("Cpu", false),
         ("Memory", false),
@@ -45,7 +46,7 @@ impl Row for Node {
         ("Agent", true),
     ];
     const OPTIONAL: &'static [&'static str] = &["Agent", "Platform", "Address"];
-    const OMIT_EMPTY: &'static [&'static str] = &["Gpus"];
+    const OMIT_EMPTY: &'static [&'static str] = &["Ingress", "Gpus"];
 
     fn cells(&self) -> Vec<Cell> {
         let usable = self.runtimes.iter().filter(|r| r.problem.is_none()).map(|r| r.kind.as_str());
@@ -55,6 +56,7 @@ impl Row for Node {
             self.name.as_str().into(),
             Cell::status(status(self.status)),
             schedulable(self),
+            if self.ingress { Cell::good("yes") } else { "".into() },
             usable.collect::<Vec<_>>().join(",").into(),
             format!("{}/{}", self.reserved.cpu, self.capacity.cpu).into(),
             format!("{}/{}", format_bytes(self.reserved.memory.0), format_bytes(self.capacity.memory.0)).into(),

@@ -4,6 +4,7 @@ mod access;
 mod audit;
 mod cluster;
 mod deployment;
+mod ingress;
 mod instance;
 mod jobs;
 mod metrics;

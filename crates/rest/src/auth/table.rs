@@ -192,6 +192,13 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::PUT, "/network", Permission(Write, Cluster)),
     // The cluster network changes the routes and packet filters of hosts.
     (Method::PUT, "/namespaces/{name}/network", Permission(Write, Cluster)),
+    (Method::GET, "/ingress", Permission(Read, Cluster)),
+    (Method::PUT, "/ingress", Permission(Write, Cluster)),
+    // An ingress node receives the private keys of all routes.
+    (Method::PUT, "/nodes/{id}/ingress", Permission(Write, Cluster)),
+    (Method::GET, "/routes", Permission(Read, Deployments)),
+    (Method::GET, "/certificates", Permission(Read, Deployments)),
+    (Method::POST, "/certificates/{host}/renew", Permission(Write, Deployments)),
     (Method::GET, "/cluster", Permission(Read, Cluster)),
     (Method::POST, "/cluster/ca/rotate", Permission(Write, Cluster)),
     // A snapshot contains all encrypted values, password hashes, and the encrypted key of the certificate authority.

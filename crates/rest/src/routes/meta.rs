@@ -1,7 +1,7 @@
 //! Health checks, metrics and the OpenAPI document.
 
 use axum::extract::State as Shared;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ring_api::errors::{self, ErrorCode};
 use ring_api::model::Health;
@@ -45,9 +45,12 @@ async fn get_readiness(Shared(app): Shared<App>) -> Response {
 }
 
 /// Metrics of the control node in the text format of Prometheus.
+///
+/// A token with `deployments:read` adds the ingress nodes, and the routes and certificates of its namespaces.
 #[utoipa::path(get, path = "/metrics", tag = "meta", responses((status = 200, body = String)), security(()))]
-async fn get_metrics(Shared(app): Shared<App>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], prometheus::text(&app))
+async fn get_metrics(Shared(app): Shared<App>, headers: HeaderMap) -> Result<impl IntoResponse> {
+    let ingress = prometheus::ingress::text(&app, &headers).await?;
+    Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], prometheus::text(&app) + &ingress))
 }
 
 /// Meaning and solution of an error code. The field `type` of an error links here.

@@ -2,6 +2,7 @@
 
 use ring_api::manifest::{DeploymentEntry, Manifest};
 use ring_state::State;
+use ring_types::ingress::RouteTls;
 use ring_types::{DeploymentSpec, Name, Rule, Violation, Volume, VolumeDriver, VolumeKind};
 
 /// Volume mounts whose driver differs from the driver of the volume.
@@ -35,6 +36,13 @@ pub(super) fn missing(entry: &DeploymentEntry, manifest: &Manifest, state: &Stat
     for name in spec.secret_refs() {
         if found(name).and_then(|name| state.secret_named(namespace, &name)).is_none() {
             warnings.push(format!("secret '{name}' does not exist in namespace '{namespace}' yet"));
+        }
+    }
+    for route in &spec.routes {
+        if let RouteTls::Secret(name) = &route.tls
+            && found(name).and_then(|name| state.secret_named(namespace, &name)).is_none()
+        {
+            warnings.push(format!("route {}: secret '{name}' does not exist in namespace '{namespace}' yet", route.key()));
         }
     }
     for mount in spec.volumes.iter().filter(|mount| mount.kind == VolumeKind::Config) {

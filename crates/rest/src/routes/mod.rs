@@ -3,6 +3,7 @@
 mod apply;
 mod audit;
 mod authority;
+mod certificates;
 mod cluster;
 mod configs;
 mod dependencies;
@@ -12,6 +13,7 @@ mod exec;
 mod feasibility;
 mod health_checks;
 mod indexes;
+mod ingress;
 mod join_tokens;
 mod keys;
 mod login;
@@ -50,6 +52,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         apply::routes(),
         audit::routes(),
         authority::routes(),
+        certificates::routes(),
         cluster::routes(),
         configs::routes(),
         deployments::routes(),
@@ -57,6 +60,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         exec::routes(),
         health_checks::routes(),
         indexes::routes(),
+        ingress::routes(),
         join_tokens::routes(),
         keys::routes(),
         login::routes(),

@@ -46,12 +46,8 @@ impl Namespaced for Volume {
 
 /// The visible objects, sorted by namespace and name. The query can select namespaces.
 pub(super) fn list<'a, T: Namespaced>(all: impl Iterator<Item = &'a Arc<T>>, caller: &Caller, query: &str) -> Vec<&'a T> {
-    let only = query::namespaces(query);
-    let is_selected = |namespace: &Name| only.is_empty() || only.iter().any(|only| only == namespace.as_str());
-    let is_visible = |object: &&'a T| {
-        let (namespace, _) = object.full_name();
-        caller.may_access_namespace(namespace) && is_selected(namespace)
-    };
+    let is_selected = namespace_filter(caller.clone(), query);
+    let is_visible = |object: &&'a T| is_selected(object.full_name().0);
     let mut found: Vec<&'a T> = all.map(AsRef::as_ref).filter(is_visible).collect();
     found.sort_by_key(|object| object.full_name());
     found
@@ -83,4 +79,10 @@ pub(super) fn check_delete<T: Namespaced>(found: Option<&Arc<T>>, caller: &Calle
         None if caller.token.namespaces.is_empty() => Ok(()),
         None => Err(ApiError::not_found(T::NOT_FOUND, id)),
     }
+}
+
+/// Selects the namespaces that the query requests and the caller may access.
+pub(super) fn namespace_filter(caller: Caller, query: &str) -> impl Fn(&Name) -> bool + Send + use<> {
+    let wanted = query::namespaces(query);
+    move |name: &Name| caller.may_access_namespace(name) && (wanted.is_empty() || wanted.iter().any(|one| one == name.as_str()))
 }

@@ -18,6 +18,7 @@ pub(crate) fn node(state: &State, node: &Node) -> model::Node {
         held: node.held,
         message: contact_message(node),
         schedulable: node.schedulable,
+        ingress: node.ingress,
         drain: node.drain.map(|drain| drain_of(state, node, drain)),
         labels: node.all_labels(),
         capacity: node.info.capacity,

@@ -178,6 +178,8 @@ const fn kind(kind: EventKind) -> &'static str {
         EventKind::Retried => "retried",
         EventKind::RunCreated => "run_created",
         EventKind::RunSkipped => "run_skipped",
+        EventKind::CertificateIssued => "certificate_issued",
+        EventKind::CertificateFailed => "certificate_failed",
     }
 }
 

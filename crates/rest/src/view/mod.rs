@@ -2,8 +2,10 @@
 
 mod access;
 mod audit;
+mod certificate;
 mod cluster;
 mod deployment;
+mod ingress;
 mod jobs;
 mod network;
 mod objects;
@@ -12,8 +14,10 @@ mod webhook;
 
 pub(super) use access::{account, role_of, token};
 pub(super) use audit::audit;
+pub(super) use certificate::{certificates, replace_certificate_step};
 pub(super) use cluster::{join_role_of, join_token, member, node};
 pub(super) use deployment::{check_type, deployment, event, instances};
+pub(super) use ingress::{ingress_node, ingress_settings, listed_route};
 pub(super) use jobs::{index, schedule};
 pub(super) use network::{network, network_namespace, network_node};
 pub(super) use objects::{NamespaceCounts, base64, config, namespace, secret, volume};

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ring_agent::{Agent, AgentConfig, AgentTiming};
-use ring_runtime::{FakeRuntime, Runtime};
+use ring_runtime::{FakeRuntime, Ingress, Runtime};
 use ring_server::JoinRole;
 use ring_server::node::{AgentHost, join};
 use ring_types::{InstanceId, RuntimeKind};
@@ -26,10 +26,18 @@ impl Host {
     }
 
     pub(crate) async fn join_with(name: &str, control: &TestControlNode, kind: RuntimeKind) -> Self {
+        Self::join_and_start(name, control, kind, None).await
+    }
+
+    pub(crate) async fn join_with_ingress(name: &str, control: &TestControlNode, ingress: Arc<dyn Ingress>) -> Self {
+        Self::join_and_start(name, control, RuntimeKind::Process, Some(ingress)).await
+    }
+
+    async fn join_and_start(name: &str, control: &TestControlNode, kind: RuntimeKind, ingress: Option<Arc<dyn Ingress>>) -> Self {
         let host = Self { dir: tempfile::tempdir().unwrap(), runtime: FakeRuntime::new(kind), stop: CancellationToken::new() };
         let options = join_options(host.dir.path(), &control.token(JoinRole::Agent), JoinRole::Agent, name, &[control.cluster]);
         join(&options).await.unwrap();
-        host.start(vec![control.cluster.to_string()]);
+        host.start(vec![control.cluster.to_string()], ingress);
         host
     }
 
@@ -38,7 +46,7 @@ impl Host {
         self.dir.path()
     }
 
-    fn start(&self, control_addresses: Vec<String>) {
+    fn start(&self, control_addresses: Vec<String>, ingress: Option<Arc<dyn Ingress>>) {
         let host = AgentHost::load(self.dir.path(), &[], self.stop.clone()).unwrap();
         std::fs::create_dir_all(&host.data_dir).unwrap();
         let config = AgentConfig {
@@ -51,6 +59,7 @@ impl Host {
             address: host.address,
             capacity: None,
             network: None,
+            ingress,
             drain_on_stop: None,
             rules: ring_agent::HostRules::default(),
             timing: AgentTiming::default(),

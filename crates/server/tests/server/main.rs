@@ -12,6 +12,7 @@ mod exec;
 mod health;
 mod host;
 mod https;
+mod ingress;
 mod job_guide;
 mod limits;
 mod network;

@@ -5,6 +5,7 @@ pub(crate) mod load;
 mod local_files;
 mod merge;
 mod result;
+mod routes;
 mod unchanged;
 
 use std::collections::BTreeSet;
@@ -95,6 +96,7 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     let print_line = line_printer(format);
     print_applied(&loaded.manifest, &reply, print_line)?;
     print_next_runs(&client, &loaded.manifest, &reply, print_line).await?;
+    routes::print_routes(&client, &loaded.manifest, print_line).await?;
     let (ended, result) = wait(&client, &args, &loaded.manifest, &reply, print_line).await?;
     print_result(format, &reply, &ended)?;
     result

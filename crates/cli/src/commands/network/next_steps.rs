@@ -1,6 +1,7 @@
 //! The places that lack the cluster network, each with the next command.
 
 use ring_api::model::{MissingAddresses, NetworkStatus};
+use ring_types::Kind;
 
 pub(super) fn next_steps(status: &NetworkStatus) -> Vec<String> {
     if !status.enabled {
@@ -22,8 +23,15 @@ pub(super) fn next_steps(status: &NetworkStatus) -> Vec<String> {
 fn deployment_step(status: &NetworkStatus, namespace: &str, missing: &MissingAddresses) -> String {
     let name = format!("{namespace}/{}", missing.deployment);
     let count = if missing.instances == 1 { "1 instance".to_owned() } else { format!("{} instances", missing.instances) };
-    let blocked = status.nodes.iter().find(|node| node.problem.is_some() && missing.nodes.contains(&node.name));
-    let first = blocked.map(|node| format!("solve the problem of node {}, then ", node.name)).unwrap_or_default();
-    let nodes = missing.nodes.join(", ");
-    format!("deployment {name} has {count} outside the network on {nodes}; {first}run: ring deployment restart {name}")
+    let nodes = || status.nodes.iter().filter(|node| missing.nodes.contains(&node.name));
+    let step = if let Some(node) = nodes().find(|node| node.problem.is_some()) {
+        format!("solve the problem of node {} first", node.name)
+    } else if let Some(node) = nodes().find(|node| !node.runtimes.contains(&missing.runtime)) {
+        format!("node {} gives no addresses to the runtime {}", node.name, missing.runtime)
+    } else if missing.kind == Kind::Job {
+        "the next run of the job gets an address".to_owned()
+    } else {
+        format!("run: ring deployment restart {name}")
+    };
+    format!("deployment {name} has {count} outside the network on {}; {step}", missing.nodes.join(", "))
 }

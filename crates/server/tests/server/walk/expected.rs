@@ -48,6 +48,10 @@ impl AccessRule {
             ("PUT", "/namespaces/{name}/security") => may("cluster", true),
             // The cluster network changes the routes and packet filters of hosts.
             (_, "/network" | "/namespaces/{name}/network") => may("cluster", method != "GET"),
+            // An ingress node receives the private keys of all routes.
+            (_, "/ingress" | "/nodes/{id}/ingress") => may("cluster", method != "GET"),
+            // Routes and their certificates are parts of deployments.
+            (_, "/routes" | "/certificates" | "/certificates/{host}/renew") => may("deployments", method != "GET"),
             // The route deletes deployments.
             ("POST", "/namespaces/{name}/prune") => may("deployments", true),
             // A schedule is a deployment.
@@ -106,7 +110,7 @@ pub(super) fn outcome(who: &Caller, method: &str, path: &str, namespace: &str) -
     // Lists omit other namespaces. Objects with an id appear missing. A namespace in the path is forbidden, whether it exists or
     // not.
     match (method, path) {
-        (_, path) if path.contains("{id}") => Outcome::Unseen,
+        (_, path) if path.contains("{id}") || path.contains("{host}") => Outcome::Unseen,
         ("GET", path) if !path.contains('{') => Outcome::Through,
         _ => Outcome::Forbidden,
     }

@@ -231,6 +231,7 @@ impl World {
             found.push(listed);
         }
         found.push(self.admin.get("/network").await.expect(200));
+        found.push(self.admin.get("/ingress").await.expect(200));
         found
     }
 }
@@ -251,6 +252,9 @@ fn body(method: &str, path: &str) -> Option<Value> {
         (_, "/namespaces") => Some(json!({ "name": HERE })),
         (_, "/cluster/tokens") => Some(json!({ "role": "agent" })),
         (_, "/network" | "/namespaces/{name}/network") => Some(json!({ "enabled": false })),
+        // No node gets the role, so the leader contacts no ACME service.
+        (_, "/nodes/{id}/ingress") => Some(json!({ "enabled": false })),
+        (_, "/ingress") => Some(json!({ "acme_email": "ops@here.test" })),
         _ => Some(json!({})),
     }
 }

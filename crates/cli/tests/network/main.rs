@@ -1,7 +1,9 @@
-//! Tests `ring network` with a simulated control node.
+//! Tests the commands for the cluster network and the ingress with a simulated control node.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod ingress;
+#[path = "../support/mod.rs"]
 mod support;
 
 use ring_types::NodeCapacity;
@@ -12,14 +14,18 @@ const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 
 fn cluster(port: Option<u16>, connected: bool) -> Stub {
     Stub::start(move |request| {
-        let network = json!({ "id": ID, "name": "a", "block": "10.160.0.0/21", "port": port, "endpoints": [], "runtimes": [] });
+        let network = json!({ "id": ID, "name": "a", "block": "10.160.0.0/21", "port": port, "endpoints": [],
+            "runtimes": ["docker"] });
         let node = json!({ "id": ID, "name": "a", "status": "ready", "schedulable": true,
             "capacity": NodeCapacity::default(), "network": network });
         let peer = json!({ "node": ID, "name": "b", "port": 3033, "outbound": connected, "inbound": connected,
             "received": 0, "sent": 0, "problem": (!connected).then_some("no packets pass") });
         let old = json!({ "name": "old", "enabled": false, "missing": [], "revision": 1 });
-        let shop =
-            json!({ "name": "shop", "enabled": true, "missing": [{ "deployment": "api", "instances": 2, "nodes": ["a"] }] });
+        let missing = [("api", "worker", "docker"), ("backup", "job", "docker"), ("tool", "worker", "process")];
+        let missing = missing.map(|(name, kind, runtime)| {
+            json!({ "deployment": name, "kind": kind, "runtime": runtime, "instances": 2, "nodes": ["a"] })
+        });
+        let shop = json!({ "name": "shop", "enabled": true, "missing": missing });
         let body = match request.path.as_str() {
             "/network" => json!({ "enabled": true, "nodes": [network], "namespaces": [old, shop], "revision": 1 }),
             "/namespaces/old/network" => old,
@@ -36,6 +42,8 @@ fn the_status_names_the_next_commands() {
     let ran = Home::new().run(&cluster(Some(3032), true).address, &["network", "status"]);
     assert!(ran.code == 0 && ran.out.contains("10.160.0.0/21"), "{ran:?}");
     assert!(ran.err.contains("ring network enable old") && ran.err.contains("ring deployment restart shop/api"), "{ran:?}");
+    assert_eq!(ran.err.matches("ring deployment restart").count(), 1, "{ran:?}");
+    assert!(ran.err.contains("next run") && ran.err.contains("runtime process"), "{ran:?}");
 }
 
 #[test]

@@ -1,0 +1,43 @@
+//! Requests for ingress nodes, routes and certificates.
+
+use reqwest::Method;
+use ring_types::NodeId;
+
+use super::endpoints::{encode_segment, with_namespace};
+use super::send::Request;
+use super::{Client, ClientError};
+use crate::model::{
+    Certificate, ConfigureIngress, Ingress, IngressSettings, ListedRoute, Node, ObjectReply, RevisionReply, SetIngressRole,
+};
+
+impl Client {
+    /// Returns the ingress settings and the current state of all ingress nodes.
+    pub async fn ingress(&self) -> Result<Ingress, ClientError> {
+        self.call(Request::new(Method::GET, "/ingress")).await
+    }
+
+    /// Changes the given ingress settings.
+    pub async fn configure_ingress(&self, body: &ConfigureIngress) -> Result<ObjectReply<IngressSettings>, ClientError> {
+        self.call(Request::new(Method::PUT, "/ingress").json(body)?).await
+    }
+
+    /// Gives a node the ingress role, or removes the role.
+    pub async fn set_ingress_role(&self, node: NodeId, enabled: bool) -> Result<ObjectReply<Node>, ClientError> {
+        self.call(Request::new(Method::PUT, &format!("/nodes/{node}/ingress")).json(&SetIngressRole { enabled })?).await
+    }
+
+    /// Lists the routes of one or all namespaces.
+    pub async fn routes(&self, namespace: Option<&str>) -> Result<Vec<ListedRoute>, ClientError> {
+        self.call(Request::new(Method::GET, &with_namespace("/routes", namespace))).await
+    }
+
+    /// Lists the certificates of one or all namespaces.
+    pub async fn certificates(&self, namespace: Option<&str>) -> Result<Vec<Certificate>, ClientError> {
+        self.call(Request::new(Method::GET, &with_namespace("/certificates", namespace))).await
+    }
+
+    /// Requests a new certificate for a host. The call does not wait for the order.
+    pub async fn renew_certificate(&self, host: &str) -> Result<RevisionReply, ClientError> {
+        self.call(Request::new(Method::POST, &format!("/certificates/{}/renew", encode_segment(host)))).await
+    }
+}

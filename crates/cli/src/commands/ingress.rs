@@ -1,0 +1,60 @@
+//! `ring ingress`: the nodes that publish routes, and their settings.
+
+mod configure;
+mod role;
+
+use clap::Subcommand;
+use ring_api::client::Client;
+use ring_api::model::IngressNode;
+
+use crate::error::CliError;
+use crate::format::OutputArgs;
+use crate::output::{Reply, stdout_info};
+
+const NO_INGRESS_NODE: &str = "no node has the ingress role, so no route is reachable; run: ring ingress enable NODE";
+
+/// `ring ingress`
+#[derive(Debug, Subcommand)]
+pub(crate) enum IngressCommand {
+    /// Show the settings, and the ports and problems of all ingress nodes
+    Status(OutputArgs),
+    /// Let nodes serve all routes, by default on ports 80 and 443
+    ///
+    /// The nodes receive the private keys of all routes. ring starts to order certificates, which accepts the terms of the ACME
+    /// service. To use another service than Let's Encrypt, run `ring ingress configure` first.
+    Enable(role::Nodes),
+    /// Stop serving routes on nodes; remove their DNS records first
+    Disable(role::Nodes),
+    /// Change the ACME service or the trusted load balancers
+    ///
+    /// Only the given settings change. An empty text restores the default.
+    Configure(configure::Configure),
+}
+
+pub(crate) async fn run(client: Client, command: IngressCommand) -> Result<Reply, CliError> {
+    let reply = match command {
+        IngressCommand::Status(output) => {
+            let ingress = client.ingress().await?;
+            let notes = match ingress.nodes.as_slice() {
+                _ if output.format.is_for_programs() => Vec::new(),
+                [] => vec![NO_INGRESS_NODE.to_owned()],
+                nodes => nodes.iter().flat_map(problems).collect(),
+            };
+            notes.into_iter().fold(Reply::view(ingress, output.format), Reply::note)
+        }
+        IngressCommand::Enable(nodes) => role::enable(&client, &nodes).await?,
+        IngressCommand::Disable(nodes) => role::disable(&client, &nodes).await?,
+        IngressCommand::Configure(args) => configure::run(&client, args).await?,
+    };
+    Ok(reply.wrapped(stdout_info()))
+}
+
+fn problems(node: &IngressNode) -> Vec<String> {
+    node.problems.iter().map(|problem| format!("node {}: {problem}", node.name)).collect()
+}
+
+/// The next step for a cluster without ingress nodes. Not every token can list nodes: then there is none.
+pub(super) async fn missing_role(client: &Client) -> Option<String> {
+    let nodes = client.nodes().await.ok()?;
+    nodes.iter().all(|node| !node.ingress).then(|| NO_INGRESS_NODE.to_owned())
+}

@@ -1,0 +1,150 @@
+//! Tests the REST routes and metrics of the ingress. No test has both an ingress node and a route with an ACME certificate.
+
+use std::sync::Arc;
+
+use reqwest::Method;
+use ring_api::model::CertificateStatus;
+use ring_types::ingress::{IngressStatus, IngressUpdate, RouteMetrics};
+use serde_json::{Value, json};
+
+use crate::host::Host;
+use crate::support::{Answer, Api, TestControlNode, eventually};
+
+/// An ingress with constant counters. It opens no port.
+struct FixedIngress;
+
+#[async_trait::async_trait]
+impl ring_runtime::Ingress for FixedIngress {
+    fn update(&self, _: IngressUpdate) {}
+
+    async fn status(&self) -> Result<IngressStatus, String> {
+        let counters = |route: &str| RouteMetrics {
+            route: route.to_owned(),
+            requests: 3,
+            responses: vec![0, 3],
+            latency: vec![1, 2],
+            ..RouteMetrics::default()
+        };
+        let routes = ["shop.test/", "blog.test/", "invented.test/"].map(counters).to_vec();
+        let problems = vec!["the certificate of blog.test is unusable".to_owned()];
+        Ok(IngressStatus { listening: vec![([127, 0, 0, 1], 80).into()], problems, connections: 2, routes })
+    }
+}
+
+/// A control node that has its own port as the ACME service, and resolves no host.
+async fn start() -> (TestControlNode, Api) {
+    let control = TestControlNode::first().await;
+    let admin = control.admin().await;
+    configure(&admin, json!({ "acme_directory": format!("https://{}/directory", control.cluster), "dns_check": false }))
+        .await
+        .expect(200);
+    (control, admin)
+}
+
+async fn configure(api: &Api, body: Value) -> Answer {
+    api.send(Method::PUT, "/ingress", Some(&body), &[]).await
+}
+
+async fn publish(api: &Api, namespace: &str, route: Value) -> Answer {
+    let web = json!({ "name": "web", "namespace": namespace, "runtime": "process", "command": ["serve"], "routes": [route] });
+    api.post("/deployments", &json!({ "deployments": { "web": web } })).await
+}
+
+async fn shop_token(admin: &Api, scope: &str) -> Api {
+    let body = json!({ "name": scope.replace(':', "-"), "scopes": [scope], "namespaces": ["shop"] });
+    admin.with_token(admin.post("/tokens", &body).await.expect(200)["token"].as_str().unwrap())
+}
+
+async fn metrics(api: &Api) -> String {
+    api.get("/metrics").await.expect(200).as_str().unwrap().to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn settings_are_checked_kept_cleared_and_audited() {
+    let (control, admin) = start().await;
+    for (field, value) in [("acme_directory", json!("x")), ("trusted_proxies", json!(["x"])), ("acme_ca", json!("PRIVATE KEY"))] {
+        assert_eq!(configure(&admin, json!({ field: value })).await.expect(422)["violations"][0]["property_path"], field);
+    }
+    configure(&admin, json!({ "acme_email": "ops@shop.test", "trusted_proxies": ["10.0.0.1"] })).await.expect(200);
+    configure(&admin, json!({ "acme_email": "" })).await.expect(200);
+    let settings = admin.client().ingress().await.unwrap().settings;
+    assert_eq!((settings.acme_email, settings.dns_check), (None, false));
+    assert_eq!(settings.trusted_proxies, ["10.0.0.1/32"]);
+    assert!(admin.get("/cluster/audit").await.expect(200).to_string().contains("ingress.update"));
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn routes_and_certificates_belong_to_their_namespace() {
+    let (control, admin) = start().await;
+    for name in ["shop", "blog"] {
+        publish(&admin, name, json!({ "host": format!("{name}.test"), "port": 80 })).await.expect(200);
+    }
+    assert_eq!(publish(&admin, "other", json!({ "host": "shop.test", "port": 80 })).await.code(), "object.conflict");
+    let shop = shop_token(&admin, "deployments:write").await;
+    for path in ["/routes", "/certificates"] {
+        let own = shop.get(path).await.expect(200);
+        assert_eq!((own.as_array().unwrap().len(), &own[0]["host"]), (1, &json!("shop.test")));
+        assert_eq!(admin.get(&format!("{path}?namespace[]=shop")).await.expect(200), own);
+        assert_eq!(shop.get(&format!("{path}?namespace[]=blog")).await.expect(200), json!([]));
+    }
+    let pending = shop.client().certificates(None).await.unwrap().remove(0);
+    assert_eq!(pending.status, CertificateStatus::Pending);
+    assert!(pending.next_step.unwrap().contains("ring ingress enable"));
+    shop.post("/certificates/blog.test/renew", &json!({})).await.expect(404);
+    shop.post("/certificates/Shop.test./renew", &json!({})).await.expect(409);
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_of_a_certificate_follows_its_secret() {
+    use CertificateStatus::{Expired, Failed, Valid};
+    let (control, admin) = start().await;
+    publish(&admin, "shop", json!({ "host": "shop.test", "port": 80, "certificate": "tls" })).await.expect(200);
+    let pem = |year| {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut params = rcgen::CertificateParams::new(["shop.test".to_owned()]).unwrap();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        Some(params.self_signed(&key).unwrap().pem() + &key.serialize_pem())
+    };
+    for (value, status) in [(None, Failed), (Some("text".to_owned()), Failed), (pem(2001), Expired), (pem(2200), Valid)] {
+        if let Some(value) = value {
+            admin.post("/secrets", &json!({ "namespace": "shop", "name": "tls", "value": value })).await.expect(200);
+        }
+        let shown = admin.client().certificates(None).await.unwrap().remove(0);
+        assert_eq!((shown.status, shown.next_step.is_none()), (status, status == Valid), "{shown:?}");
+        let sample = format!("ring_certificate_failed{{host=\"shop.test\"}} {}", u8::from(status != Valid));
+        assert!(metrics(&admin).await.contains(&sample), "{sample}");
+    }
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_and_status_name_only_the_hosts_of_the_caller() {
+    let (control, admin) = start().await;
+    let _host = Host::join_with_ingress("a1", &control, Arc::new(FixedIngress)).await;
+    eventually("the node is ready", async || admin.get("/nodes").await.body[0]["status"] == "ready").await;
+    let node = admin.client().nodes().await.unwrap()[0].id;
+    assert!(admin.client().set_ingress_role(node, true).await.unwrap().object.ingress);
+    for name in ["shop", "blog"] {
+        publish(&admin, name, json!({ "host": format!("{name}.test"), "port": 80, "tls": false })).await.expect(200);
+    }
+    eventually("the node answers", async || metrics(&admin).await.contains("blog.test")).await;
+    let own = metrics(&shop_token(&admin, "deployments:read").await).await;
+    for sample in [
+        r#"ring_ingress_up{node="a1"} 1"#,
+        r#"ring_route_responses_total{node="a1",route="shop.test/",status="2xx"} 3"#,
+        r#"ring_route_duration_seconds_bucket{node="a1",route="shop.test/",le="0.005"} 3"#,
+        r#"ring_route_duration_seconds_bucket{node="a1",route="shop.test/",le="+Inf"} 3"#,
+    ] {
+        assert!(own.contains(sample), "{sample}: {own}");
+    }
+    assert!(!own.contains("blog.test") && !metrics(&admin).await.contains("invented.test"));
+    let reader = shop_token(&admin, "cluster:read").await;
+    assert!(!reader.get("/ingress").await.expect(200).to_string().contains("blog.test"));
+    for api in [control.anonymous(), admin.with_token("unknown"), reader] {
+        let public = metrics(&api).await;
+        assert!(public.contains("ring_raft_term") && !public.contains(".test"), "{public}");
+    }
+    control.stop().await;
+}
