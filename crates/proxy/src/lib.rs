@@ -1,1 +1,33 @@
-//! proxy
+//! The reverse proxy of an ingress node, for HTTP, HTTPS and TCP.
+//!
+//! Each connection stays on one thread, which has its own runtime and its own connections to instances. Threads share an
+//! immutable routing table and atomic counters. Requests register no timers: they record their progress, and a tick checks it.
+
+mod access_log;
+mod answer;
+mod balance;
+mod body;
+mod client;
+mod connection;
+mod exchange;
+mod forward;
+mod forwarded;
+mod headers;
+mod limits;
+mod link;
+mod listener;
+mod metrics;
+mod path;
+mod pool;
+mod proxy;
+mod proxy_protocol;
+mod request;
+mod socket;
+mod table;
+mod tls;
+mod tunnel;
+mod worker;
+
+pub use limits::Limits;
+pub use listener::ListenerKind;
+pub use proxy::{Proxy, ProxyConfig};

@@ -1,0 +1,144 @@
+//! Selects an instance, and another one after a failure.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Instant;
+
+use ring_types::ingress::{Backend, IpNet};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+use crate::answer::Failure;
+use crate::exchange::Exchange;
+use crate::limits::{AVOID_FAILED, MAX_COMPARED, RETRY_PAUSE};
+use crate::socket;
+use crate::table::Target;
+
+/// A backend of one route, with its load on all threads.
+pub(crate) struct Upstream {
+    /// Never used again, unlike the address.
+    pub(crate) id: u64,
+    pub(crate) backend: Backend,
+    pub(crate) instance: String,
+    active: AtomicU64,
+    /// Milliseconds since the start of the proxy.
+    avoid_until: AtomicU64,
+    removed: AtomicBool,
+}
+
+impl Upstream {
+    pub(crate) fn new(backend: Backend) -> Self {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        let (id, instance) = (NEXT_ID.fetch_add(1, Relaxed), backend.instance.to_string());
+        Self { id, backend, instance, active: 0.into(), avoid_until: 0.into(), removed: false.into() }
+    }
+
+    pub(crate) fn remove(&self) {
+        self.removed.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_removed(&self) -> bool {
+        self.removed.load(Relaxed)
+    }
+
+    pub(crate) fn is_in(&self, blocks: &[IpNet]) -> bool {
+        blocks.iter().any(|block| block.contains(&self.backend.address.ip()))
+    }
+}
+
+/// Counts as one request in the load of an instance.
+pub(crate) struct Lease(pub(crate) Arc<Upstream>);
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.0.active.fetch_sub(1, Relaxed);
+    }
+}
+
+/// The attempts of one request or TCP connection.
+pub(crate) struct Search<'a> {
+    exchange: &'a Exchange,
+    target: Arc<Target>,
+    repeated: bool,
+    /// The instances that have failed since the last pause.
+    failed: Vec<u64>,
+    first_failure: Option<Instant>,
+}
+
+impl<'a> Search<'a> {
+    pub(crate) fn new(exchange: &'a Exchange, target: Arc<Target>) -> Self {
+        Self { exchange, target, repeated: false, failed: Vec::new(), first_failure: None }
+    }
+
+    /// The instance for the next attempt.
+    pub(crate) async fn next(&mut self) -> Result<Arc<Upstream>, Failure> {
+        let shared = self.exchange.shared();
+        let is_over = |since: Instant| since.elapsed() >= shared.limits.backend_wait;
+        loop {
+            let mut now = self.exchange.started;
+            if std::mem::replace(&mut self.repeated, true) {
+                now = Instant::now();
+                self.target = shared.table.load().current(&self.target).cloned().ok_or(Failure::NoInstance)?;
+                if is_over(*self.first_failure.get_or_insert(now)) {
+                    return Err(if self.target.upstreams.is_empty() { Failure::NoInstance } else { Failure::Connect });
+                }
+            }
+            match self.select(now) {
+                Some(upstream) if !self.failed.contains(&upstream.id) => {
+                    upstream.active.fetch_add(1, Relaxed);
+                    self.exchange.lease.replace(Some(Lease(upstream.clone())));
+                    return Ok(upstream.clone());
+                }
+                None if self.target.emptied.is_none_or(is_over) => return Err(Failure::NoInstance),
+                _ => self.failed.clear(),
+            }
+            Box::pin(sleep(RETRY_PAUSE)).await;
+        }
+    }
+
+    fn select(&self, now: Instant) -> Option<&Arc<Upstream>> {
+        let all = &self.target.upstreams;
+        if all.len() < 2 {
+            return all.first();
+        }
+        let (now, unreachable) = (self.millis(now), self.exchange.shared().unreachable.load());
+        let faults =
+            |one: &Upstream| [one.is_in(&unreachable), self.failed.contains(&one.id), one.avoid_until.load(Relaxed) > now];
+        let rank = |one: &&Arc<Upstream>| (faults(one), one.active.load(Relaxed));
+        if all.len() > MAX_COMPARED {
+            let first = rand::random_range(0..all.len());
+            let second = (first + rand::random_range(1..all.len())) % all.len();
+            let best = std::cmp::min_by_key(&all[first], &all[second], rank);
+            if !faults(best).contains(&true) {
+                return Some(best);
+            }
+        }
+        let (before, after) = all.split_at(self.target.turn.fetch_add(1, Relaxed) % all.len());
+        after.iter().chain(before).min_by_key(rank)
+    }
+
+    fn millis(&self, time: Instant) -> u64 {
+        time.duration_since(self.exchange.shared().started).as_millis() as u64
+    }
+
+    /// Makes all requests prefer other instances for a short time.
+    pub(crate) fn avoid(&mut self, upstream: &Upstream) {
+        upstream.avoid_until.store(self.millis(Instant::now() + AVOID_FAILED), Relaxed);
+        self.failed.push(upstream.id);
+    }
+
+    /// None if the attempt failed, or the instance has left the route during the attempt.
+    pub(crate) async fn connect(&mut self, upstream: &Upstream) -> Option<TcpStream> {
+        let (started, address) = (Instant::now(), upstream.backend.address);
+        let result = timeout(self.exchange.shared().limits.connect_timeout, TcpStream::connect(address)).await;
+        match result.unwrap_or_else(|late| Err(late.into())).and_then(|stream| socket::configure(&stream).map(|()| stream)) {
+            Ok(stream) => (!upstream.is_removed()).then_some(stream),
+            Err(error) => {
+                tracing::debug!(%address, %error, "cannot connect to an instance");
+                self.first_failure.get_or_insert(started);
+                self.avoid(upstream);
+                None
+            }
+        }
+    }
+}

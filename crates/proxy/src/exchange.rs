@@ -1,0 +1,195 @@
+//! The progress and the deadlines of one request with its response, or of one connection of a TCP route.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::ops::Deref;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Instant;
+
+use http::StatusCode;
+use hyper::body::Incoming;
+use tokio::task::AbortHandle;
+
+use crate::access_log::LoggedRequest;
+use crate::answer::Failure;
+use crate::balance::Lease;
+use crate::client::Client;
+use crate::forwarded::Peer;
+use crate::metrics::Counters;
+use crate::proxy::Shared;
+use crate::table::Target;
+use crate::worker::Tick;
+
+/// The side for which a body waits, and since when.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum Progress {
+    #[default]
+    NotStarted,
+    Sender(Tick),
+    Receiver(Tick),
+    Done(Tick),
+}
+
+/// One direction.
+#[derive(Default)]
+pub(crate) struct Flow {
+    pub(crate) progress: Cell<Progress>,
+    pub(crate) bytes: Cell<u64>,
+    /// The sender may pause without a limit.
+    pub(crate) is_stream: Cell<bool>,
+}
+
+impl Flow {
+    pub(crate) fn is_done(&self) -> bool {
+        matches!(self.progress.get(), Progress::Done(_))
+    }
+}
+
+pub(crate) struct Exchange {
+    pub(crate) client: Rc<Client>,
+    pub(crate) peer: Rc<Peer>,
+    pub(crate) started: Instant,
+    /// Only an HTTP/2 stream has its own task.
+    pub(crate) task: OnceCell<AbortHandle>,
+    pub(crate) logged: OnceCell<LoggedRequest>,
+    pub(crate) target: OnceCell<Arc<Target>>,
+    pub(crate) lease: RefCell<Option<Lease>>,
+    /// The request body. It stays here, so it survives a failed attempt and ends with the exchange.
+    pub(crate) body: RefCell<Option<Incoming>>,
+    pub(crate) body_reader: Cell<Option<Waker>>,
+    /// The task that waits for the response header of an instance.
+    pub(crate) waiter: RefCell<Option<Waker>>,
+    pub(crate) upload: Flow,
+    pub(crate) download: Flow,
+    pub(crate) status: Cell<Option<StatusCode>>,
+    pub(crate) failure: Cell<Option<Failure>>,
+    unreachable_since: Cell<Option<Tick>>,
+}
+
+impl Exchange {
+    pub(crate) fn shared(&self) -> &Shared {
+        &self.client.worker.shared
+    }
+
+    pub(crate) fn set_target(&self, target: Arc<Target>) {
+        self.target.get_or_init(|| target).counters.start();
+    }
+
+    pub(crate) fn respond(&self, status: StatusCode) {
+        self.status.set(Some(status));
+        self.counters().respond(status, self.started.elapsed());
+    }
+
+    /// Records the first failure, and interrupts the wait for a response.
+    pub(crate) fn fail(&self, failure: Failure) {
+        self.failure.set(self.failure.get().or(Some(failure)));
+        if let Some(waiter) = self.waiter.take() {
+            waiter.wake();
+        }
+    }
+
+    fn counters(&self) -> &Counters {
+        self.target.get().map_or(&self.shared().unrouted, |target| &target.counters)
+    }
+
+    /// Enforces the deadlines.
+    pub(crate) fn check(&self) {
+        let upload = self.stalled(&self.upload, Failure::SlowClient, Failure::Timeout);
+        if self.waiter.borrow().is_some() {
+            if let Some(failure) = upload.or_else(|| self.late()).or_else(|| self.unreachable()) {
+                self.fail(failure);
+            }
+        } else if self.status.get().is_some()
+            && let Some(failure) = upload.or_else(|| self.stalled(&self.download, Failure::Timeout, Failure::SlowClient))
+        {
+            self.fail(failure);
+            self.task.get().map_or_else(|| self.client.abort(), AbortHandle::abort);
+        }
+    }
+
+    fn stalled(&self, flow: &Flow, sender: Failure, receiver: Failure) -> Option<Failure> {
+        let (since, failure) = match flow.progress.get() {
+            Progress::Sender(since) if !flow.is_stream.get() => (since, sender),
+            Progress::Receiver(since) => (since, receiver),
+            _ => return None,
+        };
+        self.client.worker.expired(since, self.shared().limits.body_timeout).then_some(failure)
+    }
+
+    fn late(&self) -> Option<Failure> {
+        let Progress::Done(since) = self.upload.progress.get() else { return None };
+        self.client.worker.expired(since, self.target.get()?.route.timeout.duration()).then_some(Failure::Timeout)
+    }
+
+    /// Without a reachable instance, the cause can be a pause of the tunnel of this node. The request then waits for a while.
+    fn unreachable(&self) -> Option<Failure> {
+        let (worker, blocks) = (&self.client.worker, self.shared().unreachable.load());
+        let since = self.unreachable_since.take().unwrap_or(worker.now());
+        if !self.lease.borrow().as_ref()?.0.is_in(&blocks) {
+            return None;
+        }
+        self.unreachable_since.set(Some(since));
+        let table = self.shared().table.load();
+        let other = table.current(self.target.get()?).is_some_and(|now| now.upstreams.iter().any(|one| !one.is_in(&blocks)));
+        (other || worker.expired(since, self.shared().limits.backend_wait)).then_some(Failure::Unreachable)
+    }
+}
+
+/// Owns an exchange. Dropping it ends, counts and logs the exchange.
+pub(crate) struct Active(Rc<Exchange>);
+
+impl Active {
+    pub(crate) fn new(client: Rc<Client>, peer: Rc<Peer>) -> Self {
+        let exchange = Rc::new(Exchange {
+            client,
+            peer,
+            started: Instant::now(),
+            task: OnceCell::new(),
+            logged: OnceCell::new(),
+            target: OnceCell::new(),
+            lease: RefCell::default(),
+            body: RefCell::default(),
+            body_reader: Cell::default(),
+            waiter: RefCell::default(),
+            upload: Flow::default(),
+            download: Flow::default(),
+            status: Cell::default(),
+            failure: Cell::default(),
+            unreachable_since: Cell::default(),
+        });
+        exchange.client.add(exchange.clone());
+        Self(exchange)
+    }
+}
+
+impl Deref for Active {
+    type Target = Rc<Exchange>;
+
+    fn deref(&self) -> &Rc<Exchange> {
+        &self.0
+    }
+}
+
+impl Drop for Active {
+    fn drop(&mut self) {
+        self.client.remove(self);
+        let is_tcp = self.target.get().is_some_and(|target| target.route.listen.is_some());
+        if !is_tcp && (self.status.get().is_none() || self.failure.get() == Some(Failure::BadBody)) {
+            self.fail(Failure::Cancelled);
+            self.client.count_cancel();
+        }
+        if self.target.get().is_none() {
+            self.counters().start();
+        }
+        self.counters().end(self.failure.get().is_some_and(Failure::is_server_error));
+        if let Some(log) = &self.client.worker.log {
+            log.borrow_mut().add(self);
+        }
+        self.lease.take();
+        self.body.take();
+        if let Some(reader) = self.body_reader.take() {
+            reader.wake();
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Sends a request to an instance, and repeats it if that is safe.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use http::header::{AUTHORIZATION, CONNECTION, HOST, TE, TRANSFER_ENCODING, UPGRADE};
+use http::request::Parts;
+use http::uri::{PathAndQuery, Scheme};
+use http::{HeaderValue, Request, Response, StatusCode, Uri, Version};
+use http_body::Body;
+use hyper::body::Incoming;
+
+use crate::answer::Failure;
+use crate::balance::{Search, Upstream};
+use crate::body::{RequestBody, Source};
+use crate::exchange::{Exchange, Progress};
+use crate::headers::{self, Wishes};
+use crate::limits::{MAX_SENDS, POOL_FRESH};
+use crate::link::Link;
+use crate::table::Target;
+
+pub(crate) async fn forward(
+    exchange: &Rc<Exchange>,
+    target: Arc<Target>,
+    head: &Parts,
+    wishes: Wishes,
+) -> Result<Response<Source>, Failure> {
+    let worker = &exchange.client.worker;
+    let has_body = exchange.body.borrow().is_some();
+    let repeatable = !has_body && head.method.is_idempotent();
+    let mut search = Search::new(exchange, target);
+    let (mut use_pool, mut sends) = (true, 0);
+    loop {
+        let upstream = search.next().await?;
+        let pooled = if use_pool { worker.pool.take(&upstream, (!repeatable).then_some(POOL_FRESH)) } else { None };
+        let is_new = pooled.is_none();
+        let link = if is_new { Box::pin(open(exchange, &mut search, &upstream)).await } else { pooled };
+        let Some(mut link) = link else { continue };
+        let (body, h2c) = (RequestBody(has_body.then(|| exchange.clone())), matches!(link, Link::Http2(_)));
+        exchange.upload.is_stream.set(h2c && body.size_hint().exact().is_none());
+        exchange.upload.progress.set(if has_body { Progress::Receiver(worker.now()) } else { Progress::Done(worker.now()) });
+        let error = match link.send(request(head, wishes, body, h2c)?, exchange).await {
+            Ok(response) => return accept(exchange, head, wishes, response, link),
+            Err(error) => error,
+        };
+        let failure = exchange.failure.take().unwrap_or(Failure::BadResponse);
+        if let Link::Http2(link) = &link
+            && failure.is_server_error()
+        {
+            link.failed.set(true);
+        }
+        if !matches!(failure, Failure::BadResponse | Failure::Unreachable) {
+            return Err(failure);
+        }
+        // A healthy instance can close an idle connection at any time.
+        if is_new {
+            search.avoid(&upstream);
+            sends += u32::from(!error.unsent);
+        }
+        if !error.unsent && (!repeatable || sends >= MAX_SENDS) {
+            return Err(failure);
+        }
+        use_pool = false;
+    }
+}
+
+async fn open(exchange: &Exchange, search: &mut Search<'_>, upstream: &Arc<Upstream>) -> Option<Link> {
+    let link = Link::open(search.connect(upstream).await?, upstream.backend.protocol).await.ok();
+    match &link {
+        Some(Link::Http2(link)) => exchange.client.worker.pool.share(upstream, link.clone()),
+        Some(Link::Http1(_)) => {}
+        None => search.avoid(upstream),
+    }
+    link
+}
+
+/// The request for one attempt. Instances of one route can have different protocols.
+fn request(head: &Parts, wishes: Wishes, body: RequestBody, h2c: bool) -> Result<Request<RequestBody>, Failure> {
+    let mut head = head.clone();
+    if wishes.trailers {
+        head.headers.insert(TE, HeaderValue::from_static("trailers"));
+    }
+    if h2c {
+        let host = head.headers.remove(HOST).ok_or(Failure::BadHost)?;
+        let path = head.uri.into_parts().path_and_query.unwrap_or(PathAndQuery::from_static("/"));
+        let uri = Uri::builder().scheme(Scheme::HTTP).authority(host.as_bytes()).path_and_query(path);
+        head.uri = uri.build().map_err(|_| Failure::BadHost)?;
+        head.version = Version::HTTP_2;
+    } else {
+        head.version = Version::HTTP_11;
+        if wishes.websocket {
+            headers::add_websocket(&mut head.headers);
+        } else if wishes.trailers {
+            head.headers.insert(CONNECTION, HeaderValue::from_static("te"));
+        }
+        // Without this field, hyper drops the body of a GET request.
+        if body.size_hint().exact().is_none() {
+            head.headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+        }
+    }
+    Ok(Request::from_parts(head, body))
+}
+
+fn accept(
+    exchange: &Exchange,
+    head: &Parts,
+    wishes: Wishes,
+    mut response: Response<Incoming>,
+    mut link: Link,
+) -> Result<Response<Source>, Failure> {
+    let upgraded = response.status() == StatusCode::SWITCHING_PROTOCOLS
+        && wishes.websocket
+        && headers::has_token(response.headers(), &UPGRADE, "websocket");
+    if response.status().is_informational() && !upgraded {
+        return Err(Failure::BadResponse);
+    }
+    headers::clean_response(response.headers_mut())?;
+    if upgraded {
+        headers::add_websocket(response.headers_mut());
+    }
+    if let Link::Http1(link) = &mut link {
+        // An instance that ignores a body would read it as the next request, and another client would get the response.
+        let maybe_unread = !exchange.upload.is_done() || (head.method.is_safe() && exchange.body.borrow().is_some());
+        let private = head.headers.get(AUTHORIZATION).is_some_and(authenticates_connection);
+        link.reusable = !(maybe_unread || private || wishes.websocket);
+    }
+    Ok(response.map(|body| Source::Instance(body, link)))
+}
+
+fn authenticates_connection(authorization: &HeaderValue) -> bool {
+    let scheme = authorization.as_bytes().split(|byte| *byte == b' ').next().unwrap_or_default();
+    scheme.eq_ignore_ascii_case(b"ntlm") || scheme.eq_ignore_ascii_case(b"negotiate")
+}

@@ -1,0 +1,72 @@
+//! The header fields that describe the client to an instance.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+use crate::headers;
+use crate::table::Table;
+
+static FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+static PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+static HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+static PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
+static REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
+pub(crate) static PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
+
+/// Whether only a trusted proxy may send a field. Some servers read all punctuation in a name as the same character.
+pub(crate) fn describes_client(name: &str) -> bool {
+    let plain = name.bytes().map(|byte| if byte.is_ascii_alphanumeric() { byte } else { b'-' });
+    name == "forwarded" || plain.clone().eq(*b"x-real-ip") || plain.take(11).eq(*b"x-forwarded")
+}
+
+/// The ends of a client connection, with their header values.
+pub(crate) struct Peer {
+    pub(crate) source: SocketAddr,
+    pub(crate) destination: SocketAddr,
+    pub(crate) tls: bool,
+    pub(crate) address: HeaderValue,
+    port: HeaderValue,
+    proto: HeaderValue,
+}
+
+impl Peer {
+    pub(crate) fn new(mut source: SocketAddr, mut destination: SocketAddr, tls: bool) -> io::Result<Self> {
+        source.set_ip(source.ip().to_canonical());
+        destination.set_ip(destination.ip().to_canonical());
+        let address = source.ip().to_string().try_into().map_err(io::Error::other)?;
+        let proto = HeaderValue::from_static(if tls { "https" } else { "http" });
+        Ok(Self { source, destination, tls, address, port: destination.port().into(), proto })
+    }
+
+    /// Adds the missing fields to a cleaned header. `origin` is the client of a trusted proxy.
+    pub(crate) fn describe(&self, headers: &mut HeaderMap, authority: HeaderValue, origin: Option<HeaderValue>) {
+        if headers.append(&FOR, self.address.clone()) {
+            headers::join(headers, &FOR, b", ");
+        }
+        let offloaded = *headers.entry(&PROTO).or_insert_with(|| self.proto.clone()) == "https" && !self.tls;
+        headers.entry(&PORT).or_insert_with(|| if offloaded { HeaderValue::from_static("443") } else { self.port.clone() });
+        headers.entry(&HOST).or_insert(authority);
+        headers.entry(&REAL_IP).or_insert_with(|| origin.unwrap_or_else(|| self.address.clone()));
+    }
+}
+
+/// Whether a trusted proxy has received the request with TLS. The header must be cleaned.
+pub(crate) fn was_https(headers: &HeaderMap) -> bool {
+    let is_secure = |proto: &[u8]| proto.eq_ignore_ascii_case(b"https") || proto.eq_ignore_ascii_case(b"wss");
+    headers::tokens(headers, &PROTO).next().is_some_and(is_secure)
+}
+
+/// The client of a trusted proxy: the last address that is not trusted. The client can invent all earlier addresses.
+pub(crate) fn origin(headers: &HeaderMap, table: &Table) -> Option<HeaderValue> {
+    let mut origin = None;
+    for token in headers::tokens(headers, &FOR).rev() {
+        let Some(address) = str::from_utf8(token).ok().and_then(|text| text.parse::<IpAddr>().ok()) else { break };
+        origin = Some(token);
+        if !table.trusts(address) {
+            break;
+        }
+    }
+    HeaderValue::from_bytes(origin?).ok()
+}

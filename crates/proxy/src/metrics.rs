@@ -1,0 +1,52 @@
+//! The counters of a route.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use http::StatusCode;
+use ring_types::ingress::{LATENCY_BUCKETS, RouteMetrics};
+
+#[derive(Default)]
+pub(crate) struct Counters {
+    started: AtomicU64,
+    ended: AtomicU64,
+    errors: AtomicU64,
+    responses: [AtomicU64; 5],
+    latency: [AtomicU64; LATENCY_BUCKETS.len() + 1],
+    latency_micros: AtomicU64,
+}
+
+impl Counters {
+    pub(crate) fn start(&self) {
+        self.started.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn respond(&self, status: StatusCode, latency: Duration) {
+        self.responses[usize::from(status.as_u16() / 100).clamp(1, 5) - 1].fetch_add(1, Relaxed);
+        let seconds = latency.as_secs_f64();
+        self.latency[LATENCY_BUCKETS.iter().take_while(|bound| seconds > **bound).count()].fetch_add(1, Relaxed);
+        self.latency_micros.fetch_add(latency.as_micros() as u64, Relaxed);
+    }
+
+    pub(crate) fn end(&self, unanswered: bool) {
+        if unanswered {
+            self.errors.fetch_add(1, Relaxed);
+        }
+        self.ended.fetch_add(1, Relaxed);
+    }
+
+    /// None before the first request.
+    pub(crate) fn read(&self, route: &str) -> Option<RouteMetrics> {
+        let read = |counter: &AtomicU64| counter.load(Relaxed);
+        let (ended, requests) = (read(&self.ended), read(&self.started));
+        (requests > 0).then(|| RouteMetrics {
+            route: route.to_owned(),
+            requests,
+            responses: self.responses.iter().map(read).collect(),
+            errors: read(&self.errors),
+            active: requests.saturating_sub(ended),
+            latency: self.latency.iter().map(read).collect(),
+            latency_micros: read(&self.latency_micros),
+        })
+    }
+}

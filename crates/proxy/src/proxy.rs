@@ -1,0 +1,147 @@
+//! The handle of a running proxy.
+
+use std::io::{self, Write};
+use std::net::TcpListener;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::time::Instant;
+
+use arc_swap::ArcSwap;
+use ring_types::ingress::{IngressStatus, IngressUpdate, IpNet};
+use tokio_rustls::TlsAcceptor;
+
+use crate::access_log::{self, LogQueue};
+use crate::limits::{LOG_STOP_WAIT, Limits};
+use crate::listener::{Listener, ListenerKind};
+use crate::metrics::Counters;
+use crate::table::Table;
+use crate::tls;
+use crate::worker::WorkerThread;
+
+/// The settings that stay the same while a proxy runs.
+pub struct ProxyConfig {
+    /// The number of threads for connections. Zero selects one.
+    pub threads: usize,
+    /// The port in redirects to HTTPS.
+    pub https_port: u16,
+    /// Receives whole lines from a separate thread.
+    pub access_log: Option<Box<dyn Write + Send>>,
+    /// Limits and timeouts.
+    pub limits: Limits,
+}
+
+/// The data of all threads.
+pub(crate) struct Shared {
+    pub(crate) limits: Limits,
+    pub(crate) https_port: u16,
+    pub(crate) started: Instant,
+    pub(crate) table: Arc<ArcSwap<Table>>,
+    pub(crate) unreachable: ArcSwap<Vec<IpNet>>,
+    pub(crate) tls: TlsAcceptor,
+    pub(crate) connections: AtomicUsize,
+    pub(crate) draining: AtomicBool,
+    pub(crate) unrouted: Counters,
+}
+
+/// A running proxy. Dropping it closes all connections and ends its threads.
+pub struct Proxy {
+    shared: Arc<Shared>,
+    workers: Vec<WorkerThread>,
+    listeners: Mutex<Vec<Listener>>,
+    updating: Mutex<()>,
+    /// The channel closes when the writer has ended.
+    log: Option<(LogQueue, Mutex<mpsc::Receiver<()>>)>,
+}
+
+impl Proxy {
+    /// Starts the threads, without ports and routes. The caller needs no runtime.
+    pub fn start(config: ProxyConfig) -> io::Result<Self> {
+        let table = Arc::new(ArcSwap::default());
+        let shared = Arc::new(Shared {
+            limits: config.limits,
+            https_port: config.https_port,
+            started: Instant::now(),
+            tls: tls::acceptor(table.clone()).map_err(io::Error::other)?,
+            table,
+            unreachable: ArcSwap::default(),
+            connections: AtomicUsize::new(0),
+            draining: AtomicBool::new(false),
+            unrouted: Counters::default(),
+        });
+        let log = config.access_log.map(access_log::start).transpose()?.map(|(queue, ended)| (queue, Mutex::new(ended)));
+        let start = |index| WorkerThread::start(index, shared.clone(), log.as_ref().map(|(queue, _)| queue.clone()));
+        let workers = (0..config.threads.max(1)).map(start).collect::<io::Result<_>>()?;
+        Ok(Self { shared, workers, listeners: Mutex::default(), updating: Mutex::default(), log })
+    }
+
+    /// Accepts connections from a socket. A kind can have several sockets. A draining proxy closes the socket.
+    pub fn listen(&self, kind: ListenerKind, socket: TcpListener) -> io::Result<()> {
+        let mut listeners = lock(&self.listeners);
+        if !self.shared.draining.load(Relaxed) {
+            listeners.push(Listener::start(kind, socket, self.shared.clone(), &self.workers)?);
+        }
+        Ok(())
+    }
+
+    /// Closes the descriptors of a kind. Copies of the descriptors and accepted connections continue to work.
+    pub fn close(&self, kind: ListenerKind) {
+        lock(&self.listeners).retain(|listener| listener.kind != kind);
+    }
+
+    /// Changes routes, certificates and options. The change is in effect when the call returns.
+    pub fn apply(&self, update: IngressUpdate) {
+        let _updating = lock(&self.updating);
+        let (table, removed) = self.shared.table.load().updated(update);
+        self.shared.table.store(Arc::new(table));
+        for upstream in removed {
+            upstream.remove();
+        }
+    }
+
+    /// Replaces the address blocks of the nodes that do not answer.
+    pub fn set_unreachable(&self, blocks: Vec<IpNet>) {
+        self.shared.unreachable.store(Arc::new(blocks));
+    }
+
+    /// The ports, problems and counters.
+    pub fn status(&self) -> IngressStatus {
+        let table = self.shared.table.load_full();
+        let connections = self.shared.connections.load(Relaxed);
+        let mut problems: Vec<_> = table.problems().collect();
+        if connections >= self.shared.limits.max_connections {
+            problems.push(format!("the ingress has reached its limit of {connections} connections; add an ingress node"));
+        }
+        problems.extend(self.log.as_ref().and_then(|(queue, _)| queue.problem()));
+        let mut routes: Vec<_> = table.targets().filter_map(|target| target.counters.read(&target.name)).collect();
+        routes.extend(self.shared.unrouted.read(""));
+        routes.sort_by(|a, b| a.route.cmp(&b.route));
+        let listeners = lock(&self.listeners);
+        problems.extend(listeners.iter().filter_map(Listener::problem));
+        let listening = listeners.iter().map(|listener| listener.address).collect();
+        IngressStatus { listening, problems, connections: connections as u64, routes }
+    }
+
+    /// Closes all ports and returns. HTTP/1 connections end after their next response or the idle timeout.
+    /// HTTP/2 connections get a graceful GOAWAY. The proxy is drained when its status has no connections.
+    pub fn drain(&self) {
+        let mut listeners = lock(&self.listeners);
+        listeners.clear();
+        self.shared.draining.store(true, Relaxed);
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        lock(&self.listeners).clear();
+        self.workers.clear();
+        if let Some((queue, ended)) = self.log.take() {
+            drop(queue);
+            let _ = lock(&ended).recv_timeout(LOG_STOP_WAIT);
+        }
+    }
+}
+
+/// Locks a mutex whose value stays valid after a panic.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

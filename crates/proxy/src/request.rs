@@ -1,0 +1,132 @@
+//! Decides the answer to a request.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use http::header::{CONNECTION, HOST};
+use http::request::Parts;
+use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
+use http_body::Body;
+use hyper::body::Incoming;
+use ring_types::ingress::{CHALLENGE_PATH, Route, RouteTls};
+
+use crate::access_log::LoggedRequest;
+use crate::answer::{self, Failure};
+use crate::body::{ResponseBody, Source};
+use crate::exchange::{Active, Exchange};
+use crate::forward::forward;
+use crate::headers::{self, Wishes};
+use crate::link::Link;
+use crate::table::Target;
+use crate::tunnel::Tunnel;
+use crate::{forwarded, path};
+
+enum Decision {
+    Answer(Response<Source>),
+    Forward(Arc<Target>, Wishes),
+}
+
+/// `upgrade` receives the connection of the instance after status 101. An error ends the connection or the stream.
+pub(crate) async fn handle(
+    exchange: Active,
+    request: Request<Incoming>,
+    upgrade: Option<&Cell<Option<Tunnel>>>,
+) -> Result<Response<ResponseBody>, Failure> {
+    let (mut head, body) = request.into_parts();
+    let has_body = !body.is_end_stream();
+    exchange.body.replace(has_body.then_some(body));
+    let result = match decide(&exchange, &mut head, has_body) {
+        Ok(Decision::Forward(target, wishes)) => forward(&exchange, target, &head, wishes).await,
+        Ok(Decision::Answer(response)) => Ok(response),
+        Err(failure) => Err(failure),
+    };
+    let (mut reply, mut source) =
+        result.inspect_err(|failure| exchange.fail(*failure)).unwrap_or_else(Failure::response).into_parts();
+    exchange.respond(reply.status);
+    reply.version = Version::HTTP_11;
+    if reply.status == StatusCode::SWITCHING_PROTOCOLS {
+        let (Source::Instance(_, Link::Http1(mut link)), Some(upgrade)) = (source, upgrade) else {
+            return Err(Failure::BadResponse);
+        };
+        poll_fn(|cx| link.drive(cx)).await;
+        let (stream, early) = link.remains.ok_or(Failure::BadResponse)?;
+        upgrade.set(Some(Tunnel { exchange, stream, early }));
+        return Ok(Response::from_parts(reply, ResponseBody::default()));
+    }
+    if head.method == Method::HEAD && matches!(source, Source::Local(_)) {
+        source = Source::default();
+    }
+    let invalid = reply.status == StatusCode::BAD_REQUEST && exchange.failure.get().is_some();
+    let last = invalid || (has_body && !exchange.upload.is_done()) || exchange.shared().draining.load(Relaxed);
+    let body = ResponseBody::new(source, exchange);
+    if head.version != Version::HTTP_2 && (last || (head.version == Version::HTTP_10 && body.size_hint().exact().is_none())) {
+        // With a newer version, hyper adds `keep-alive` for an HTTP/1.0 client.
+        reply.version = head.version;
+        reply.headers.insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    Ok(Response::from_parts(reply, body))
+}
+
+/// Finds the route, and prepares the header for an instance.
+fn decide(exchange: &Exchange, head: &mut Parts, has_body: bool) -> Result<Decision, Failure> {
+    let table = exchange.shared().table.load();
+    let trusted = table.trusts(exchange.peer.source.ip());
+    let origin = if trusted { forwarded::origin(&head.headers, &table) } else { None };
+    let authority = headers::authority(head);
+    if exchange.client.worker.log.is_some() {
+        exchange.logged.get_or_init(|| LoggedRequest::new(head, authority.clone(), origin.clone()));
+    }
+    let wishes = headers::clean_request(head, has_body, trusted)?;
+    let authority = authority.ok_or(Failure::BadHost)?;
+    let host = headers::host_name(&authority).ok_or(Failure::BadHost)?;
+    let paths = table.host(&host).ok_or(Failure::NoRoute)?;
+    if let Some(token) = head.uri.path().strip_prefix(CHALLENGE_PATH)
+        && let Some(thumbprint) = &table.options.acme_thumbprint
+        && paths.values().any(|target| target.route.tls == RouteTls::Auto)
+    {
+        return answer::challenge(token, thumbprint).map(Decision::Answer);
+    }
+    let target = path::select(paths, head.uri.path())?;
+    exchange.set_target(target.clone());
+    if let Some(url) = redirect(exchange, head, &host, &target.route) {
+        return answer::redirect(url, head.uri.query()).map(Decision::Answer);
+    }
+    rewrite_target(head, &target.route).map_err(|_| Failure::BadRequest)?;
+    head.extensions.clear();
+    head.headers.entry(HOST).or_insert_with(|| authority.clone());
+    exchange.peer.describe(&mut head.headers, authority, origin);
+    Ok(Decision::Forward(target.clone(), wishes))
+}
+
+fn redirect(exchange: &Exchange, head: &Parts, host: &str, route: &Route) -> Option<String> {
+    let path = head.uri.path();
+    if route.https_redirect && route.tls != RouteTls::Off && !exchange.peer.tls && !forwarded::was_https(&head.headers) {
+        return Some(match exchange.shared().https_port {
+            443 => format!("https://{host}{path}"),
+            port => format!("https://{host}:{port}{path}"),
+        });
+    }
+    let url = route.redirect.as_ref()?;
+    Some(match path::rest(path, &route.path) {
+        "" => url.clone(),
+        rest => [url.trim_end_matches('/'), rest].concat(),
+    })
+}
+
+/// Reduces the target to path and query, and applies `strip_path`.
+fn rewrite_target(head: &mut Parts, route: &Route) -> http::Result<()> {
+    if head.uri.authority().is_some() {
+        head.headers.remove(HOST);
+        head.uri = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+    }
+    if route.strip_path && route.path != "/" {
+        let rest = path::rest(head.uri.path(), &route.path);
+        let mut target = String::from(if rest.is_empty() { "/" } else { rest });
+        target.extend(head.uri.query().into_iter().flat_map(|query| ["?", query]));
+        head.uri = target.try_into()?;
+        head.headers.insert(&forwarded::PREFIX, route.path.as_str().try_into()?);
+    }
+    Ok(())
+}

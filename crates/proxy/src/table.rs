@@ -1,0 +1,188 @@
+//! The routing table. A new version shares all unchanged entries with the previous one.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::time::Instant;
+
+use imbl::OrdMap;
+use ring_types::Name;
+use ring_types::ingress::{
+    IngressEntry, IngressKey, IngressOptions, IngressUpdate, Route, RouteKey, ServedCertificate, ServedRoute,
+};
+use rustls::sign::CertifiedKey;
+
+use crate::balance::Upstream;
+use crate::metrics::Counters;
+use crate::{access_log, tls};
+
+/// A route with its instances and counters.
+pub(crate) struct Target {
+    pub(crate) route: Route,
+    pub(crate) key: RouteKey,
+    pub(crate) name: String,
+    pub(crate) log_fields: Vec<u8>,
+    pub(crate) upstreams: Vec<Arc<Upstream>>,
+    /// The time at which the route lost its last instance.
+    pub(crate) emptied: Option<Instant>,
+    pub(crate) turn: AtomicUsize,
+    pub(crate) counters: Arc<Counters>,
+    namespace: Name,
+}
+
+impl Target {
+    fn new(served: ServedRoute, key: RouteKey, old: Option<&Arc<Self>>) -> Self {
+        let ServedRoute { route, namespace, deployment, backends } = served;
+        let known: HashMap<_, _> = old.iter().flat_map(|old| &old.upstreams).map(|known| (&known.backend, known)).collect();
+        let reuse = |backend| known.get(&backend).map_or_else(|| Arc::new(Upstream::new(backend)), |known| Arc::clone(known));
+        let upstreams: Vec<_> = backends.into_iter().map(reuse).collect();
+        let emptied = match old {
+            Some(old) if upstreams.is_empty() && old.upstreams.is_empty() => old.emptied,
+            Some(_) if upstreams.is_empty() => Some(Instant::now()),
+            _ => None,
+        };
+        let name = key.to_string();
+        let log_fields = access_log::route_fields(&name, &namespace, &deployment);
+        let counters = old.map(|old| old.counters.clone()).unwrap_or_default();
+        let turn = AtomicUsize::new(rand::random::<u16>().into());
+        Self { route, key, name, log_fields, upstreams, emptied, turn, counters, namespace }
+    }
+}
+
+struct Certificate {
+    pem: String,
+    /// The last usable version.
+    key: Option<Arc<CertifiedKey>>,
+    problem: Option<String>,
+}
+
+impl Certificate {
+    fn load(ServedCertificate { host, pem }: ServedCertificate, old: Option<&Arc<Self>>) -> Arc<Self> {
+        if let Some(old) = old.filter(|old| old.pem == pem) {
+            return old.clone();
+        }
+        Arc::new(match tls::parse(&pem) {
+            Ok(key) => Self { pem, key: Some(key), problem: None },
+            Err(error) => {
+                let problem = format!("cannot use the certificate of {host}: {error}; run `ring certificate list`");
+                Self { pem, key: old.and_then(|old| old.key.clone()), problem: Some(problem) }
+            }
+        })
+    }
+}
+
+/// The routes of one host by path.
+pub(crate) type Paths = OrdMap<String, Arc<Target>>;
+
+#[derive(Clone, Default)]
+pub(crate) struct Table {
+    pub(crate) options: IngressOptions,
+    hosts: OrdMap<String, Paths>,
+    ports: OrdMap<u16, Arc<Target>>,
+    certificates: OrdMap<String, Arc<Certificate>>,
+}
+
+/// The key of `*.example.com` is `.example.com`, so a search needs no allocation.
+fn host_key(host: &str) -> &str {
+    host.trim_start_matches('*')
+}
+
+fn by_host<'a, T>(map: &'a OrdMap<String, T>, host: &str) -> Option<&'a T> {
+    map.get(host).or_else(|| map.get(&host[host.find('.')?..]))
+}
+
+impl Table {
+    /// An exact host hides all routes of a wildcard, which can belong to another namespace.
+    pub(crate) fn host(&self, host: &str) -> Option<&Paths> {
+        by_host(&self.hosts, host)
+    }
+
+    pub(crate) fn certificate(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        by_host(&self.certificates, host)?.key.clone()
+    }
+
+    pub(crate) fn get(&self, key: &RouteKey) -> Option<&Arc<Target>> {
+        match key {
+            RouteKey::Http { host, path } => self.hosts.get(host_key(host))?.get(path),
+            RouteKey::Tcp(port) => self.ports.get(port),
+        }
+    }
+
+    /// The version of a route in this table. A waiting request never moves to another namespace.
+    pub(crate) fn current(&self, old: &Target) -> Option<&Arc<Target>> {
+        self.get(&old.key).filter(|new| new.namespace == old.namespace)
+    }
+
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &Arc<Target>> {
+        self.hosts.values().flat_map(OrdMap::values).chain(self.ports.values())
+    }
+
+    pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
+        self.certificates.values().filter_map(|certificate| certificate.problem.clone())
+    }
+
+    pub(crate) fn trusts(&self, address: IpAddr) -> bool {
+        self.options.trusted_proxies.iter().any(|block| block.contains(&address.to_canonical()))
+    }
+
+    pub(crate) fn expects_proxy_header(&self, address: IpAddr) -> bool {
+        self.options.proxy_protocol && self.trusts(address)
+    }
+
+    /// The next version, and the instances that it no longer contains.
+    pub(crate) fn updated(&self, update: IngressUpdate) -> (Self, Vec<Arc<Upstream>>) {
+        let (mut next, mut changed) =
+            if update.complete { (Self::default(), self.targets().collect()) } else { (self.clone(), Vec::new()) };
+        next.options = update.options.unwrap_or_default();
+        for key in update.removed {
+            match key {
+                IngressKey::Certificate(host) => drop(next.certificates.remove(host_key(&host))),
+                IngressKey::Route(key) => {
+                    changed.extend(self.get(&key));
+                    next.remove(&key);
+                }
+            }
+        }
+        for entry in update.entries {
+            match entry {
+                IngressEntry::Certificate(served) => {
+                    let key = host_key(&served.host).to_owned();
+                    let certificate = Certificate::load(served, self.certificates.get(&key));
+                    next.certificates.insert(key, certificate);
+                }
+                IngressEntry::Route(served) => {
+                    let key = served.route.key();
+                    let old = self.get(&key);
+                    changed.extend(old);
+                    next.insert(Arc::new(Target::new(served, key, old)));
+                }
+            }
+        }
+        let mut removed: HashMap<_, _> = changed.iter().flat_map(|old| &old.upstreams).map(|old| (old.id, old)).collect();
+        for kept in changed.iter().filter_map(|old| next.get(&old.key)).flat_map(|new| &new.upstreams) {
+            removed.remove(&kept.id);
+        }
+        (next, removed.into_values().cloned().collect())
+    }
+
+    fn insert(&mut self, target: Arc<Target>) {
+        match target.key.clone() {
+            RouteKey::Http { host, path } => self.hosts.entry(host_key(&host).to_owned()).or_default().insert(path, target),
+            RouteKey::Tcp(port) => self.ports.insert(port, target),
+        };
+    }
+
+    fn remove(&mut self, key: &RouteKey) {
+        match key {
+            RouteKey::Tcp(port) => drop(self.ports.remove(port)),
+            RouteKey::Http { host, path } => {
+                let Some(paths) = self.hosts.get_mut(host_key(host)) else { return };
+                paths.remove(path);
+                if paths.is_empty() {
+                    self.hosts.remove(host_key(host));
+                }
+            }
+        }
+    }
+}
