@@ -1,0 +1,79 @@
+//! Ports, draining, counters and the access log.
+
+use std::io::{BufRead, BufReader};
+use std::os::unix::net::UnixStream;
+
+use ring_proxy::{Limits, ListenerKind};
+use serde_json::{Value, json};
+
+use crate::support::{GET, Instance, Lab, POST, SHORT, Wire, root, soon, until};
+
+#[tokio::test]
+async fn a_new_proxy_takes_over_a_socket_while_the_old_one_drains() {
+    let ((old, first), (new, second)) = (Lab::simple(), Lab::simple());
+    first.named("old");
+    second.named("new");
+    let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = socket.local_addr().unwrap();
+    old.proxy.close(ListenerKind::Http);
+    old.proxy.listen(ListenerKind::Http, socket.try_clone().unwrap()).unwrap();
+    assert_eq!(old.proxy.status().listening, [address]);
+    let before = Wire::connect(address).await;
+    until(|| old.proxy.status().connections == 1).await;
+    old.proxy.drain();
+    let after = Wire::connect(address).await;
+    new.proxy.listen(ListenerKind::Http, socket).unwrap();
+    for (mut client, expected) in [(before, ["close", "old /"]), (after, ["", "new /"])] {
+        client.send(GET).await;
+        let response = client.read().await;
+        assert_eq!([response.field("connection"), response.body], expected);
+    }
+    until(|| old.proxy.status().connections == 0).await;
+}
+
+#[tokio::test]
+async fn connections_have_a_limit_and_end_with_the_proxy() {
+    let (lab, instance) = Lab::with(Limits { max_connections: 1, ..Limits::default() });
+    let (mut first, _wire) = (lab.send(GET).await, instance.answer("").await);
+    assert_eq!(lab.send(GET).await.rest().await, "");
+    assert!(lab.proxy.status().problems[0].contains("limit"));
+    drop(lab);
+    assert_eq!(first.rest().await, "");
+}
+
+#[tokio::test]
+async fn a_request_is_counted_and_logged() {
+    let (reader, writer) = UnixStream::pair().unwrap();
+    reader.set_read_timeout(Some(SHORT * 25)).unwrap();
+    let lab = Lab::start(Limits::default(), 1, Some(Box::new(writer)));
+    lab.serve(root(), &[Instance::new().named("a")]);
+    lab.send(POST.replace("/ HTTP/1.1", "/x?secret HTTP/1.1\r\nuser-agent: \"é\\")).await.read().await;
+    let mut line: Value = serde_json::from_str(&BufReader::new(reader).lines().next().unwrap().unwrap()).unwrap();
+    for name in ["time", "duration_ms", "instance"] {
+        assert!(!line.as_object_mut().unwrap().remove(name).unwrap().is_null());
+    }
+    let expected = json!({
+        "client": "127.0.0.1", "route": "a.test/", "namespace": "shop", "deployment": "web", "method": "POST",
+        "host": "a.test", "path": "/x", "protocol": "HTTP/1.1", "tls": false, "status": 200, "bytes_in": 2, "bytes_out": 11,
+        "user_agent": "\"é\\", "error": null,
+    });
+    assert_eq!(line, expected);
+    lab.serve(root(), &[]);
+    let route = lab.proxy.status().routes.remove(0);
+    assert_eq!((route.requests, route.active, route.latency.iter().sum(), route.responses), (1, 0, 1_u64, vec![0, 1, 0, 0, 0]));
+}
+
+#[tokio::test]
+async fn a_blocked_log_drops_lines_and_delays_no_request() {
+    let (_reader, writer) = UnixStream::pair().unwrap();
+    let lab = Lab::start(Limits::default(), 1, Some(Box::new(writer)));
+    let request = format!("GET /{0} HTTP/1.1\r\nhost: a.test\r\nuser-agent: {0}\r\n\r\n", "a".repeat(1000));
+    let mut client = lab.send("").await;
+    soon(async {
+        while !lab.proxy.status().problems.concat().contains("dropped") {
+            client.send(&request).await;
+            assert_eq!(client.read().await.word(), "404");
+        }
+    })
+    .await;
+}

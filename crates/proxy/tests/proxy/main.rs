@@ -1,0 +1,11 @@
+//! Tests of the proxy on loopback. Each test plays the client and the instances.
+#![allow(clippy::unwrap_used)]
+
+mod balancing;
+mod framing;
+mod http2;
+mod lifecycle;
+mod routing;
+mod streams;
+mod support;
+mod tls;

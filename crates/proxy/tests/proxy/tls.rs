@@ -1,0 +1,48 @@
+//! Certificates and sessions.
+
+use std::sync::Arc;
+
+use ring_proxy::ListenerKind;
+use ring_types::ingress::{IngressEntry, Route, RouteTls, ServedCertificate};
+use rustls::{ClientConfig, HandshakeKind, RootCertStore};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio_rustls::TlsConnector;
+
+use crate::http2::{handshake, request};
+use crate::support::{GET, Lab, OK, Wire, listen, root, soon};
+
+#[tokio::test]
+async fn the_server_name_selects_the_certificate_and_sessions_resume() {
+    let (lab, instance) = Lab::simple();
+    lab.serve(Route { tls: RouteTls::Auto, ..root() }, &[instance.address]);
+    let (address, mut roots) = (listen(&lab.proxy, ListenerKind::Https), RootCertStore::empty());
+    let put = |host: &str, pem| lab.put(IngressEntry::Certificate(ServedCertificate { host: host.into(), pem }));
+    for host in ["a.test", "*.w.test"] {
+        let made = rcgen::generate_simple_self_signed([host.to_owned()]).unwrap();
+        roots.add(made.cert.der().clone()).unwrap();
+        put(host, made.cert.pem() + &made.signing_key.serialize_pem());
+    }
+    put("a.test", "invalid".into());
+    assert!(lab.proxy.status().problems[0].contains("a.test"));
+    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+    let config = builder.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots).with_no_client_auth();
+    let connect = async |name: &'static str, protocol: &str| {
+        let mut config = config.clone();
+        config.alpn_protocols = vec![protocol.into()];
+        soon(TlsConnector::from(Arc::new(config)).connect(name.try_into().unwrap(), Wire::connect(address).await.0)).await
+    };
+    assert!(connect("x.w.test", "h2").await.is_ok());
+    assert!(connect("b.test", "h2").await.unwrap_err().to_string().contains("alert"));
+
+    let (mut stream, mut text) = (connect("a.test", "http/1.1").await.unwrap(), String::new());
+    stream.write_all(GET.replace("1.1", "1.0").as_bytes()).await.unwrap();
+    assert_eq!(instance.answer(OK).await.1.field("x-forwarded-proto"), "https");
+    soon(stream.read_to_string(&mut text)).await.unwrap();
+    assert!(text.ends_with("ok"));
+
+    let stream = connect("a.test", "h2").await.unwrap();
+    assert_eq!(stream.get_ref().1.handshake_kind(), Some(HandshakeKind::Resumed));
+    instance.named("a");
+    let mut client = handshake(stream).await;
+    assert_eq!(soon(client.send_request(request("GET", &[]), true).unwrap().0).await.unwrap().status(), 200);
+}
