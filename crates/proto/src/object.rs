@@ -18,7 +18,7 @@ message! {
     Deployment => Deployment {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
-        schedule, run, order, completed_before, virtual_ip,
+        schedule, run, order, completed_before, virtual_ip, routed_since,
     }
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }

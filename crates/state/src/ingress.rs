@@ -1,5 +1,6 @@
 //! The ingress in the state: roles, settings, certificates, and the routes that follow from the deployments.
 
+mod ages;
 mod certificate;
 mod command;
 mod conflicts;

@@ -121,6 +121,8 @@ pub struct Deployment {
     pub completed_before: Vec<u8>,
     /// The address of a worker in the cluster network. All its versions have the same one.
     pub virtual_ip: Option<Ipv4Addr>,
+    /// The inherited ages of routes from labels, by host and by route key. The default is `created_at`. Requires cluster version 4.
+    pub routed_since: BTreeMap<String, Timestamp>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }

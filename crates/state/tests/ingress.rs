@@ -213,6 +213,57 @@ fn labels_lose_conflicts_without_a_rejection() {
     assert_eq!(owners(&world), ["second"]);
 }
 
+fn changed(spec: DeploymentSpec, n: u128) -> DeploymentSpec {
+    DeploymentSpec { command: vec![format!("v{n}")], ..spec }
+}
+
+#[test]
+fn a_host_from_labels_keeps_its_owner_through_updates() {
+    let mut world = cluster();
+    // Both routes have the same age.
+    world.run(manifest(1, vec![labelled("a", "first", "/"), labelled("b", "second", "/")]));
+    let replaced = DeploymentSpec { health_checks: Vec::new(), ..labelled("a", "first", "/new") };
+    let in_manifest = DeploymentSpec { health_checks: Vec::new(), ..web("a", "first", vec![route("/")]) };
+    let rolling = labelled("a", "first", "/");
+    for (n, spec) in (3..).zip([rolling.clone(), rolling, replaced.clone(), in_manifest, replaced]) {
+        world.apply(n, changed(spec, n));
+        assert_eq!(owners(&world), ["first"], "version {n}");
+    }
+    let loaded = State::from_rows(world.state.revision(), world.state.rows()).unwrap();
+    assert_eq!(view(&loaded, 1), view(&world.state, 1));
+    world.run(Command::DeleteDeployments { ids: vec![deployment_id(7)] });
+    world.apply(8, labelled("a", "first", "/"));
+    assert_eq!(owners(&world), ["second"]);
+}
+
+#[test]
+fn an_added_host_or_path_inherits_no_age() {
+    let mut other_host = labelled("a", "old", "/");
+    other_host.labels.insert("sozune.http.w.host".into(), "b.test".into());
+    for (namespace, before) in [("a", other_host), ("b", labelled("b", "old", "/x"))] {
+        let mut world = cluster();
+        world.apply(1, before);
+        world.apply(2, web("b", "owner", Vec::new()));
+        world.apply(3, labelled("b", "owner", "/"));
+        world.apply(4, labelled(namespace, "old", "/"));
+        assert_problem(&world, "old", "deployment 'b/owner'");
+        // This update replaces the unfinished one that has added the route.
+        world.apply(5, changed(labelled("b", "owner", "/"), 5));
+        assert_problem(&world, "old", "deployment 'b/owner'");
+    }
+}
+
+#[test]
+fn older_clusters_store_no_ages() {
+    let mut world = cluster();
+    let rows: Vec<_> = world.state.rows().filter(|row| !matches!(row, ring_state::Row::Level(_))).collect();
+    world.state = State::from_rows(world.state.revision(), rows).unwrap();
+    for n in [1, 2] {
+        world.apply(n, changed(labelled("a", "web", "/"), n));
+    }
+    assert!(world.state.deployment(deployment_id(2)).unwrap().routed_since.is_empty());
+}
+
 #[test]
 fn the_number_of_routes_is_limited() {
     let mut world = cluster();

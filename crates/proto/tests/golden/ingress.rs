@@ -71,7 +71,7 @@ pub(crate) fn resealed() -> Command {
     Command::Reseal(Rekey { key: KeyId(3), values: values.map(|value| RekeyedValue { value, sealed: vec![0, 255, 5] }).into() })
 }
 
-pub(crate) fn rows() -> [(&'static str, Row); 3] {
+pub(crate) fn rows() -> [(&'static str, Row); 4] {
     let base = || Route { host: HOST.into(), port: 8080, timeout: Span(30_000), ..Route::default() };
     let routes = vec![
         Route { path: "/api".into(), protocol: RouteProtocol::H2c, strip_path: true, https_redirect: false, ..base() },
@@ -79,12 +79,14 @@ pub(crate) fn rows() -> [(&'static str, Row); 3] {
         Route { protocol: RouteProtocol::Tcp, listen: Some(5432), tls: RouteTls::Off, proxy_protocol: true, ..base() },
     ];
     let spec = Arc::new(DeploymentSpec { routes, ..spec::plain() });
+    let routed_since = [(HOST.to_owned(), AT), (format!("{HOST}/"), LATER)].into();
     [
         (
             "meta_ingress",
             Row::Meta(Arc::new(ClusterMeta { ingress: settings(), acme_account: Some(account()), ..object::meta() })),
         ),
         ("deployment_routes", Row::Deployment(Arc::new(Deployment { spec, ..object::deployment() }))),
+        ("deployment_routed_since", Row::Deployment(Arc::new(Deployment { routed_since, ..object::deployment() }))),
         ("node_ingress", Row::Node(Arc::new(Node { ingress: true, ..object::node() }))),
     ]
 }

@@ -254,6 +254,7 @@ pub(crate) fn deployment() -> Deployment {
         completed_before: Vec::new(),
         version: VERSION,
         virtual_ip: None,
+        routed_since: Default::default(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Commands that apply, delete and prune deployments.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_types::{Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Kind, Name, NodeStatus, Span};
@@ -140,6 +140,8 @@ impl Tx<'_> {
         rolls: bool,
         deadline: Span,
     ) -> DeploymentOutcome {
+        // The next steps remove old versions from the owners of routes.
+        let routed_since = self.state.inherited_route_ages(&request.spec);
         let current = &self.finish_switchover(current);
         let rollout_parent = self.state.parent_of(current).cloned();
         // During a rolling update, the parent still receives the requests.
@@ -169,6 +171,9 @@ impl Tx<'_> {
             }
             DeploymentChange::Replaced(current.id)
         };
+        if let Some(new) = self.state.deployment(request.id).filter(|_| !routed_since.is_empty()).cloned() {
+            self.edit_deployment(&new, |d| d.routed_since = routed_since);
+        }
         DeploymentOutcome { id: request.id, outcome }
     }
 
@@ -238,6 +243,7 @@ impl Tx<'_> {
             order: if request.spec.concurrency.is_some() { self.state.clock.next_event } else { 0 },
             completed_before: Vec::new(),
             virtual_ip: self.state.select_virtual_ip(&request.spec),
+            routed_since: BTreeMap::new(),
             version: self.revision,
         };
         self.emit_status(&deployment, None);

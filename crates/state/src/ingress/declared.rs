@@ -1,5 +1,6 @@
 //! The routes that one version of a deployment declares, before conflicts are resolved.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use ring_types::{DeploymentId, DeploymentSpec, Name, Timestamp};
 
 use crate::{Deployment, State};
 
-/// Decides conflicts: the lowest rank wins. The fields are compared in this order.
+/// Decides conflicts, together with the age of a route. The lowest rank wins. The fields are compared in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     /// The version is being deleted, or its update failed. It owns no route, but its instances can still be backends.
@@ -29,12 +30,31 @@ pub(super) struct DeclaredRoute {
     pub(super) namespace: Name,
     pub(super) name: Name,
     pub(super) route: Route,
+    /// The time since which the deployment declares the host.
+    pub(super) host_since: Timestamp,
+    /// The time since which the deployment declares the route key.
+    pub(super) key_since: Timestamp,
 }
 
-/// Routes, sorted by rank.
+/// Routes. In the list of a host or a route key, the winner comes first.
 pub(super) type Ranked = Vec<Arc<DeclaredRoute>>;
 
 impl DeclaredRoute {
+    /// The order among the routes of one key. Names decide between equal ages, because each update changes the id.
+    pub(super) fn cmp_for_key(&self, other: &Self) -> Ordering {
+        let [left, right] = [self, other].map(|one| {
+            let age = one.rank.from_labels.then_some((one.key_since, one.owner()));
+            (one.rank.retired, one.rank.from_labels, one.rank.outgoing, age, one.rank)
+        });
+        left.cmp(&right)
+    }
+
+    /// The order among the routes of one host. An outgoing version keeps its place among labels, because its update can fail.
+    pub(super) fn cmp_for_host(&self, other: &Self) -> Ordering {
+        let [left, right] = [self, other].map(|one| (one.rank.from_labels.then_some((one.host_since, one.owner())), one.rank));
+        left.cmp(&right)
+    }
+
     /// The namespace and the name of the deployment.
     pub(super) fn owner(&self) -> (&Name, &Name) {
         (&self.namespace, &self.name)
@@ -63,6 +83,7 @@ pub(crate) fn routed_ports(spec: &DeploymentSpec) -> Vec<u16> {
 
 pub(super) fn declared_routes(state: &State, version: &Deployment) -> Ranked {
     let spec = &*version.spec;
+    let since = |name: &str| version.routed_since.get(name).copied().unwrap_or(version.created_at);
     let declare = |(position, route): (usize, Route)| {
         let rank = Rank {
             retired: version.deleting || version.has_failed_rollout(),
@@ -72,7 +93,8 @@ pub(super) fn declared_routes(state: &State, version: &Deployment) -> Ranked {
             deployment: version.id,
             position,
         };
-        Arc::new(DeclaredRoute { rank, namespace: spec.namespace.clone(), name: spec.name.clone(), route })
+        let (host_since, key_since) = (since(&route.host), since(&route.key().to_string()));
+        Arc::new(DeclaredRoute { rank, namespace: spec.namespace.clone(), name: spec.name.clone(), route, host_since, key_since })
     };
     routes_of(spec).enumerate().map(declare).collect()
 }

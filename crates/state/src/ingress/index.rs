@@ -1,5 +1,6 @@
 //! The owners and backends of all routes. They depend only on the current rows, never on the order of their changes.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -106,9 +107,9 @@ impl RouteIndex {
         let http = changed().filter(|route| route.listen.is_none());
         let hosts: BTreeMap<String, _> = http.map(|route| (route.host.clone(), self.host_namespace(&route.host))).collect();
         for (one, add) in old.iter().map(|one| (one, false)).chain(new.iter().map(|one| (one, true))) {
-            edit_ranked(&mut self.by_key, &one.route.key(), one, add);
+            edit_ranked(&mut self.by_key, &one.route.key(), one, add, DeclaredRoute::cmp_for_key);
             if one.route.listen.is_none() && !one.rank.retired {
-                edit_ranked(&mut self.by_host, &one.route.host, one, add);
+                edit_ranked(&mut self.by_host, &one.route.host, one, add, DeclaredRoute::cmp_for_host);
             }
         }
         set(&mut self.by_version, version, (!new.is_empty()).then_some(new));
@@ -183,9 +184,15 @@ fn set<K: Ord + Clone, V: Clone + PartialEq>(map: &mut OrdMap<K, V>, key: K, val
 }
 
 /// Adds a route to a list, or removes it. The map contains no empty lists.
-fn edit_ranked<K: Ord + Clone>(map: &mut OrdMap<K, Ranked>, key: &K, route: &Arc<DeclaredRoute>, add: bool) {
+fn edit_ranked<K: Ord + Clone>(
+    map: &mut OrdMap<K, Ranked>,
+    key: &K,
+    route: &Arc<DeclaredRoute>,
+    add: bool,
+    order: fn(&DeclaredRoute, &DeclaredRoute) -> Ordering,
+) {
     let mut list = map.remove(key).unwrap_or_default();
-    match list.binary_search_by_key(&route.rank, |one| one.rank) {
+    match list.binary_search_by(|one| order(one, route)) {
         Ok(position) if !add => drop(list.remove(position)),
         Err(position) if add => list.insert(position, route.clone()),
         _ => {}

@@ -1,0 +1,40 @@
+//! Passes the ages of routes from labels to the next version of their deployment.
+
+use std::collections::BTreeMap;
+
+use ring_types::ingress::label_routes;
+use ring_types::{DeploymentSpec, Timestamp};
+
+use super::declared::{DeclaredRoute, Ranked};
+use crate::State;
+use crate::cluster_version::INGRESS;
+
+impl State {
+    /// The value of [`crate::Deployment::routed_since`] for a new version. Added hosts and paths inherit nothing.
+    pub(crate) fn inherited_route_ages(&self, spec: &DeploymentSpec) -> BTreeMap<String, Timestamp> {
+        let mut ages = BTreeMap::new();
+        if self.cluster_version() < INGRESS.0 {
+            return ages;
+        }
+        for route in label_routes(spec).into_iter().flatten() {
+            let key = route.key();
+            if let Some(since) = inherit(self.routes.by_key.get(&key), spec, |one| one.key_since) {
+                ages.insert(key.to_string(), since);
+            }
+            if let Some(since) = inherit(self.routes.by_host.get(&route.host), spec, |one| one.host_since) {
+                ages.insert(route.host, since);
+            }
+        }
+        ages
+    }
+}
+
+fn inherit(all: Option<&Ranked>, spec: &DeploymentSpec, since: fn(&DeclaredRoute) -> Timestamp) -> Option<Timestamp> {
+    let all = all?;
+    let own = all.iter().find(|one| !one.rank.retired && one.owner() == (&spec.namespace, &spec.name))?;
+    if own.rank.from_labels {
+        return Some(since(own));
+    }
+    // A route that moves from the manifest to labels stays ahead of all waiting routes.
+    all.iter().map(|one| Timestamp(since(one).0.saturating_sub(1))).min()
+}
