@@ -1,11 +1,10 @@
 //! Passes the ingress view to the ingress of this host, and reads its status.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ring_proto::Wire as _;
 use ring_runtime::Ingress;
-use ring_types::ingress::{IngressEntry, IngressKey, IngressStatus, IngressUpdate};
+use ring_types::ingress::{IngressStatus, IngressUpdate};
 
 /// Highest size of the route metrics in one status. A message above 4 MiB would end the session.
 const MAX_METRICS_BYTES: usize = 3 << 20;
@@ -15,35 +14,18 @@ const MAX_PROBLEMS: usize = 100;
 /// The ingress of this host, for all sessions.
 pub(crate) struct HostIngress {
     ingress: Option<Arc<dyn Ingress>>,
-    /// The last usable chain and private key of each host.
-    certificates: Mutex<BTreeMap<String, String>>,
 }
 
 impl HostIngress {
     pub(crate) fn new(ingress: Option<Arc<dyn Ingress>>) -> Self {
-        Self { ingress, certificates: Mutex::default() }
+        Self { ingress }
     }
 
-    /// Passes an update on. A host with an empty certificate keeps its previous one.
-    pub(crate) fn update(&self, mut update: IngressUpdate) {
-        let Some(ingress) = &self.ingress else { return };
-        let mut known = self.certificates.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut replaced = if update.complete { std::mem::take(&mut *known) } else { BTreeMap::new() };
-        for key in &update.removed {
-            if let IngressKey::Certificate(host) = key {
-                known.remove(host);
-            }
+    /// Passes an update on.
+    pub(crate) fn update(&self, update: IngressUpdate) {
+        if let Some(ingress) = &self.ingress {
+            ingress.update(update);
         }
-        update.entries.retain_mut(|entry| {
-            let IngressEntry::Certificate(certificate) = entry else { return true };
-            if certificate.pem.is_empty() {
-                let Some(previous) = replaced.remove(&certificate.host) else { return false };
-                certificate.pem = previous;
-            }
-            known.insert(certificate.host.clone(), certificate.pem.clone());
-            true
-        });
-        ingress.update(update);
     }
 
     /// Removes the role, the routes and the private keys.

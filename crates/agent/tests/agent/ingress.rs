@@ -52,7 +52,7 @@ async fn next(updates: &mut UnboundedReceiver<IngressUpdate>) -> IngressUpdate {
 }
 
 #[tokio::test]
-async fn parts_form_one_update_and_a_new_session_keeps_previous_certificates() {
+async fn parts_form_one_update_and_empty_certificates_reach_the_ingress() {
     let (host, mut updates) = connected().await;
     send(&host, &view(&[("a", "1")]), true);
     send(&host, &view(&[("b", "2")]), false);
@@ -60,13 +60,13 @@ async fn parts_form_one_update_and_a_new_session_keeps_previous_certificates() {
 
     let change = |entries| IngressUpdate { complete: false, removed: vec![IngressKey::Certificate("b".into())], ..entries };
     send(&host, &change(view(&[("a", "")])), false);
-    assert_eq!(next(&mut updates).await, change(view(&[])));
+    assert_eq!(next(&mut updates).await, change(view(&[("a", "")])));
 
     send(&host, &view(&[("unfinished", "3")]), true);
     host.plane.cut();
     host.plane.wait("the second session", |state| state.sessions > 1).await;
     send(&host, &view(&[("a", ""), ("b", "")]), false);
-    assert_eq!(next(&mut updates).await, view(&[("a", "1")]));
+    assert_eq!(next(&mut updates).await, view(&[("a", ""), ("b", "")]));
 }
 
 #[tokio::test]

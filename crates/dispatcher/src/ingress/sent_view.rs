@@ -80,7 +80,7 @@ impl SentView {
                     tracing::warn!(node = %self.node, host = %host.host, "unusable certificate: see `ring certificate list`");
                     None
                 });
-                // An empty text makes the agent keep the previous certificate.
+                // An empty text makes the ingress keep the previous certificate.
                 let certificate = ServedCertificate { host: host.host.clone(), pem: pem.unwrap_or_default() };
                 update.entries.push(IngressEntry::Certificate(certificate));
             }

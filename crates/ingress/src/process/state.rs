@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use ring_daemon::Directory;
 use ring_proxy::Proxy;
-use ring_types::ingress::{IngressStatus, IngressUpdate, IngressView};
+use ring_types::ingress::{IngressEntry, IngressStatus, IngressUpdate, IngressView};
 
 use super::ROUND;
 use super::handover::Predecessor;
@@ -78,6 +78,7 @@ impl State {
     }
 
     fn apply(&mut self, update: IngressUpdate) {
+        let update = with_usable_certificates(&self.view, update);
         self.proxy.apply(update.clone());
         self.view.apply(update);
     }
@@ -127,5 +128,38 @@ impl State {
         self.drain.is_some_and(|(start, end)| {
             Instant::now() + ROUND >= end || (start.elapsed() >= ROUND && self.proxy.status().connections == 0)
         })
+    }
+}
+
+/// After a restart of the agent, only this process has the previous certificate of a host with an unusable secret.
+fn with_usable_certificates(view: &IngressView, mut update: IngressUpdate) -> IngressUpdate {
+    view.fill_certificates(&mut update);
+    update.entries.retain(|entry| !matches!(entry, IngressEntry::Certificate(one) if one.pem.is_empty()));
+    update
+}
+
+#[cfg(test)]
+mod tests {
+    use ring_types::ingress::{IngressKey, ServedCertificate};
+
+    use super::*;
+
+    fn complete(certificates: &[(&str, &str)]) -> IngressUpdate {
+        let entries = certificates.iter().map(|&(host, pem)| ServedCertificate { host: host.into(), pem: pem.into() });
+        IngressUpdate { complete: true, entries: entries.map(IngressEntry::Certificate).collect(), ..IngressUpdate::default() }
+    }
+
+    #[test]
+    fn a_certificate_survives_a_restart_of_the_agent_or_the_process() {
+        let mut running = IngressView::default();
+        running.apply(complete(&[("kept", "1"), ("removed", "2"), ("renewed", "3")]));
+        let update = complete(&[("kept", ""), ("pending", ""), ("renewed", "4")]);
+        for (mut agent, process) in [(IngressView::default(), running.clone()), (running.clone(), IngressView::default())] {
+            agent.apply(update.clone());
+            assert_eq!(with_usable_certificates(&process, agent.to_update()), complete(&[("kept", "1"), ("renewed", "4")]));
+        }
+        let removed = vec![IngressKey::Certificate("kept".into())];
+        let update = IngressUpdate { complete: false, removed, ..complete(&[("kept", "")]) };
+        assert!(with_usable_certificates(&running, update).entries.is_empty());
     }
 }

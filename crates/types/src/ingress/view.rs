@@ -40,7 +40,7 @@ pub struct ServedRoute {
 pub struct ServedCertificate {
     /// See [`Route::host`].
     pub host: String,
-    /// The chain, starting with the certificate of the host, and the private key.
+    /// The chain, starting with the certificate of the host, and the private key. If it is empty, the host keeps its previous one.
     pub pem: String,
 }
 
@@ -103,8 +103,22 @@ pub struct IngressView {
 }
 
 impl IngressView {
+    /// Replaces the empty certificates of an update by those of this view. Unknown ones stay empty.
+    pub fn fill_certificates(&self, update: &mut IngressUpdate) {
+        for entry in &mut update.entries {
+            if let IngressEntry::Certificate(new) = entry
+                && new.pem.is_empty()
+                && let Some(previous) = self.certificates.get(&new.host)
+                && !update.removed.contains(&IngressKey::Certificate(new.host.clone()))
+            {
+                new.pem.clone_from(&previous.pem);
+            }
+        }
+    }
+
     /// Applies an update.
-    pub fn apply(&mut self, update: IngressUpdate) {
+    pub fn apply(&mut self, mut update: IngressUpdate) {
+        self.fill_certificates(&mut update);
         if update.complete {
             *self = Self::default();
         }
