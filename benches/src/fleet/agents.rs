@@ -109,6 +109,7 @@ impl Fleet {
             capacity: Some(CAPACITY),
             drain_on_stop: None,
             network: None,
+            ingress: None,
             rules: HostRules::default(),
             // The time until a process counts as running does not depend on the number of agents.
             timing: AgentTiming { min_uptime: Duration::ZERO, ..AgentTiming::default() },
