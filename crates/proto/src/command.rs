@@ -47,6 +47,7 @@ oneof! {
         records {
             Apply { namespaces, configs, deployments, force, rollout_deadline },
             DeleteDeployments { ids },
+            ScaleDeployment { id, replicas },
             SuspendSchedule { id, suspended },
             ConfigureNetwork { enabled, plan },
             SetNamespaceNetwork { name, enabled },

@@ -107,6 +107,7 @@ impl<'a> Tx<'a> {
             }
             Command::RestartDeployment(replacement) => self.restart_deployment(replacement),
             Command::RollbackDeployment(replacement) => self.with_route_check(|tx| tx.rollback_deployment(replacement)),
+            Command::ScaleDeployment { id, replicas } => self.scale_deployment(*id, *replicas),
             Command::RerunFailed(replacement) => self.rerun_failed(replacement),
             Command::RunSchedule(request) => self.run_schedule(request),
             Command::SuspendSchedule { id, suspended } => self.suspend_schedule(*id, *suspended),

@@ -18,7 +18,7 @@ use crate::{
 ///    last contact ([`RECORDS_LAST_CONTACT`]). Finished jobs receive no more instances ([`FINISHED_JOBS_ARE_FINAL`]).
 /// 4. Security levels of namespaces. Restart counts for each slot. Instances that are prepared before the old ones stop. One
 ///    image digest for each deployment. Configs with binary contents. Volumes that are stored by id. Schedules, parallel jobs,
-///    concurrency groups, GPUs and container options. The cluster network. The ingress.
+///    concurrency groups, GPUs and container options. The cluster network. The ingress. Scaling without a manifest.
 pub const SUPPORTED_VERSION: ClusterVersion = ClusterVersion(4);
 
 /// From this version on, reports contain the epoch of their node.
@@ -55,6 +55,7 @@ pub(crate) const SCHEDULE: RequiredVersion = (ClusterVersion(4), "a schedule");
 pub(crate) const PARALLEL: RequiredVersion = (ClusterVersion(4), "a parallel job");
 pub(crate) const NETWORK: RequiredVersion = (ClusterVersion(4), "the cluster network");
 pub(crate) const INGRESS: RequiredVersion = (ClusterVersion(4), "the ingress");
+pub(crate) const SCALE: RequiredVersion = (ClusterVersion(4), "scaling without a manifest");
 const BINARY_CONFIG: RequiredVersion = (ClusterVersion(4), "a config with binary contents");
 const ON_HOLD: RequiredVersion = (ClusterVersion(4), "preparing instances before the old ones stop");
 

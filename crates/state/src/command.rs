@@ -53,6 +53,13 @@ pub enum Command {
     RerunFailed(ReplaceDeployment),
     /// Starts a manual run of a scheduled job. Requires cluster version 4.
     RunSchedule(RunSchedule),
+    /// Changes the replicas of a worker. Requires cluster version 4.
+    ScaleDeployment {
+        /// The current version of the worker.
+        id: DeploymentId,
+        /// The number of instances. The proposer checks it against the specification.
+        replicas: u32,
+    },
     /// Suspends or resumes a scheduled job. Requires cluster version 4.
     SuspendSchedule {
         /// The scheduled job.

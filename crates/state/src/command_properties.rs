@@ -82,6 +82,7 @@ impl Command {
             Self::RestartDeployment(request) | Self::RollbackDeployment(request) => {
                 (ANY, Unchanged, Anytime, Objects::Deployments(from_ref(&request.id)))
             }
+            Self::ScaleDeployment { id, .. } => (version::SCALE, Unchanged, Anytime, Objects::Deployments(from_ref(id))),
             Self::RerunFailed(request) => (version::PARALLEL, Unchanged, Anytime, Objects::Deployments(from_ref(&request.id))),
             Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => {
                 (version::SCHEDULE, Unchanged, Anytime, Objects::Deployments(from_ref(id)))

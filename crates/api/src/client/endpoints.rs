@@ -15,7 +15,8 @@ use crate::model::{
     ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateSecret, CreateToken, CreateUser,
     CreateVolume, Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken, KeyRotation, LogGaps,
     LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, ObjectReply, PlanReply, Prune,
-    PruneReply, Rebalance, RebalanceRequest, RevisionReply, Secret, Token, TransferLeader, UpdateUser, User, Volume,
+    PruneReply, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader, UpdateUser, User,
+    Volume,
 };
 use crate::query::{AuditQuery, DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 
@@ -105,6 +106,11 @@ impl Client {
     /// Replaces the instances of a deployment with the same specification.
     pub async fn restart_deployment(&self, id: DeploymentId) -> Reply<ApplyReply> {
         self.call(Request::new(Method::POST, &format!("/deployments/{id}/restart"))).await
+    }
+
+    /// Changes the number of instances of a worker. `id` must be its current version.
+    pub async fn scale_deployment(&self, id: DeploymentId, replicas: u32) -> Reply<ObjectReply<Deployment>> {
+        self.post(&format!("/deployments/{id}/scale"), &ScaleDeployment { replicas }).await
     }
 
     /// Restores the previous specification of a deployment.

@@ -34,6 +34,14 @@ pub struct Network {
     pub mode: NetworkMode,
 }
 
+/// Request to change the number of instances of a worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ScaleDeployment {
+    /// Number of instances, at most 10,000.
+    pub replicas: u32,
+}
+
 /// A deployment: its specification and its state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Deployment {

@@ -33,7 +33,7 @@ pub use cluster::{
     AuthorityPhase, AuthorityRotation, ClusterStatus, CreateJoinToken, Drain, DrainRequest, JoinRole, JoinToken, Member,
     MemberRole, Node, NodeCounts, NodeGpus, NodePatch, TransferLeader,
 };
-pub use deployment::{Deployment, Network, RolloutPhase};
+pub use deployment::{Deployment, Network, RolloutPhase, ScaleDeployment};
 pub use exit::ExitStatus;
 pub use health_check::{HealthCheckResult, HealthCheckStatus};
 pub use index::{IndexCounts, JobIndex};

@@ -34,6 +34,7 @@ pub(crate) fn examples() -> Vec<Command> {
         nodes(),
         hooks(),
         crate::jobs::commands(),
+        vec![Command::ScaleDeployment { id: DEPLOYMENT, replicas: 3 }],
         crate::network::commands(),
         vec![Command::Ingress(ring_state::IngressCommand::Configure(Default::default()))],
         vec![Command::Plan { actions: actions() }],

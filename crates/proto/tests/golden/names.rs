@@ -22,7 +22,7 @@ names! {
         EnrolMember, CreateVolume, DeleteVolume, UpdateMember, ActivateMember, RemoveMember, RegisterNode, SetNodeStatus,
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
-        RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress,
+        RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
     ingress(IngressCommand) { SetRole, Configure, CreateAccount, PutCertificate, DeleteCertificate, RenewCertificate }

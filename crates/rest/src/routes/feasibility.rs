@@ -6,22 +6,22 @@ use ring_types::{DeploymentSpec, Kind, NodeStatus, Rule, Violation};
 
 /// Each replica that publishes a port needs its own node.
 pub(super) fn infeasible_ports(manifest: &Manifest, state: &State) -> Vec<Violation> {
-    let exceeds_nodes = |entry: &&DeploymentEntry| {
-        let spec = &entry.spec;
-        spec.kind == Kind::Worker && !spec.ports.is_empty() && spec.wanted() > 1
-    };
-    manifest.deployments.iter().filter(exceeds_nodes).filter_map(|entry| too_few(entry, state)).collect()
+    let check = |entry: &DeploymentEntry| too_few_nodes(&entry.spec, state, format!("deployments.{}.replicas", entry.label));
+    manifest.deployments.iter().filter_map(check).collect()
 }
 
-fn too_few(entry: &DeploymentEntry, state: &State) -> Option<Violation> {
-    let nodes = state.nodes().filter(|node| is_feasible(node, &entry.spec)).count();
-    let replicas = entry.spec.wanted();
+/// The violation of one specification. `path` is the field with its replicas.
+pub(super) fn too_few_nodes(spec: &DeploymentSpec, state: &State, path: String) -> Option<Violation> {
+    let replicas = spec.wanted();
+    if spec.kind != Kind::Worker || spec.ports.is_empty() || replicas <= 1 {
+        return None;
+    }
+    let nodes = state.nodes().filter(|node| is_feasible(node, spec)).count();
     if nodes >= replicas as usize {
         return None;
     }
     let message =
         format!("each replica publishes a port, so {replicas} replicas need as many nodes, but only {nodes} are suitable");
-    let path = format!("deployments.{}.replicas", entry.label);
     Some(Violation::new(path, "deployment.ports.published", Rule::Nodes, message))
 }
 
