@@ -17,6 +17,7 @@ mod command;
 mod command_properties;
 mod concurrency;
 mod dependencies;
+mod difference;
 mod disconnect;
 mod event;
 mod finished;

@@ -17,6 +17,7 @@ mod namespace;
 mod network;
 mod objects;
 mod options;
+mod overview;
 mod plan;
 mod rebalance;
 mod route_spec;
@@ -46,6 +47,7 @@ pub use network::{
 };
 pub use objects::{Config, Contents, CreateConfig, CreateSecret, KeyRotation, PutConfig, PutSecret, Secret};
 pub use options::DeploymentOptions;
+pub use overview::{OverviewRow, OverviewUpdate};
 pub use plan::{
     ApplyAnswer, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance, PlannedNamespace,
 };

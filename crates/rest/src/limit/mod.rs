@@ -20,7 +20,7 @@ pub struct CallerLimits {
     pub requests_per_second: u32,
     /// Requests without a known token for each second and address, with a burst of five times as many. 0 disables the limit.
     pub anonymous_per_second: u32,
-    /// Concurrent streams of one token: followed logs and events, and exec sessions. 0 disables the limit.
+    /// Concurrent streams of one token: followed logs and events, overviews, and exec sessions. 0 disables the limit.
     pub streams_per_token: u32,
     /// Longest wait for the next bytes of a request body.
     pub body_idle_timeout: Duration,

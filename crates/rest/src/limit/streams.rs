@@ -40,7 +40,7 @@ impl StreamLimiter {
         let count = open.entry(token).or_default();
         if *count >= self.limit {
             let detail = format!(
-                "this token has {} streams on this control node (followed logs and events, exec sessions), the highest allowed \
+                "this token has {} streams on this control node (logs, events, dashboards, exec sessions), the highest allowed \
                  number; end one, or use another token",
                 self.limit
             );

@@ -1,4 +1,4 @@
-//! Server-sent events. Each event has an id, so a client can continue the stream at another control node.
+//! Server-sent events. With the id of an event, a client can continue the stream at another control node.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -10,9 +10,6 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use super::stream_auth::StreamAuthorization;
-
-/// Interval of comments on an idle stream, so that both sides detect a broken connection.
-const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
 /// The next item of a stream.
 pub(super) enum StreamItem {
@@ -38,6 +35,9 @@ impl StreamItem {
 
 /// A source of events.
 pub(super) trait EventSource: Send + 'static {
+    /// Interval of comments on an idle stream, so that both sides detect a broken connection.
+    const KEEP_ALIVE: Duration = Duration::from_secs(10);
+
     /// Waits for the next item.
     fn next(&mut self) -> impl Future<Output = StreamItem> + Send;
 }
@@ -67,5 +67,5 @@ pub(super) fn respond<S: EventSource>(source: S, authorization: StreamAuthorizat
             }
         }
     });
-    Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response()
+    Sse::new(stream).keep_alive(KeepAlive::new().interval(S::KEEP_ALIVE)).into_response()
 }

@@ -9,6 +9,7 @@ mod ingress;
 mod jobs;
 mod network;
 mod objects;
+mod overview;
 mod placement;
 mod webhook;
 
@@ -21,4 +22,5 @@ pub(super) use ingress::{ingress_node, ingress_settings, listed_route};
 pub(super) use jobs::{index, schedule};
 pub(super) use network::{network, network_namespace, network_node};
 pub(super) use objects::{NamespaceCounts, base64, config, namespace, secret, volume};
+pub(super) use overview::overview;
 pub(super) use webhook::{delivery, webhook};

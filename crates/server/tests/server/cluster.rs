@@ -13,7 +13,7 @@ async fn voters(api: &Api) -> usize {
     members.as_array().unwrap().iter().filter(|m| m["role"] == "voter").count()
 }
 
-async fn three() -> [TestControlNode; 3] {
+pub(crate) async fn three() -> [TestControlNode; 3] {
     let first = TestControlNode::first().await;
     let token = first.token(JoinRole::Control);
     let second = TestControlNode::joined("c2", &token, &[first.cluster]).await;

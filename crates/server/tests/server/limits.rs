@@ -228,6 +228,7 @@ async fn streams_are_limited_per_token() {
     let refused = admin.get(&path).await;
     assert_eq!((refused.status, refused.code()), (429, "request.too_many"));
     assert_eq!(refusals_of(&control, "streams").await, 1);
+    admin.get("/overview").await.expect(429);
     assert!(refused.body["detail"].as_str().unwrap().contains("2 streams"), "{}", refused.body);
     match admin.client().follow_logs(id.parse().unwrap(), &ring_api::query::LogQuery::default()).next().await.unwrap_err() {
         ClientError::Problem(problem) => assert_eq!(problem.status, 429),

@@ -1,0 +1,32 @@
+//! The objects that differ between two states. The comparison skips the parts that both states share.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
+
+use crate::{Deployment, Instance, Node, State};
+
+impl State {
+    /// Deployments that were created, changed or deleted since an earlier state.
+    pub fn changed_deployments<'s>(&'s self, earlier: &'s Self) -> impl Iterator<Item = &'s Arc<Deployment>> {
+        changed(&earlier.deployments, &self.deployments)
+    }
+
+    /// Instances that were created, changed or deleted since an earlier state.
+    pub fn changed_instances<'s>(&'s self, earlier: &'s Self) -> impl Iterator<Item = &'s Arc<Instance>> {
+        changed(&earlier.instances, &self.instances)
+    }
+
+    /// Nodes that were created, changed or deleted since an earlier state.
+    pub fn changed_nodes<'s>(&'s self, earlier: &'s Self) -> impl Iterator<Item = &'s Arc<Node>> {
+        changed(&earlier.nodes, &self.nodes)
+    }
+}
+
+/// The latest value of each key that differs.
+fn changed<'s, K: Ord, V: PartialEq>(old: &'s OrdMap<K, V>, new: &'s OrdMap<K, V>) -> impl Iterator<Item = &'s V> {
+    old.diff(new).map(|change| match change {
+        DiffItem::Add(_, value) | DiffItem::Update { new: (_, value), .. } | DiffItem::Remove(_, value) => value,
+    })
+}
