@@ -132,6 +132,8 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::POST, "/deployments/{id}/rollback", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}/indexes", Permission(Read, Deployments)),
     (Method::POST, "/deployments/{id}/rerun-failed", Permission(Write, Deployments)),
+    (Method::POST, "/deployments/{id}/scale", Permission(Write, Deployments)),
+    (Method::GET, "/overview", Permission(Read, Deployments)),
     (Method::GET, "/schedules", Permission(Read, Deployments)),
     (Method::GET, "/schedules/{id}", Permission(Read, Deployments)),
     (Method::POST, "/schedules/{id}/run", Permission(Write, Deployments)),

@@ -25,8 +25,10 @@ mod namespaced;
 mod namespaces;
 mod network;
 mod nodes;
+mod overview;
 mod rebalance;
 mod restart_rollback;
+mod scale;
 mod schedules;
 mod secrets;
 mod snapshot;
@@ -70,8 +72,10 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         namespaces::routes(),
         network::routes(),
         nodes::routes(),
+        overview::routes(),
         rebalance::routes(),
         restart_rollback::routes(),
+        scale::routes(),
         schedules::routes(),
         secrets::routes(),
         snapshot::routes(),

@@ -52,6 +52,8 @@ impl AccessRule {
             (_, "/ingress" | "/nodes/{id}/ingress") => may("cluster", method != "GET"),
             // Routes and their certificates are parts of deployments.
             (_, "/routes" | "/certificates" | "/certificates/{host}/renew") => may("deployments", method != "GET"),
+            // The stream omits the nodes for a caller without `nodes:read`.
+            ("GET", "/overview") => may("deployments", false),
             // The route deletes deployments.
             ("POST", "/namespaces/{name}/prune") => may("deployments", true),
             // A schedule is a deployment.

@@ -246,6 +246,7 @@ fn body(method: &str, path: &str) -> Option<Value> {
     match (method, path) {
         ("GET" | "DELETE", _) => None,
         (_, "/deployments") => Some(job(HERE, "standing")),
+        (_, "/deployments/{id}/scale") => Some(json!({ "replicas": 1 })),
         (_, "/secrets") => named(json!({ "value": "v" })),
         (_, "/configs" | "/configs/{id}") => named(json!({ "data": { "k": "v" } })),
         (_, "/volumes") => named(json!({})),
