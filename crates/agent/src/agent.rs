@@ -18,10 +18,12 @@ use crate::config::AgentConfig;
 use crate::context::{Context, backoff, boot_id};
 use crate::drain_on_stop::DrainOnStop;
 use crate::error::AgentError;
+use crate::host_usage::{self, HostHistory};
 use crate::ingress::HostIngress;
 use crate::instances::Instances;
 use crate::last_heartbeat::{LastHeartbeat, since_boot};
 use crate::ledger::Ledger;
+use crate::metrics::StatsCache;
 use crate::node_info;
 use crate::outbox::Outbox;
 use crate::path_resolver::PathResolver;
@@ -68,6 +70,8 @@ impl Agent {
             ledger,
             outbox: Outbox::default(),
             stats: Sampler::default(),
+            stats_cache: StatsCache::default(),
+            host_usage: HostHistory::default(),
             usage: UsageBuffer::default(),
             drain_on_stop: DrainOnStop::default(),
             runtimes,
@@ -89,6 +93,7 @@ impl Agent {
             parts.spawn(async move { watch_runtime(&runtime, &instances, &context).await });
         }
         parts.spawn(usage::measure_periodically(Arc::clone(&context), Arc::clone(&instances)));
+        parts.spawn(host_usage::measure_periodically(Arc::clone(&context)));
         let all = Arc::clone(&instances);
         let (drain_context, drain) = (Arc::clone(&context), config.drain_on_stop);
         parts.spawn(async move { run_sessions(config, context, all, connection).await });

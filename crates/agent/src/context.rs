@@ -13,9 +13,11 @@ use ring_types::{InstanceId, NodeId, RuntimeKind, StartFailure};
 use crate::config::AgentTiming;
 use crate::drain_on_stop::DrainOnStop;
 use crate::host_rules::HostRules;
+use crate::host_usage::HostHistory;
 use crate::ingress::HostIngress;
 use crate::last_heartbeat::LastHeartbeat;
 use crate::ledger::Ledger;
+use crate::metrics::StatsCache;
 use crate::outbox::Outbox;
 use crate::path_resolver::PathResolver;
 use crate::stats::Sampler;
@@ -30,6 +32,8 @@ pub(crate) struct Context {
     pub(crate) ledger: Ledger,
     pub(crate) outbox: Outbox,
     pub(crate) stats: Sampler,
+    pub(crate) stats_cache: StatsCache,
+    pub(crate) host_usage: HostHistory,
     pub(crate) usage: UsageBuffer,
     pub(crate) drain_on_stop: DrainOnStop,
     pub(crate) last_heartbeat: LastHeartbeat,

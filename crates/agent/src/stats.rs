@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use ring_proto::agent::v1 as wire;
 use ring_runtime::{InstanceStats, Runtime, RuntimeError};
 use ring_types::InstanceId;
 
@@ -58,6 +59,22 @@ fn rate(earlier: &InstanceStats, later: &InstanceStats) -> Option<u64> {
     let used = later.cpu_time_us.checked_sub(earlier.cpu_time_us)?;
     // CPU microseconds divided by elapsed milliseconds are thousandths of a processor.
     (SAMPLE_INTERVAL.as_millis() as u64 * 9 / 10..=MAX_SAMPLE_AGE_MS).contains(&interval).then(|| used / interval)
+}
+
+pub(crate) fn to_wire(usage: Usage) -> wire::InstanceStats {
+    let Usage { stats, cpu_millis } = usage;
+    wire::InstanceStats {
+        at_ms: stats.at.0,
+        cpu_time_us: stats.cpu_time_us,
+        cpu_millis,
+        memory_bytes: stats.memory.0,
+        memory_limit_bytes: stats.memory_limit.map(|limit| limit.0),
+        network_received: stats.network_received,
+        network_sent: stats.network_sent,
+        block_read: stats.block_read,
+        block_written: stats.block_written,
+        processes: stats.processes,
+    }
 }
 
 #[cfg(test)]

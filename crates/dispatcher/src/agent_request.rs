@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ring_proto::Wire;
 use ring_proto::agent::v1::control_message::Message;
-use ring_proto::agent::v1::question::{About, DeleteVolume, HealthHistory, Ingress, Stats, Tunnels};
-use ring_proto::agent::v1::{Answer, InstanceStats, ProbeResult, Question, StreamEnd, answer};
+use ring_proto::agent::v1::question::{About, DeleteVolume, HealthHistory, HostHistory, Ingress, Metrics, Stats, Tunnels};
+use ring_proto::agent::v1::{Answer, HostUsage, InstanceStats, NodeMetrics, ProbeResult, Question, StreamEnd, answer};
 use ring_proto::cluster::v1::AskRequest;
 use ring_state::Volume;
 use ring_types::ingress::IngressStatus;
@@ -158,6 +158,30 @@ impl AgentClient {
     pub async fn ingress(&self, node: NodeId) -> Result<IngressStatus, AgentRequestError> {
         match self.ask(node, String::new(), About::Ingress(Ingress {})).await {
             Ok(answer::About::Ingress(status)) => IngressStatus::from_wire(status).map_err(|_| unexpected_answer()),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns all values of a node for one scrape.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached or its agent is too old.
+    pub async fn metrics(&self, node: NodeId, request: Metrics) -> Result<NodeMetrics, AgentRequestError> {
+        match self.ask(node, String::new(), About::Metrics(request)).await {
+            Ok(answer::About::Metrics(values)) => Ok(values),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the usage of a host in the last hour.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached or its agent is too old.
+    pub async fn host_history(&self, node: NodeId) -> Result<HostUsage, AgentRequestError> {
+        match self.ask(node, String::new(), About::HostHistory(HostHistory {})).await {
+            Ok(answer::About::HostHistory(values)) => Ok(values),
             Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
         }

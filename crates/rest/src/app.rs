@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::audit::AuditRecorder;
 use super::auth::{LastUsedRecorder, LoginLimiter, Passwords};
 use super::limit::{CallerLimiter, CallerLimits};
+use crate::metrics::Collector;
 use crate::rejection_metrics::RejectionMetrics;
 
 /// The components that request handlers use.
@@ -64,6 +65,7 @@ pub struct AppParts {
 
 pub(super) struct AppData {
     pub(super) parts: AppParts,
+    pub(super) metrics: Collector,
     pub(super) passwords: Passwords,
     pub(super) login_limiter: LoginLimiter,
     pub(super) caller_limiter: CallerLimiter,
@@ -82,6 +84,7 @@ impl App {
         let callers = CallerLimiter::new(parts.limits);
         let inner = AppData {
             parts,
+            metrics: Collector::default(),
             passwords: Passwords::default(),
             login_limiter: LoginLimiter::default(),
             caller_limiter: callers,
@@ -102,6 +105,10 @@ impl std::ops::Deref for App {
 impl App {
     pub(super) fn passwords(&self) -> &Passwords {
         &self.inner.passwords
+    }
+
+    pub(super) fn metrics(&self) -> &Collector {
+        &self.inner.metrics
     }
 
     pub(super) fn login_limiter(&self) -> &LoginLimiter {

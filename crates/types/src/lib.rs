@@ -13,6 +13,7 @@ mod id;
 mod incarnation;
 pub mod ingress;
 mod job;
+pub mod metrics;
 mod name;
 pub mod network;
 mod node;

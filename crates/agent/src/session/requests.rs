@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use crate::context::{Context, NO_NETWORK};
 use crate::health::ProbeResult;
 use crate::instances::Instances;
-use crate::stats::Usage;
+use crate::stats::{self, Usage};
 
 /// Maximum number of concurrent requests in one session.
 const MAX_REQUESTS: usize = 64;
@@ -99,6 +99,12 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
         let status = context.ingress.status().await.map_err(|error| RequestError { error, not_found: false })?;
         return Ok(answer::About::Ingress(status.to_wire()));
     }
+    if let Some(About::Metrics(request)) = &agent_request.about {
+        return Ok(answer::About::Metrics(crate::metrics::collect(context, instances, request).await));
+    }
+    if let Some(About::HostHistory(_)) = &agent_request.about {
+        return Ok(answer::About::HostHistory(context.host_usage.last(usize::MAX)));
+    }
     let not_found =
         || RequestError { error: format!("instance {} is not on this node", agent_request.instance_id), not_found: true };
     let instance = super::wire::instance(&agent_request.instance_id).map_err(|_| not_found())?;
@@ -110,9 +116,10 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
         }
         Some(About::Stats(_)) => {
             let runtime = instances.runtime_of(instance).ok_or_else(not_found)?;
-            Ok(answer::About::Stats(stats(measure(context, &*runtime, instance).await?)))
+            Ok(answer::About::Stats(stats::to_wire(measure(context, &*runtime, instance).await?)))
         }
-        Some(About::DeleteVolume(_) | About::Tunnels(_) | About::Ingress(_)) | None => {
+        Some(About::DeleteVolume(_) | About::Tunnels(_) | About::Ingress(_) | About::Metrics(_) | About::HostHistory(_))
+        | None => {
             Err(RequestError { error: "this agent does not support the request; upgrade the agent".into(), not_found: false })
         }
     }
@@ -148,20 +155,4 @@ async fn measure(context: &Context, runtime: &dyn Runtime, instance: InstanceId)
 fn probe(result: ProbeResult) -> wire::ProbeResult {
     let ProbeResult { at, check, healthy, duration: took, message, timed_out: late } = result;
     wire::ProbeResult { at_ms: at.0, check, healthy, took_ms: took.0, message, late }
-}
-
-fn stats(usage: Usage) -> wire::InstanceStats {
-    let Usage { stats, cpu_millis } = usage;
-    wire::InstanceStats {
-        at_ms: stats.at.0,
-        cpu_time_us: stats.cpu_time_us,
-        cpu_millis,
-        memory_bytes: stats.memory.0,
-        memory_limit_bytes: stats.memory_limit.map(|limit| limit.0),
-        network_received: stats.network_received,
-        network_sent: stats.network_sent,
-        block_read: stats.block_read,
-        block_written: stats.block_written,
-        processes: stats.processes,
-    }
 }

@@ -12,8 +12,10 @@ use super::*;
 use crate::config::AgentTiming;
 use crate::drain_on_stop::DrainOnStop;
 use crate::host_rules::HostRules;
+use crate::host_usage::HostHistory;
 use crate::last_heartbeat::LastHeartbeat;
 use crate::ledger::Ledger;
+use crate::metrics::StatsCache;
 use crate::outbox::Outbox;
 use crate::path_resolver::PathResolver;
 use crate::stats::Sampler;
@@ -31,6 +33,8 @@ fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathReso
         ledger: Ledger::open(dir, node).unwrap().0,
         outbox: Outbox::default(),
         stats: Sampler::default(),
+        stats_cache: StatsCache::default(),
+        host_usage: HostHistory::default(),
         usage: UsageBuffer::default(),
         drain_on_stop: DrainOnStop::default(),
         last_heartbeat: LastHeartbeat::open(dir, "", since_boot()),

@@ -14,7 +14,7 @@ use crate::LOGS_INCOMPLETE;
 use crate::model::{
     ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateSecret, CreateToken, CreateUser,
     CreateVolume, Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken, KeyRotation, LogGaps,
-    LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, ObjectReply, PlanReply, Prune,
+    LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage, ObjectReply, PlanReply, Prune,
     PruneReply, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader, UpdateUser, User,
     Volume,
 };
@@ -91,6 +91,11 @@ impl Client {
     /// Returns a deployment.
     pub async fn deployment(&self, id: DeploymentId) -> Reply<Deployment> {
         self.get(&format!("/deployments/{id}")).await
+    }
+
+    /// The usage of the host of a node in the last hour.
+    pub async fn node_usage(&self, id: NodeId) -> Reply<NodeUsage> {
+        self.get(&format!("/nodes/{id}/usage")).await
     }
 
     /// The current resource usage of a deployment.

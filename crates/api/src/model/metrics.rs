@@ -60,3 +60,28 @@ pub struct Usage {
     /// Number of processes and threads.
     pub processes: Option<u64>,
 }
+
+/// The usage of a host in the last hour. The agent keeps it in memory, so its restart clears the samples.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct NodeUsage {
+    /// Number of processors of the host.
+    pub cpus: u32,
+    /// Memory of the host.
+    pub memory_total_bytes: u64,
+    /// One sample every 10 seconds, the oldest first.
+    pub samples: Vec<NodeUsageSample>,
+    /// Why the node did not answer, with the next step. The other fields are then empty or 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+/// The usage of a host at one time.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct NodeUsageSample {
+    /// Unix time in seconds, by the clock of the node.
+    pub time: i64,
+    /// CPU usage since the previous sample. 100 is all processors.
+    pub cpu_percent: f64,
+    /// Memory usage without reclaimable caches.
+    pub memory_bytes: u64,
+}

@@ -40,7 +40,7 @@ pub use health_check::{HealthCheckResult, HealthCheckStatus};
 pub use index::{IndexCounts, JobIndex};
 pub use ingress::{ConfigureIngress, Ingress, IngressNode, IngressSettings, ListedRoute, SetIngressRole};
 pub use instance::{FailingCheck, Instance};
-pub use metrics::{DeploymentMetrics, InstanceMetrics, Usage};
+pub use metrics::{DeploymentMetrics, InstanceMetrics, NodeUsage, NodeUsageSample, Usage};
 pub use namespace::{CreateNamespace, Namespace, NamespaceSecurity, Prune, PruneReply};
 pub use network::{
     ConfigureNetwork, MissingAddresses, NetworkNamespace, NetworkNode, NetworkStatus, SetNamespaceNetwork, TunnelPeer, Tunnels,

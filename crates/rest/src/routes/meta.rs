@@ -11,7 +11,7 @@ use utoipa_axum::routes;
 use crate::App;
 use crate::body::{Id, Json};
 use crate::error::{ApiError, Result};
-use crate::{openapi as description, prometheus};
+use crate::{metrics, openapi as description};
 
 fn health(app: &App, status: &str) -> Json<Health> {
     let version = env!("CARGO_PKG_VERSION").to_owned();
@@ -46,11 +46,12 @@ async fn get_readiness(Shared(app): Shared<App>) -> Response {
 
 /// Metrics of the control node in the text format of Prometheus.
 ///
-/// A token with `deployments:read` adds the ingress nodes, and the routes and certificates of its namespaces.
+/// A token with `deployments:read` adds the ingress nodes, and the deployments, routes and certificates of its namespaces.
+/// A token with `nodes:read` adds the nodes and their tunnels.
 #[utoipa::path(get, path = "/metrics", tag = "meta", responses((status = 200, body = String)), security(()))]
 async fn get_metrics(Shared(app): Shared<App>, headers: HeaderMap) -> Result<impl IntoResponse> {
-    let ingress = prometheus::ingress::text(&app, &headers).await?;
-    Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], prometheus::text(&app) + &ingress))
+    let text = metrics::scrape(&app, &headers).await?;
+    Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text))
 }
 
 /// Meaning and solution of an error code. The field `type` of an error links here.

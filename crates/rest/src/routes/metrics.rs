@@ -1,12 +1,13 @@
-//! Current resource usage of the instances of a deployment. The control node requests it from their nodes.
+//! Resource usage of deployments and hosts. The control node requests it from the nodes.
 
 use std::sync::Arc;
 
 use axum::extract::State as Shared;
-use ring_api::model::{DeploymentMetrics, InstanceMetrics, Usage};
-use ring_proto::agent::v1::InstanceStats;
+use ring_api::errors::ErrorCode;
+use ring_api::model::{DeploymentMetrics, InstanceMetrics, NodeUsage, NodeUsageSample, Usage};
+use ring_proto::agent::v1::{HostSample, InstanceStats};
 use ring_state::{Instance, State};
-use ring_types::{DeploymentId, InstanceState, Timestamp};
+use ring_types::{DeploymentId, InstanceState, NodeId, Timestamp};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -14,7 +15,7 @@ use super::deployments::find;
 use crate::App;
 use crate::auth::Caller;
 use crate::body::{Id, Json};
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::state_view::StateView;
 
 /// Highest number of concurrent requests to agents.
@@ -22,7 +23,31 @@ const MAX_CONCURRENT: usize = 64;
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
-    vec![routes!(get_deployment_metrics)]
+    vec![routes!(get_deployment_metrics), routes!(get_node_usage)]
+}
+
+/// CPU and memory usage of a host in the last hour. If the node does not answer, `problem` contains the reason.
+#[utoipa::path(get, path = "/nodes/{id}/usage", tag = "nodes", params(("id" = String, Path)),
+    responses((status = 200, body = NodeUsage), (status = 404, body = ring_api::problem::Problem)))]
+async fn get_node_usage(Shared(app): Shared<App>, view: StateView, Id(id): Id<NodeId>) -> Result<Json<NodeUsage>> {
+    let node = view.state.node(id).ok_or_else(|| ApiError::not_found(ErrorCode::NodeNotFound, id))?;
+    let sample = |sample: HostSample| NodeUsageSample {
+        time: sample.at_ms / 1000,
+        cpu_percent: f64::from(sample.cpu_permille) / 10.0,
+        memory_bytes: sample.memory_bytes,
+    };
+    Ok(Json(match app.agents.host_history(id).await {
+        Ok(host) => NodeUsage {
+            cpus: host.cpus,
+            memory_total_bytes: host.memory_total_bytes,
+            samples: host.samples.into_iter().map(sample).collect(),
+            problem: None,
+        },
+        Err(error) => {
+            let problem = format!("{error}; check that the agent of '{}' runs and is up to date", node.name);
+            NodeUsage { problem: Some(problem), ..NodeUsage::default() }
+        }
+    }))
 }
 
 /// Current resource usage of the instances of a deployment. The control node requests it from the nodes.

@@ -1,0 +1,100 @@
+# Run: promtool test rules alerts-test.yml
+rule_files: [alerts.yml]
+tests:
+  - name: three control nodes give one alert for each problem
+    interval: 1m
+    input_series:
+      - series: ring_leader_contact_age_milliseconds{job="ring",instance="c1"}
+        values: 5+0x20
+      - series: ring_leader_contact_age_milliseconds{job="ring",instance="c2"}
+        values: 5+0x20
+      - series: ring_leader_contact_age_milliseconds{job="ring",instance="c3"}
+        values: 5+0x20
+      - series: ring_deployment_ready_replicas{job="ring",instance="c1",namespace="shop",deployment="web"}
+        values: 0+0x20
+      - series: ring_deployment_ready_replicas{job="ring",instance="c2",namespace="shop",deployment="web"}
+        values: 0+0x20
+      - series: ring_deployment_ready_replicas{job="ring",instance="c3",namespace="shop",deployment="web"}
+        values: 0+0x20
+      - series: ring_deployment_desired_replicas{job="ring",instance="c1",namespace="shop",deployment="web"}
+        values: 2+0x20
+      - series: ring_deployment_desired_replicas{job="ring",instance="c2",namespace="shop",deployment="web"}
+        values: 2+0x20
+      - series: ring_deployment_desired_replicas{job="ring",instance="c3",namespace="shop",deployment="web"}
+        values: 2+0x20
+      - series: ring_route_requests_total{job="ring",instance="c1",node="a1",route="shop.test/"}
+        values: 0+100x20
+      - series: ring_route_requests_total{job="ring",instance="c2",node="a1",route="shop.test/"}
+        values: 0+100x20
+      - series: ring_route_requests_total{job="ring",instance="c3",node="a1",route="shop.test/"}
+        values: 0+100x20
+      - series: ring_route_responses_total{job="ring",instance="c1",node="a1",route="shop.test/",status="5xx"}
+        values: 0+10x20
+      - series: ring_route_responses_total{job="ring",instance="c2",node="a1",route="shop.test/",status="5xx"}
+        values: 0+10x20
+      - series: ring_route_responses_total{job="ring",instance="c3",node="a1",route="shop.test/",status="5xx"}
+        values: 0+10x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RingWorkerDown"}', value: 1 }
+          - { labels: '{alertname="RingRouteErrors"}', value: 1 }
+  - name: the counters of control nodes are not added
+    interval: 1m
+    input_series:
+      - series: ring_deployment_restarts_total{job="ring",instance="c1",namespace="shop",deployment="web"}
+        values: 0+0.1x20
+      - series: ring_deployment_restarts_total{job="ring",instance="c2",namespace="shop",deployment="web"}
+        values: 0+0.1x20
+      - series: ring_deployment_restarts_total{job="ring",instance="c3",namespace="shop",deployment="web"}
+        values: 0+0.1x20
+      - series: ring_deployment_oom_kills_total{job="ring",instance="c1",namespace="shop",deployment="web"}
+        values: 0+0.1x20
+      - series: ring_deployment_oom_kills_total{job="ring",instance="c2",namespace="shop",deployment="web"}
+        values: 0+0.1x20
+      - series: ring_deployment_oom_kills_total{job="ring",instance="c3",namespace="shop",deployment="web"}
+        values: 0+0.1x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RingOutOfMemory"}', value: 1 }
+  - name: an outdated control node neither causes nor hides an alert
+    interval: 1m
+    input_series:
+      - series: ring_leader_contact_age_milliseconds{job="ring",instance="c1"}
+        values: 5+0x20
+      - series: ring_leader_contact_age_milliseconds{job="ring",instance="c2"}
+        values: 5+0x20
+      - series: ring_leader_contact_age_milliseconds{job="ring",instance="c3"}
+        values: 99000+0x20
+      - series: ring_node_ready{job="ring",instance="c1",node="a1"}
+        values: 0+0x20
+      - series: ring_node_ready{job="ring",instance="c2",node="a1"}
+        values: 0+0x20
+      - series: ring_node_ready{job="ring",instance="c3",node="a1"}
+        values: 1+0x20
+      - series: ring_schedule_lateness_seconds{job="ring",instance="c1",namespace="shop",deployment="web"}
+        values: 0+0x20
+      - series: ring_schedule_lateness_seconds{job="ring",instance="c2",namespace="shop",deployment="web"}
+        values: 0+0x20
+      - series: ring_schedule_lateness_seconds{job="ring",instance="c3",namespace="shop",deployment="web"}
+        values: 900+0x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RingLeaderContactLost"}', value: 1 }
+          - { labels: '{alertname="RingNodeNotReady"}', value: 1 }
+  - name: a lost quorum is reported
+    interval: 1m
+    input_series:
+      - series: ring_leader_contact_age_milliseconds{job="ring",instance="c1"}
+        values: 99000+0x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RingLeaderContactLost"}', value: 1 }
+          - { labels: '{alertname="RingNoLeader"}', value: 1 }
