@@ -189,6 +189,7 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::GET, "/nodes/{id}", Permission(Read, Nodes)),
     (Method::PATCH, "/nodes/{id}", Permission(Write, Nodes)),
     (Method::DELETE, "/nodes/{id}", Permission(Write, Nodes)),
+    (Method::GET, "/nodes/{id}/usage", Permission(Read, Nodes)),
     (Method::GET, "/nodes/{id}/tunnels", Permission(Read, Nodes)),
     (Method::GET, "/network", Permission(Read, Cluster)),
     (Method::PUT, "/network", Permission(Write, Cluster)),

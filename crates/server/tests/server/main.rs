@@ -15,6 +15,7 @@ mod https;
 mod ingress;
 mod job_guide;
 mod limits;
+mod metrics;
 mod network;
 mod overview;
 mod plans;
