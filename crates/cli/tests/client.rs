@@ -431,15 +431,6 @@ fn init_creates_no_second_key_on_a_node() {
 }
 
 #[test]
-fn doctor_names_keys_without_effect() {
-    let home = Home::new();
-    home.file("config.toml", "[server.dashboard]\nenabled = true\n");
-    let ran = finish(home.command("", &["doctor"]));
-    let line = ran.out.lines().find(|line| line.contains("server.dashboard"));
-    assert!(line.is_some_and(|line| line.contains("without effect")), "{}{}", ran.out, ran.err);
-}
-
-#[test]
 fn the_client_only_build_rejects_node_commands() {
     let home = Home::new();
     let ran = finish(home.command("", &["cluster", "init", "--advertise", "10.0.0.1"]));

@@ -14,6 +14,11 @@ impl ClientSubnet {
             IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() & (u128::MAX << 64)).into(),
         })
     }
+
+    /// The first address of the subnet.
+    pub(crate) const fn address(self) -> IpAddr {
+        self.0
+    }
 }
 
 #[cfg(test)]

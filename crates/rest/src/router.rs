@@ -1,6 +1,7 @@
 //! The steps that apply to every request.
 
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -15,6 +16,7 @@ use tower::ServiceExt as _;
 use super::App;
 use super::auth::authorize;
 use super::body_timeout::BodyTimeout;
+use super::dashboard::Dashboard;
 use super::error::ApiError;
 use super::limit;
 use super::routes;
@@ -29,14 +31,15 @@ const HANDLER_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Api {
     app: App,
     router: Router,
+    dashboard: Arc<Dashboard>,
     /// Name of the control node for the reply header.
     name: Option<HeaderValue>,
 }
 
 impl Api {
     /// Creates the API.
-    pub(crate) fn new(app: App) -> Self {
-        Self { name: HeaderValue::from_str(&app.name).ok(), router: router(app.clone()), app }
+    pub(crate) fn new(app: App, dashboard: Dashboard) -> Self {
+        Self { name: HeaderValue::from_str(&app.name).ok(), router: router(app.clone()), dashboard: Arc::new(dashboard), app }
     }
 
     /// Handles a request, and adds the name of this control node to the reply.
@@ -60,16 +63,23 @@ impl Api {
                 }
     }
 
-    /// Applies the rate limit, and counts rejections of all limits.
+    /// Applies the cookie of the dashboard and the rate limit, and counts rejections of all limits.
     async fn handle_with_limits(&self, mut request: Request) -> Response {
-        let response = match limit::check_rate(&self.app, &request) {
-            Ok(()) => {
+        let session_headers = self.dashboard.apply_cookie(&self.app, &mut request);
+        let file = limit::check_rate(&self.app, &request).map(|()| self.dashboard.serve_file(&self.app, &request));
+        let mut response = match file {
+            Ok(Some(file)) => file,
+            Ok(None) => {
+                if request.uri().path() == "/session" {
+                    request.extensions_mut().insert(self.dashboard.clone());
+                }
                 DefaultBodyLimit::max(ring_api::MAX_BODY).apply(&mut request);
                 let Ok(response) = self.router.clone().oneshot(request).await;
                 response
             }
             Err(error) => error.into_response(),
         };
+        response.headers_mut().extend(session_headers);
         limit::record_limit(&self.app, &response);
         response
     }

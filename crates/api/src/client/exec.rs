@@ -142,7 +142,7 @@ impl Client {
 }
 
 /// Treats errors as final if the command may have run. This includes the errors of a proxy, which may have forwarded the request.
-fn prevent_retry<T>(answer: Result<T, AttemptError>) -> Result<T, AttemptError> {
+pub(super) fn prevent_retry<T>(answer: Result<T, AttemptError>) -> Result<T, AttemptError> {
     match answer {
         Err(AttemptError::Unavailable(problem, _))
             if problem.is(ErrorCode::ExecInterrupted) || matches!(problem.status, 502 | 504) =>

@@ -17,6 +17,7 @@ mod long_poll;
 mod network;
 mod ordered;
 mod proxy;
+mod relay;
 mod send;
 mod sse;
 mod tls;
@@ -28,6 +29,8 @@ pub use error::{ClientError, Failure};
 pub use exec::{ExecReceiver, ExecSender, ExecSession};
 pub use hosts::{BY_HOST, HostError, Hosts};
 pub use long_poll::Seen;
+#[doc(hidden)]
+pub use relay::Relay;
 pub use sse::Follow;
 pub use tls::{Trust, TrustError};
 

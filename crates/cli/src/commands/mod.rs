@@ -9,6 +9,7 @@ pub(crate) mod completions;
 pub(crate) mod config;
 pub(crate) mod context;
 pub(crate) mod convert;
+pub(crate) mod dashboard;
 pub(crate) mod delete;
 pub(crate) mod deployment;
 pub(crate) mod dev;
@@ -88,6 +89,7 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Scale(args) => deployment::scale::run(&context.client()?, args).await,
         Command::Status(args) => status(context, args).await,
         Command::Nodes(args) => node::run(context, NodeCommandArgs::List(args)).await,
+        Command::Dashboard(args) => dashboard::run(context.client()?, args).await,
         Command::Deployment(command) => deployment::run(context, command).await,
         Command::Schedule(command) => schedule::run(&context.client()?, command).await,
         Command::Secret(command) => secret::run(context, command).await,

@@ -1,6 +1,7 @@
 //! Files of ring on this host: configuration, tokens and the secret key.
 
 mod credentials;
+mod dashboard;
 pub(crate) mod edit;
 mod engine_sockets;
 mod file;
@@ -16,12 +17,13 @@ mod unknown_keys;
 mod values;
 
 pub use credentials::{Credential, Credentials};
+pub use dashboard::DashboardSection;
 pub(crate) use engine_sockets::docker_host_from_env;
 pub use engine_sockets::{engine_sockets, find_engine_socket};
 pub use file::{
-    AgentSection, ApiSection, CloudHypervisorSection, ConfigFile, ContextSection, DashboardSection, DockerSection,
-    GuestImagesSection, GuestNetworkSection, LimitsSection, MembersSection, ProcessSection, RuntimeSection, SchedulerSection,
-    SecuritySection, ServerSection, TelemetrySection, TelemetrySignal, TlsMode, TlsSection, UpgradeSection, WebhooksSection,
+    AgentSection, ApiSection, CloudHypervisorSection, ConfigFile, ContextSection, DockerSection, GuestImagesSection,
+    GuestNetworkSection, LimitsSection, MembersSection, ProcessSection, RuntimeSection, SchedulerSection, SecuritySection,
+    ServerSection, TelemetrySection, TelemetrySignal, TlsMode, TlsSection, UpgradeSection, WebhooksSection,
 };
 pub use ingress::{DEV_NODE_VARIABLE, IngressSection};
 pub(crate) use key_location::KeyLocation;

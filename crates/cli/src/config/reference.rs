@@ -295,6 +295,14 @@ const KEYS: &[Key] = &[
         "PEM file with certificate authorities that HTTPS webhooks trust in addition to those of the host; set it on all control nodes",
         "\"/x.pem\"",
     ),
+    key("server.dashboard.enabled", "boolean", "true", "serve the [dashboard](../how-to/dashboard.md) at `/ui/`", "false"),
+    key(
+        "server.dashboard.listen_address",
+        "`IP:PORT`",
+        "address of the REST API",
+        "separate address for browsers, which also serves the REST API; `server.tls` and `server.limits` apply; use the same port on all control nodes; an unusable address is an error in the log",
+        "\"0.0.0.0:8443\"",
+    ),
     key(
         "server.tls.mode",
         "`auto`, `cluster` or `plain`",

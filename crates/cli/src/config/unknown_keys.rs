@@ -5,7 +5,7 @@ use toml::{Table, Value};
 use super::reference::{is_key, is_section};
 
 /// Sections that are accepted without effect: see `ConfigFile::keys_without_effect`.
-const WITHOUT_EFFECT: &[&str] = &["server.dashboard", "server.telemetry"];
+const WITHOUT_EFFECT: &[&str] = &["server.telemetry"];
 
 /// Returns the paths of all unknown keys. An unknown section counts as one key.
 pub(super) fn unknown_keys(file: &Table) -> Vec<String> {

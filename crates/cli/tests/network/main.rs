@@ -1,7 +1,8 @@
-//! Tests the commands for the cluster network and the ingress with a simulated control node.
+//! Tests the commands for the cluster network, the ingress and the dashboard with a simulated control node.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod dashboard;
 mod ingress;
 #[path = "../support/mod.rs"]
 mod support;

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ConnectionLimits;
 use super::tls::{ApiCertificateSigner, ApiTls, CertificateFiles, RELOAD_INTERVAL, reload_certificate, renew_certificate};
-use crate::CallerLimits;
+use crate::{CallerLimits, DashboardSettings};
 
 /// The TLS mode of the REST API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,6 +44,8 @@ pub struct ApiSettings {
     pub connections: ConnectionLimits,
     /// Limits for requests and streams.
     pub callers: CallerLimits,
+    /// The dashboard.
+    pub dashboard: DashboardSettings,
 }
 
 impl ApiSettings {
@@ -113,6 +115,11 @@ impl ApiListener {
         };
         let reached = member.api_address.parse().map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |address: SocketAddr| address.ip());
         Ok(Self { listen, address: reached, kind })
+    }
+
+    /// The bound address.
+    pub const fn local_address(&self) -> SocketAddr {
+        self.listen
     }
 
     pub(super) fn tls(&self) -> Option<Arc<ApiTls>> {

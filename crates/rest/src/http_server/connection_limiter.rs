@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use super::ConnectionLimits;
 use crate::client_subnet::ClientSubnet;
 
-/// Counts open connections and applies the limits.
+/// Counts open connections and applies the limits. Clones share the counts.
+#[derive(Clone)]
 pub(super) struct ConnectionLimiter {
     limits: ConnectionLimits,
     taken: Arc<Mutex<OpenConnections>>,

@@ -23,6 +23,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::App;
 use crate::client_subnet::ClientSubnet;
+use crate::dashboard::{Dashboard, ListenerRole};
 use crate::rate_limit::{Rate, RateLimiter};
 use crate::rejection_metrics::{Limit, RejectionMetrics};
 use crate::router::Api;
@@ -54,8 +55,25 @@ pub struct HttpServer {
 
 impl HttpServer {
     /// Serves the API on `listener`. If `api_listener` has TLS, plain HTTP requests are rejected.
-    pub fn new(listener: TcpListener, app: App, api_listener: &ApiListener, limits: ConnectionLimits) -> Self {
+    pub fn new(listener: TcpListener, app: App, api_listener: &ApiListener, settings: &ApiSettings) -> Self {
+        Self::with_role(ListenerRole::Api, listener, app, api_listener, settings)
+    }
+
+    /// Creates the server for the separate address of the dashboard. Both servers share the limits of open connections.
+    pub fn for_dashboard(&self, listener: TcpListener, app: App, api_listener: &ApiListener, settings: &ApiSettings) -> Self {
+        Self { limiter: self.limiter.clone(), ..Self::with_role(ListenerRole::Dashboard, listener, app, api_listener, settings) }
+    }
+
+    fn with_role(
+        role: ListenerRole,
+        listener: TcpListener,
+        app: App,
+        api_listener: &ApiListener,
+        settings: &ApiSettings,
+    ) -> Self {
+        let limits = settings.connections;
         let (tls, refusals) = (api_listener.tls(), app.rejections().clone());
+        let dashboard = Dashboard::new(&settings.dashboard, role, api_listener.local_address(), tls.is_some());
         let rate = Rate { per_second: limits.handshakes_per_second, burst: limits.handshakes_per_second.saturating_mul(2) };
         Self {
             listener,
@@ -63,7 +81,7 @@ impl HttpServer {
             // With TLS, connections above the limit are closed without a reply. A reply would need the handshake that the limit
             // avoids.
             rejection_permits: tls.is_none().then(|| Arc::new(Semaphore::new(MAX_REJECTIONS))),
-            connections: Arc::new(ConnectionHandler::new(Api::new(app), tls, limits, refusals.clone())),
+            connections: Arc::new(ConnectionHandler::new(Api::new(app, dashboard), tls, limits, refusals.clone())),
             refusals,
             limiter: ConnectionLimiter::new(limits.capped_by_open_files()),
             runtime: ApiRuntime::default(),

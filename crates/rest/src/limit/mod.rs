@@ -9,7 +9,7 @@ use ring_types::TokenId;
 
 use crate::client_subnet::ClientSubnet;
 use crate::rate_limit::{Rate, RateLimiter};
-pub(super) use request_rate::{check_rate, record_limit};
+pub(super) use request_rate::{check_rate, record_limit, token_of};
 use streams::StreamLimiter;
 pub(crate) use streams::StreamPermit;
 

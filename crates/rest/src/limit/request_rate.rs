@@ -37,7 +37,7 @@ pub(crate) fn record_limit(app: &App, response: &Response) {
 }
 
 /// The token of a request, according to the local copy. A current read would cost more than the limit saves.
-fn token_of(app: &App, request: &Request) -> Option<TokenId> {
+pub(crate) fn token_of(app: &App, request: &Request) -> Option<TokenId> {
     let hash = hash_of(bearer(request.headers()).ok()?);
     Caller::from_token_hash(&app.store.local_state(), &hash, clock::now()).map(|caller| caller.token.id)
 }

@@ -36,6 +36,11 @@ async fn login(
     request: RequestContext,
     Body(body): Body<LoginRequest>,
 ) -> Result<Json<LoginReply>> {
+    log_in(&app, from, &request, body).await.map(Json)
+}
+
+/// Checks a password within the login limits, and creates a login session.
+pub(super) async fn log_in(app: &App, from: SocketAddr, request: &RequestContext, body: LoginRequest) -> Result<LoginReply> {
     let limit = app.login_limiter();
     limit.attempt(&body.username, from.ip()).map_err(too_many)?;
     let state = app.store.read().await?;
@@ -49,7 +54,7 @@ async fn login(
     };
     limit.succeeded(&body.username, from.ip());
     let note = AuditContext { user: user.username.to_string(), user_id: Some(user.id), ..AuditContext::clone(&request.1) };
-    create_session(&app, &user, note).await.map(Json)
+    create_session(app, &user, note).await
 }
 
 pub(super) fn too_many(after: u64) -> ApiError {

@@ -5,9 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ring_cli::config::{SecuritySection, TlsMode, WebhooksSection, read_secret_key};
+use ring_cli::config::{DashboardSection, SecuritySection, TlsMode, WebhooksSection, read_secret_key};
 use ring_cli::{NodeSettings, password_file};
-use ring_server::node::{ApiSettings, ApiTlsMode, CallerLimits, ConnectionLimits, SecurityPolicy, Settings, WebhookOptions};
+use ring_server::node::{
+    ApiSettings, ApiTlsMode, CallerLimits, ConnectionLimits, DashboardFile, DashboardSettings, SecurityPolicy, Settings,
+    WebhookOptions,
+};
 use ring_server::pki::SecretKey;
 use ring_types::{HostPaths, Span};
 use zeroize::Zeroizing;
@@ -120,6 +123,7 @@ fn api(settings: &NodeSettings) -> anyhow::Result<ApiSettings> {
     Ok(ApiSettings {
         tls: mode,
         names: tls.names.clone(),
+        dashboard: dashboard(&settings.config.server.dashboard),
         connections: ConnectionLimits {
             connections: limits.connections.unwrap_or(default_limits.connections),
             connections_per_address: limits.connections_per_address.unwrap_or(default_limits.connections_per_address),
@@ -133,6 +137,20 @@ fn api(settings: &NodeSettings) -> anyhow::Result<ApiSettings> {
             ..callers
         },
     })
+}
+
+/// The files and the address of the dashboard.
+fn dashboard(section: &DashboardSection) -> DashboardSettings {
+    if !section.enabled {
+        return DashboardSettings::default();
+    }
+    let files = ring_dashboard::FILES.iter().map(|file| DashboardFile {
+        path: file.path,
+        content_type: file.content_type,
+        content: file.content,
+        gzip: file.gzip,
+    });
+    DashboardSettings { files: files.collect(), listen_address: section.listen_address.clone() }
 }
 
 /// Disables TLS if the command line requests it.

@@ -35,7 +35,7 @@ use super::removal_watch::RemovalWatch;
 use super::renewal::LocalSigner;
 use super::rotation::MemberRotation;
 use super::{AgentHost, NodeError};
-use super::{peer_discovery, promotion};
+use super::{dashboard, peer_discovery, promotion};
 use crate::services::{ClusterApi, EnrolError, HostEnroller, JoinApi};
 
 /// Longest wait for open requests when the control node stops.
@@ -239,16 +239,27 @@ impl ControlNodeBuilder {
             foreign_reports: components.foreign_reports.clone(),
         });
         let served = spawn_recorders(components, audit, uses, tasks);
-        let server = HttpServer::new(listener, app, api_listener, self.settings.api.connections);
+        let server = HttpServer::new(listener, app.clone(), api_listener, &self.settings.api);
+        let separate = dashboard::listen(&self.settings.api, api_listener, &components.member, &self.tls);
+        let separate = separate.map(|(socket, listener)| {
+            self.spawn_api_renewal(components, &listener, tasks);
+            server.for_dashboard(socket, app, &listener, &self.settings.api)
+        });
+        let servers = [Some(server), separate].into_iter().flatten();
+        let serving = futures::future::join_all(servers.map(|server| server.run(components.stop.clone())));
         let stop = components.stop.clone();
         tasks.spawn(async move {
             tokio::select! {
-                () = server.run(stop.clone()) => {}
+                _ = serving => {}
                 () = wait_after_stop(&stop, DRAIN_TIMEOUT) => {}
             }
             served.cancel();
             "the server of the REST API"
         });
+        self.spawn_api_renewal(components, api_listener, tasks);
+    }
+
+    fn spawn_api_renewal(&self, components: &Components, api_listener: &ApiListener, tasks: &mut JoinSet<&'static str>) {
         let renewal = api_listener.renewal_task(
             self.tls.clone(),
             (components.store.clone(), self.certificate_issuer()),

@@ -5,6 +5,7 @@
 
 mod agent_host;
 mod control_node;
+mod dashboard;
 mod error;
 mod heartbeat_sink;
 mod host;
@@ -36,7 +37,7 @@ pub use ring_ca::pki::host_name;
 pub use ring_controller::{ControllerOptions, DeliveryOptions};
 pub use ring_dispatcher::SecurityPolicy;
 pub use ring_planner::LeaseOptions;
-pub use ring_rest::{ApiNotice, ApiSettings, ApiTlsMode, CallerLimits, ConnectionLimits};
+pub use ring_rest::{ApiNotice, ApiSettings, ApiTlsMode, CallerLimits, ConnectionLimits, DashboardFile, DashboardSettings};
 pub use ring_store::{BackupError, BackupSummary, Timing, inspect_backup};
 pub use ring_webhooks::WebhookOptions;
 pub use start::{StartOptions, has_joined};

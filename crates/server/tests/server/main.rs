@@ -8,6 +8,7 @@ mod audit;
 mod cluster;
 mod compromised_agent;
 mod conditional_reads;
+mod dashboard;
 mod exec;
 mod health;
 mod host;
