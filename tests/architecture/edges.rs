@@ -20,6 +20,7 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("guest", &[]),
     ("runtime-vm", &["runtime", "runtime-host", "guest", "types"]),
     ("tunnel", &[]),
+    ("dashboard", &[]),
     ("daemon", &["types"]),
     ("network", &["daemon", "runtime", "tunnel", "types"]),
     ("proxy", &["types"]),
@@ -51,7 +52,19 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("cli", &["api", "types"]),
     (
         "ring",
-        &["types", "cli", "server", "agent", "network", "ingress", "runtime", "runtime-docker", "runtime-process", "runtime-vm"],
+        &[
+            "types",
+            "cli",
+            "server",
+            "dashboard",
+            "agent",
+            "network",
+            "ingress",
+            "runtime",
+            "runtime-docker",
+            "runtime-process",
+            "runtime-vm",
+        ],
     ),
 ];
 

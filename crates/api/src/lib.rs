@@ -17,6 +17,9 @@ pub mod tls;
 /// Request header that identifies repeated POST, PUT and DELETE requests. The value is a UUID, one for each intended change.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
+/// Request header of the dashboard, with the value `1`. The cookie of a dashboard session counts only with this header.
+pub const DASHBOARD_HEADER: &str = "x-ring-dashboard";
+
 /// Reply header with the instances whose output is missing, as JSON ([`model::LogGaps`]).
 pub const LOGS_INCOMPLETE: &str = "ring-logs-incomplete";
 

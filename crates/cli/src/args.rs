@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
-    apply, certificate, cluster, completions, config, context, convert, delete, deployment, dev, diff, doctor, ingress, init,
-    login, namespace, namespaced, network, node, route, run, schedule, schema, secret, snapshot, token, user, volume, webhook,
+    apply, certificate, cluster, completions, config, context, convert, dashboard, delete, deployment, dev, diff, doctor,
+    ingress, init, login, namespace, namespaced, network, node, route, run, schedule, schema, secret, snapshot, token, user,
+    volume, webhook,
 };
 use crate::completion::{NamesOf, names};
 use crate::context::env_var;
@@ -90,6 +91,8 @@ pub(crate) enum Command {
     Status(StatusArgs),
     /// List nodes
     Nodes(ListArgs),
+    /// Open the dashboard in a browser, through a local proxy
+    Dashboard(dashboard::DashboardArgs),
     /// Create a configuration file and a secret key, and check this host
     Init(init::InitArgs),
     /// Check this host: runtimes, keys, ports, clock, disk and tunnels

@@ -22,6 +22,7 @@ mod plan;
 mod rebalance;
 mod route_spec;
 mod schedule;
+mod session;
 mod stream;
 mod volume;
 mod webhook;
@@ -54,6 +55,7 @@ pub use plan::{
 pub use rebalance::{Move, MoveState, Rebalance, RebalanceRequest};
 pub use route_spec::RouteSpec;
 pub use schedule::{RunOrigin, Schedule, ScheduleRun, StartRun};
+pub use session::{CreateSession, Session, SessionPeer};
 pub use stream::{DeploymentEvent, EventLevel, LogGap, LogGaps, LogItem, LogLine, LogStream};
 pub use volume::{CreateVolume, Volume};
 pub use webhook::{CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook};

@@ -7,6 +7,7 @@ use ring_api::client::BY_HOST;
 use ring_types::{Memory, Name, SecurityLevel, Span};
 use serde::{Deserialize, Serialize};
 
+use super::dashboard::DashboardSection;
 use super::ingress::IngressSection;
 use super::network::NetworkSection;
 use super::unknown_keys::unknown_keys;
@@ -94,8 +95,7 @@ pub struct ServerSection {
     pub limits: LimitsSection,
     /// Access of instances to hosts.
     pub security: SecuritySection,
-    /// Accepted, but without effect: see [`ConfigFile::keys_without_effect`].
-    #[serde(skip_serializing)]
+    /// The dashboard.
     pub dashboard: DashboardSection,
     /// Accepted, but without effect.
     #[serde(skip_serializing)]
@@ -299,16 +299,6 @@ pub struct LimitsSection {
     pub streams_per_token: Option<u32>,
 }
 
-/// `[server.dashboard]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct DashboardSection {
-    /// Whether the dashboard is enabled.
-    pub enabled: bool,
-    /// Listen address.
-    pub listen_address: Option<String>,
-}
-
 /// `[server.telemetry]`
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -362,10 +352,9 @@ impl ConfigFile {
 
     /// Keys that are set, but have no effect in this release.
     pub fn keys_without_effect(&self) -> Vec<&'static str> {
-        let (dashboard, telemetry) = (&self.server.dashboard, &self.server.telemetry);
+        let telemetry = &self.server.telemetry;
         let none = TelemetrySignal::default();
         let set = [
-            (*dashboard != DashboardSection::default(), "server.dashboard"),
             (telemetry.traces != none, "server.telemetry.traces"),
             (telemetry.metrics != none, "server.telemetry.metrics"),
             (telemetry.logs != none, "server.telemetry.logs"),
@@ -461,7 +450,7 @@ a = 1
     fn keys_without_effect_are_named_when_they_are_set() {
         let text = "[server.dashboard]\nenabled = true\n[server.telemetry.logs]\nendpoint = \"http://x\"\n";
         let file = ConfigFile::parse(text).unwrap();
-        assert_eq!(file.keys_without_effect(), ["server.dashboard", "server.telemetry.logs"]);
+        assert_eq!(file.keys_without_effect(), ["server.telemetry.logs"]);
         assert!(ConfigFile::default().keys_without_effect().is_empty());
     }
 

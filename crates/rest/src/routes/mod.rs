@@ -31,6 +31,7 @@ mod restart_rollback;
 mod scale;
 mod schedules;
 mod secrets;
+mod session;
 mod snapshot;
 mod sse;
 mod stream_auth;
@@ -78,6 +79,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         scale::routes(),
         schedules::routes(),
         secrets::routes(),
+        session::routes(),
         snapshot::routes(),
         tokens::routes(),
         users::routes(),

@@ -35,10 +35,10 @@ impl AccessRule {
     pub(super) fn for_route(method: &str, path: &str) -> Self {
         let may = |resource: &str, write| Self::Permission { resource: resource.to_owned(), write };
         match (method, path) {
-            ("GET", "/healthz" | "/readyz" | "/metrics" | "/openapi.json" | "/errors/{code}") | ("POST", "/login") => {
-                Self::Public
-            }
+            ("GET", "/healthz" | "/readyz" | "/metrics" | "/openapi.json" | "/errors/{code}")
+            | ("POST", "/login" | "/session") => Self::Public,
             ("POST", "/logout" | "/users/me/password") | ("GET", "/users/me") => Self::Authenticated,
+            ("GET" | "DELETE", "/session") => Self::Authenticated,
             ("GET", "/node/get") => may("nodes", false),
             // The route runs a command. WebSockets require GET.
             ("GET", "/deployments/{id}/exec") => may("deployments", true),
