@@ -22,13 +22,13 @@ fn text(label: &str) -> String {
 
 /// A text in all encodings in which it can occur. Base64 depends on the position of the text in its input, so there are three
 /// variants. They omit the characters that depend on adjacent bytes.
-struct SearchText {
+pub(crate) struct SearchText {
     label: &'static str,
     forms: Vec<Vec<u8>>,
 }
 
 impl SearchText {
-    fn new(what: &'static str, text: &str) -> Self {
+    pub(crate) fn new(what: &'static str, text: &str) -> Self {
         let bytes = text.as_bytes();
         let url = percent_encode(text);
         let mut forms = vec![text.to_owned(), hex::encode(bytes), hex::encode_upper(bytes), url.to_lowercase(), url];
@@ -43,7 +43,7 @@ impl SearchText {
         Self { label: what, forms: forms.into_iter().collect() }
     }
 
-    fn occurs_in(&self, bytes: &[u8]) -> bool {
+    pub(crate) fn occurs_in(&self, bytes: &[u8]) -> bool {
         self.forms.iter().any(|form| memmem::find(bytes, form).is_some())
     }
 }
@@ -238,7 +238,7 @@ fn fill_path(cluster: &Cluster, path: &str) -> Vec<String> {
 }
 
 /// Returns the directory with the data, the configuration and the log of a node.
-fn node_dir(node: &RingNode) -> &Path {
+pub(crate) fn node_dir(node: &RingNode) -> &Path {
     node.data_dir().parent().unwrap()
 }
 

@@ -48,7 +48,7 @@ impl Target {
             trust = others.trust(&hosts).unwrap_or(trust);
             hosts = others.extend(hosts)?;
         }
-        Ok(Client::trusting(hosts, token, ClientTimeouts::default(), trust)?)
+        Ok(Client::trusting(hosts, token, ClientTimeouts::default(), trust)?.with_traceparent(env_var("TRACEPARENT").as_deref()))
     }
 
     /// Parses the list of control nodes.

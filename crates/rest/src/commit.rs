@@ -18,6 +18,7 @@ use super::App;
 use super::audit;
 use super::auth::Caller;
 use super::error::{ApiError, Result};
+use super::telemetry;
 
 /// Longest idempotency key in bytes.
 const MAX_KEY: usize = 255;
@@ -58,7 +59,7 @@ impl App {
     /// Commits a command with its audit record. A rejection is an error.
     pub(super) async fn commit(&self, RequestContext(request, note): &RequestContext, command: Command) -> Result<Committed> {
         let audited = AuditedCommand { note: AuditContext::clone(note), command: Box::new(command) };
-        let done = self.store.propose(*request, Command::Audited(Box::new(audited))).await?;
+        let done = telemetry::propose(&self.store, *request, Command::Audited(Box::new(audited))).await?;
         match done.reply {
             Reply::Refused(refusal) => Err(refusal.into()),
             _ => Ok(done),
@@ -88,7 +89,7 @@ impl App {
     ) -> Result<Committed> {
         let note = |command| AuditedCommand { note: AuditContext::clone(&request.1), command: Box::new(command) };
         let first = Command::Audited(Box::new(note(build(state)?)));
-        let done = self.store.propose(request.0, first).await?;
+        let done = telemetry::propose(&self.store, request.0, first).await?;
         match done.reply {
             Reply::Refused(refusal) if refusal.code == RefusalCode::Stale => {
                 let again = RequestContext(request.derive_id("sealed-again"), request.1.clone());

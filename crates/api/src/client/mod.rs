@@ -78,6 +78,7 @@ pub struct Client {
     http: reqwest::Client,
     hosts: Arc<Hosts>,
     token: Option<Arc<str>>,
+    traceparent: Option<Arc<str>>,
     timeouts: ClientTimeouts,
     tls: TlsSettings,
 }
@@ -101,13 +102,20 @@ impl Client {
         }
         let trust = TlsSettings::new(trust, hosts.speak_tls())?;
         let http = build_http(http_builder(patience).tls_backend_preconfigured(trust.config(&[b"h2", b"http/1.1"])?))?;
-        Ok(Self { http, hosts: Arc::new(hosts), token: token.map(Into::into), timeouts: patience, tls: trust })
+        Ok(Self { http, hosts: Arc::new(hosts), token: token.map(Into::into), traceparent: None, timeouts: patience, tls: trust })
     }
 
     /// Changes the timeouts, except the one for new connections.
     #[must_use]
     pub fn with_patience(mut self, patience: ClientTimeouts) -> Self {
         self.timeouts = patience;
+        self
+    }
+
+    /// Sets the header `traceparent` of W3C Trace Context for all requests. A text that is invalid in a header is ignored.
+    #[must_use]
+    pub fn with_traceparent(mut self, traceparent: Option<&str>) -> Self {
+        self.traceparent = traceparent.map(str::trim).filter(|text| is_header_value(text)).map(Into::into);
         self
     }
 

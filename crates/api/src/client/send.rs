@@ -182,6 +182,9 @@ impl Client {
         if let Some(token) = &self.token {
             builder = builder.bearer_auth(token);
         }
+        if let Some(traceparent) = self.traceparent.as_deref() {
+            builder = builder.header("traceparent", traceparent);
+        }
         if let Some(key) = &request.key {
             builder = builder.header(IDEMPOTENCY_KEY, key);
         }

@@ -10,6 +10,7 @@ use ring_cli::{AgentStart, ClusterJoin, NodeSettings};
 use ring_server::JoinRole;
 use ring_server::node::{AgentHost, JoinOptions, NodeError, has_joined, host_name, join as join_cluster};
 use ring_server::pki::HostRecord;
+use ring_telemetry::Telemetry;
 use ring_types::{RuntimeKind, Span};
 use tokio_util::sync::CancellationToken;
 
@@ -25,6 +26,9 @@ pub(super) async fn start(settings: &NodeSettings, args: &AgentStart, joined: bo
     let stop = signals::shutdown_token()?;
     let control_nodes: Vec<String> = args.control_nodes.iter().map(ToString::to_string).collect();
     let host = AgentHost::load(&settings.paths.data_dir, &control_nodes, stop.clone())?;
+    if let Some(telemetry) = Telemetry::current() {
+        telemetry.set_node_name(&host.name);
+    }
     run(settings, host, joined, stop).await
 }
 

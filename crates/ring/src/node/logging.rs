@@ -3,16 +3,36 @@
 use std::io::stderr;
 
 use ring_cli::output::stderr_has_colour;
+use ring_cli::{JoinAs, NodeCommand, NodeSettings};
+use ring_telemetry::{ExportGuard, Sources, Telemetry};
 use tracing::{Level, Metadata};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use super::options::variable;
+
 const DEFAULT_FILTER: &str = "info,openraft=error,h2=warn,hyper=warn,rustls=warn,tonic=warn";
 
 /// Crates whose messages a filter for `ring_server` selects too. They are parts of the control node.
 const SERVER_PARTS: [&str; 4] = ["ring_ca", "ring_dispatcher", "ring_rest", "ring_webhooks"];
+
+/// Starts logging and the configured telemetry. The export ends when the guard is dropped.
+pub(super) fn start_with_telemetry(settings: &NodeSettings, command: &NodeCommand) -> Option<ExportGuard> {
+    let is_control_node = match command {
+        NodeCommand::AgentStart(_) => false,
+        NodeCommand::ClusterJoin(args) => matches!(args.role, JoinAs::Control),
+        _ => true,
+    };
+    let configured = |signal: &str, key: &str| settings.config.server.telemetry.text(signal, key);
+    let (guard, warnings) = Telemetry::start(&Sources { configured: &configured, variable: &variable, is_control_node });
+    start();
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    guard
+}
 
 /// Starts logging.
 pub(super) fn start() {
@@ -21,6 +41,7 @@ pub(super) fn start() {
     let filter = filter.unwrap_or_else(|| EnvFilter::new(DEFAULT_FILTER));
     let lines = tracing_subscriber::fmt::layer().with_writer(stderr).with_ansi(stderr_has_colour());
     let subscriber = tracing_subscriber::registry().with(filter).with(filter_fn(|line| !has_connection_content(line)));
+    let subscriber = subscriber.with(Telemetry::current().map(Telemetry::log_layer));
     if is_json() { subscriber.with(lines.json()).init() } else { subscriber.with(lines).init() }
 }
 

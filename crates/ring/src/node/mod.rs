@@ -72,7 +72,7 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
         NodeCommand::ClusterRecover(args) => return recovery::recover(settings, args),
         _ => {}
     }
-    logging::start();
+    let _export = logging::start_with_telemetry(settings, &command);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers()).enable_all().build();
     match runtime.context("cannot start the async runtime").and_then(|runtime| runtime.block_on(dispatch(settings, command))) {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,0 +1,107 @@
+//! Starts and stops the telemetry of this process.
+
+use std::sync::{Arc, OnceLock, mpsc};
+use std::time::Duration;
+
+use ring_types::metrics::MetricFamily;
+
+use crate::export::{self, Control, Exporter};
+use crate::queue::Queue;
+use crate::settings::Signal;
+use crate::transport::Transport;
+use crate::{LogLayer, Sources, Tracer, metrics, values};
+
+/// Longest wait for the last export.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+static CURRENT: OnceLock<Telemetry> = OnceLock::new();
+
+/// The enabled signals of this process.
+#[derive(Default)]
+pub struct Telemetry {
+    control: Arc<Control>,
+    tracer: Option<Tracer>,
+    metrics: Option<(Arc<Queue>, Duration)>,
+    logs: Option<Arc<Queue>>,
+}
+
+/// Dropping the guard sends the remaining items. This blocks for at most one second.
+pub struct ExportGuard {
+    control: Arc<Control>,
+    ended: mpsc::Receiver<()>,
+}
+
+impl Drop for ExportGuard {
+    fn drop(&mut self) {
+        self.control.stop.cancel();
+        self.control.begin.cancel();
+        let _ = self.ended.recv_timeout(SHUTDOWN_TIMEOUT);
+    }
+}
+
+impl Telemetry {
+    /// Starts the enabled signals, once for a process. Returns a warning for each signal that cannot start.
+    pub fn start(sources: &Sources<'_>) -> (Option<ExportGuard>, Vec<String>) {
+        let (mut telemetry, mut exporters, mut warnings) = (Self::default(), Vec::new(), Vec::new());
+        for signal in [Signal::Traces, Signal::Metrics, Signal::Logs] {
+            match sources.read(signal).and_then(|settings| settings.map(Transport::new).transpose()) {
+                Ok(transport) => exporters.extend(transport.map(|transport| telemetry.add(transport))),
+                Err(reason) => warnings.push(format!("the export of {} is disabled: {reason}", signal.name())),
+            }
+        }
+        if exporters.is_empty() {
+            return (None, warnings);
+        }
+        let control = telemetry.control.clone();
+        match export::spawn(exporters, control.clone()) {
+            Ok(ended) => (CURRENT.set(telemetry).ok().and(Some(ExportGuard { control, ended })), warnings),
+            Err(error) => (None, vec![format!("telemetry is disabled: cannot start its thread: {error}")]),
+        }
+    }
+
+    fn add(&mut self, transport: Transport) -> Exporter {
+        let settings = &transport.settings;
+        let queue = Arc::new(Queue::new(settings.signal));
+        match settings.signal {
+            Signal::Traces => self.tracer = Some(Tracer::new(queue.clone(), settings.sampler)),
+            Signal::Metrics => self.metrics = Some((queue.clone(), settings.interval)),
+            Signal::Logs => self.logs = Some(queue.clone()),
+        }
+        Exporter { queue, transport }
+    }
+
+    /// The telemetry of this process. `None` if all signals are disabled.
+    pub fn current() -> Option<&'static Self> {
+        CURRENT.get()
+    }
+
+    /// Sets the name of this host in the cluster. The export waits for it, and the first name stays.
+    pub fn set_node_name(&self, name: &str) {
+        self.control.node.get_or_init(|| name.to_owned());
+        self.control.begin.cancel();
+    }
+
+    /// The tracer. `None` if traces are disabled.
+    pub fn tracer(&self) -> Option<&Tracer> {
+        self.tracer.as_ref()
+    }
+
+    /// The layer for the log subscriber.
+    pub fn log_layer(&self) -> LogLayer {
+        LogLayer(self.logs.clone())
+    }
+
+    /// Exports the result of `collect` in each interval. Returns only if metrics are disabled.
+    pub async fn export_metrics<F: Future<Output = Vec<MetricFamily>>>(&self, collect: impl Fn() -> F) {
+        let Some((queue, interval)) = &self.metrics else { return };
+        let start = values::now();
+        loop {
+            tokio::time::sleep(*interval).await;
+            // The values are cumulative, so a skipped collection loses no counts.
+            if queue.is_empty() {
+                let (families, queue) = (collect().await, queue.clone());
+                let _ = tokio::task::spawn_blocking(move || metrics::enqueue(&queue, &families, start)).await;
+            }
+        }
+    }
+}
