@@ -30,7 +30,8 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("ca", &["types", "state", "proto", "api"]),
     ("dispatcher", &["types", "state", "proto", "ca", "store"]),
     ("webhooks", &["types", "state", "api", "ca", "controller"]),
-    ("rest", &["types", "state", "planner", "proto", "api", "ca", "store", "dispatcher", "webhooks"]),
+    ("telemetry", &["types", "state", "api"]),
+    ("rest", &["types", "state", "planner", "proto", "api", "ca", "store", "dispatcher", "webhooks", "telemetry"]),
     (
         "server",
         &[
@@ -64,6 +65,7 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
             "runtime-docker",
             "runtime-process",
             "runtime-vm",
+            "telemetry",
         ],
     ),
 ];
@@ -75,6 +77,7 @@ const LIBRARY_OWNERS: &[(&str, &[&str])] = &[
     ("bollard", &["runtime-docker", "runtime-vm"]),
     ("gotatun", &["tunnel"]),
     ("instant-acme", &["acme"]),
+    ("opentelemetry-proto", &["telemetry"]),
     ("axum", &["rest"]),
     ("clap", &["cli", "ring"]),
     ("comfy-table", &["cli"]),

@@ -26,6 +26,7 @@ mod rejection_metrics;
 mod router;
 mod routes;
 mod state_view;
+mod telemetry;
 mod view;
 
 pub use app::{App, AppParts};
@@ -36,3 +37,4 @@ pub use http_server::{ApiListener, ApiNotice, ApiSettings, ApiTlsMode, Connectio
 pub use limit::CallerLimits;
 pub use metrics::collect_metrics;
 pub use openapi::rest_reference;
+pub use telemetry::export_telemetry;

@@ -20,6 +20,7 @@ use super::dashboard::Dashboard;
 use super::error::ApiError;
 use super::limit;
 use super::routes;
+use super::telemetry::with_traces;
 
 /// Longest time until the reply starts, without the time for the request body. Streams can continue after it.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -39,7 +40,12 @@ pub(crate) struct Api {
 impl Api {
     /// Creates the API.
     pub(crate) fn new(app: App, dashboard: Dashboard) -> Self {
-        Self { name: HeaderValue::from_str(&app.name).ok(), router: router(app.clone()), dashboard: Arc::new(dashboard), app }
+        Self {
+            name: HeaderValue::from_str(&app.name).ok(),
+            router: with_traces(router(app.clone())),
+            dashboard: Arc::new(dashboard),
+            app,
+        }
     }
 
     /// Handles a request, and adds the name of this control node to the reply.

@@ -14,9 +14,9 @@ use crate::LOGS_INCOMPLETE;
 use crate::model::{
     ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateSecret, CreateToken, CreateUser,
     CreateVolume, Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken, KeyRotation, LogGaps,
-    LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage, ObjectReply, PlanReply, Prune,
-    PruneReply, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader, UpdateUser, User,
-    Volume,
+    LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage, ObjectReply, PlanReply,
+    Prune, PruneReply, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader, UpdateUser,
+    User, Volume,
 };
 use crate::query::{AuditQuery, DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 

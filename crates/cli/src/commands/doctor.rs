@@ -145,19 +145,11 @@ fn configuration(context: &Context) -> Check {
     if !context.paths.config_file.exists() {
         return Check::missing("configuration", false, format!("{path} does not exist; to create it: ring init"));
     }
-    let (unknown, without_effect) = (context.file.unknown_keys(), context.file.keys_without_effect());
-    let mut detail = vec![path.to_string()];
-    if !unknown.is_empty() {
-        detail.push(format!("unknown keys, which have no effect: {}", unknown.join(", ")));
+    let unknown = context.file.unknown_keys();
+    if unknown.is_empty() {
+        return Check::ok("configuration", path.to_string());
     }
-    if !without_effect.is_empty() {
-        detail.push(format!("without effect in this release: {}", without_effect.join(", ")));
-    }
-    if detail.len() == 1 {
-        return Check::ok("configuration", detail.join(""));
-    }
-    detail.push("remove them".to_owned());
-    Check::warning("configuration", detail.join("; "))
+    Check::warning("configuration", format!("{path}; unknown keys, which have no effect: {}; remove them", unknown.join(", ")))
 }
 
 fn secret_key(key: &KeyLocation) -> Check {

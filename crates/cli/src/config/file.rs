@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::dashboard::DashboardSection;
 use super::ingress::IngressSection;
 use super::network::NetworkSection;
+use super::telemetry::{TelemetrySection, error_message};
 use super::unknown_keys::unknown_keys;
 use super::values::{namespaced_names, port, span, word_or_bool};
 use crate::error::CliError;
@@ -97,8 +98,7 @@ pub struct ServerSection {
     pub security: SecuritySection,
     /// The dashboard.
     pub dashboard: DashboardSection,
-    /// Accepted, but without effect.
-    #[serde(skip_serializing)]
+    /// The export of traces, metrics and logs.
     pub telemetry: TelemetrySection,
 }
 
@@ -299,28 +299,6 @@ pub struct LimitsSection {
     pub streams_per_token: Option<u32>,
 }
 
-/// `[server.telemetry]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct TelemetrySection {
-    /// Traces.
-    pub traces: TelemetrySignal,
-    /// Metrics.
-    pub metrics: TelemetrySignal,
-    /// Logs.
-    pub logs: TelemetrySignal,
-}
-
-/// One signal of telemetry.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct TelemetrySignal {
-    /// Whether this signal is exported.
-    pub enabled: bool,
-    /// Address of the receiver.
-    pub endpoint: Option<String>,
-}
-
 impl ConfigFile {
     /// The error for an unknown context, with the closest existing name.
     pub(crate) fn no_context(&self, name: &str) -> CliError {
@@ -340,7 +318,7 @@ impl ConfigFile {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         // Windows editors write a byte order mark at the beginning of a file.
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let message = |error: toml::de::Error| error.to_string().trim().to_owned();
+        let message = |error: toml::de::Error| error_message(text, &error);
         let file: Self = toml::from_str(text).map_err(message)?;
         Ok(Self { unknown_keys: unknown_keys(&toml::from_str(text).map_err(message)?), ..file })
     }
@@ -348,18 +326,6 @@ impl ConfigFile {
     /// Keys that ring does not know and ignores, such as those of older releases.
     pub fn unknown_keys(&self) -> &[String] {
         &self.unknown_keys
-    }
-
-    /// Keys that are set, but have no effect in this release.
-    pub fn keys_without_effect(&self) -> Vec<&'static str> {
-        let telemetry = &self.server.telemetry;
-        let none = TelemetrySignal::default();
-        let set = [
-            (telemetry.traces != none, "server.telemetry.traces"),
-            (telemetry.metrics != none, "server.telemetry.metrics"),
-            (telemetry.logs != none, "server.telemetry.logs"),
-        ];
-        set.into_iter().filter_map(|(set, key)| set.then_some(key)).collect()
     }
 
     /// Port of the REST API in the current context. `None` without a context.
@@ -444,14 +410,6 @@ a = 1
             assert!(security(&format!("[server.security]\n{wrong}\n")).is_err(), "{wrong}");
         }
         assert!(ConfigFile::parse("[server.runtime.process]\nenable = false\n").is_err());
-    }
-
-    #[test]
-    fn keys_without_effect_are_named_when_they_are_set() {
-        let text = "[server.dashboard]\nenabled = true\n[server.telemetry.logs]\nendpoint = \"http://x\"\n";
-        let file = ConfigFile::parse(text).unwrap();
-        assert_eq!(file.keys_without_effect(), ["server.telemetry.logs"]);
-        assert!(ConfigFile::default().keys_without_effect().is_empty());
     }
 
     #[test]

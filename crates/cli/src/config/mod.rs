@@ -13,6 +13,7 @@ mod paths;
 mod private;
 mod reference;
 mod secret_key;
+mod telemetry;
 mod unknown_keys;
 mod values;
 
@@ -23,7 +24,7 @@ pub use engine_sockets::{engine_sockets, find_engine_socket};
 pub use file::{
     AgentSection, ApiSection, CloudHypervisorSection, ConfigFile, ContextSection, DockerSection, GuestImagesSection,
     GuestNetworkSection, LimitsSection, MembersSection, ProcessSection, RuntimeSection, SchedulerSection, SecuritySection,
-    ServerSection, TelemetrySection, TelemetrySignal, TlsMode, TlsSection, UpgradeSection, WebhooksSection,
+    ServerSection, TlsMode, TlsSection, UpgradeSection, WebhooksSection,
 };
 pub use ingress::{DEV_NODE_VARIABLE, IngressSection};
 pub(crate) use key_location::KeyLocation;
@@ -32,3 +33,4 @@ pub use paths::Paths;
 pub use private::write_private;
 pub use reference::configuration_reference;
 pub use secret_key::{SecretKeyError, create_secret_key, read_secret_key};
+pub use telemetry::TelemetrySection;

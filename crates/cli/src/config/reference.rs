@@ -1,7 +1,7 @@
 //! Generates the reference of `config.toml`.
 
 /// A key of the configuration file.
-struct Key {
+pub(super) struct Key {
     name: &'static str,
     /// Type and notation of the value.
     kind: &'static str,
@@ -12,7 +12,13 @@ struct Key {
     example: &'static str,
 }
 
-const fn key(name: &'static str, kind: &'static str, default: &'static str, what: &'static str, example: &'static str) -> Key {
+pub(super) const fn key(
+    name: &'static str,
+    kind: &'static str,
+    default: &'static str,
+    what: &'static str,
+    example: &'static str,
+) -> Key {
     Key { name, kind, default, what, example }
 }
 
@@ -372,19 +378,23 @@ const KEYS: &[Key] = &[
     ),
 ];
 
+fn keys() -> impl Iterator<Item = &'static Key> {
+    KEYS.iter().chain(super::telemetry::KEYS.into_iter().flatten())
+}
+
 /// Returns whether the configuration has a value at this path. The path of a context contains `NAME`.
 pub(super) fn is_key(path: &str) -> bool {
-    KEYS.iter().any(|key| key.name == path)
+    keys().any(|key| key.name == path)
 }
 
 /// Returns whether the configuration has a section at this path.
 pub(super) fn is_section(path: &str) -> bool {
-    KEYS.iter().any(|key| key.name.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
+    keys().any(|key| key.name.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
 }
 
 /// Returns the reference of the configuration file in Markdown.
 pub fn configuration_reference() -> String {
-    let rows = KEYS.iter().map(|key| {
+    let rows = keys().map(|key| {
         let default = if key.default.is_empty() { String::new() } else { format!("`{}`", key.default) };
         format!("| `{}` | {} | {default} | {} |", key.name, key.kind, key.what)
     });
@@ -409,7 +419,7 @@ mod tests {
 
     #[test]
     fn every_key_of_the_reference_is_read() {
-        for key in KEYS {
+        for key in keys() {
             let text = format!("{} = {}", key.name, key.example);
             let file = ConfigFile::parse(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
             let base: ConfigFile = toml::from_str(if key.name.starts_with("contexts") { "[contexts.NAME]" } else { "" }).unwrap();
@@ -423,7 +433,7 @@ mod tests {
         let file: ConfigFile = toml::from_str("[contexts.NAME]").unwrap();
         let mut found = BTreeSet::new();
         collect("", &serde_json::to_value(file).unwrap(), &mut found);
-        let known: BTreeSet<_> = KEYS.iter().map(|key| key.name.to_owned()).collect();
+        let known: BTreeSet<_> = keys().map(|key| key.name.to_owned()).collect();
         assert_eq!(found, known);
     }
 

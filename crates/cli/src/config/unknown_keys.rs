@@ -4,9 +4,6 @@ use toml::{Table, Value};
 
 use super::reference::{is_key, is_section};
 
-/// Sections that are accepted without effect: see `ConfigFile::keys_without_effect`.
-const WITHOUT_EFFECT: &[&str] = &["server.telemetry"];
-
 /// Returns the paths of all unknown keys. An unknown section counts as one key.
 pub(super) fn unknown_keys(file: &Table) -> Vec<String> {
     let mut found = Vec::new();
@@ -20,7 +17,7 @@ fn visit(table: &Table, display_path: &str, known: &str, found: &mut Vec<String>
     for (key, value) in table {
         let (display_path, known) = (join(display_path, key), join(known, if known == "contexts" { "NAME" } else { key }));
         match value {
-            _ if is_key(&known) || WITHOUT_EFFECT.contains(&known.as_str()) => {}
+            _ if is_key(&known) => {}
             Value::Table(section) if is_section(&known) => visit(section, &display_path, &known, found),
             _ => found.push(display_path),
         }

@@ -103,9 +103,6 @@ async fn dispatch(settings: &NodeSettings, command: NodeCommand) -> anyhow::Resu
     for key in settings.config.unknown_keys() {
         tracing::warn!("{}: unknown key '{key}' has no effect: remove it", settings.paths.config_file.display());
     }
-    for key in settings.config.keys_without_effect() {
-        tracing::warn!("{}: {key} has no effect in this release: remove it", settings.paths.config_file.display());
-    }
     match command {
         // `run` has already handled these commands.
         NodeCommand::ResetPassword(_)

@@ -238,6 +238,7 @@ impl ControlNodeBuilder {
             limits: self.settings.api.callers,
             foreign_reports: components.foreign_reports.clone(),
         });
+        tasks.spawn(run_until_stopped(ring_rest::export_telemetry(app.clone()), components.stop.clone(), "the telemetry"));
         let served = spawn_recorders(components, audit, uses, tasks);
         let server = HttpServer::new(listener, app.clone(), api_listener, &self.settings.api);
         let separate = dashboard::listen(&self.settings.api, api_listener, &components.member, &self.tls);
