@@ -1,0 +1,48 @@
+import { session } from "../state/session";
+import type { Api } from "./types";
+
+const TIMEOUT_MS = 35_000;
+
+export class ApiError extends Error {
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
+
+export function describe(problem: Api["Problem"]): string {
+  return [problem.detail ?? problem.title, problem.hint].filter(Boolean).join(". Next step: ");
+}
+
+export async function send(path: string, init: RequestInit): Promise<Response> {
+  const user = session.value;
+  const response = await fetch(path, { ...init, cache: "no-store", headers: { ...init.headers, "X-Ring-Dashboard": "1" } }).catch(
+    () => {
+      const advice =
+        init.method && init.method !== "GET" && path !== "/session" ? " Check the result before you repeat the action." : "";
+      throw new ApiError(0, `The control node does not answer.${advice}`);
+    },
+  );
+  if (response.ok) return response;
+  // A late reply must not end a newer session.
+  if (response.status === 401 && user === session.value) session.set(null);
+  throw new ApiError(
+    response.status,
+    describe(await response.json().catch(() => ({}))) || `The reply has the status ${response.status}.`,
+  );
+}
+
+export async function request<T>(method: string, path: string, body?: object, cancel?: AbortSignal): Promise<T> {
+  const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(cancel ? [cancel] : [])]);
+  const response = await send(path, {
+    method,
+    signal,
+    body: JSON.stringify(body),
+    headers: body ? { "Content-Type": "application/json" } : {},
+  });
+  return JSON.parse((await response.text()) || "null");
+}

@@ -1,0 +1,4 @@
+declare module "virtual:licences" {
+  const url: string;
+  export default url;
+}

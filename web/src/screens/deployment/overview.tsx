@@ -1,0 +1,152 @@
+import { useResource } from "../../api/resource";
+import type { Api, Row } from "../../api/types";
+import { bytes, number, shortId, words } from "../../format";
+import { type Health, statusHealth } from "../../state/health";
+import { linkTo } from "../../state/live";
+import { can } from "../../state/session";
+import { Icon } from "../../ui/icon";
+import { Card, Empty, Loaded } from "../../ui/layout";
+import { Paged, Table } from "../../ui/table";
+import { Facts, Labels, Message, Status, Time } from "../../ui/values";
+import { Schedule } from "../jobs";
+import { Timeline } from "./timeline";
+
+const EVENT_TONES = { info: "idle", warning: "warn", error: "bad" } as const;
+
+function instanceHealth({ status, ready, failing_checks, exit_status: exit, stop_cause }: Api["Instance"]): Health {
+  if (failing_checks?.length) return { tone: "warn", label: "Unhealthy" };
+  if (stop_cause) return { tone: "idle", label: words(stop_cause) };
+  if (exit?.oom_killed) return { tone: "bad", label: "Out of memory" };
+  if (typeof exit?.code === "number") return { tone: exit.code ? "bad" : "good", label: `Exit code ${exit.code}` };
+  if (exit) return { tone: "bad", label: exit.signal ? `Signal ${exit.signal}` : words(exit.reason ?? status) };
+  if (status === "running") return ready ? statusHealth("ready") : { tone: "busy", label: "Not ready" };
+  return statusHealth(status);
+}
+
+function Instances({ row, instances }: { row: Row; instances: Api["Instance"][] }) {
+  const running = instances.filter((instance) => instance.status === "running").length;
+  const metrics = useResource<Api["DeploymentMetrics"]>(running > 0 && `/deployments/${row.id}/metrics`, {
+    watch: running,
+    pauseMs: 2000,
+    everyMs: Math.max(10_000, running * 200),
+  });
+  const usage = (id: string, format: (usage: Api["Usage"]) => string) => {
+    const found = metrics.data?.instances.find((entry) => entry.instance === id)?.usage;
+    return found ? format(found) : "–";
+  };
+  return (
+    <Card title="Instances">
+      <Table
+        rows={instances.toSorted((a, b) => Number(!!a.exit_status) - Number(!!b.exit_status))}
+        id={({ id }) => id}
+        size={10}
+        minor={["CPU", "Memory", "Started"]}
+        empty={
+          <Empty icon="deployments" title="No instances">
+            Instances appear when ring places them on a node.
+          </Empty>
+        }
+        columns={{
+          Instance: ({ id, address }) => (
+            <>
+              <code>{shortId(id)}</code>
+              <Message text={address} />
+            </>
+          ),
+          Status: (instance) => (
+            <>
+              <Status {...instanceHealth(instance)} />
+              <Message text={instance.failing_checks?.[0]?.message ?? instance.exit_status?.message} />
+            </>
+          ),
+          Node: ({ node }) => node && <a href={`#/nodes/${node}`}>{node}</a>,
+          CPU: ({ id }) => usage(id, (value) => `${number(value.cpu_millis / 10)}%`),
+          Memory: ({ id }) => usage(id, (value) => bytes(value.memory_bytes)),
+          Started: ({ started_at }) => <Time value={started_at} />,
+          Actions: ({ id, status }) => (
+            <div class="inline end">
+              {status === "running" && can("deployments:write") && (
+                <a href={linkTo(row, "shell", id)} aria-label={`Shell of ${shortId(id)}`}>
+                  Shell
+                </a>
+              )}
+              <a href={linkTo(row, "logs", id)} aria-label={`Logs of ${shortId(id)}`}>
+                Logs
+              </a>
+            </div>
+          ),
+        }}
+      />
+    </Card>
+  );
+}
+
+function Events({ events }: { events: Api["DeploymentEvent"][] }) {
+  return (
+    <Paged items={events.toReversed()} size={8}>
+      {(page) =>
+        page.map(({ id, level = "info", kind, message, timestamp }) => (
+          <div key={id} class="entry">
+            <span class={`mark ${EVENT_TONES[level]}`} role="img" aria-label={level}>
+              <Icon name={level === "info" ? "next" : EVENT_TONES[level]} />
+            </span>
+            <div>
+              {words(kind)}
+              <Message text={message} />
+            </div>
+            <Time value={timestamp} />
+          </div>
+        ))
+      }
+    </Paged>
+  );
+}
+
+export function Overview({ row, details, versions }: { row: Row; details: Api["Deployment"]; versions: Row[] }) {
+  const events = useResource<Api["DeploymentEvent"][]>(`/deployments/${row.id}/events?limit=200`, {
+    watch: row,
+    everyMs: 30_000,
+  });
+  const code = (text?: string | null) => text && <code>{text}</code>;
+  return (
+    <>
+      {row.is_schedule ? (
+        <Card title="Schedule">
+          <Schedule row={row} />
+        </Card>
+      ) : (
+        <>
+          <Instances row={row} instances={details.instances ?? []} />
+          <Timeline details={details} events={events.data ?? []} versions={versions} />
+        </>
+      )}
+      <div class="columns">
+        <Card title="Events">
+          <Loaded from={events}>{(list) => <Events events={list} />}</Loaded>
+        </Card>
+        <Card title="Specification">
+          <Facts
+            values={{
+              Runtime: details.runtime,
+              Image: code(details.image),
+              Digest: code(details.image_digest),
+              Command: code(details.command?.join(" ")),
+              Indexes: Object.entries(details.indexes ?? {})
+                .map(([state, total]) => `${number(total)} ${state}`)
+                .join(", "),
+              Scaling: details.autoscale && "Automatic",
+              Ports: details.ports?.map((port) => `${port.published} → ${port.target}`).join(", "),
+              "Virtual IP": code(details.virtual_ip),
+              "Health checks": details.health_checks?.map((check) => check.type).join(", "),
+              Conditions: details.conditions?.map(words).join(", "),
+              Restarts: String(row.restarts),
+              Labels: <Labels labels={details.labels} />,
+              Created: <Time value={details.created_at} />,
+              Id: code(details.id),
+            }}
+          />
+        </Card>
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,142 @@
+import { request } from "../../api/client";
+import { useResource } from "../../api/resource";
+import type { Api, Row } from "../../api/types";
+import { capital, words } from "../../format";
+import { isFailedJob, rowHealth } from "../../state/health";
+import { fullName, linkTo, live } from "../../state/live";
+import { useParameter } from "../../state/route";
+import { useStore } from "../../state/store";
+import { Action } from "../../ui/action";
+import { Card, Empty, Loaded, Needs, Notice, Page, ReadOnly, Tabs } from "../../ui/layout";
+import { Status } from "../../ui/values";
+import { kindOf } from "../deployments";
+import { Logs } from "./logs";
+import { Overview } from "./overview";
+import { Shell } from "./shell";
+
+function Actions({ row, details }: { row: Row; details?: Api["Deployment"] }) {
+  const common = { subject: fullName(row), needs: "deployments:write" } as const;
+  const post = (action: string, body?: object) => request("POST", `/deployments/${row.id}/${action}`, body);
+  const worker = row.kind !== "job";
+  return (
+    <>
+      <ReadOnly without={common.needs} />
+      {(details?.has_previous || details?.rollout === "progressing") && (
+        <Action
+          {...common}
+          label="Roll back"
+          danger
+          effect="ring returns to the previous specification, or cancels a rolling update in progress."
+          done="Rollback started"
+          run={() => post("rollback")}
+        />
+      )}
+      {isFailedJob(row) && details?.indexes && (
+        <Action
+          {...common}
+          label="Rerun failed indexes"
+          effect="A new job replaces this one, and omits the completed indexes."
+          done="Job started"
+          run={() => post("rerun-failed")}
+        />
+      )}
+      {worker && (
+        <Action
+          {...common}
+          label="Restart"
+          effect={
+            details?.health_checks?.length
+              ? "ring replaces all instances. If a rolling update is possible, it replaces one at a time."
+              : "Without health checks, ring replaces all instances at once. This interrupts the service."
+          }
+          done="Restart started"
+          run={() => post("restart")}
+        />
+      )}
+      {worker && !details?.autoscale && (
+        <Action
+          {...common}
+          label="Scale"
+          effect="ring starts or stops instances. The next apply restores the number from the manifest."
+          done="Number of instances changed"
+          run={(form) => post("scale", { replicas: Number(form.get("replicas")) })}
+        >
+          <label>
+            Instances
+            <input name="replicas" type="number" min={0} defaultValue={String(row.desired)} required />
+          </label>
+        </Action>
+      )}
+    </>
+  );
+}
+
+export function Deployment({ namespace, name, tab }: { namespace: string; name: string; tab: string }) {
+  const { rows, latest } = useStore(live);
+  const id = useParameter("id");
+  const versions = rows.filter((row) => row.name === name && row.namespace === namespace);
+  const row = versions.find((version) => version.id === id) ?? latest.get(fullName({ namespace, name }));
+  const details = useResource<Api["Deployment"]>(!!row && `/deployments/${row.id}`, { watch: row });
+  if (!row)
+    return (
+      <Page title={name}>
+        <Card>
+          <Empty icon="search" title="Deployment not found">
+            The deployment was deleted, or you have no access to its namespace. <a href="#/deployments">Show all deployments</a>.
+          </Empty>
+        </Card>
+      </Page>
+    );
+  const health = rowHealth(row);
+  const instances = details.data?.instances ?? [];
+  return (
+    <Page
+      title={name}
+      status={<Status {...health} />}
+      about={
+        <>
+          {capital(kindOf(row))} in <a href={`#/deployments?namespace=${namespace}`}>{namespace}</a>
+          {row.kind !== "job" && ` · ${row.ready} of ${row.desired} ready`}
+        </>
+      }
+      actions={row.status !== "deleted" && <Actions row={row} details={details.data} />}
+    >
+      {!row.is_schedule && (
+        <Tabs
+          current={linkTo(row, tab)}
+          links={{ Overview: linkTo(row), Logs: linkTo(row, "logs"), Shell: linkTo(row, "shell") }}
+        />
+      )}
+      {row.message && !row.is_schedule && (
+        <Notice
+          tone={health.tone}
+          title={
+            row.status === "pending"
+              ? "Why this deployment is pending"
+              : isFailedJob(row)
+                ? "The job failed"
+                : words(row.reason ?? row.status)
+          }
+          text={row.message}
+        >
+          {isFailedJob(row) && tab !== "logs" && <a href={linkTo(row, "logs")}>View output</a>}
+        </Notice>
+      )}
+      {tab === "logs" ? (
+        <Logs row={row} instances={instances} />
+      ) : (
+        <Loaded from={details}>
+          {(data) =>
+            tab === "shell" ? (
+              <Needs permission="deployments:write">
+                <Shell id={row.id} instances={instances} />
+              </Needs>
+            ) : (
+              <Overview row={row} details={data} versions={versions} />
+            )
+          }
+        </Loaded>
+      )}
+    </Page>
+  );
+}

@@ -1,0 +1,117 @@
+import { useResource } from "../api/resource";
+import type { NodeUsage } from "../api/types";
+import { bytes, count, number } from "../format";
+import { nodeHealth } from "../state/health";
+import { live } from "../state/live";
+import { nodeProblems } from "../state/problems";
+import { useStore } from "../state/store";
+import { Card, Empty, Loaded, Notice, Page, ReadOnly } from "../ui/layout";
+import { lazy } from "../ui/lazy";
+import { Table } from "../ui/table";
+import { Facts, Labels, Status, Tags, Time } from "../ui/values";
+import { nameCell, statusCell } from "./deployments";
+import { NodeActions, Reserved, rowsOn } from "./nodes";
+
+const Chart = lazy(() => import("../ui/chart"));
+const percent = (value: number) => `${number(value)}%`;
+
+function Usage({ usage: { samples, memory_total_bytes } }: { usage: NodeUsage }) {
+  if (!samples.length)
+    return (
+      <Empty icon="now" title="No samples yet">
+        The agent measures its host every 10 seconds.
+      </Empty>
+    );
+  const times = samples.map((sample) => sample.time);
+  return (
+    <div class="columns">
+      <Chart label="CPU" times={times} values={samples.map((sample) => sample.cpu_percent)} max={100} format={percent} />
+      <Chart
+        label="Memory"
+        times={times}
+        values={samples.map((sample) => sample.memory_bytes)}
+        max={memory_total_bytes}
+        format={bytes}
+      />
+    </div>
+  );
+}
+
+export function NodePage({ name }: { name: string }) {
+  const { nodes, rows } = useStore(live);
+  const node = nodes.find((candidate) => candidate.name === name);
+  const usage = useResource<NodeUsage>(!!node && `/nodes/${node.id}/usage`, { everyMs: 10_000 });
+  if (!node)
+    return (
+      <Page title={name}>
+        <Card>
+          <Empty icon="search" title="Node not found">
+            The cluster has no node with this name. <a href="#/nodes">Show all nodes</a>.
+          </Empty>
+        </Card>
+      </Page>
+    );
+  return (
+    <Page
+      title={name}
+      status={<Status {...nodeHealth(node)} />}
+      about={`Node with ${count(node.instances ?? 0, "instance")}`}
+      actions={
+        <>
+          <ReadOnly without="nodes:write" />
+          <NodeActions node={node} />
+        </>
+      }
+    >
+      {nodeProblems(node).map(({ tone, text, detail }) => (
+        <Notice key={text} tone={tone} title={`The node ${text}`} text={detail} />
+      ))}
+      {node.drain && !!node.instances && (
+        <Notice
+          tone="busy"
+          title="Drain in progress"
+          text={`${count(node.drain.workers, "worker")} and ${count(node.drain.jobs, "job")} remain.`}
+        >
+          <span>
+            Deadline <Time value={node.drain.deadline} />
+          </span>
+        </Notice>
+      )}
+      <Card title="Usage in the last hour">
+        <Loaded from={usage}>{(data) => <Usage usage={data} />}</Loaded>
+      </Card>
+      <div class="columns">
+        <Card title="Instances">
+          <Table
+            rows={rowsOn(node, rows)}
+            id={(row) => row.id}
+            size={10}
+            empty={
+              <Empty icon="deployments" title="No instances">
+                {node.schedulable ? "ring can place new instances here." : "Uncordon the node to place instances here."}
+              </Empty>
+            }
+            columns={{ Deployment: nameCell, Status: statusCell, Instances: (row) => row.nodes?.[name] }}
+          />
+        </Card>
+        <Card title="Host">
+          <div class="stack">
+            <Reserved node={node} kind="cpu" />
+            <Reserved node={node} kind="memory" />
+          </div>
+          <Facts
+            values={{
+              Address: node.address,
+              Platform: node.platform,
+              Version: node.agent_version,
+              GPUs: node.gpus && `${node.gpus.reserved} of ${node.gpus.total} reserved`,
+              Runtimes: <Tags values={node.runtimes.map(({ kind }) => kind)} />,
+              Labels: <Labels labels={node.labels} />,
+              Joined: <Time value={node.created_at} />,
+            }}
+          />
+        </Card>
+      </div>
+    </Page>
+  );
+}

@@ -1,0 +1,181 @@
+import { request } from "../api/client";
+import { useResource } from "../api/resource";
+import type { Api, Node, Row } from "../api/types";
+import { bytes, capital, count, number, quantity, search } from "../format";
+import { nodeHealth, rowHealth, statusHealth } from "../state/health";
+import { fullName, linkTo, live } from "../state/live";
+import { useParameter } from "../state/route";
+import { can } from "../state/session";
+import { useStore } from "../state/store";
+import { Action } from "../ui/action";
+import { Search } from "../ui/filters";
+import { Icon } from "../ui/icon";
+import { Card, Empty, Loaded, Page } from "../ui/layout";
+import { NoMatch, Paged, Table } from "../ui/table";
+import { Bar, Status } from "../ui/values";
+
+const MAX_CHIPS = 8;
+
+export const rowsOn = (node: Node, rows: Row[]) => rows.filter((row) => Object.hasOwn(row.nodes ?? {}, node.name));
+export const NoNodes = () => (
+  <Empty icon="nodes" title="No nodes yet" command="ring cluster token create">
+    Create a join token to add a host that runs instances.
+  </Empty>
+);
+
+export function NodeActions({ node }: { node: Node }) {
+  const common = { subject: node.name, needs: "nodes:write" } as const;
+  const patch = (body: Api["NodePatch"]) => request("PATCH", `/nodes/${node.id}`, body);
+  return (
+    <>
+      {node.schedulable ? (
+        <Action
+          {...common}
+          label="Cordon"
+          effect="The node gets no new instances. Its instances keep running."
+          done="Node cordoned"
+          run={() => patch({ schedulable: false })}
+        />
+      ) : (
+        <Action
+          {...common}
+          label="Uncordon"
+          effect="The node accepts new instances again. This cancels a drain."
+          done="Node uncordoned"
+          run={() => patch({ schedulable: true })}
+        />
+      )}
+      <Action
+        {...common}
+        label="Drain"
+        danger
+        effect="Workers move to other nodes, and jobs can finish. At the deadline, ring stops the remaining instances."
+        done="Drain started"
+        run={(form) => patch({ drain: { deadline: String(form.get("deadline")) } })}
+      >
+        <label>
+          Deadline, such as 30m or 2h
+          <input name="deadline" defaultValue="1h" required />
+        </label>
+      </Action>
+    </>
+  );
+}
+
+export function Reserved({ node, kind }: { node: Node; kind: "cpu" | "memory" }) {
+  const [value, total] = [quantity(node.reserved[kind]), quantity(node.capacity[kind])];
+  return (
+    <div class="meter">
+      <span class="muted">{kind === "cpu" ? "CPU" : "Memory"} reserved</span>
+      {kind === "cpu" ? `${number(value)} of ${count(total, "core")}` : `${bytes(value)} of ${bytes(total)}`}
+      <Bar value={value} total={total} />
+    </div>
+  );
+}
+
+function Host({ node, rows }: { node: Node; rows: Row[] }) {
+  return (
+    <section class="card host" aria-label={node.name}>
+      <header>
+        <h2>
+          <a class="name" href={`#/nodes/${node.name}`}>
+            {node.name}
+          </a>
+        </h2>
+        <Status {...nodeHealth(node)} />
+      </header>
+      <div class="stack">
+        <Reserved node={node} kind="cpu" />
+        <Reserved node={node} kind="memory" />
+        <small>
+          {count(node.instances ?? 0, "instance")} · ring {node.agent_version}
+        </small>
+        <div class="tags">
+          {rows.slice(0, MAX_CHIPS).map((row) => (
+            <a
+              key={row.id}
+              class={`chip ${rowHealth(row).tone}`}
+              href={linkTo(row)}
+              title={`${fullName(row)}: ${rowHealth(row).label}`}
+            >
+              <Icon name={rowHealth(row).tone} />
+              {row.name} ×{row.nodes?.[node.name]}
+            </a>
+          ))}
+          {rows.length > MAX_CHIPS && (
+            <a class="chip" href={`#/nodes/${node.name}`}>
+              {number(rows.length - MAX_CHIPS)} more
+            </a>
+          )}
+        </div>
+      </div>
+      <div class="card-foot">
+        <a href={`#/nodes/${node.name}`}>Usage charts</a>
+        <NodeActions node={node} />
+      </div>
+    </section>
+  );
+}
+
+function ControlNodes() {
+  const cluster = useResource<Api["ClusterStatus"]>("/cluster", { everyMs: 15_000 });
+  return (
+    <Card title="Control nodes">
+      <Loaded from={cluster}>
+        {({ members }) => (
+          <Table
+            rows={members}
+            id={({ id }) => id}
+            minor={["Address"]}
+            columns={{
+              Name: ({ name }) => <strong>{name}</strong>,
+              Status: ({ reachable }) =>
+                typeof reachable === "boolean" ? (
+                  <Status {...statusHealth(reachable ? "ready" : "unreachable")} />
+                ) : (
+                  <Status tone="idle" label="Unknown" />
+                ),
+              Role: ({ leader, role }) => (leader ? "Leader" : capital(role)),
+              Address: ({ address }) => <code>{address}</code>,
+              "Entries behind": ({ lag }) => lag ?? "–",
+            }}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+export function Nodes() {
+  const { nodes, rows } = useStore(live);
+  const found = search(
+    nodes,
+    useParameter("q"),
+    (node) =>
+      `${node.name} ${node.address} ${nodeHealth(node).label} ${Object.entries(node.labels ?? {}).map((label) => label.join("="))}`,
+  );
+  return (
+    <Page
+      title="Nodes"
+      about={`${nodes.filter((node) => node.status === "ready").length} of ${count(nodes.length, "node")} ready`}
+      actions={<Search label="Search nodes" />}
+    >
+      {found.length ? (
+        <section>
+          <Paged items={found} size={12}>
+            {(page) => (
+              <div class="hosts">
+                {page.map((node) => (
+                  <Host key={node.id} node={node} rows={rowsOn(node, rows)} />
+                ))}
+              </div>
+            )}
+          </Paged>
+        </section>
+      ) : (
+        <Card>{nodes.length ? <NoMatch /> : <NoNodes />}</Card>
+      )}
+      {can("cluster:read") && <ControlNodes />}
+    </Page>
+  );
+}

@@ -1,0 +1,51 @@
+import type { Node, Row } from "../api/types";
+import { words } from "../format";
+
+export type Tone = "good" | "warn" | "bad" | "busy" | "idle";
+export interface Health {
+  tone: Tone;
+  label: string;
+}
+
+const STATUSES: Record<Exclude<Tone, "bad">, string[]> = {
+  good: ["running", "completed", "ready", "valid", "allowed"],
+  busy: ["pending", "creating", "assigned", "claimed", "preparing", "starting", "joining", "progressing"],
+  warn: ["refused"],
+  idle: ["deleted", "exited"],
+};
+const TONES = new Map(Object.entries(STATUSES).flatMap(([tone, names]) => names.map((name) => [name, tone as Tone])));
+const LABELS: Record<string, string> = {
+  crash_loop_back_off: "Crash loop",
+  image_pull_back_off: "Pull failed",
+  create_container_error: "Start failed",
+  insufficient_resources: "No capacity",
+  deleted: "Deleting",
+};
+const BLOCKED = ["not_placed", "dependency_missing", "dependency_failed"];
+const NORMAL_WAITS = ["rolling_out", "dependency_waiting", "replacing"];
+
+export const statusHealth = (status: string): Health => ({
+  tone: TONES.get(status) ?? "bad",
+  label: LABELS[status] ?? words(status),
+});
+export const isProblem = ({ tone }: Health) => tone === "bad" || tone === "warn";
+export const isFailedJob = (row: Row) => row.kind === "job" && row.status === "failed";
+
+export function rowHealth(row: Row): Health {
+  const plain = statusHealth(row.status);
+  if (plain.tone === "bad" || row.status === "deleted" || row.status === "completed") return plain;
+  if (row.is_schedule) return { tone: "idle", label: row.reason === "suspended" ? "Suspended" : "Scheduled" };
+  if (row.unhealthy) return { tone: "warn", label: "Unhealthy" };
+  if (BLOCKED.includes(row.reason ?? "")) return { tone: "warn", label: row.ready ? "Degraded" : "Blocked" };
+  if (row.kind === "job") return { ...plain, tone: "busy" };
+  if (row.desired === 0) return { tone: "idle", label: "Scaled to 0" };
+  if (row.ready >= row.desired) return plain;
+  if (row.reason ? !NORMAL_WAITS.includes(row.reason) : row.restarts) return { tone: "warn", label: "Degraded" };
+  return { tone: "busy", label: row.parent_id ? "Updating" : row.status === "running" ? "Not ready" : plain.label };
+}
+
+export function nodeHealth(node: Node): Health {
+  if (node.status !== "ready") return statusHealth(node.status);
+  if (node.drain) return node.instances ? { tone: "busy", label: "Draining" } : { tone: "idle", label: "Drained" };
+  return node.schedulable ? statusHealth("ready") : { tone: "idle", label: "Cordoned" };
+}

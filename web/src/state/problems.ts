@@ -1,0 +1,168 @@
+import type { Api, Node, Row } from "../api/types";
+import { count, duration } from "../format";
+import { isFailedJob, isProblem, rowHealth, type Tone } from "./health";
+import { fullName, linkTo } from "./live";
+
+const DAY_MS = 86_400_000;
+const EXPIRY_WARNING_MS = 14 * DAY_MS;
+
+/** `subject` and `text` form one sentence. `group` completes "12 …" for similar problems. */
+export interface Problem {
+  tone: Tone;
+  group: string;
+  subject: string;
+  text: string;
+  detail?: string | null;
+  link: string;
+  action: string;
+  since?: string | null;
+}
+
+function summary(row: Row): [text: string, group: string] {
+  if (isFailedJob(row)) return [row.exit_code ? `failed with exit code ${row.exit_code}` : "failed", "jobs failed"];
+  if (row.status === "crash_loop_back_off") return ["stopped after repeated crashes", "workers stopped after repeated crashes"];
+  if (row.status === "image_pull_back_off") return ["cannot pull its image", "deployments cannot pull their image"];
+  if (row.status === "failed") return ["did not become ready", "workers did not become ready"];
+  if (row.unhealthy) return [`fails health checks on ${count(row.unhealthy, "instance")}`, "deployments fail health checks"];
+  if (row.reason === "not_placed" || row.status === "insufficient_resources")
+    return ["waits for a suitable node", "deployments wait for a suitable node"];
+  if (rowHealth(row).label === "Degraded")
+    return [`has ${row.ready} of ${count(row.desired, "instance")} ready`, "workers lack instances"];
+  return ["cannot start", "deployments cannot start"];
+}
+
+/** A failed run counts until a later run ends. Other failed jobs count for one day, or until they are replaced. */
+export function deploymentProblems(rows: Row[], now: number): Problem[] {
+  const lastEnded = new Map<string, number>();
+  const schedule = (row: Row) => row.schedule_id ?? "";
+  for (const row of rows) {
+    if (row.schedule_id && ["completed", "failed"].includes(row.status))
+      lastEnded.set(schedule(row), Math.max(lastEnded.get(schedule(row)) ?? 0, Date.parse(row.created_at)));
+  }
+  const isCurrent = (row: Row) =>
+    row.schedule_id ? lastEnded.get(schedule(row)) === Date.parse(row.created_at) : now - Date.parse(row.updated_at) < DAY_MS;
+  return rows
+    .filter((row) => (isFailedJob(row) ? isCurrent(row) : isProblem(rowHealth(row))))
+    .map((row) => {
+      const [text, group] = summary(row);
+      const output = isFailedJob(row) || row.status === "crash_loop_back_off";
+      return {
+        tone: rowHealth(row).tone,
+        group,
+        subject: fullName(row),
+        text,
+        detail: row.message,
+        link: linkTo(row, output ? "logs" : ""),
+        action: output ? "View output" : "View cause",
+        since: row.updated_at,
+      };
+    });
+}
+
+export function nodeProblems(node: Node): Problem[] {
+  const common = { subject: `Node ${node.name}`, link: `#/nodes/${node.name}`, action: "View node" };
+  if (node.status === "unreachable" || node.status === "lost")
+    return [
+      {
+        ...common,
+        tone: "bad",
+        group: `nodes are ${node.status}`,
+        text: `is ${node.status}`,
+        detail: node.message,
+        since: node.status_since,
+      },
+    ];
+  return node.runtimes
+    .filter((runtime) => runtime.problem)
+    .map((runtime) => ({
+      ...common,
+      tone: "warn",
+      group: "runtimes do not work",
+      text: `cannot use ${runtime.kind}`,
+      detail: runtime.problem,
+    }));
+}
+
+export function clusterProblems(cluster: Api["ClusterStatus"]): Problem[] {
+  const common = { tone: "bad", group: "control nodes do not answer", link: "#/nodes", action: "View nodes" } as const;
+  if (!cluster.quorum)
+    return [
+      {
+        ...common,
+        subject: "The cluster",
+        text: "has no quorum",
+        detail: "Instances keep running. Start the missing control nodes to make changes.",
+      },
+    ];
+  return cluster.members
+    .filter((member) => member.reachable === false)
+    .map((member) => ({ ...common, subject: `Control node ${member.name}`, text: "does not answer the leader" }));
+}
+
+export function certificateProblems(certificate: Api["Certificate"]): Problem[] {
+  const { host, status, not_after, error, next_step, source } = certificate;
+  const left = not_after ? Date.parse(not_after) - Date.now() : Infinity;
+  const broken = status === "failed" || status === "expired";
+  if (!broken && !error && (source === "acme" || left > EXPIRY_WARNING_MS)) return [];
+  const text =
+    left <= 0
+      ? "has an expired certificate"
+      : not_after
+        ? `has a certificate that expires in ${duration(left)}`
+        : "has no certificate";
+  return [
+    {
+      tone: broken ? "bad" : "warn",
+      group: "certificates need attention",
+      subject: host,
+      text,
+      detail: [error, next_step].filter(Boolean).join("; "),
+      link: `#/traffic/certificates?q=${encodeURIComponent(host)}`,
+      action: "View certificate",
+    },
+  ];
+}
+
+export function routeProblems({ route, problem }: Api["ListedRoute"]): Problem[] {
+  if (!problem) return [];
+  return [
+    {
+      tone: "warn",
+      group: "routes do not work",
+      subject: `Route ${route}`,
+      text: "does not work",
+      detail: problem,
+      link: `#/traffic?q=${encodeURIComponent(route)}`,
+      action: "View route",
+    },
+  ];
+}
+
+export function ingressProblems({ name, problems }: Api["Ingress"]["nodes"][number]): Problem[] {
+  if (!problems.length) return [];
+  return [
+    {
+      tone: "warn",
+      group: "ingress nodes report problems",
+      subject: `Ingress node ${name}`,
+      text: "reports a problem",
+      detail: problems.join("; "),
+      link: "#/traffic",
+      action: "View ingress",
+    },
+  ];
+}
+
+export function webhookProblems({ url, dead }: Api["Webhook"]): Problem[] {
+  if (!dead) return [];
+  return [
+    {
+      tone: "warn",
+      group: "webhooks have dead letters",
+      subject: `Webhook ${url}`,
+      text: `has ${count(dead, "dead letter")}`,
+      link: "#/access/webhooks",
+      action: "View webhook",
+    },
+  ];
+}

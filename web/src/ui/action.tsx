@@ -1,0 +1,110 @@
+import type { ComponentChildren } from "preact";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { messageOf } from "../api/client";
+import { reloadResources } from "../api/resource";
+import { outage } from "../state/live";
+import { route } from "../state/route";
+import { can, type Permission } from "../state/session";
+import { Store, useStore } from "../state/store";
+import { Notice } from "./layout";
+
+const TOAST_MS = 5000;
+
+interface Props {
+  label: string;
+  subject: string;
+  needs: Permission;
+  effect: string;
+  done: string;
+  danger?: boolean;
+  run(form: FormData): Promise<unknown>;
+  /** Form fields. */
+  children?: ComponentChildren;
+}
+
+/** The dialog keeps its own copy of the action, so a live update cannot change the confirmed object. */
+const pending = new Store<Props | null>(null);
+export const toast = new Store("");
+
+/** A button that asks for confirmation. It is absent without the permission. */
+export function Action(props: Props) {
+  const offline = useStore(outage)?.forbidden === false;
+  if (!can(props.needs)) return null;
+  return (
+    <button type="button" aria-label={`${props.label} ${props.subject}`} disabled={offline} onClick={() => pending.set(props)}>
+      {props.label}
+    </button>
+  );
+}
+
+/** Runs a form once at a time, and keeps its error. */
+export function useSubmit(run: (form: FormData) => Promise<unknown>) {
+  const [state, setState] = useState({ busy: false, error: "" });
+  async function submit(event: SubmitEvent) {
+    event.preventDefault();
+    if (state.busy) return;
+    setState({ busy: true, error: "" });
+    const error = await run(new FormData(event.target as HTMLFormElement)).then(() => "", messageOf);
+    setState({ busy: false, error });
+  }
+  return { ...state, submit };
+}
+
+function Confirmation({ action }: { action: Props }) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const close = () => {
+    if (!dialog.current) return;
+    dialog.current.close();
+    pending.set(null);
+    if (!document.activeElement?.closest("main")) document.querySelector("main")?.focus();
+  };
+  const { busy, error, submit } = useSubmit(async (form) => {
+    await action.run(form).catch((failure) => {
+      if (!dialog.current) toast.set(`${action.label} failed: ${messageOf(failure)}`);
+      throw failure;
+    });
+    close();
+    toast.set(action.done);
+    reloadResources();
+  });
+  return (
+    <dialog ref={dialog} aria-labelledby="question" aria-describedby="effect" onCancel={close}>
+      <form onSubmit={submit}>
+        <h2 id="question">
+          {action.label}: {action.subject}
+        </h2>
+        <p id="effect" class="muted">
+          {action.effect}
+        </p>
+        {action.children}
+        {error && <Notice tone="bad" title="The action failed" text={error} />}
+        <div class="inline end">
+          <button type="button" onClick={close}>
+            {busy ? "Close" : "Cancel"}
+          </button>
+          <button type="submit" class={action.danger ? "danger" : "primary"} aria-disabled={busy}>
+            {action.label}
+          </button>
+        </div>
+      </form>
+    </dialog>
+  );
+}
+
+export function Overlays() {
+  const action = useStore(pending);
+  const text = useStore(toast);
+  const { path } = useStore(route);
+  useLayoutEffect(() => pending.set(null), [path]);
+  useEffect(() => {
+    const timer = setTimeout(() => toast.set(""), TOAST_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return (
+    <>
+      {action && <Confirmation action={action} />}
+      <div role="status">{text && <p class="toast">{text}</p>}</div>
+    </>
+  );
+}
