@@ -29,7 +29,7 @@ export function maintainSession() {
       const before = session.value;
       if (ticket) await logIn({ ticket });
       else if (before !== null) {
-        const current = await request<Session>("GET", "/session");
+        const current = await request<Session>("GET", "/session?consistency=stale");
         if (session.value === before) session.set(current);
       }
       ticket = null;

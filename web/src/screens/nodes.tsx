@@ -118,11 +118,11 @@ function Host({ node, rows }: { node: Node; rows: Row[] }) {
 }
 
 function ControlNodes() {
-  const cluster = useResource<Api["ClusterStatus"]>("/cluster", { everyMs: 15_000 });
+  const cluster = useResource<Api["Member"][]>("/cluster/members", { everyMs: 5000 });
   return (
     <Card title="Control nodes">
       <Loaded from={cluster}>
-        {({ members }) => (
+        {(members) => (
           <Table
             rows={members}
             id={({ id }) => id}

@@ -20,12 +20,12 @@ const SUMMARY_ROWS = 5;
 function useProblems() {
   const state = useStore(live);
   const now = useStore(tick);
-  const cluster = useResource<Api["ClusterStatus"]>(can("cluster:read") && "/cluster", { everyMs: 15_000 });
+  const cluster = useResource<Api["Member"][]>(can("cluster:read") && "/cluster/members", { everyMs: 5000 });
   const ingress = useResource<Api["Ingress"]>(can("cluster:read") && "/ingress", { everyMs: 30_000 });
   const webhooks = useResource<Api["Webhook"][]>(can("webhooks:read") && "/webhooks", { everyMs: 30_000 });
   const certificates = useResource<Api["Certificate"][]>("/certificates", { everyMs: 60_000 });
   const routes = useResource<Api["ListedRoute"][]>("/routes", { watch: state, pauseMs: 10_000 });
-  const deployments = useMemo(() => find.deploymentProblems(state.rows, now), [state.rows, now]);
+  const deployments = useMemo(() => find.deploymentProblems(state, now), [state, now]);
   const problems = [
     cluster.data ? find.clusterProblems(cluster.data) : [],
     state.nodes.flatMap(find.nodeProblems),

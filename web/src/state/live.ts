@@ -3,13 +3,14 @@ import { failOver } from "../api/login";
 import { reloadResources } from "../api/resource";
 import { follow } from "../api/stream";
 import type { Node, Row, Update } from "../api/types";
+import { isFailedUpdate } from "./health";
 import { Store } from "./store";
 
 const SILENCE_MS = 10_000;
 /** Time in which a control node can finish an election before the page selects another one. */
 const ELECTION_MS = 20_000;
 
-interface Live {
+export interface Live {
   loaded: boolean;
   /** Sorted by namespace and name. */
   rows: Row[];
@@ -25,7 +26,7 @@ export const outage = new Store<{ since: number; message: string; forbidden: boo
 
 export const fullName = (row: { namespace: string; name: string }) => `${row.namespace}/${row.name}`;
 export const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
-const rank = (row: Row) => (row.status === "deleted" ? 0 : Date.parse(row.created_at));
+const rank = (row: Row) => (row.status === "deleted" ? 0 : isFailedUpdate(row) ? 1 : Date.parse(row.created_at));
 
 function merge(old: Live, update: Update): Live {
   const nodes = update.nodes?.toSorted((a, b) => compare(a.name, b.name)) ?? old.nodes;

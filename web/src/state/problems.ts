@@ -1,7 +1,7 @@
 import type { Api, Node, Row } from "../api/types";
 import { count, duration } from "../format";
-import { isFailedJob, isProblem, rowHealth, type Tone } from "./health";
-import { fullName, linkTo } from "./live";
+import { isFailedJob, isFailedUpdate, isProblem, rowHealth, type Tone } from "./health";
+import { fullName, type Live, linkTo } from "./live";
 
 const DAY_MS = 86_400_000;
 const EXPIRY_WARNING_MS = 14 * DAY_MS;
@@ -32,7 +32,7 @@ function summary(row: Row): [text: string, group: string] {
 }
 
 /** A failed run counts until a later run ends. Other failed jobs count for one day, or until they are replaced. */
-export function deploymentProblems(rows: Row[], now: number): Problem[] {
+export function deploymentProblems({ rows, latest }: Live, now: number): Problem[] {
   const lastEnded = new Map<string, number>();
   const schedule = (row: Row) => row.schedule_id ?? "";
   for (const row of rows) {
@@ -41,8 +41,10 @@ export function deploymentProblems(rows: Row[], now: number): Problem[] {
   }
   const isCurrent = (row: Row) =>
     row.schedule_id ? lastEnded.get(schedule(row)) === Date.parse(row.created_at) : now - Date.parse(row.updated_at) < DAY_MS;
+  const isSuperseded = (row: Row) =>
+    isFailedUpdate(row) && Date.parse(latest.get(fullName(row))?.created_at ?? "") > Date.parse(row.created_at);
   return rows
-    .filter((row) => (isFailedJob(row) ? isCurrent(row) : isProblem(rowHealth(row))))
+    .filter((row) => (isFailedJob(row) ? isCurrent(row) : isProblem(rowHealth(row)) && !isSuperseded(row)))
     .map((row) => {
       const [text, group] = summary(row);
       const output = isFailedJob(row) || row.status === "crash_loop_back_off";
@@ -83,18 +85,9 @@ export function nodeProblems(node: Node): Problem[] {
     }));
 }
 
-export function clusterProblems(cluster: Api["ClusterStatus"]): Problem[] {
+export function clusterProblems(members: Api["Member"][]): Problem[] {
   const common = { tone: "bad", group: "control nodes do not answer", link: "#/nodes", action: "View nodes" } as const;
-  if (!cluster.quorum)
-    return [
-      {
-        ...common,
-        subject: "The cluster",
-        text: "has no quorum",
-        detail: "Instances keep running. Start the missing control nodes to make changes.",
-      },
-    ];
-  return cluster.members
+  return members
     .filter((member) => member.reachable === false)
     .map((member) => ({ ...common, subject: `Control node ${member.name}`, text: "does not answer the leader" }));
 }

@@ -2,7 +2,7 @@ import { request } from "../../api/client";
 import { useResource } from "../../api/resource";
 import type { Api, Row } from "../../api/types";
 import { capital, words } from "../../format";
-import { isFailedJob, rowHealth } from "../../state/health";
+import { isFailedJob, isFailedUpdate, rowHealth } from "../../state/health";
 import { fullName, linkTo, live } from "../../state/live";
 import { useParameter } from "../../state/route";
 import { useStore } from "../../state/store";
@@ -38,6 +38,15 @@ function Actions({ row, details }: { row: Row; details?: Api["Deployment"] }) {
           effect="A new job replaces this one, and omits the completed indexes."
           done="Job started"
           run={() => post("rerun-failed")}
+        />
+      )}
+      {!worker && ["completed", "failed"].includes(row.status) && (
+        <Action
+          {...common}
+          label="Run again"
+          effect="A new job with the same specification replaces this job and its output."
+          done="Job started"
+          run={() => post("restart")}
         />
       )}
       {worker && (
@@ -87,6 +96,7 @@ export function Deployment({ namespace, name, tab }: { namespace: string; name: 
         </Card>
       </Page>
     );
+  const failedUpdate = versions.find((version) => version.parent_id === row.id && isFailedUpdate(version));
   const health = rowHealth(row);
   const instances = details.data?.instances ?? [];
   return (
@@ -99,13 +109,18 @@ export function Deployment({ namespace, name, tab }: { namespace: string; name: 
           {row.kind !== "job" && ` · ${row.ready} of ${row.desired} ready`}
         </>
       }
-      actions={row.status !== "deleted" && <Actions row={row} details={details.data} />}
+      actions={row.status !== "deleted" && latest.get(fullName(row)) === row && <Actions row={row} details={details.data} />}
     >
       {!row.is_schedule && (
         <Tabs
           current={linkTo(row, tab)}
           links={{ Overview: linkTo(row), Logs: linkTo(row, "logs"), Shell: linkTo(row, "shell") }}
         />
+      )}
+      {failedUpdate && (
+        <Notice tone="bad" title="The last update failed, so this version remains" text={failedUpdate.message}>
+          <a href={linkTo(failedUpdate, "logs")}>View output</a>
+        </Notice>
       )}
       {row.message && !row.is_schedule && (
         <Notice

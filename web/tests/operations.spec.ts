@@ -1,0 +1,184 @@
+import { readFileSync } from "node:fs";
+import { expect, type Locator, type Page } from "@playwright/test";
+import type { Api } from "../src/api/types";
+import { button, confirm, connected, go, open, review, sharedCluster, shows, test } from "./support/browser";
+import { addExamples, apply, CHECKED, runSchedule, SCHEDULED, script, settled } from "./support/workloads";
+
+const cluster = sharedCluster();
+test.beforeAll(() => addExamples(cluster));
+
+test("one click leads from a problem to its cause", async ({ page }) => {
+  await open(page, cluster);
+  await page.getByRole("link", { name: "shop/migrate failed with" }).click();
+  await expect(page.getByRole("log")).toContainText("column total already exists");
+  await review(page, "failed-job", false);
+  await page.goBack();
+  await page.getByRole("link", { name: "shop/search waits" }).click();
+  await expect(page.locator(".notice")).toContainText(/Why this deployment is pending.*disk/);
+  await review(page, "pending", false);
+});
+
+test("the page follows a worker through scale, update, rollback and restart", async ({ page }) => {
+  await open(page, cluster, "deployments/shop/cart");
+  const first = await apply(cluster, { cart: { ...CHECKED, labels: { release: "one" } } });
+  await confirm(page, "Scale", "shop/cart", "2");
+  await shows(page, "2 of 2 ready");
+  await button(page, "Restart shop/cart").click();
+  await button(page, "Cancel").click();
+  await settled(cluster, "cart", { id: first });
+  await apply(cluster, { cart: { labels: { release: "two" } } });
+  await shows(page, "release=two");
+  await settled(cluster, "cart", { ready_replicas: 1 });
+  await confirm(page, "Roll back", "shop/cart");
+  await shows(page, "release=one");
+  await settled(cluster, "cart", { rollout: "completed" });
+  await confirm(page, "Restart", "shop/cart");
+  await shows(page, "Restart requested");
+});
+
+test("a failed update is a problem until a later one replaces it", async ({ page }) => {
+  await apply(cluster, { mail: CHECKED });
+  await open(page, cluster, "deployments/shop/mail");
+  await shows(page, "1 of 1 ready");
+  await apply(cluster, { mail: { ...CHECKED, ...script("echo wrong setting; exit 1"), restart: { max: 0 } } });
+  await shows(page, "The last update failed");
+  await review(page, "failed-update", false);
+  await go(page, "now");
+  const problem = page.locator(".problem", { hasText: "shop/mail" });
+  await problem.click();
+  await expect(page.getByRole("log")).toContainText("wrong setting");
+  await page.goBack();
+  await expect(problem).toHaveCount(1);
+  await apply(cluster, { mail: {} });
+  await expect(problem).toHaveCount(0);
+});
+
+test("a later run supersedes a failed run", async ({ page }) => {
+  await open(page, cluster);
+  const id = await apply(cluster, { report: { ...SCHEDULED, ...script("echo result $CODE; exit $CODE") } });
+  await runSchedule(cluster, id, 7);
+  await shows(page, "failed with exit code 7");
+  await go(page, "jobs");
+  await confirm(page, "Suspend", "shop/report");
+  await shows(page, "Suspended");
+  await confirm(page, "Resume", "shop/report");
+  await confirm(page, "Run now", "shop/report");
+  await expect(page.getByLabel("Completed: report")).toBeVisible();
+  await review(page, "runs", false);
+  await page.getByLabel("Failed: report").click();
+  await expect(page.getByRole("log")).toContainText("result 7");
+  await go(page, "now");
+  await shows(page, "shop/migrate failed");
+  await expect(page.locator(".problem", { hasText: "report" })).toHaveCount(0);
+});
+
+test("logs are merged, live, searchable and limited", async ({ page }) => {
+  await open(page, cluster, "deployments/shop/storefront/logs?q=LISTENING");
+  await expect(page.locator("mark")).toHaveCount(3);
+  await page.getByRole("combobox", { name: "Instance" }).selectOption({ index: 1 });
+  await expect(page.locator("mark")).toHaveCount(1);
+  await page.getByRole("searchbox").fill("");
+  const last = page.locator(".line").last();
+  await expect(last).toContainText("GET");
+  await expect(last).not.toHaveText(await last.innerText());
+  await apply(cluster, { verbose: { kind: "job", ...script("seq -f row-%g 30000") } });
+  await go(page, "deployments/shop/verbose/logs");
+  await expect(page.getByText("row-30000")).toBeInViewport();
+  expect(await page.locator(".line").count()).toBeLessThan(200);
+  await page.getByRole("log").press("Home");
+  await expect(page.getByText("row-10001")).toBeInViewport();
+  await button(page, "Follow").click();
+  await expect(page.getByText("row-30000")).toBeInViewport();
+  await page.getByRole("searchbox").fill("row-23456");
+  await shows(page, "1 of 20,000");
+  const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Download").click()]);
+  expect(readFileSync(await file.path(), "utf8")).toMatch(/^.* row-23456\n$/);
+});
+
+async function activate(page: Page, target: Locator) {
+  for (let step = 0; step < 40 && !(await target.evaluate((element) => element === document.activeElement)); step++)
+    await page.keyboard.press("Tab");
+  await expect(target).toBeFocused();
+  await page.keyboard.press("Enter");
+}
+
+test("the keyboard is sufficient for login, search, dialogs and the shell", async ({ page }) => {
+  const { keyboard } = page;
+  await page.goto(`${cluster.url()}/ui/`);
+  await expect(page.getByLabel("User name")).toBeFocused();
+  await keyboard.type("admin");
+  await keyboard.press("Tab");
+  await keyboard.type(`${cluster.password}\n`);
+  await connected(page);
+  await activate(page, page.getByText("Skip to content"));
+  await expect(page.locator("main")).toBeFocused();
+  await keyboard.press("/");
+  await expect(page.getByRole("searchbox")).toBeFocused();
+  await keyboard.type("shop/store");
+  await activate(page, page.getByRole("link", { name: "shop/storefront", exact: true }));
+  await expect(page.locator("main")).toBeFocused();
+  await activate(page, button(page, "Scale shop/storefront"));
+  await expect(page.locator("dialog input")).toBeFocused();
+  await review(page, "dialog");
+  await keyboard.press("Escape");
+  await expect(button(page, "Scale shop/storefront")).toBeFocused();
+  await activate(page, page.getByRole("link", { name: "Shell", exact: true }));
+  await activate(page, button(page, "Connect"));
+  await shows(page, "Connected to");
+  await keyboard.insertText("seq 60000; printf '\\033[38;2;255;200;0m%s\\033[0m\\n' sum=$((40+2))");
+  await keyboard.press("Enter");
+  await expect(page.getByText("sum=42")).toHaveCSS("color", "rgb(255, 200, 0)");
+  await review(page, "shell");
+  await keyboard.press("Shift+Tab");
+  await expect(button(page, "Disconnect")).toBeFocused();
+  await activate(page, page.getByLabel("Terminal input"));
+  await keyboard.type("exit 5\n");
+  await shows(page, "exit code 5");
+});
+
+test("a drain empties a node, and a rejected action shows its reason", async ({ page }) => {
+  await open(page, cluster, "nodes/node-3");
+  await button(page, "Drain node-3").click();
+  await page.getByLabel("Deadline").fill("soon");
+  await button(page, "Drain").click();
+  await expect(page.getByRole("alert")).toContainText("soon");
+  await button(page, "Cancel").click();
+  await confirm(page, "Drain", "node-3", "0s");
+  await shows(page, "Drained");
+  await confirm(page, "Uncordon", "node-3");
+  await expect(page.locator(".page-head")).toContainText("Ready");
+});
+
+test("tokens can be revoked and webhooks tested", async ({ page }) => {
+  await open(page, cluster, "access");
+  await confirm(page, "Revoke", "ci-deploy");
+  await shows(page, "No API tokens yet");
+  await go(page, "access/webhooks");
+  await confirm(page, "Send test", `${cluster.url()}/hook`);
+  await page.getByRole("link", { name: "/hook" }).click();
+  await shows(page, "webhook.test");
+});
+
+// Real tunnels need root and separate hosts.
+test("tunnels appear after a failed request, with simulated replies", async ({ page }) => {
+  const peer = { port: 51820, inbound: true, outbound: true, received: 2048, sent: 4096 };
+  const json: Api["Tunnels"] = {
+    peers: [
+      {
+        ...peer,
+        node: "2",
+        name: "node-2",
+        endpoint: "192.0.2.2:51820",
+        round_trip: "2ms",
+        last_handshake: new Date().toISOString(),
+      },
+      { ...peer, node: "3", name: "node-3", problem: "no handshake: open UDP port 51820" },
+    ],
+  };
+  await page.route("**/nodes/*/tunnels", (route) => route.fulfill({ status: 503, json: { detail: "the agent is busy" } }));
+  await open(page, cluster, "traffic/tunnels");
+  await shows(page, "The agent is busy");
+  await page.route("**/nodes/*/tunnels", (route) => route.fulfill({ json }));
+  await shows(page, /Connected.*2 KiB.*open UDP port 51820/);
+  await review(page, "tunnels", false);
+});

@@ -1,0 +1,137 @@
+import { type ChildProcess, spawn } from "node:child_process";
+import { randomInt, randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { closeSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { resolve } from "node:path";
+import { expect } from "@playwright/test";
+import type { Api } from "../../src/api/types";
+
+export const ROOT = resolve(import.meta.dirname, "../../..");
+export const OUTPUT = `${ROOT}/target/dashboard`;
+const PROGRAM = resolve(ROOT, process.env.RING_BIN ?? `${process.env.CARGO_TARGET_DIR ?? "target"}/debug/ring`);
+const NODES = [1, 2, 3];
+
+export const eventually = (check: () => Promise<unknown>, timeout = 60_000) =>
+  expect(check).toPass({ timeout, intervals: [100, 200] });
+
+/** Three control nodes with agents. Each has its own loopback address, so they share no cookies. */
+export class Cluster {
+  readonly password = randomUUID();
+  directory = "";
+  token = "";
+  private readonly network = `127.${randomInt(20, 250)}.${randomInt(250)}`;
+  private readonly processes = new Map<string, ChildProcess>();
+
+  url(node = 1) {
+    return `http://${this.network}.${node}:23030`;
+  }
+
+  async api<T>(method: string, path: string, body?: object): Promise<T> {
+    const node = NODES.find((number) => this.processes.has(`node-${number}`));
+    const headers = { Authorization: `Bearer ${this.token}`, "Content-Type": "application/json" };
+    const response = await fetch(this.url(node) + path, {
+      method,
+      headers,
+      body: JSON.stringify(body),
+      signal: AbortSignal.timeout(60_000),
+    });
+    if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${await response.text()}`);
+    return response.json();
+  }
+
+  private run(name: string, args: string[], variables: object = {}) {
+    const home = `${this.directory}/${name}`;
+    mkdirSync(home, { recursive: true });
+    const runtimes = ["docker", "podman", "cloud_hypervisor"].map((kind) => `[server.runtime.${kind}]\nenabled = false\n`);
+    writeFileSync(`${home}/config.toml`, `${runtimes.join("")}[server.webhooks]\nallow_local = true\n`);
+    const log = openSync(`${OUTPUT}/${name}.log`, "w", 0o600);
+    const env = {
+      PATH: process.env.PATH,
+      HOME: home,
+      RING_CONFIG_DIR: home,
+      RING_DATA_DIR: `${home}/data`,
+      RING_NETWORK: "false",
+      ...variables,
+    };
+    this.processes.set(name, spawn(PROGRAM, args, { env, stdio: ["ignore", log, log] }));
+    closeSync(log);
+  }
+
+  async start() {
+    mkdirSync(OUTPUT, { recursive: true });
+    this.directory = mkdtempSync(`${tmpdir()}/ring-dashboard-`);
+    process.once("exit", this.remove);
+    const flags = (node: number) =>
+      `--name node-${node} --label zone=z${node} --advertise ${this.network}.${node}:23031 --api-listen ${this.network}.${node}:23030`.split(
+        " ",
+      );
+    this.run("node-1", ["cluster", "init", ...flags(1)], { RING_ADMIN_PASSWORD: this.password });
+    await eventually(async () => {
+      this.token = (await this.api<{ token: string }>("POST", "/login", { username: "admin", password: this.password })).token;
+    });
+    const { token } = await this.api<Api["JoinToken"]>("POST", "/cluster/tokens", { role: "control" });
+    for (const node of [2, 3])
+      this.run(`node-${node}`, ["cluster", "join", `${this.network}.1:23031`, "--role", "control", ...flags(node)], {
+        RING_JOIN_TOKEN: token,
+      });
+    await this.recover();
+  }
+
+  /** Starts killed nodes, and waits for three ready voters. */
+  async recover() {
+    for (const node of NODES) if (!this.processes.has(`node-${node}`)) this.run(`node-${node}`, ["server", "start"]);
+    await eventually(async () => {
+      for (const node of NODES) expect((await fetch(`${this.url(node)}/readyz`)).ok).toBe(true);
+      expect(await this.api("GET", "/cluster/members")).toMatchObject(NODES.map(() => ({ role: "voter" })));
+      expect(await this.api("GET", "/nodes")).toMatchObject(NODES.map(() => ({ status: "ready" })));
+    });
+  }
+
+  async kill(name: string) {
+    const child = this.processes.get(name);
+    this.processes.delete(name);
+    if (child?.kill("SIGKILL")) await once(child, "exit");
+  }
+
+  /** Starts `ring dashboard` and returns its URL. */
+  async proxy(): Promise<string> {
+    this.run("proxy", ["dashboard", "--no-open"], {
+      RING_HOST: NODES.map((node) => this.url(node)).join(),
+      RING_TOKEN: this.token,
+    });
+    const url = () => readFileSync(`${OUTPUT}/proxy.log`, "utf8").match(/^http\S+/m)?.[0] ?? "";
+    await expect.poll(url).not.toBe("");
+    return url();
+  }
+
+  /** Deletes the workloads first, so that the agents remove their control groups. */
+  async stop() {
+    try {
+      if (!this.token) return;
+      await this.recover();
+      await eventually(async () => {
+        const left = await this.api<Api["Deployment"][]>("GET", "/deployments?namespace[]=shop");
+        for (const { id } of left) await this.api("DELETE", `/deployments/${id}`);
+        expect(left).toEqual([]);
+      });
+    } finally {
+      await Promise.all([...this.processes.keys()].map((name) => this.kill(name)));
+      this.remove();
+    }
+  }
+
+  /** Instances outlive their agents. All processes of this cluster have its unique directory in their environment. */
+  private readonly remove = () => {
+    process.off("exit", this.remove);
+    if (!this.directory) return;
+    for (const pid of readdirSync("/proc").filter(Number)) {
+      try {
+        if (readFileSync(`/proc/${pid}/environ`).includes(this.directory)) process.kill(Number(pid), "SIGKILL");
+      } catch {
+        // The process has ended, or belongs to another user.
+      }
+    }
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
+  };
+}
