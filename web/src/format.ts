@@ -3,6 +3,7 @@ const clockTimes = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 
 export const number = (value: number) => numbers.format(value);
 export const count = (value: number, noun: string) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+export const cores = (value: number) => `${Number(value.toFixed(2))} core${value === 1 ? "" : "s"}`;
 export const clock = (time: string | number) => clockTimes.format(new Date(time));
 export const shortId = (id: string) => id.slice(-8);
 export const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);

@@ -105,7 +105,7 @@ function Audit() {
               ),
               User: (row) => (
                 <>
-                  {row.user || "–"}
+                  {row.user || (!row.token && "–")}
                   <Message text={row.token} />
                 </>
               ),

@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
 import type { Row } from "../api/types";
 import { capital, count } from "../format";
-import { isFailedJob, isProblem, rowHealth } from "../state/health";
+import { isProblem, rowHealth } from "../state/health";
 import { compare, fullName, linkTo, live } from "../state/live";
 import { route } from "../state/route";
 import { can } from "../state/session";
@@ -33,11 +33,10 @@ export const readyCell = (row: Row) =>
   );
 
 export function outputLink(row: Row) {
-  const label = isFailedJob(row) ? "Output" : "Logs";
   return (
     !row.is_schedule && (
-      <a href={linkTo(row, "logs")} aria-label={`${label} of ${fullName(row)}`}>
-        {label}
+      <a href={linkTo(row, "logs")} aria-label={`Logs of ${fullName(row)}`}>
+        Logs
       </a>
     )
   );

@@ -1,7 +1,7 @@
 import { request } from "../api/client";
 import { useResource } from "../api/resource";
 import type { Api, Node, Row } from "../api/types";
-import { bytes, capital, count, number, quantity, search } from "../format";
+import { bytes, capital, cores, count, number, quantity, search } from "../format";
 import { nodeHealth, rowHealth, statusHealth } from "../state/health";
 import { fullName, linkTo, live } from "../state/live";
 import { useParameter } from "../state/route";
@@ -67,7 +67,7 @@ export function Reserved({ node, kind }: { node: Node; kind: "cpu" | "memory" })
   return (
     <div class="meter">
       <span class="muted">{kind === "cpu" ? "CPU" : "Memory"} reserved</span>
-      {kind === "cpu" ? `${number(value)} of ${count(total, "core")}` : `${bytes(value)} of ${bytes(total)}`}
+      {kind === "cpu" ? `${Number(value.toFixed(2))} of ${cores(total)}` : `${bytes(value)} of ${bytes(total)}`}
       <Bar value={value} total={total} />
     </div>
   );

@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
 import { useResource } from "../api/resource";
 import type { Api } from "../api/types";
-import { bytes, count, number, quantity, sum } from "../format";
+import { bytes, cores, count, number, quantity, sum } from "../format";
 import { nodeHealth, rowHealth } from "../state/health";
 import { compare, fullName, linkTo, live } from "../state/live";
 import * as find from "../state/problems";
@@ -114,7 +114,7 @@ function Totals() {
       {can("nodes:read") && (
         <>
           {share("Nodes ready", ready.length, nodes.length)}
-          {free("Unreserved CPU", "cpu", (value) => count(value, "core"))}
+          {free("Unreserved CPU", "cpu", cores)}
           {free("Unreserved memory", "memory", bytes)}
         </>
       )}

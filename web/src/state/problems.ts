@@ -53,7 +53,7 @@ export function deploymentProblems({ rows, latest }: Live, now: number): Problem
         group,
         subject: fullName(row),
         text,
-        detail: row.message,
+        detail: row.message === `exited with code ${row.exit_code}` ? null : row.message,
         link: linkTo(row, output ? "logs" : ""),
         action: output ? "View output" : "View cause",
         since: row.updated_at,

@@ -5,6 +5,7 @@ const PATHS = {
   warn: "M10 3l8 13.5H2zM10 8.5V11m0 2.8v.1",
   busy: `${CIRCLE}M10 6v4l2.5 2`,
   idle: `${CIRCLE}M7 10h6`,
+  info: `${CIRCLE}M10 9.5v4m0-7v.1`,
   now: "M2 10h3.5L8 4l4 12 2.5-6H18",
   deployments: "M10 2l7 4v8l-7 4-7-4V6zM3 6l7 4 7-4m-7 4v8",
   logs: "M2.5 3.5h15v13h-15zM6 8l2 2-2 2m5 .5h3",

@@ -85,14 +85,20 @@ function Events({ events }: { events: Api["DeploymentEvent"][] }) {
   return (
     <Paged items={events.toReversed()} size={8}>
       {(page) =>
-        page.map(({ id, level = "info", kind, message, timestamp }) => (
+        page.map(({ id, level = "info", kind, message, timestamp, instance, node }) => (
           <div key={id} class="entry">
             <span class={`mark ${EVENT_TONES[level]}`} role="img" aria-label={level}>
-              <Icon name={level === "info" ? "next" : EVENT_TONES[level]} />
+              <Icon name={level === "info" ? "info" : EVENT_TONES[level]} />
             </span>
             <div>
-              {words(kind)}
-              <Message text={message} />
+              {words(kind)}{" "}
+              {instance && (
+                <small>
+                  <code>{shortId(instance)}</code>
+                  {node && ` on ${node}`}
+                </small>
+              )}
+              {!kind.endsWith(message) && <Message text={message} />}
             </div>
             <Time value={timestamp} />
           </div>

@@ -7,6 +7,8 @@ import { Card } from "../../ui/layout";
 import { Paged } from "../../ui/table";
 import { Status, tick } from "../../ui/values";
 
+const MAX_AXIS_RATIO = 50;
+
 interface Props {
   details: Api["Deployment"];
   events: Api["DeploymentEvent"][];
@@ -32,7 +34,11 @@ export function Timeline(props: Props) {
   const lanes = (details.instances ?? []).map((instance) => phases(instance, props)).sort((a, b) => a.placed - b.placed);
   if (!lanes.length && versions.length < 2) return null;
   const from = Date.parse(details.created_at);
-  const span = Math.max(1, ...lanes.map((lane) => lane.done - from));
+  const total = Math.max(1, ...lanes.map((lane) => lane.done - from));
+  const longest = Math.max(1, ...lanes.map((lane) => lane.done - lane.placed));
+  // A much later instance would make all bars invisible. Each bar then starts at its own placement.
+  const aligned = total > MAX_AXIS_RATIO * longest;
+  const span = aligned ? longest : total;
   const width = (ms: number) => ({ width: `${(100 * ms) / span}%` });
   const last = details.kind === "job" ? "run" : "checks";
   return (
@@ -71,7 +77,7 @@ export function Timeline(props: Props) {
               <div key={instance.id} class="lane">
                 <code>{shortId(instance.id)}</code>
                 <div>
-                  <i class="wait" style={width(placed - from)} />
+                  <i class="wait" style={width(aligned ? 0 : placed - from)} />
                   <i class="start" style={width(started - placed)} />
                   {done > started && <i class="check" style={width(done - started)} />}
                 </div>
@@ -83,7 +89,7 @@ export function Timeline(props: Props) {
             ))}
             <div class="lane">
               <small class="axis">
-                <span>Created {clock(from)}</span>+{duration(span)}
+                <span>{aligned ? "Placement of each instance" : `Created ${clock(from)}`}</span>+{duration(span)}
               </small>
             </div>
           </div>
