@@ -4,6 +4,7 @@
 //! immutable routing table and atomic counters. Requests register no timers: they record their progress, and a tick checks it.
 
 mod access_log;
+mod admission;
 mod answer;
 mod balance;
 mod body;

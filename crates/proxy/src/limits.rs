@@ -35,6 +35,8 @@ impl Default for Limits {
     }
 }
 
+/// One client address can have at most the limit of connections divided by this number.
+pub(crate) const CLIENT_SHARE: usize = 5;
 /// Each thread checks its deadlines and passes on its access log at this interval.
 pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// The size of a request or response header. A larger request header gets status 431.

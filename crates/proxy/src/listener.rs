@@ -3,7 +3,6 @@
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
@@ -11,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::JoinHandle;
 
+use crate::admission::Permit;
 use crate::limits::ACCEPT_PAUSE;
 use crate::proxy::{Shared, lock};
 use crate::worker::WorkerThread;
@@ -32,15 +32,6 @@ pub(crate) struct Accepted {
     pub(crate) peer: SocketAddr,
     pub(crate) kind: ListenerKind,
     pub(crate) permit: Permit,
-}
-
-/// Counts as one open connection.
-pub(crate) struct Permit(Arc<Shared>);
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.0.connections.fetch_sub(1, Relaxed);
-    }
 }
 
 /// An open port. After its drop, the descriptor is closed and all accepted connections are counted.
@@ -106,9 +97,7 @@ impl Acceptor {
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(socket) = &self.socket else { return Poll::Pending };
         let (stream, peer) = ready!(socket.poll_accept(cx))?;
-        let open = self.shared.connections.fetch_add(1, Relaxed);
-        let permit = Permit(self.shared.clone());
-        if open < self.shared.limits.max_connections {
+        if let Some(permit) = Permit::acquire(&self.shared, peer.ip()) {
             self.turn = (self.turn + 1) % self.queues.len();
             let _ = self.queues[self.turn].send(Accepted { stream: stream.into_std()?, peer, kind: self.kind, permit });
         }

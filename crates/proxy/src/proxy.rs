@@ -1,7 +1,8 @@
 //! The handle of a running proxy.
 
 use std::io::{self, Write};
-use std::net::TcpListener;
+use std::collections::HashMap;
+use std::net::{IpAddr, TcpListener};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Instant;
@@ -39,6 +40,8 @@ pub(crate) struct Shared {
     pub(crate) unreachable: ArcSwap<Vec<IpNet>>,
     pub(crate) tls: TlsAcceptor,
     pub(crate) connections: AtomicUsize,
+    /// The open connections of each client.
+    pub(crate) clients: Mutex<HashMap<IpAddr, usize>>,
     pub(crate) draining: AtomicBool,
     pub(crate) unrouted: Counters,
 }
@@ -65,6 +68,7 @@ impl Proxy {
             table,
             unreachable: ArcSwap::default(),
             connections: AtomicUsize::new(0),
+            clients: Mutex::default(),
             draining: AtomicBool::new(false),
             unrouted: Counters::default(),
         });

@@ -7,7 +7,7 @@ use ring_daemon::Directory;
 use rustix::process::{DumpableBehavior, Gid, Resource, Rlimit, Uid, geteuid, getrlimit, set_dumpable_behavior, setrlimit};
 use rustix::thread::{self, CapabilitySet, CapabilitySets};
 
-/// The user and group id. Debian and systemd do not assign it. Workloads often use `nobody`, and could then send signals.
+/// The user and group id. Debian and systemd do not assign it. Workloads often use 65534, and could then send signals.
 const ID: u32 = 65_521;
 const DESCRIPTORS: u64 = 262_144;
 /// One for the client, one for the instance, and a reserve for idle connections to instances and for ports.
