@@ -173,7 +173,7 @@ pub struct Member {
     pub role: MemberRole,
     /// The control node is the leader.
     pub leader: bool,
-    /// The leader had recent contact with this control node. Null if the control node that answers does not know it.
+    /// The control node that answers had recent contact with this one. Null if it does not know it.
     #[serde(default)]
     pub reachable: Option<bool>,
     /// Last known log index.

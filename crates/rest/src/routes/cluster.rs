@@ -91,7 +91,15 @@ fn members_of(state: &State, status: &StoreStatus) -> Vec<model::Member> {
 /// Lists the control nodes.
 #[utoipa::path(get, path = "/cluster/members", tag = "cluster", responses((status = 200, body = Vec<model::Member>)))]
 async fn list_members(Shared(app): Shared<App>, view: StateView) -> Json<Vec<model::Member>> {
-    Json(members_of(&view.state, &app.store.status()))
+    let mut members = members_of(&view.state, &app.store.status());
+    // A follower has no regular contact with the other followers, so it asks them.
+    if members.iter().any(|member| member.reachable.is_none()) {
+        let answers = app.store.member_versions().await;
+        for member in &mut members {
+            member.reachable = answers.iter().find(|answer| answer.id == member.id).map(|answer| answer.supported.is_some());
+        }
+    }
+    Json(members)
 }
 
 /// Makes a learner a voter, after it has received the log.
