@@ -79,6 +79,20 @@ fn unreachable_peers_do_not_imply_removal() {
 }
 
 #[test]
+fn a_follower_reports_a_failed_control_node() {
+    let cluster = Cluster::loopback_with(3, 0, &Options::default()).unwrap();
+    let leader = cluster.leader().unwrap();
+    let [dead, follower] = [1, 2].map(|n| (leader + n) % 3);
+    cluster.control(dead).kill9().unwrap();
+    wait::eventually(IN_TIME, "exactly one unreachable member", || {
+        let members = cluster.get_from(follower, "/cluster/members")?.json()?;
+        let is_correct = |n: usize| members[n]["reachable"] == (members[n]["name"] != cluster.control(dead).name());
+        Ok((0..3).all(is_correct).then_some(()))
+    })
+    .unwrap();
+}
+
+#[test]
 fn dead_members_are_removed_when_configured() {
     let options = Options::default().config("[server.members]\nremove_dead_after = \"10s\"\n");
     let cluster = Cluster::loopback_with(3, 0, &options).unwrap();
