@@ -99,7 +99,8 @@ fn from_acme(host: &TlsHost, stored: Option<&ring_state::Certificate>, has_ingre
         renew_at: due.filter(|_| issued.is_some() && failure.is_none()),
         error: failure.map(|failure| failure.message.clone()),
         next_step,
-        retry_at: due.filter(|_| failure.is_some()),
+        // The leader does not store its short delays, so a past time says nothing about the next attempt.
+        retry_at: due.filter(|due| failure.is_some() && *due > now),
     }
 }
 
@@ -133,6 +134,7 @@ mod tests {
         assert_eq!((shown.status, shown.renew_at, shown.retry_at), (CertificateStatus::Valid, None, Some(Timestamp(70))));
         assert_eq!((shown.error.as_deref(), shown.next_step.as_deref()), (Some("why"), Some("how")));
         assert_eq!(from_acme(&host, Some(&stored), true, Timestamp(90)).status, CertificateStatus::Expired);
+        assert_eq!(from_acme(&host, Some(&stored), true, Timestamp(71)).retry_at, None);
         stored.issued = None;
         assert_eq!(from_acme(&host, Some(&stored), true, Timestamp(65)).status, CertificateStatus::Failed);
     }
