@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use ring_daemon::Directory;
+use ring_proxy::Limits;
 use rustix::process::{DumpableBehavior, Gid, Resource, Rlimit, Uid, geteuid, getrlimit, set_dumpable_behavior, setrlimit};
 use rustix::thread::{self, CapabilitySet, CapabilitySets};
 
@@ -20,7 +21,11 @@ pub(super) fn raise_descriptor_limit() -> usize {
     if let Err(error) = set(DESCRIPTORS).or_else(|_| set(permitted)) {
         tracing::warn!("cannot raise the limit of open files: {error}");
     }
-    (getrlimit(Resource::Nofile).current.unwrap_or(DESCRIPTORS) / DESCRIPTORS_PER_CONNECTION) as usize
+    max_connections(getrlimit(Resource::Nofile).current.unwrap_or(DESCRIPTORS))
+}
+
+fn max_connections(descriptors: u64) -> usize {
+    Limits::default().max_connections.min((descriptors / DESCRIPTORS_PER_CONNECTION) as usize)
 }
 
 /// Creates a directory for the unprivileged user. Root must never open its files, because they can be links.
@@ -51,4 +56,14 @@ pub(super) fn restrict() -> io::Result<()> {
     thread::set_no_new_privs(true)?;
     // A core dump would write the private keys to the disk.
     Ok(set_dumpable_behavior(DumpableBehavior::NotDumpable)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_of_open_files_only_lowers_the_limit_of_connections() {
+        assert_eq!([3000, DESCRIPTORS].map(max_connections), [1000, 50_000]);
+    }
 }
