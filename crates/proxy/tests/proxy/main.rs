@@ -3,6 +3,7 @@
 
 mod balancing;
 mod framing;
+mod grpc;
 mod http2;
 mod lifecycle;
 mod routing;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_proxy::ListenerKind;
 use ring_types::ingress::{IngressEntry, Route, RouteTls, ServedCertificate};
-use rustls::{ClientConfig, HandshakeKind, RootCertStore};
+use rustls::{ClientConfig, HandshakeKind, ProtocolVersion, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsConnector;
 
@@ -45,4 +45,33 @@ async fn the_server_name_selects_the_certificate_and_sessions_resume() {
     instance.named("a");
     let mut client = handshake(stream).await;
     assert_eq!(soon(client.send_request(request("GET", &[]), true).unwrap().0).await.unwrap().status(), 200);
+}
+
+#[tokio::test]
+async fn a_client_with_tls_1_2_can_use_both_http_versions() {
+    let (lab, instance) = Lab::simple();
+    lab.serve(Route { tls: RouteTls::Auto, ..root() }, &[instance.named("a")]);
+    let (address, mut roots) = (listen(&lab.proxy, ListenerKind::Https), RootCertStore::empty());
+    let made = rcgen::generate_simple_self_signed(["a.test".to_owned()]).unwrap();
+    roots.add(made.cert.der().clone()).unwrap();
+    let pem = made.cert.pem() + &made.signing_key.serialize_pem();
+    lab.put(IngressEntry::Certificate(ServedCertificate { host: "a.test".into(), pem }));
+    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+    let builder = builder.with_protocol_versions(&[&rustls::version::TLS12]).unwrap();
+    let mut config = builder.with_root_certificates(roots).with_no_client_auth();
+    for protocol in ["http/1.1", "h2"] {
+        config.alpn_protocols = vec![protocol.into()];
+        let connector = TlsConnector::from(Arc::new(config.clone()));
+        let mut stream = soon(connector.connect("a.test".try_into().unwrap(), Wire::connect(address).await.0)).await.unwrap();
+        assert_eq!(stream.get_ref().1.protocol_version(), Some(ProtocolVersion::TLSv1_2));
+        if protocol == "h2" {
+            let mut client = handshake(stream).await;
+            assert_eq!(soon(client.send_request(request("GET", &[]), true).unwrap().0).await.unwrap().status(), 200);
+        } else {
+            let mut start = [0; 12];
+            soon(stream.write_all(GET.as_bytes())).await.unwrap();
+            soon(stream.read_exact(&mut start)).await.unwrap();
+            assert_eq!(&start, b"HTTP/1.1 200");
+        }
+    }
 }
