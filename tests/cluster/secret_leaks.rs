@@ -4,6 +4,8 @@
 //! text unchanged. The test also searches for public texts, to prove that the search works in each place.
 
 use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
@@ -211,7 +213,7 @@ fn save_replies(cluster: &Cluster, dir: &Path) {
     let description = cluster.get_any("/openapi.json").unwrap();
     let paths = description["paths"].as_object().unwrap().iter().filter(|(_, item)| item.get("get").is_some());
     let mut read = 0;
-    for path in paths.map(|(path, _)| path).filter(|path| !path.ends_with("/exec")) {
+    for path in paths.map(|(path, _)| path).filter(|path| !path.ends_with("/exec") && *path != "/overview") {
         for (n, path) in fill_path(cluster, path).into_iter().enumerate() {
             for control in 0..3 {
                 let answer = cluster.get_from(control, &path).unwrap();
@@ -223,6 +225,15 @@ fn save_replies(cluster: &Cluster, dir: &Path) {
         }
     }
     assert!(read > 60, "only {read} replies were checked");
+    std::fs::write(dir.join("overview"), first_overview_event(cluster)).unwrap();
+}
+
+/// The stream never ends, and its first event contains all rows.
+fn first_overview_event(cluster: &Cluster) -> String {
+    let mut stream = TcpStream::connect(cluster.control(0).api()).unwrap();
+    stream.set_read_timeout(Some(IN_TIME)).unwrap();
+    write!(stream, "GET /overview HTTP/1.0\r\nAuthorization: Bearer {}\r\n\r\n", cluster.token()).unwrap();
+    BufReader::new(stream).lines().map(Result::unwrap).find(|line| line.starts_with("data:")).unwrap()
 }
 
 /// Returns a path for each existing id.
