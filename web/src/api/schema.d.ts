@@ -56,6 +56,22 @@ export interface components {
             phase: components["schemas"]["AuthorityPhase"];
             started_at: string;
         };
+        Certificate: {
+            error?: string | null;
+            host: string;
+            issuer?: string | null;
+            names: string[];
+            namespace: string;
+            next_step?: string | null;
+            not_after?: string | null;
+            not_before?: string | null;
+            renew_at?: string | null;
+            retry_at?: string | null;
+            secret?: string | null;
+            source: string;
+            status: components["schemas"]["CertificateStatus"];
+        };
+        CertificateStatus: "pending" | "valid" | "failed" | "expired";
         ChangePassword: {
             current_password: string;
             new_password: string;
@@ -101,6 +117,16 @@ export interface components {
             updated_at?: string | null;
             version?: number;
         };
+        ConfigureIngress: {
+            acme_ca?: string | null;
+            acme_directory?: string | null;
+            acme_eab_key_id?: string | null;
+            acme_eab_secret?: string | null;
+            acme_email?: string | null;
+            dns_check?: boolean | null;
+            proxy_protocol?: boolean | null;
+            trusted_proxies?: string[] | null;
+        };
         ConfigureNetwork: {
             enabled: boolean;
             node_prefix?: number | null;
@@ -126,6 +152,12 @@ export interface components {
         };
         CreateNamespace: {
             name: string;
+        };
+        CreateSession: {
+            password?: string | null;
+            ticket?: string | null;
+            token?: string | null;
+            username?: string | null;
         };
         CreateToken: {
             expires_in?: string | null;
@@ -245,6 +277,7 @@ export interface components {
             max_failed?: number | null;
             parallelism?: number | null;
             read_only?: boolean;
+            routes?: Record<string, unknown>[];
             schedule?: Record<string, unknown> | null;
             shm_size?: string | null;
             sysctls?: {
@@ -329,6 +362,29 @@ export interface components {
             failed: number;
             pending: number;
         };
+        Ingress: {
+            nodes: components["schemas"]["IngressNode"][];
+            settings: components["schemas"]["IngressSettings"];
+        };
+        IngressNode: {
+            address: string;
+            answered: boolean;
+            connections: number;
+            id: string;
+            listening: string[];
+            name: string;
+            problems: string[];
+        };
+        IngressSettings: {
+            acme_ca?: string | null;
+            acme_directory: string;
+            acme_eab_key_id?: string | null;
+            acme_eab_secret?: string | null;
+            acme_email?: string | null;
+            dns_check: boolean;
+            proxy_protocol: boolean;
+            trusted_proxies: string[];
+        };
         Instance: {
             address?: string | null;
             attempt?: number;
@@ -379,6 +435,22 @@ export interface components {
             left: number;
             unreadable?: string[];
         };
+        ListedRoute: {
+            deployment: string;
+            deployment_id: string;
+            host?: string | null;
+            listen?: number | null;
+            namespace: string;
+            path?: string | null;
+            port?: number | null;
+            problem?: string | null;
+            protocol?: string | null;
+            ready: number;
+            redirect?: string | null;
+            route: string;
+            source: string;
+            tls?: string | null;
+        };
         LogLine: {
             bytes?: string | null;
             gap?: boolean;
@@ -416,7 +488,9 @@ export interface components {
         MissingAddresses: {
             deployment: string;
             instances: number;
+            kind: string;
             nodes: string[];
+            runtime: string;
         };
         Move: {
             deployment: string;
@@ -479,6 +553,7 @@ export interface components {
             held?: boolean;
             hostname?: string;
             id: string;
+            ingress?: boolean;
             instances?: number;
             labels?: {
                 [key: string]: string;
@@ -510,10 +585,52 @@ export interface components {
             lost?: boolean;
             schedulable?: boolean | null;
         };
+        NodeUsage: {
+            cpus: number;
+            memory_total_bytes: number;
+            problem?: string | null;
+            samples: components["schemas"]["NodeUsageSample"][];
+        };
+        NodeUsageSample: {
+            cpu_percent: number;
+            memory_bytes: number;
+            time: number;
+        };
         Outdated: {
             configs: string[];
             deployment: string;
             namespace: string;
+        };
+        OverviewRow: {
+            created_at: string;
+            desired: number;
+            exit_code?: number | null;
+            id: string;
+            image: string;
+            is_schedule: boolean;
+            kind: string;
+            message?: string | null;
+            name: string;
+            namespace: string;
+            nodes: {
+                [key: string]: number;
+            };
+            parent_id?: string | null;
+            ready: number;
+            reason?: string | null;
+            restarts: number;
+            runtime: string;
+            schedule_id?: string | null;
+            status: string;
+            unhealthy: number;
+            updated_at: string;
+        };
+        OverviewUpdate: {
+            complete: boolean;
+            deployments: components["schemas"]["OverviewRow"][];
+            nodes?: components["schemas"]["Node"][] | null;
+            removed: string[];
+            revision: number;
         };
         PlanReply: {
             configs?: components["schemas"]["PlannedConfig"][];
@@ -608,6 +725,9 @@ export interface components {
             schedule: string;
             scheduled_at: string;
         };
+        ScaleDeployment: {
+            replicas: number;
+        };
         Schedule: {
             cron: string;
             id: string;
@@ -635,6 +755,24 @@ export interface components {
             namespace: string;
             updated_at?: string | null;
             version?: number;
+        };
+        Session: {
+            namespaces?: string[] | null;
+            node: string;
+            peers: components["schemas"]["SessionPeer"][];
+            proxied: boolean;
+            role: components["schemas"]["Role"];
+            scopes?: string[] | null;
+            ticket?: string | null;
+            username: string;
+            version: string;
+        };
+        SessionPeer: {
+            name: string;
+            url: string;
+        };
+        SetIngressRole: {
+            enabled: boolean;
         };
         SetNamespaceNetwork: {
             enabled: boolean;
