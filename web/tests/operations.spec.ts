@@ -159,6 +159,37 @@ test("tokens can be revoked and webhooks tested", async ({ page }) => {
   await shows(page, "webhook.test");
 });
 
+test("a job and its failed indexes can run again", async ({ page }) => {
+  await apply(cluster, { shards: { kind: "job", completions: 2, ...script("exit $RING_INDEX") } });
+  await open(page, cluster, "deployments/shop/shards");
+  for (const action of ["Rerun failed indexes", "Run again"]) {
+    const id = page.locator(".facts dd").last();
+    const before = await id.innerText();
+    await confirm(page, action, "shop/shards");
+    await expect(id).not.toHaveText(before);
+  }
+});
+
+test("an ingress node and a failed certificate appear", async ({ page }) => {
+  // No service listens at this loopback address, so each order fails.
+  await cluster.api("PUT", "/ingress", {
+    acme_directory: `https://${new URL(cluster.url()).hostname}:23999/directory`,
+    dns_check: false,
+  });
+  const [node] = await cluster.api<Api["Node"][]>("GET", "/nodes");
+  await cluster.api("PUT", `/nodes/${node?.id}/ingress`, { enabled: true });
+  await apply(cluster, { blog: { routes: [{ host: "blog.example.com", port: 8081 }] } });
+  await expect.poll(() => cluster.api("GET", "/certificates")).toContainEqual(expect.objectContaining({ status: "failed" }));
+  await open(page, cluster);
+  await page.getByRole("link", { name: "View certificate" }).click();
+  await shows(page, "ACME");
+  await review(page, "failed-certificate", false);
+  await confirm(page, "Renew", "blog.example.com");
+  await go(page, "traffic");
+  await expect(page.getByRole("region", { name: "Ingress nodes" })).toContainText(":23443");
+  await review(page, "ingress", false);
+});
+
 // Real tunnels need root and separate hosts.
 test("tunnels appear after a failed request, with simulated replies", async ({ page }) => {
   const peer = { port: 51820, inbound: true, outbound: true, received: 2048, sent: 4096 };

@@ -53,8 +53,9 @@ async function probe(origin: string): Promise<string> {
   return origin;
 }
 
-/** Opens the current screen on the first other control node that answers. */
-export async function failOver(stillNeeded: () => boolean) {
+/** Opens the current screen on the first other control node that answers, if this one is isolated or silent. */
+export async function failOver(isolated: boolean, stillNeeded: () => boolean) {
+  if (!isolated && (await probe(location.origin).catch(() => null))) return;
   const peers = session.value?.peers?.filter((peer) => peer.url !== location.origin) ?? [];
   const origin = await Promise.any(peers.map((peer) => probe(peer.url))).catch(() => null);
   if (origin && stillNeeded()) location.replace(`${origin}/ui/${withParameter("ticket", session.value?.ticket ?? "")}`);

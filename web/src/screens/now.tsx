@@ -90,8 +90,8 @@ function Group({ problems }: { problems: find.Problem[] }) {
 }
 
 function Totals() {
-  const { rows, nodes } = useStore(live);
-  const workers = rows.filter((row) => row.kind !== "job" && row.status !== "deleted");
+  const { latest, nodes } = useStore(live);
+  const workers = [...latest.values()].filter((row) => row.kind !== "job" && row.status !== "deleted");
   const ready = nodes.filter((node) => node.status === "ready");
   const usable = ready.filter((node) => node.schedulable);
   const share = (label: string, value: number, total: number, format = number) => (

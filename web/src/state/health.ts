@@ -29,7 +29,7 @@ export const statusHealth = (status: string): Health => ({
   label: LABELS[status] ?? words(status),
 });
 export const isProblem = ({ tone }: Health) => tone === "bad" || tone === "warn";
-export const isFailedUpdate = (row: Row) => !!row.parent_id && ["failed", "crash_loop_back_off"].includes(row.status);
+export const isFailedUpdate = (row: Row) => !!row.parent_id && row.kind !== "job" && row.status === "failed";
 export const isFailedJob = (row: Row) => row.kind === "job" && row.status === "failed";
 
 export function rowHealth(row: Row): Health {

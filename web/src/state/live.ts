@@ -57,10 +57,10 @@ export function startLive(): () => void {
       if (!known) return;
       failingSince ||= now;
       // Without a quorum, all nodes reject the stream. A page that has never loaded stays, so it does not move in a circle.
-      const isolated = known.status >= 500 && live.value.loaded && now - failingSince > ELECTION_MS;
+      const isolated = (known.status === 0 || known.status >= 500) && live.value.loaded && now - failingSince > ELECTION_MS;
       if ((known.status === 0 || isolated) && now - lastFailover > SILENCE_MS) {
         lastFailover = now;
-        void failOver(() => outage.value !== null);
+        void failOver(isolated, () => outage.value !== null);
       }
     },
   });

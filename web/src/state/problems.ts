@@ -22,6 +22,7 @@ function summary(row: Row): [text: string, group: string] {
   if (isFailedJob(row)) return [row.exit_code ? `failed with exit code ${row.exit_code}` : "failed", "jobs failed"];
   if (row.status === "crash_loop_back_off") return ["stopped after repeated crashes", "workers stopped after repeated crashes"];
   if (row.status === "image_pull_back_off") return ["cannot pull its image", "deployments cannot pull their image"];
+  if (isFailedUpdate(row)) return ["could not be updated", "updates failed"];
   if (row.status === "failed") return ["did not become ready", "workers did not become ready"];
   if (row.unhealthy) return [`fails health checks on ${count(row.unhealthy, "instance")}`, "deployments fail health checks"];
   if (row.reason === "not_placed" || row.status === "insufficient_resources")
@@ -47,7 +48,7 @@ export function deploymentProblems({ rows, latest }: Live, now: number): Problem
     .filter((row) => (isFailedJob(row) ? isCurrent(row) : isProblem(rowHealth(row)) && !isSuperseded(row)))
     .map((row) => {
       const [text, group] = summary(row);
-      const output = isFailedJob(row) || row.status === "crash_loop_back_off";
+      const output = isFailedJob(row) || [row.status, row.reason].includes("crash_loop_back_off");
       return {
         tone: rowHealth(row).tone,
         group,

@@ -52,6 +52,9 @@ export class Cluster {
       RING_CONFIG_DIR: home,
       RING_DATA_DIR: `${home}/data`,
       RING_NETWORK: "false",
+      RING_INGRESS_ADDRESS: `${this.network}.1`,
+      RING_INGRESS_HTTP_PORT: "23080",
+      RING_INGRESS_HTTPS_PORT: "23443",
       ...variables,
     };
     this.processes.set(name, spawn(PROGRAM, args, { env, stdio: ["ignore", log, log] }));
@@ -121,13 +124,14 @@ export class Cluster {
     }
   }
 
-  /** Instances outlive their agents. All processes of this cluster have its unique directory in their environment. */
+  /** Instances outlive their agents. All processes of this cluster have its unique directory in environment or arguments. */
   private readonly remove = () => {
     process.off("exit", this.remove);
     if (!this.directory) return;
     for (const pid of readdirSync("/proc").filter(Number)) {
       try {
-        if (readFileSync(`/proc/${pid}/environ`).includes(this.directory)) process.kill(Number(pid), "SIGKILL");
+        if (["environ", "cmdline"].some((file) => readFileSync(`/proc/${pid}/${file}`).includes(this.directory)))
+          process.kill(Number(pid), "SIGKILL");
       } catch {
         // The process has ended, or belongs to another user.
       }

@@ -1,8 +1,8 @@
 import { request } from "../../api/client";
 import { useResource } from "../../api/resource";
 import type { Api, Row } from "../../api/types";
-import { capital, words } from "../../format";
-import { isFailedJob, isFailedUpdate, rowHealth } from "../../state/health";
+import { capital } from "../../format";
+import { isFailedJob, isFailedUpdate, rowHealth, statusHealth } from "../../state/health";
 import { fullName, linkTo, live } from "../../state/live";
 import { useParameter } from "../../state/route";
 import { useStore } from "../../state/store";
@@ -130,7 +130,7 @@ export function Deployment({ namespace, name, tab }: { namespace: string; name: 
               ? "Why this deployment is pending"
               : isFailedJob(row)
                 ? "The job failed"
-                : words(row.reason ?? row.status)
+                : statusHealth(row.reason ?? row.status).label
           }
           text={row.message}
         >
