@@ -117,6 +117,7 @@ test("the page moves to another control node when its own is killed", async ({ p
 test("ring dashboard hides the token, survives a killed node, and marks stale data", async ({ page, context }) => {
   await page.goto(await cluster.proxy());
   await connected(page);
+  await page.reload();
   const { origin } = new URL(page.url());
   expect(JSON.stringify(await context.storageState()) + page.url()).not.toContain(cluster.token);
   await go(page, "deployments/shop/web/shell");

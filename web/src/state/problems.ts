@@ -122,9 +122,9 @@ export function routeProblems({ route, problem }: Api["ListedRoute"]): Problem[]
   return [
     {
       tone: "warn",
-      group: "routes do not work",
+      group: "routes have problems",
       subject: `Route ${route}`,
-      text: "does not work",
+      text: "has a problem",
       detail: problem,
       link: `#/traffic?q=${encodeURIComponent(route)}`,
       action: "View route",

@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { AxeBuilder } from "@axe-core/playwright";
 import { test as base, expect, type Page } from "@playwright/test";
 import { Cluster, OUTPUT, ROOT } from "./cluster";
@@ -7,7 +7,11 @@ import { Cluster, OUTPUT, ROOT } from "./cluster";
 async function serveLocalFiles(page: Page) {
   const dist = `${ROOT}/crates/dashboard/dist`;
   await page.context().grantPermissions(["local-network-access"]);
-  await page.route("**/ui/assets/*", (route) => route.fulfill({ path: dist + route.request().url().split("/ui")[1] }));
+  await page.route("**/ui/assets/*", (route) => {
+    const path = dist + route.request().url().split("/ui")[1];
+    // Playwright does not intercept the target of a redirect, so that page uses the embedded files.
+    return existsSync(path) ? route.fulfill({ path }) : route.continue();
+  });
   await page.route("**/ui/", async (route) => {
     const response = await route.fetch();
     const nonce = response.headers()["content-security-policy"]?.match(/'nonce-(.+?)'/)?.[1] ?? "";

@@ -130,7 +130,8 @@ export class Cluster {
     if (!this.directory) return;
     for (const pid of readdirSync("/proc").filter(Number)) {
       try {
-        if (["environ", "cmdline"].some((file) => readFileSync(`/proc/${pid}/${file}`).includes(this.directory)))
+        const has = (file: string, prefix: string) => readFileSync(`/proc/${pid}/${file}`).includes(prefix + this.directory);
+        if (has("environ", "RING_DATA_DIR=") || has("environ", "TEST_CLUSTER=") || has("cmdline", "__ingress\0"))
           process.kill(Number(pid), "SIGKILL");
       } catch {
         // The process has ended, or belongs to another user.
