@@ -112,6 +112,8 @@ test("the page moves to another control node when its own is killed", async ({ p
   await go(page, "now");
   await shows(page, /node-1 (is unreachable|is lost|does not answer)/);
   await review(page, "node-down", false);
+  await go(page, "nodes/node-1");
+  await shows(page, "The usage is not available");
 });
 
 test("ring dashboard hides the token, survives a killed node, and marks stale data", async ({ page, context }) => {

@@ -15,7 +15,8 @@ import { NodeActions, Reserved, rowsOn } from "./nodes";
 const Chart = lazy(() => import("../ui/chart"));
 const percent = (value: number) => `${number(value)}%`;
 
-function Usage({ usage: { samples, memory_total_bytes } }: { usage: NodeUsage }) {
+function Usage({ usage: { samples, memory_total_bytes, problem } }: { usage: NodeUsage }) {
+  if (problem) return <Notice tone="warn" title="The usage is not available" text={problem} />;
   if (!samples.length)
     return (
       <Empty icon="now" title="No samples yet">
