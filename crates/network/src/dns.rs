@@ -29,8 +29,7 @@ use quota::Quota;
 use zone::Zone;
 
 const PORT: u16 = 53;
-/// The packet filter redirects the queries here. So other programs and published ports can use port 53 on all addresses.
-pub(crate) const LISTEN_PORT: u16 = 3029;
+pub(crate) const LISTEN_PORT: u16 = ring_runtime::ClusterAttachment::DNS_PORT;
 const MAX_FORWARDS: usize = 256;
 const MAX_FORWARDS_OF_CLIENT: usize = 128;
 const MAX_CONNECTIONS: usize = 128;

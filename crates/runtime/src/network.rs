@@ -44,6 +44,9 @@ pub struct ClusterAttachment {
 }
 
 impl ClusterAttachment {
+    /// The packet filter redirects queries from port 53 to this port. So other programs can use port 53 on all addresses.
+    pub const DNS_PORT: u16 = 3029;
+
     /// The search domains of an instance. Its namespace comes first, so that no domain of the host hides a service.
     pub fn search(&self, namespace: &Name) -> Vec<String> {
         let is_domain = namespace.as_str().split('.').all(|label| (1..=63).contains(&label.len()));

@@ -53,6 +53,9 @@ const FOREIGN_BRIDGES: [&str; 6] = ["docker0", "docker_gwbridge", "br-", "podman
 /// The first entries of [`FOREIGN_BRIDGES`] are complete names. The others are prefixes.
 const EXACT_NAMES: usize = 2;
 
+/// Input rules see a query to the name server of the cluster after its redirection.
+const CLUSTER_DNS: u16 = ring_runtime::ClusterAttachment::DNS_PORT;
+
 /// Protocols of DNS.
 const DNS_PROTOCOLS: [Protocol; 2] = [Protocol::Udp, Protocol::Tcp];
 

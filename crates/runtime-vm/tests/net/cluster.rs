@@ -38,13 +38,14 @@ fn only_connections_to_the_outside_are_masqueraded() {
 fn guests_reach_dns_and_processes_but_no_services_of_the_host() {
     for_each_filter(async |config| {
         let (process, network) = (Ipv4Addr::new(10, 160, 0, 98), Network::new(config).unwrap());
-        for (address, port) in [(NODE, 53), (process, 80)] {
+        let dns = (NODE, ring_runtime::ClusterAttachment::DNS_PORT);
+        for (address, port) in [dns, (process, 80)] {
             ip(&format!("addr add {address}/32 dev lo"));
             let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await.unwrap();
             tokio::spawn(async move { while listener.accept().await.is_ok() {} });
         }
         let guest = connect_guest(attach(&network, 1, "a", 38).await).await;
-        connect(&guest.space, (NODE, 53)).await;
+        connect(&guest.space, dns).await;
         connect(&guest.space, (process, 80)).await;
         for host in [NODE, guest.given.gateway] {
             assert_eq!(try_connect(&guest.space, None, (host, 80)).await, None, "{host}");

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{DNS_PROTOCOLS, EXACT_NAMES, FOREIGN_BRIDGES, Jump, Rules, SUBNET_HOST_MASK};
+use super::{CLUSTER_DNS, DNS_PROTOCOLS, EXACT_NAMES, FOREIGN_BRIDGES, Jump, Rules, SUBNET_HOST_MASK};
 use crate::net::dns_relay::PORT as DNS;
 
 impl Rules {
@@ -91,7 +91,7 @@ impl Rules {
         }
         for (range, dns) in self.cluster_networks() {
             for protocol in DNS_PROTOCOLS {
-                let _ = writeln!(text, "-A {chain} -s {range} -d {dns} -p {protocol} --dport {DNS} -j ACCEPT");
+                let _ = writeln!(text, "-A {chain} -s {range} -d {dns} -p {protocol} --dport {CLUSTER_DNS} -j ACCEPT");
             }
             let _ = writeln!(text, "-A {chain} -d 0.0.0.1/{SUBNET_HOST_MASK} -j DROP");
             let _ = writeln!(text, "-A {chain} -s {range} -d {range} -j ACCEPT");

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write as _};
 
-use super::{Rules, SUBNET_HOST_MASK};
+use super::{CLUSTER_DNS, Rules, SUBNET_HOST_MASK};
 use crate::net::ClusterGuest;
 use crate::net::dns_relay::PORT as DNS;
 
@@ -83,7 +83,7 @@ impl Rules {
             let _ = writeln!(text, "ip daddr {gateways} drop");
         }
         for (range, dns) in self.cluster_networks() {
-            let _ = writeln!(text, "ip saddr {range} ip daddr {dns} meta l4proto {{ tcp, udp }} th dport {DNS} accept");
+            let _ = writeln!(text, "ip saddr {range} ip daddr {dns} meta l4proto {{ tcp, udp }} th dport {CLUSTER_DNS} accept");
             let _ = writeln!(text, "ip saddr {range} ip daddr {range} ip daddr & {SUBNET_HOST_MASK} != 0.0.0.1 accept");
         }
         text.push_str("drop\n}\n");
