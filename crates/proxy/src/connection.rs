@@ -78,7 +78,8 @@ async fn serve_http1(client: Rc<Client>, peer: Rc<Peer>, stream: impl AsyncRead 
 async fn serve_http2(client: Rc<Client>, peer: Rc<Peer>, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
     client.http2.set(true);
     let result = {
-        let service = service_fn(|request| request::handle(Active::new(client.clone(), peer.clone()), request, None));
+        // The future is large. Without the box, hyper and tokio copy it several times.
+        let service = service_fn(|request| Box::pin(request::handle(Active::new(client.clone(), peer.clone()), request, None)));
         let mut builder = http2::Builder::new(StreamExecutor(client.clone()));
         builder
             .max_concurrent_streams(MAX_STREAMS)
