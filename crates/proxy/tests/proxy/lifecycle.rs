@@ -46,16 +46,16 @@ async fn one_address_cannot_take_all_connections() {
     let (lab, instance) = Lab::with(Limits { max_connections: 5, ..Limits::default() });
     instance.named("a");
     let mut first = lab.send(GET).await;
-    assert_eq!(first.read().await.body, "a");
+    assert_eq!(first.read().await.body, "a /");
     assert_eq!(lab.send(GET).await.rest().await, "");
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
     let mut other = Wire(tokio::io::BufReader::new(socket.connect(lab.http).await.unwrap()));
     other.send(GET).await;
-    assert_eq!(other.read().await.body, "a");
+    assert_eq!(other.read().await.body, "a /");
     drop(first);
     until(|| lab.proxy.status().connections == 1).await;
-    assert_eq!(lab.send(GET).await.read().await.body, "a");
+    assert_eq!(lab.send(GET).await.read().await.body, "a /");
 }
 
 #[tokio::test]
