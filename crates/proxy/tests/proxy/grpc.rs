@@ -33,7 +33,7 @@ async fn echo(request: http::Request<Body>) -> Result<http::Response<Body>, Infa
     Ok(server.unary(service_fn(unary), request).await)
 }
 
-async fn start() -> (Lab, Grpc<Channel>) {
+fn start() -> (Lab, Grpc<Channel>) {
     let (lab, listener) = (Lab::start(Limits::default(), 1, None), reserve([127, 0, 0, 1]).listen(16).unwrap());
     lab.serve(Route { protocol: RouteProtocol::H2c, ..root() }, &[listener.local_addr().unwrap()]);
     tokio::spawn(Server::builder().serve_with_incoming(service_fn(echo), TcpListenerStream::new(listener)));
@@ -49,7 +49,7 @@ async fn unary(client: &mut Grpc<Channel>, text: &str) -> Result<String, Status>
 
 #[tokio::test]
 async fn a_unary_call_returns_its_message_or_its_status() {
-    let (lab, mut client) = start().await;
+    let (lab, mut client) = start();
     assert_eq!(unary(&mut client, "hello").await.unwrap(), "hello");
     let status = unary(&mut client, "").await.unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::InvalidArgument, "no text"));
@@ -60,7 +60,7 @@ async fn a_unary_call_returns_its_message_or_its_status() {
 
 #[tokio::test]
 async fn a_streaming_call_passes_each_message_at_once() {
-    let (lab, mut client) = start().await;
+    let (lab, mut client) = start();
     let (sender, messages) = tokio::sync::mpsc::channel::<String>(1);
     soon(client.ready()).await.unwrap();
     let call = client.streaming(Request::new(ReceiverStream::new(messages)), PathAndQuery::from_static(STREAM), TextCodec::new());
