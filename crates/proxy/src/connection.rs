@@ -10,6 +10,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
+use crate::batch::Batch;
 use crate::client::{Client, Phase};
 use crate::exchange::Active;
 use crate::forwarded::Peer;
@@ -77,31 +78,35 @@ async fn serve_http1(client: Rc<Client>, peer: Rc<Peer>, stream: impl AsyncRead 
 
 async fn serve_http2(client: Rc<Client>, peer: Rc<Peer>, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
     client.http2.set(true);
-    let result = {
-        // The future is large. Without the box, hyper and tokio copy it several times.
-        let service = service_fn(|request| Box::pin(request::handle(Active::new(client.clone(), peer.clone()), request, None)));
-        let mut builder = http2::Builder::new(StreamExecutor(client.clone()));
-        builder
-            .max_concurrent_streams(MAX_STREAMS)
-            .max_pending_accept_reset_streams(MAX_RESETS)
-            .max_local_error_reset_streams(MAX_RESETS)
-            .max_header_list_size(MAX_HEADER_BYTES as u32)
-            .max_send_buf_size(MAX_HEADER_BYTES)
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW);
-        let mut connection = pin!(builder.serve_connection(TokioIo::new(&mut stream), service));
-        tokio::select! {
-            biased;
-            result = &mut connection => result,
-            () = client.go_away.notified() => {
-                connection.as_mut().graceful_shutdown();
-                connection.await
-            }
-        }
-    };
-    result.map_err(io::Error::other)?;
+    let batch = Batch::new(&mut stream);
+    batch.drive(serve_streams(&client, &peer, &batch)).await?;
+    drop(batch);
     client.enter(Phase::Linger);
     tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
+}
+
+async fn serve_streams(client: &Rc<Client>, peer: &Rc<Peer>, stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
+    // The future is large. Without the box, hyper and tokio copy it several times.
+    let service = service_fn(|request| Box::pin(request::handle(Active::new(client.clone(), peer.clone()), request, None)));
+    let mut builder = http2::Builder::new(StreamExecutor(client.clone()));
+    builder
+        .max_concurrent_streams(MAX_STREAMS)
+        .max_pending_accept_reset_streams(MAX_RESETS)
+        .max_local_error_reset_streams(MAX_RESETS)
+        .max_header_list_size(MAX_HEADER_BYTES as u32)
+        .max_send_buf_size(MAX_HEADER_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let result = tokio::select! {
+        biased;
+        result = &mut connection => result,
+        () = client.go_away.notified() => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+    };
+    result.map_err(io::Error::other)
 }
 
 /// Starts the task of an HTTP/2 stream. hyper calls it directly after the service, so the task belongs to the newest request.

@@ -7,6 +7,7 @@ mod access_log;
 mod admission;
 mod answer;
 mod balance;
+mod batch;
 mod body;
 mod client;
 mod connection;

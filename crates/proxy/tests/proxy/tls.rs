@@ -1,10 +1,11 @@
 //! Certificates and sessions.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ring_proxy::ListenerKind;
 use ring_types::ingress::{IngressEntry, Route, RouteTls, ServedCertificate};
-use rustls::{ClientConfig, HandshakeKind, ProtocolVersion, RootCertStore};
+use rustls::{ClientConfig, HandshakeKind, ProtocolVersion, RootCertStore, SupportedProtocolVersion};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsConnector;
 
@@ -47,18 +48,46 @@ async fn the_server_name_selects_the_certificate_and_sessions_resume() {
     assert_eq!(soon(client.send_request(request("GET", &[]), true).unwrap().0).await.unwrap().status(), 200);
 }
 
-#[tokio::test]
-async fn a_client_with_tls_1_2_can_use_both_http_versions() {
-    let (lab, instance) = Lab::simple();
-    lab.serve(Route { tls: RouteTls::Auto, ..root() }, &[instance.named("a")]);
+/// Opens an HTTPS port for `a.test`. Returns its address, and the settings of a client that trusts the certificate.
+fn serve_https(lab: &Lab, instance: SocketAddr, version: &'static SupportedProtocolVersion) -> (SocketAddr, ClientConfig) {
+    lab.serve(Route { tls: RouteTls::Auto, ..root() }, &[instance]);
     let (address, mut roots) = (listen(&lab.proxy, ListenerKind::Https), RootCertStore::empty());
     let made = rcgen::generate_simple_self_signed(["a.test".to_owned()]).unwrap();
     roots.add(made.cert.der().clone()).unwrap();
     let pem = made.cert.pem() + &made.signing_key.serialize_pem();
     lab.put(IngressEntry::Certificate(ServedCertificate { host: "a.test".into(), pem }));
     let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
-    let builder = builder.with_protocol_versions(&[&rustls::version::TLS12]).unwrap();
-    let mut config = builder.with_root_certificates(roots).with_no_client_auth();
+    (address, builder.with_protocol_versions(&[version]).unwrap().with_root_certificates(roots).with_no_client_auth())
+}
+
+/// The proxy joins small frames, and passes on large ones directly. The largest responses also fill the socket.
+#[tokio::test]
+async fn concurrent_http2_responses_of_all_sizes_arrive_complete() {
+    for size in [1, 1000, 16 * 1024, 200_000] {
+        let (lab, instance) = Lab::simple();
+        let name: String = ('a'..='z').cycle().take(size).collect();
+        let (address, mut config) = serve_https(&lab, instance.named(&name), &rustls::version::TLS13);
+        config.alpn_protocols = vec!["h2".into()];
+        let connector = TlsConnector::from(Arc::new(config));
+        let stream = soon(connector.connect("a.test".try_into().unwrap(), Wire::connect(address).await.0)).await.unwrap();
+        let mut client = handshake(stream).await;
+        let responses: Vec<_> = (0..90).map(|_| client.send_request(request("GET", &[]), true).unwrap().0).collect();
+        for response in responses {
+            let (mut body, mut received) = (soon(response).await.unwrap().into_body(), Vec::new());
+            while let Some(data) = soon(body.data()).await.transpose().unwrap() {
+                body.flow_control().release_capacity(data.len()).unwrap();
+                received.extend(data);
+            }
+            assert!(received == format!("{name} /x").as_bytes(), "{} bytes for a name of {size}", received.len());
+        }
+        lab.active(0).await;
+    }
+}
+
+#[tokio::test]
+async fn a_client_with_tls_1_2_can_use_both_http_versions() {
+    let (lab, instance) = Lab::simple();
+    let (address, mut config) = serve_https(&lab, instance.named("a"), &rustls::version::TLS12);
     for protocol in ["http/1.1", "h2"] {
         config.alpn_protocols = vec![protocol.into()];
         let connector = TlsConnector::from(Arc::new(config.clone()));
