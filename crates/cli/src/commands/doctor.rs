@@ -126,7 +126,7 @@ async fn host_checks(context: &Context) -> Vec<Check> {
         cluster::cluster_port(ring_api::CLUSTER_PORT),
         engines::check_engine(RuntimeKind::Docker, &runtime.docker),
         engines::check_engine(RuntimeKind::Podman, &runtime.podman),
-        process(),
+        process(Path::new("/sys/fs/cgroup")),
     ]
 }
 
@@ -236,12 +236,16 @@ async fn micro_vms(host: Option<&dyn HostChecks>, runtime: &RuntimeSection, data
     findings.into_iter().map(to_check).collect()
 }
 
-fn process() -> Check {
-    let limits = Path::new("/sys/fs/cgroup/cgroup.controllers").exists();
-    Check::ok(
-        "process runtime",
-        if limits { "built in, with resource limits (cgroup v2)" } else { "built in, without resource limits (no cgroup v2)" },
-    )
+fn process(cgroups: &Path) -> Check {
+    let has = |file: &str| cgroups.join(file).exists();
+    let detail = if has("cgroup.controllers") {
+        "built in, with resource limits (cgroup v2)"
+    } else if has("memory/tasks") || has("cpu/tasks") {
+        "built in, with resource limits (cgroup v1)"
+    } else {
+        "built in, without resource limits (no cgroups)"
+    };
+    Check::ok("process runtime", detail)
 }
 
 #[cfg(test)]
@@ -256,6 +260,18 @@ mod tests {
         assert_eq!(data_dir(&dir.path().join("new")).result, CheckResult::Ok);
         std::fs::write(dir.path().join("file"), "").unwrap();
         assert_eq!(data_dir(&dir.path().join("file/x")).result, CheckResult::Failed);
+    }
+
+    #[test]
+    fn both_cgroup_versions_give_resource_limits() {
+        for (file, expected) in
+            [("other", "(no cgroups)"), ("memory/tasks", "(cgroup v1)"), ("cgroup.controllers", "(cgroup v2)")]
+        {
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::create_dir(dir.path().join("memory")).unwrap();
+            std::fs::write(dir.path().join(file), "").unwrap();
+            assert!(process(dir.path()).detail.ends_with(expected), "{file}");
+        }
     }
 
     /// A host that meets one requirement and lacks two.

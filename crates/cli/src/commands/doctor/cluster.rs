@@ -9,6 +9,7 @@ use ring_api::model::Namespace;
 use ring_types::SecurityLevel;
 
 use super::Check;
+use crate::config::KeyLocation;
 use crate::context::{Context, Target, single_attempt};
 use crate::error::{CliError, io_message};
 
@@ -24,7 +25,7 @@ pub(super) async fn check_cluster(context: &Context) -> Vec<Check> {
     };
     if let Err(error) = check_health(&target).await {
         let detail = match error {
-            CliError::Api(ClientError::Unreachable(_)) => format!("{error}; start a node: ring dev, or ring server start"),
+            CliError::Api(ClientError::Unreachable(_)) => format!("{error}; {}", next_step(&KeyLocation::find(&context.paths))),
             _ => with_hint(&error),
         };
         return vec![Check::missing(NAME, false, detail)];
@@ -39,6 +40,14 @@ pub(super) async fn check_cluster(context: &Context) -> Vec<Check> {
             [Some(reached), host_access(&client).await].into_iter().flatten().collect()
         }
         Err(error) => vec![Check::warning(NAME, with_hint(&error.into()))],
+    }
+}
+
+/// The host of an agent already belongs to a cluster, and must not start another one.
+fn next_step(host: &KeyLocation) -> &'static str {
+    match host {
+        KeyLocation::Agent => "this host runs only an agent; to use the cluster from here: ring login --host CONTROL-NODE",
+        _ => "start a node: ring dev, or ring server start",
     }
 }
 
@@ -128,6 +137,12 @@ mod tests {
         assert_eq!(told.result, CheckResult::Warning);
         assert!(told.detail.contains("in ci have") && !told.detail.contains("shop"), "{}", told.detail);
         assert_eq!(check_host_access(&[closed, namespace("old", None)]).result, CheckResult::Ok);
+    }
+
+    #[test]
+    fn only_a_host_without_an_agent_is_advised_to_start_a_node() {
+        assert!(next_step(&KeyLocation::Agent).contains("ring login"));
+        assert!(next_step(&KeyLocation::FromEnvironment).contains("ring dev"));
     }
 
     #[test]
