@@ -9,7 +9,7 @@ use std::time::{Instant, UNIX_EPOCH};
 
 use ring_tunnel::{DeviceKind, PeerConfig, PeerStats, Tunnel, TunnelConfig};
 use ring_types::network::{INTERFACE, Ipv4Net, NetworkView, NodeTunnel, Peer, PeerStatus, node_address};
-use ring_types::{NodeId, Span, Timestamp};
+use ring_types::{NodeId, Timestamp};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::dns::{DnsServer, LISTEN_PORT};
@@ -213,7 +213,7 @@ impl DataPlane {
                 outbound,
                 inbound: state.inbound(),
                 large_packets: (outbound && tested.is_some()).then_some(state.answered_large >= tested),
-                round_trip: state.round_trip.map(Span::from),
+                round_trip: state.round_trip_span(),
                 received: stats.map_or(0, |stats| stats.received),
                 sent: stats.map_or(0, |stats| stats.sent),
             }

@@ -5,6 +5,8 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use ring_types::Span;
+
 const DOWN_AFTER_ROUNDS: u32 = 5;
 /// WireGuard repeats a handshake after 5 seconds, and each endpoint must receive one.
 const ROUNDS_PER_ENDPOINT: u32 = 6;
@@ -36,6 +38,11 @@ impl PeerState {
         self.heard.is_some_and(|at| at.elapsed() < RECENT)
     }
 
+    /// Rounded up to milliseconds. A round trip in a local network would otherwise appear as zero.
+    pub(crate) fn round_trip_span(&self) -> Option<Span> {
+        self.round_trip.map(|time| Span::from(time + Duration::from_micros(999)))
+    }
+
     /// The endpoint to try from this round. The last working endpoint stays a candidate: a peer behind NAT has no other one.
     pub(crate) fn next_endpoint(&self, learned: Option<SocketAddr>, candidates: &[SocketAddr]) -> Option<SocketAddr> {
         if self.missed == 0 || !self.missed.is_multiple_of(ROUNDS_PER_ENDPOINT) {
@@ -57,6 +64,12 @@ mod tests {
     #[test]
     fn a_new_peer_is_up_for_five_complete_rounds() {
         assert_eq!((silent(5).is_down(), silent(5).outbound(), silent(6).is_down()), (false, false, true));
+    }
+
+    #[test]
+    fn a_short_round_trip_is_not_zero() {
+        let shown = |micros| PeerState { round_trip: Some(Duration::from_micros(micros)), ..silent(0) }.round_trip_span();
+        assert_eq!([150, 1000, 1001].map(|micros| shown(micros).unwrap().to_string()), ["1ms", "1ms", "2ms"]);
     }
 
     #[test]
