@@ -129,6 +129,14 @@ mod tests {
         "-N DOCKER-USER\n-A FORWARD -j RING-NETWORK\n-A DOCKER-USER -j RING-NETWORK\n-A RING-NETWORK -i a -j ACCEPT";
 
     #[test]
+    fn the_exception_precedes_the_rule_of_docker_28_against_direct_traffic() {
+        let docker = "-A PREROUTING -d 10.160.0.34/32 ! -i br-0123456789ab -j DROP";
+        let changes = RAW.changes(docker, &["-s 10.160.0.0/12 -d 10.160.0.0/12".to_owned()]);
+        let accept = "-A RING-NETWORK -s 10.160.0.0/12 -d 10.160.0.0/12 -j ACCEPT";
+        assert_eq!(changes, [":RING-NETWORK - [0:0]", accept, "-I PREROUTING -j RING-NETWORK"]);
+    }
+
+    #[test]
     fn the_jump_moves_only_before_the_rules_of_podman() {
         let changes = |first: &str| FORWARD.changes(&format!("-A FORWARD -j {first}\n{APPLIED}"), &["-i a".to_owned()]);
         assert!(changes(DOCKER_USER).is_empty());
