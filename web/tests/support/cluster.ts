@@ -124,19 +124,30 @@ export class Cluster {
     }
   }
 
-  /** Instances outlive their agents. All processes of this cluster have its unique directory in environment or arguments. */
+  /** Instances and their shims outlive the agents. A shim writes a file when its instance ends, so it must end first. */
   private readonly remove = () => {
     process.off("exit", this.remove);
     if (!this.directory) return;
+    const deadline = Date.now() + 30_000;
+    while (this.killRemaining() > 0) if (Date.now() > deadline) throw new Error(`processes still use ${this.directory}`);
+    rmSync(this.directory, { recursive: true, force: true });
+  };
+
+  /** All processes of this cluster have its unique directory in environment or arguments. Returns their number. */
+  private killRemaining(): number {
+    const markers = { environ: ["RING_DATA_DIR=", "TEST_CLUSTER="], cmdline: ["__ingress\0", "__shim\0"] };
+    let count = 0;
     for (const pid of readdirSync("/proc").filter(Number)) {
       try {
-        const has = (file: string, prefix: string) => readFileSync(`/proc/${pid}/${file}`).includes(prefix + this.directory);
-        if (has("environ", "RING_DATA_DIR=") || has("environ", "TEST_CLUSTER=") || has("cmdline", "__ingress\0"))
-          process.kill(Number(pid), "SIGKILL");
+        const has = ([file, prefixes]: [string, string[]]) => {
+          const content = readFileSync(`/proc/${pid}/${file}`);
+          return prefixes.some((prefix) => content.includes(prefix + this.directory));
+        };
+        if (Object.entries(markers).some(has) && process.kill(Number(pid), "SIGKILL")) count += 1;
       } catch {
         // The process has ended, or belongs to another user.
       }
     }
-    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
-  };
+    return count;
+  }
 }
