@@ -100,19 +100,20 @@ fn a_transfer_continues_during_restarts(net: &NetworkLab) {
 fn a_failed_host_leaves_dns(net: &NetworkLab) {
     let mut pair = net.worker("pair", "docker", &["a2", "a3"]);
     pair["placement"]["max_per_node"] = 1.into();
-    net.deploy([pair]).unwrap();
-    net.wait_result("client", json!(["resolve", "pair"]), json!(net.addresses("pair").unwrap())).unwrap();
+    // After its restart, Docker refuses some DNS queries of older containers. So a new container sends the queries.
+    net.deploy([pair, net.worker("observer", "docker", &["a1"])]).unwrap();
+    net.wait_result("observer", json!(["resolve", "pair"]), json!(net.addresses("pair").unwrap())).unwrap();
     let pair = net.deployment("pair").unwrap();
     let survivor = &pair["instances"].as_array().unwrap().iter().find(|one| one["node"] == "a2").unwrap()["address"];
     net.lab.isolate("a3").unwrap();
     let start = Instant::now();
-    let has_left = || net.call("client", json!(["resolve", "pair"])).unwrap() == json!([survivor]);
+    let has_left = || net.call("observer", json!(["resolve", "pair"])).unwrap() == json!([survivor]);
     wait::until(FAILURE_DEADLINE, "DNS to omit the failed host", has_left).unwrap();
     let elapsed = start.elapsed();
     report::line(&format!("a failed host left DNS after {elapsed:.1?}"));
     wait::eventually(FAILURE_DEADLINE, "the virtual IP to use only a2", || {
         for _ in 0..20 {
-            ensure!(net.call("client", json!(["get", "vip.pair", 8080, 2]))?["address"] == *survivor);
+            ensure!(net.call("observer", json!(["get", "vip.pair", 8080, 2]))?["address"] == *survivor);
         }
         Ok(Some(()))
     })
