@@ -149,6 +149,7 @@ mod tests {
             driver: VolumeDriver::Local,
             permission: Permission::ReadWrite,
             rollout_on_change: false,
+            shared: false,
         });
         spec
     }

@@ -27,6 +27,7 @@ pub(crate) async fn gather(config: &AgentConfig) -> NodeInfo {
         level: ring_state::SUPPORTED_VERSION,
         gpus: config.rules.gpus.ids().to_vec(),
         network: describe_network(config).await,
+        disk_pressure: false,
     }
 }
 

@@ -107,7 +107,19 @@ impl Outbox {
 
 /// Adds the content of an earlier report that this one does not have.
 fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
-    let InstanceReport { instance: _, state, address, image_digest, started_at, exit, health, cut_off: _, prepared: _ } = earlier;
+    let InstanceReport {
+        instance: _,
+        state,
+        address,
+        image_digest,
+        started_at,
+        exit,
+        health,
+        cut_off: _,
+        prepared: _,
+        volumes: _,
+        process_ended: _,
+    } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
     report.image_digest = report.image_digest.take().or(image_digest);

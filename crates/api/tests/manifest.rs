@@ -109,6 +109,8 @@ const ROWS: &[Row] = &[
     ("Mount", "permission", "replicas: 3, volumes: [{type: volume, source: a, destination: /b, permission: ro}]", |d| d.spec.volumes[0].permission == Permission::ReadOnly),
     ("Mount", "permission", "volumes: [{type: config, source: a, key: k, destination: /b}]", |d| d.spec.volumes[0].permission == Permission::ReadOnly && d.warnings.is_empty()),
     ("Mount", "permission", "volumes: [{type: secret, source: a, destination: /b, permission: rw}]", |d| d.spec.volumes[0].permission == Permission::ReadOnly && d.warnings.len() == 1),
+    ("Mount", "shared", "volumes: [{type: bind, source: /a, destination: /b}]", |d| !d.spec.volumes[0].shared),
+    ("Mount", "shared", "volumes: [{type: bind, source: /a, destination: /b, shared: true}]", |d| d.spec.volumes[0].shared),
     ("Mount", "on_change", "volumes: [{type: config, source: a, key: k, destination: /b}]", |d| !d.spec.volumes[0].rollout_on_change),
     ("Mount", "on_change", "volumes: [{type: config, source: a, key: k, destination: /b, on_change: ignore}]", |d| !d.spec.volumes[0].rollout_on_change),
     ("Mount", "on_change", "volumes: [{type: config, source: a, key: k, destination: /b, on_change: rollout}]", |d| d.spec.volumes[0].rollout_on_change),

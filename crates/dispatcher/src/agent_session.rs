@@ -371,7 +371,7 @@ impl AgentSession {
 fn downgrade_node_info(version: ClusterVersion, info: NodeInfo) -> NodeInfo {
     let level = if version > ClusterVersion::FIRST { info.level } else { ClusterVersion::FIRST };
     let (gpus, network) = if version >= ClusterVersion(4) { (info.gpus, info.network) } else { (Vec::new(), None) };
-    NodeInfo { level, gpus, network, ..info }
+    NodeInfo { level, gpus, network, disk_pressure: info.disk_pressure && version >= ring_state::DATA_SAFETY, ..info }
 }
 
 fn message(content: Message) -> ControlMessage {

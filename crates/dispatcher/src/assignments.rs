@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ring_proto::Wire;
-use ring_proto::agent::v1::{Assignment, Assignments};
+use ring_proto::agent::v1::{Assignment, Assignments, KeptVolumes};
 use ring_proto::state::v1 as wire;
 use ring_state::{Instance, RowKey, State};
 use ring_types::{DeploymentId, Generation, Goal, InstanceId, InstanceState, NodeId};
@@ -17,11 +17,13 @@ pub(super) struct AssignmentSet {
     unsent: BTreeSet<InstanceId>,
     /// Instances whose assignments had no image digest and can still get one, sorted by deployment.
     without_digest: BTreeSet<(DeploymentId, InstanceId)>,
+    /// The last list of anonymous volumes that the node has received.
+    kept_volumes: Option<KeptVolumes>,
 }
 
 impl AssignmentSet {
     pub(super) fn new(node: NodeId) -> Self {
-        Self { node, instances: BTreeMap::new(), unsent: BTreeSet::new(), without_digest: BTreeSet::new() }
+        Self { node, instances: BTreeMap::new(), unsent: BTreeSet::new(), without_digest: BTreeSet::new(), kept_volumes: None }
     }
 
     /// Returns all assignments of the node. The agent removes instances that are not in this list.
@@ -31,7 +33,16 @@ impl AssignmentSet {
         self.without_digest.clear();
         let mut jobs = BTreeSet::new();
         let assignments = state.instances_on(self.node).filter_map(|i| self.add(state, i, &mut jobs)).collect();
-        Assignments { revision: state.revision().0, complete: true, assignments, removed: Vec::new() }
+        self.kept_volumes = None;
+        let kept_volumes = self.changed_volumes(state);
+        Assignments { revision: state.revision().0, complete: true, assignments, removed: Vec::new(), kept_volumes }
+    }
+
+    /// Returns the anonymous volumes that the node has to keep, unless it has this list already.
+    fn changed_volumes(&mut self, state: &State) -> Option<KeptVolumes> {
+        let names = state.protects_data().then(|| state.kept_volumes(self.node).into_iter().map(str::to_owned).collect())?;
+        let current = KeptVolumes { names };
+        (self.kept_volumes.as_ref() != Some(&current)).then(|| self.kept_volumes.insert(current).clone())
     }
 
     /// Returns the assignments that changed with these rows, or None without a change for the node. New instances wait for
@@ -62,7 +73,12 @@ impl AssignmentSet {
                 None => {}
             }
         }
-        (!message.assignments.is_empty() || !message.removed.is_empty()).then_some(message)
+        // The state can be newer than the keys. So each removal checks the list, which must arrive no later than the goal.
+        let removes = !message.removed.is_empty() || message.assignments.iter().any(|one| one.goal == goal_number(Goal::Remove));
+        if removes || self.kept_volumes.is_none() || keys.iter().any(|key| matches!(key, RowKey::SlotHome(_))) {
+            message.kept_volumes = self.changed_volumes(state);
+        }
+        (!message.assignments.is_empty() || !message.removed.is_empty() || message.kept_volumes.is_some()).then_some(message)
     }
 
     pub(super) fn has_unsent(&self) -> bool {

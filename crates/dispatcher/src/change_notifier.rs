@@ -204,6 +204,11 @@ impl Inner {
             }
             RowKey::Event(deployment, _) => self.notify_deployment(before, after, *deployment),
             RowKey::Node(id) => self.notify(Topic::Node(*id), key),
+            RowKey::SlotHome(slot) => {
+                for home in [before, after].into_iter().filter_map(|state| state.slot_home(slot)) {
+                    self.notify(Topic::Node(home.node), key);
+                }
+            }
             RowKey::Token(id) => self.notify(Topic::Token(*id), key),
             RowKey::User(id) => self.notify(Topic::User(*id), key),
             RowKey::Member(_) | RowKey::Level => self.notify(Topic::Cluster, key),

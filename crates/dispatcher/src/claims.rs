@@ -80,8 +80,12 @@ pub(super) async fn report(context: &SessionContext, (node, epoch): (NodeId, Epo
 }
 
 /// Replaces values that the cluster version does not support. Version 1 has no exit status for lost virtual machines. Versions
-/// below 4 have none for commands that cannot be executed.
+/// below 4 have none for commands that cannot be executed. Versions below 5 know neither anonymous volumes nor ended processes.
 fn downgrade_report(level: ClusterVersion, report: &mut InstanceReport) {
+    if level < ring_state::DATA_SAFETY {
+        report.volumes.clear();
+        report.process_ended = false;
+    }
     let Some(exit) = report.exit.as_mut() else { return };
     match exit.outcome {
         ExitOutcome::Unknown(UnknownExit::VmLost) if level == ClusterVersion::FIRST => {

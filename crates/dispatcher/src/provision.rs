@@ -50,8 +50,18 @@ fn add_data(
         registry: registry_credentials::login(key, state, deployment)?,
         exports: exports(state, spec)?,
         volume_ids: volume_ids(state, instance, spec)?,
+        slot_volumes: state.volume_home(deployment, instance.slot).map(|home| home.volumes.clone()).unwrap_or_default(),
+        used_data: used_data(state, instance, deployment),
         ..granted
     })
+}
+
+/// Returns the destinations of the named volumes and host folders that earlier instances have used.
+fn used_data(state: &State, instance: &Instance, deployment: &Deployment) -> Vec<String> {
+    let volumes = state.mounted_volumes(&deployment.spec).filter(|(_, volume)| volume.is_some_and(|volume| volume.used));
+    let home = state.folder_home(deployment, instance.slot).filter(|home| home.used);
+    let folders = deployment.spec.data_folders().filter(|mount| home.is_some_and(|home| home.folders.contains(&mount.source)));
+    volumes.map(|(mount, _)| mount).chain(folders).map(|mount| mount.destination.clone()).collect()
 }
 
 /// Returns the environment variables with values of secrets.

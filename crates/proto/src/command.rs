@@ -2,8 +2,8 @@
 
 use ring_state::{
     Action, ApplyConfig, ApplyDeployment, AuditedCommand, Bootstrap, CaConfirm, CaStep, Command, CreateVolume, EnrolMember,
-    EnrolNode, Entry, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlacementNote, Rebalance,
-    Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation, TokenUse, UserUpdate,
+    EnrolNode, Entry, LostRuntime, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlacementNote,
+    Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation, TokenUse, UserUpdate,
 };
 
 message! {
@@ -24,6 +24,7 @@ message! {
     TokenUse => TokenUse { token, at }
     NodeChange => NodeChange { node, epoch, status, held, silent_since }
     NodeUpdate => NodeUpdate { node, labels, schedulable, drain, lost, until_return }
+    LostRuntime => LostRuntime { node, runtime, since }
     PlacementNote => PlacementNote { deployment, failure }
     Rebalance => Rebalance { moves, within }
     MigrationRequest => Relocation { instance, to }
@@ -42,12 +43,14 @@ oneof! {
         values {
             Bootstrap, UpdateUser, CreateToken, CreateJoinToken, EnrolNode, EnrolMember, UpdateNode, CreateVolume,
             Audited, BeginGeneration, ConfirmCa, Hook, Rebalance, Reseal, RestartDeployment, RollbackDeployment, RotateCa, RotateDataKey, RotateToken, StepCa,
-            RerunFailed, RunSchedule, Ingress,
+            RerunFailed, RunSchedule, Ingress, LoseRuntime,
         }
         records {
             Apply { namespaces, configs, deployments, force, rollout_deadline },
             DeleteDeployments { ids },
             ScaleDeployment { id, replicas },
+            StopDeployment { id },
+            StartDeployment { id, empty, slot },
             SuspendSchedule { id, suspended },
             ConfigureNetwork { enabled, plan },
             SetNamespaceNetwork { name, enabled },

@@ -7,10 +7,12 @@ use ring_types::{
 };
 
 message! {
-    NodeInfo => NodeInfo { capacity, runtimes, labels, agent_version, platform, hostname, address, level, gpus, network }
+    NodeInfo => NodeInfo { capacity, runtimes, labels, agent_version, platform, hostname, address, level, gpus, network, disk_pressure }
     NodeCapacity => NodeCapacity { cpu, memory }
     RuntimeReport => RuntimeReport { kind, version, problem }
-    InstanceReport => InstanceReport { instance, state, address, image_digest, started_at, exit, health, cut_off, prepared }
+    InstanceReport => InstanceReport {
+        instance, state, address, image_digest, started_at, exit, health, cut_off, prepared, volumes, process_ended,
+    }
     Health => Health { ready, failing }
     FailingCheck => FailingCheck { check, message }
     ExitStatus => ExitStatus { outcome, started_at, finished_at, node }

@@ -2,9 +2,10 @@
 
 use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, CaPhase, CaRotation, Clock, ClusterMeta,
-    ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, Instance, JoinRole, JoinToken, Member,
-    MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion, RegistryPassword, RejectedNodes,
-    RejectionReason, Role, Rollout, RolloutPhase, Run, Scale, ScheduleProgress, Secret, Volume,
+    ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, FailedStart, FailedStarts, Instance,
+    JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion,
+    RegistryPassword, RejectedNodes, RejectionReason, Role, Rollout, RolloutPhase, Run, RuntimeOutage, Scale, ScheduleProgress,
+    Secret, SlotHome, Volume,
 };
 use ring_types::{Condition, DeploymentStatus};
 
@@ -18,12 +19,15 @@ message! {
     Deployment => Deployment {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
-        schedule, run, order, completed_before, virtual_ip, routed_since,
+        schedule, run, order, completed_before, virtual_ip, routed_since, stopped, failed_starts, anonymous_volumes,
+        volume_origin,
     }
+    FailedStart => FailedStart { node, count, at, message }
+    SlotHome => SlotHome { namespace, name, owner, slot, node, folders, volumes, used, updated_at, version }
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
-    Rollout => Rollout { phase, deadline, progress_at, ready, at_once }
-    PreviousVersion => Previous { spec, registry_password }
+    Rollout => Rollout { phase, deadline, progress_at, ready, at_once, by_slot }
+    PreviousVersion => Previous { spec, registry_password, volume_origin }
     Scale => Scale { replicas, at }
     RegistryPassword => RegistryPassword { sealed, key, digest }
     ClusterVersionRow => ClusterLevel { level }
@@ -34,17 +38,21 @@ message! {
     Instance => Instance {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
         stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
-        network_address,
+        network_address, volumes, process_ended, stop_requested_at,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {
         id, name, info, labels, status, held, schedulable, drain, epoch, boot, member, joined_at, status_since, version,
-        silent_since, block, ingress,
+        silent_since, block, ingress, outages, failed_starts,
     }
+    RuntimeOutage => RuntimeOutage { runtime, since, lost }
+    FailedStarts => FailedStarts { count, message, at }
     Drain => Drain { since, deadline, until_return }
     Secret => Secret { id, namespace, name, sealed, key, created_at, updated_at, version }
     Config => Config { id, namespace, name, data, binary, labels, created_at, updated_at, version }
-    Volume => VolumeObject { id, namespace, name, driver, source, labels, node, stored_by_id, created_at, updated_at, version }
+    Volume => VolumeObject {
+        id, namespace, name, driver, source, labels, node, stored_by_id, used, created_at, updated_at, version,
+    }
     Account => Account { id, username, password_hash, role, created_at, updated_at, version }
     ApiToken => ApiToken { id, user, name, hash, scopes, namespaces, created_at, expires_at, last_used_at, version }
     JoinToken => JoinToken { id, hash, role, uses_left, expires_at, revoked, created_at, version }
@@ -61,7 +69,10 @@ message! {
 oneof! {
     RejectionReason => UnplacedReason in unplaced_reason {
         values { RuntimeMissing, Constraint, Cpu, Memory, Port, Gpus }
-        records { NoNodes {}, NotReady {}, Cordoned {}, Full {}, Volume { volume, node }, AgentTooOld {} }
+        records {
+            NoNodes {}, NotReady {}, Cordoned {}, Full {}, Volume { volume, node }, AgentTooOld {}, Data { slot, node }, Writer {},
+            Disk {},
+        }
         tuples {}
     }
 }

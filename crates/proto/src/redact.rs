@@ -26,6 +26,8 @@ impl fmt::Debug for ClaimResult {
             .field("registry", &self.registry)
             .field("exports", &self.exports)
             .field("volume_ids", &self.volume_ids)
+            .field("slot_volumes", &self.slot_volumes)
+            .field("used_data", &self.used_data)
             .finish()
     }
 }

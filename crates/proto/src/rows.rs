@@ -14,6 +14,12 @@ pub fn encode_key(key: &RowKey) -> Vec<u8> {
         RowKey::Meta | RowKey::Clock | RowKey::Leader | RowKey::CaRotation | RowKey::Level => Vec::new(),
         RowKey::Namespace(name) => name.as_str().as_bytes().to_vec(),
         RowKey::Certificate(host) => host.as_bytes().to_vec(),
+        RowKey::SlotHome(key) => {
+            // No name contains a zero byte, and the nil id sorts before every owner.
+            let owner = key.owner.map_or(Uuid::nil(), |owner| owner.0).into_bytes();
+            [key.namespace.as_str().as_bytes(), &[0], key.name.as_str().as_bytes(), &[0], &owner, &key.slot.to_be_bytes()]
+                .concat()
+        }
         RowKey::Deployment(id) => id_key(id.0),
         RowKey::Instance(id) => id_key(id.0),
         RowKey::Node(id) => id_key(id.0),
@@ -61,6 +67,7 @@ pub fn encode_row(row: &Row) -> Vec<u8> {
         Row::DataKey(o) => o.encode(),
         Row::CaRotation(o) => o.encode(),
         Row::Certificate(o) => o.encode(),
+        Row::SlotHome(o) => o.encode(),
         Row::Level(o) => o.encode(),
         Row::Clock(o) => o.encode(),
     }
@@ -93,6 +100,7 @@ pub fn decode_row(table: Table, bytes: &[u8]) -> Result<Row, WireError> {
         Table::DataKey => Row::DataKey(decode(bytes)?),
         Table::CaRotation => Row::CaRotation(decode(bytes)?),
         Table::Certificate => Row::Certificate(decode(bytes)?),
+        Table::SlotHome => Row::SlotHome(decode(bytes)?),
         Table::Level => Row::Level(Wire::decode(bytes)?),
         Table::Clock => Row::Clock(Wire::decode(bytes)?),
     })
@@ -159,6 +167,7 @@ mod tests {
             labels: std::collections::BTreeMap::new(),
             node: node.map(|node| ring_types::NodeId(Uuid::from_u128(node))),
             stored_by_id: false,
+            used: false,
             created_at: Timestamp(1),
             updated_at: Timestamp(1),
             version: Revision(1),

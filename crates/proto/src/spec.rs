@@ -11,7 +11,7 @@ message! {
     DeploymentSpec => DeploymentSpec {
         namespace, name, kind, runtime, image, replicas, command, environment, ports, volumes, labels, resources, health_checks,
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
-        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes,
+        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data,
     }
     Schedule => Schedule { cron, timezone, overlap, catch_up, keep }
     Parallel => Parallel { completions, parallelism, max_failed }
@@ -22,7 +22,7 @@ message! {
     Device => Device { source, destination, permissions }
     Ulimit => Ulimit { soft, hard }
     Port => Port { published, target, host_ip, protocol }
-    Volume => Volume { kind, source, destination, key, driver, permission, rollout_on_change }
+    Volume => Volume { kind, source, destination, key, driver, permission, rollout_on_change, shared }
     Resources => Resources { limits, requests }
     ResourceAmounts => ResourceAmounts { cpu, memory }
     HealthCheck => HealthCheck {

@@ -86,6 +86,7 @@ async fn container_options(driver: &dyn Runtime, dir: &Path) {
         driver: VolumeDriver::Local,
         permission: Permission::ReadWrite,
         rollout_on_change: false,
+        shared: false,
     });
     let missing = driver.prepare(&job).await.unwrap_err();
     assert!(missing.message.starts_with("a device is missing on this node"), "{missing}");

@@ -9,6 +9,7 @@ mod audit;
 mod authority;
 mod cluster;
 mod deployments;
+mod failed_starts;
 mod incarnation;
 mod ingress;
 mod instances;
@@ -16,10 +17,13 @@ mod keys;
 mod migration;
 mod named_objects;
 mod network;
+mod outages;
 mod plan;
 mod rerun;
 mod rollouts;
 mod schedules;
+mod slot_homes;
+mod stop;
 mod volumes;
 mod webhook_events;
 mod webhooks;
@@ -108,6 +112,8 @@ impl<'a> Tx<'a> {
             Command::RestartDeployment(replacement) => self.restart_deployment(replacement),
             Command::RollbackDeployment(replacement) => self.with_route_check(|tx| tx.rollback_deployment(replacement)),
             Command::ScaleDeployment { id, replicas } => self.scale_deployment(*id, *replicas),
+            Command::StopDeployment { id } => self.stop_deployment(*id),
+            Command::StartDeployment { id, empty, slot } => self.start_deployment(*id, *empty, *slot),
             Command::RerunFailed(replacement) => self.rerun_failed(replacement),
             Command::RunSchedule(request) => self.run_schedule(request),
             Command::SuspendSchedule { id, suspended } => self.suspend_schedule(*id, *suspended),
@@ -147,6 +153,7 @@ impl<'a> Tx<'a> {
             Command::RemoveMember { id } => self.remove_member(*id),
             Command::RegisterNode { node, boot, info } => self.register_node(*node, *boot, info),
             Command::SetNodeStatus { changes } => self.set_node_status(changes),
+            Command::LoseRuntime(request) => self.lose_runtime(request),
             Command::UpdateNode(update) => self.update_node(update),
             Command::Rebalance(request) => self.rebalance(request),
             Command::RaiseLevel { level } => self.raise_level(*level),

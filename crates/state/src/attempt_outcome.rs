@@ -7,7 +7,7 @@ use crate::Instance;
 /// The outcome of an attempt that may have run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AttemptOutcome {
-    /// The process exited with code 0.
+    /// The process exited with code 0, and ring did not interrupt it.
     Completed,
     /// The process ended in another way.
     Failed,
@@ -49,9 +49,21 @@ impl Instance {
             ExitOutcome::NotStarted { .. } => None,
             ExitOutcome::Unknown(_) => Some(AttemptOutcome::Unknown),
             _ if self.has_timed_out(exit, spec.timeout) => Some(AttemptOutcome::TimedOut),
-            ExitOutcome::Code(0) => Some(AttemptOutcome::Completed),
+            ExitOutcome::Code(0) if !self.was_interrupted() => Some(AttemptOutcome::Completed),
             ExitOutcome::Code(_) | ExitOutcome::Signal { .. } | ExitOutcome::CommandError { .. } => Some(AttemptOutcome::Failed),
         }
+    }
+
+    /// ring has requested a stop, and the process may still have run at that time. Many programs exit with 0 on SIGTERM, so the
+    /// exit code then says nothing about their work.
+    pub fn was_interrupted(&self) -> bool {
+        let Some(requested_at) = self.stop_requested_at.filter(|_| self.stop_cause != Some(StopCause::TimedOut)) else {
+            return false;
+        };
+        // The clock of the node can be wrong, but the duration is right. The first report follows the start, so this is the latest
+        // possible end by the clock of the leader.
+        let ran = self.exit.as_deref().and_then(|exit| Some(exit.finished_at.since(exit.started_at?)));
+        self.running_since.zip(ran).is_none_or(|(since, ran)| since + ran >= requested_at)
     }
 
     /// The instance was stopped for its time limit and really ran that long. By the clock of its host it can have ended in time,
@@ -109,6 +121,9 @@ mod tests {
             gpus: Vec::new(),
             version: Revision(1),
             network_address: None,
+            volumes: std::collections::BTreeMap::new(),
+            process_ended: false,
+            stop_requested_at: None,
         }
     }
 

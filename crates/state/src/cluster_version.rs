@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{ClusterVersion, DeploymentSpec, Epoch, ExitOutcome, NodeInfo, UnknownExit};
+use ring_types::{ClusterVersion, DeploymentSpec, Epoch, ExitOutcome, NodeInfo, UnknownExit, Volume};
 
+use crate::RejectionReason::{Data, Disk, Writer};
 use crate::{
     Action, ApplyConfig, ApplyDeployment, Command, InstanceReport, NodeChange, NodeUpdate, Refusal, RefusalCode, Rekey, Row,
     SealedValue, State, UserUpdate,
@@ -19,7 +20,11 @@ use crate::{
 /// 4. Security levels of namespaces. Restart counts for each slot. Instances that are prepared before the old ones stop. One
 ///    image digest for each deployment. Configs with binary contents. Volumes that are stored by id. Schedules, parallel jobs,
 ///    concurrency groups, GPUs and container options. The cluster network. The ingress. Scaling without a manifest.
-pub const SUPPORTED_VERSION: ClusterVersion = ClusterVersion(4);
+/// 5. See [`DATA_SAFETY`].
+pub const SUPPORTED_VERSION: ClusterVersion = ClusterVersion(5);
+
+/// From this version on, slots stay with their data, and the state knows runtime outages, failed starts and stopped deployments.
+pub const DATA_SAFETY: ClusterVersion = ClusterVersion(5);
 
 /// From this version on, reports contain the epoch of their node.
 pub const REPORTS_WITH_EPOCH: ClusterVersion = ClusterVersion(3);
@@ -56,6 +61,8 @@ pub(crate) const PARALLEL: RequiredVersion = (ClusterVersion(4), "a parallel job
 pub(crate) const NETWORK: RequiredVersion = (ClusterVersion(4), "the cluster network");
 pub(crate) const INGRESS: RequiredVersion = (ClusterVersion(4), "the ingress");
 pub(crate) const SCALE: RequiredVersion = (ClusterVersion(4), "scaling without a manifest");
+pub(crate) const STOP: RequiredVersion = (DATA_SAFETY, "stopping and starting a deployment");
+pub(crate) const OUTAGE: RequiredVersion = (DATA_SAFETY, "the outage of a runtime");
 const BINARY_CONFIG: RequiredVersion = (ClusterVersion(4), "a config with binary contents");
 const ON_HOLD: RequiredVersion = (ClusterVersion(4), "preparing instances before the old ones stop");
 
@@ -71,27 +78,65 @@ fn only_if(used: bool, version: u32, feature: &'static str) -> RequiredVersion {
     if used { (ClusterVersion(version), feature) } else { ANY }
 }
 
+/// The highest version of a list. Among equal ones, the first names the feature.
+fn highest(required: impl IntoIterator<Item = RequiredVersion>) -> RequiredVersion {
+    required.into_iter().fold(ANY, |highest, next| if next.0 > highest.0 { next } else { highest })
+}
+
 pub(crate) fn of_manifest(configs: &[ApplyConfig], deployments: &[ApplyDeployment]) -> RequiredVersion {
-    let any = |uses: fn(&DeploymentSpec) -> bool| deployments.iter().any(|one| uses(&one.spec));
-    if configs.iter().any(|one| !one.binary.is_empty()) {
-        BINARY_CONFIG
-    } else if any(|spec| spec.volumes.iter().any(|volume| volume.rollout_on_change)) {
-        (ClusterVersion(4), "on_change: rollout")
-    } else if any(|spec| spec.schedule.is_some()) {
-        SCHEDULE
-    } else if any(|spec| spec.parallel.is_some()) {
-        PARALLEL
-    } else if any(|spec| spec.concurrency.is_some()) {
-        (ClusterVersion(4), "a concurrency group")
-    } else if any(|spec| !spec.allow_from.is_empty()) {
-        (NETWORK.0, "network.allow_from")
-    } else if any(|spec| !spec.routes.is_empty()) {
-        (INGRESS.0, "a route")
-    } else if any(|spec| spec.container.is_some()) {
-        (ClusterVersion(4), "a container option such as gpus, devices or cap_add")
-    } else {
-        only_if(any(|spec| spec.stop_on_disconnect.is_some()), 2, "stop_on_disconnect")
-    }
+    highest(configs.iter().map(|one| of_config(&one.binary)).chain(deployments.iter().map(|one| of_spec(&one.spec))))
+}
+
+/// Names every field, so that a new one does not compile without a decision.
+fn of_spec(spec: &DeploymentSpec) -> RequiredVersion {
+    let DeploymentSpec {
+        namespace: _,
+        name: _,
+        kind: _,
+        runtime: _,
+        image: _,
+        replicas: _,
+        command: _,
+        environment: _,
+        ports: _,
+        volumes,
+        labels: _,
+        resources: _,
+        health_checks: _,
+        config: _,
+        network: _,
+        autoscale: _,
+        placement: _,
+        restart: _,
+        timeout: _,
+        retries: _,
+        depends_on: _,
+        on_node_loss: _,
+        reschedule_with_data,
+        stop_grace: _,
+        stop_on_disconnect,
+        schedule,
+        parallel,
+        concurrency,
+        container,
+        allow_from,
+        routes,
+    } = spec;
+    highest(volumes.iter().map(of_mount).chain([
+        only_if(schedule.is_some(), 4, SCHEDULE.1),
+        only_if(parallel.is_some(), 4, PARALLEL.1),
+        only_if(concurrency.is_some(), 4, "a concurrency group"),
+        only_if(!allow_from.is_empty(), 4, "network.allow_from"),
+        only_if(!routes.is_empty(), 4, "a route"),
+        only_if(container.is_some(), 4, "a container option such as gpus, devices or cap_add"),
+        only_if(stop_on_disconnect.is_some(), 2, "stop_on_disconnect"),
+        only_if(*reschedule_with_data, 5, "on_node_loss: reschedule for a worker with data"),
+    ]))
+}
+
+fn of_mount(mount: &Volume) -> RequiredVersion {
+    let Volume { kind: _, source: _, destination: _, key: _, driver: _, permission: _, rollout_on_change, shared } = mount;
+    highest([only_if(*rollout_on_change, 4, "on_change: rollout"), only_if(*shared, 5, "shared: true")])
 }
 
 pub(crate) fn of_config(binary: &BTreeMap<String, Vec<u8>>) -> RequiredVersion {
@@ -108,6 +153,9 @@ pub(crate) fn of_user_update(update: &UserUpdate) -> RequiredVersion {
 }
 
 pub(crate) fn of_agent(info: &NodeInfo) -> RequiredVersion {
+    if info.disk_pressure {
+        return (DATA_SAFETY, "a node with disk pressure");
+    }
     if info.network.is_some() {
         return NETWORK;
     }
@@ -127,7 +175,9 @@ pub(crate) fn of_node_update(update: &NodeUpdate) -> RequiredVersion {
 
 pub(crate) fn of_report(epoch: Option<Epoch>, reports: &[InstanceReport]) -> RequiredVersion {
     let any = |uses: fn(&InstanceReport) -> bool| reports.iter().any(uses);
-    if any(|report| report.prepared) {
+    if any(|report| report.process_ended || !report.volumes.is_empty()) {
+        (DATA_SAFETY, "a report about anonymous volumes or an ended process")
+    } else if any(|report| report.prepared) {
         (ClusterVersion(4), "a report about a prepared instance")
     } else if any(|report| matches!(report.outcome(), Some(ExitOutcome::CommandError { .. }))) {
         (ClusterVersion(4), "an exit status with a command error")
@@ -151,13 +201,16 @@ impl Action {
         match self {
             Self::CreateInstance { hold: true, .. } | Self::ReleaseInstance { .. } | Self::ForgiveInstance { .. } => ON_HOLD,
             Self::AdvanceSchedule { .. } | Self::ExpireRun { .. } => SCHEDULE,
+            Self::NotePlacement(note) => {
+                let mut reasons = note.failure.iter().flat_map(|failure| &failure.reasons).map(|one| &one.reason);
+                only_if(reasons.any(|reason| matches!(reason, Data { .. } | Writer | Disk)), 5, "placement by data or disk")
+            }
             Self::CreateInstance { hold: false, .. }
             | Self::SetGoal { .. }
             | Self::LoseInstance { .. }
             | Self::DropMove { .. }
             | Self::ForgetInstance { .. }
             | Self::SetStatus { .. }
-            | Self::NotePlacement(_)
             | Self::ForgiveRestarts { .. }
             | Self::NoteRollout { .. }
             | Self::EndRollout { .. }
@@ -171,6 +224,11 @@ impl State {
     /// The cluster version.
     pub fn cluster_version(&self) -> ClusterVersion {
         self.level
+    }
+
+    /// The cluster has reached [`DATA_SAFETY`].
+    pub fn protects_data(&self) -> bool {
+        self.level >= DATA_SAFETY
     }
 
     /// The row with the cluster version. There is none for the first version.

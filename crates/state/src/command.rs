@@ -5,15 +5,14 @@ use std::sync::Arc;
 
 use ring_types::network::AddressPlan;
 use ring_types::{
-    ClusterId, ClusterVersion, ConfigId, DeploymentId, DeploymentSpec, Epoch, ExitOutcome, ExitStatus, Health, InstanceId,
-    InstanceState, JoinTokenId, KeyId, MemberId, Name, NodeId, NodeInfo, RequestId, SecretId, SecurityLevel, Span, Timestamp,
-    TokenId, UserId, VolumeId,
+    ClusterId, ClusterVersion, ConfigId, DeploymentId, DeploymentSpec, Epoch, InstanceId, JoinTokenId, KeyId, MemberId, Name,
+    NodeId, NodeInfo, RequestId, SecretId, SecurityLevel, Span, Timestamp, TokenId, UserId, VolumeId,
 };
 
 use crate::{
-    Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, IngressCommand, JoinToken,
-    NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, Rebalance, RegistryPassword, Rekey, ReplaceDeployment, Role,
-    RunSchedule, TokenRotation, TokenUse, UserUpdate,
+    Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, IngressCommand, InstanceReport,
+    JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, Rebalance, RegistryPassword, Rekey,
+    ReplaceDeployment, Role, RunSchedule, TokenRotation, TokenUse, UserUpdate,
 };
 
 /// A log entry: a command with the time of the leader.
@@ -59,6 +58,20 @@ pub enum Command {
         id: DeploymentId,
         /// The number of instances. The proposer checks it against the specification.
         replicas: u32,
+    },
+    /// Stops a worker until it is started again, or cancels a job. Requires cluster version 5.
+    StopDeployment {
+        /// The current version.
+        id: DeploymentId,
+    },
+    /// Starts a stopped worker, or slots that wait for their data. Requires cluster version 5.
+    StartDeployment {
+        /// The current version.
+        id: DeploymentId,
+        /// Slots that wait for their data start without it.
+        empty: bool,
+        /// Limits `empty` to one slot.
+        slot: Option<u32>,
     },
     /// Suspends or resumes a scheduled job. Requires cluster version 4.
     SuspendSchedule {
@@ -243,6 +256,8 @@ pub enum Command {
         /// The changed nodes.
         changes: Vec<NodeChange>,
     },
+    /// Records that the grace period of a runtime outage is over. Requires cluster version 5.
+    LoseRuntime(LostRuntime),
     /// Changes a node at the request of an operator.
     UpdateNode(NodeUpdate),
     /// Migrates worker instances to other nodes, for an even spread.
@@ -408,50 +423,4 @@ pub struct EnrolMember {
     pub address: String,
     /// Address of the REST API.
     pub api_address: String,
-}
-
-/// The observed state of one instance.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InstanceReport {
-    /// The instance.
-    pub instance: InstanceId,
-    /// The state.
-    pub state: InstanceState,
-    /// Network address.
-    pub address: Option<String>,
-    /// Digest of the image.
-    pub image_digest: Option<String>,
-    /// Start time of the process.
-    pub started_at: Option<Timestamp>,
-    /// Exit status. Required from [`InstanceState::Exited`] on if the instance has started.
-    pub exit: Option<ExitStatus>,
-    /// Results of the health checks. None if they are unchanged.
-    pub health: Option<Health>,
-    /// The agent stopped the instance because the host had no contact for too long. Requires cluster version 2.
-    pub cut_off: bool,
-    /// Image, secrets and mounts of an instance on hold are ready. Requires cluster version 4.
-    pub prepared: bool,
-}
-
-impl InstanceReport {
-    /// A report that contains only the state.
-    pub fn new(instance: InstanceId, state: InstanceState) -> Self {
-        let (exit, health) = (None, None);
-        Self {
-            instance,
-            state,
-            address: None,
-            image_digest: None,
-            started_at: None,
-            exit,
-            health,
-            cut_off: false,
-            prepared: false,
-        }
-    }
-
-    /// How the instance ended, if it has ended.
-    pub fn outcome(&self) -> Option<&ExitOutcome> {
-        self.exit.as_ref().map(|exit| &exit.outcome)
-    }
 }

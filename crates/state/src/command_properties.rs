@@ -83,6 +83,10 @@ impl Command {
                 (ANY, Unchanged, Anytime, Objects::Deployments(from_ref(&request.id)))
             }
             Self::ScaleDeployment { id, .. } => (version::SCALE, Unchanged, Anytime, Objects::Deployments(from_ref(id))),
+            Self::StopDeployment { id } | Self::StartDeployment { id, .. } => {
+                (version::STOP, Unchanged, Anytime, Objects::Deployments(from_ref(id)))
+            }
+            Self::LoseRuntime(_) => (version::OUTAGE, Unchanged, BeforeChange, Objects::None),
             Self::RerunFailed(request) => (version::PARALLEL, Unchanged, Anytime, Objects::Deployments(from_ref(&request.id))),
             Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => {
                 (version::SCHEDULE, Unchanged, Anytime, Objects::Deployments(from_ref(id)))
@@ -165,7 +169,7 @@ impl IngressCommand {
         };
         // A node without the role must not receive further private keys.
         let access = if matches!(self, Self::SetRole { enabled: false, .. }) { Access::Revoked } else { Access::Unchanged };
-        Properties { version: version::INGRESS, access, rejection: Rejection::Anytime, objects }
+        Properties { version: self.required_version(), access, rejection: Rejection::Anytime, objects }
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use ring_types::{ClusterVersion, DeploymentId, InstanceId, WebhookId};
 
-use crate::{Delivery, Deployment, IndexProgress, Instance, Node, Row, RowKey, State, may_start};
+use crate::{Delivery, Deployment, IndexProgress, Instance, Node, Row, RowKey, SlotHome, SlotKey, State, may_start};
 
 impl State {
     /// Writes a row and updates its indexes. Returns whether the key existed.
@@ -32,6 +32,7 @@ impl State {
             Row::CaRotation(o) => self.ca_rotation.replace(o).is_some(),
             Row::Level(o) => std::mem::replace(&mut self.level, o.level) != ClusterVersion::FIRST,
             Row::Certificate(o) => self.certificates.insert(o.host.clone(), o).is_some(),
+            Row::SlotHome(o) => self.put_slot_home(o),
             Row::DataKey(o) => self.data_keys.insert(o.id, o).is_some(),
             Row::Volume(o) => {
                 self.volume_names.insert((o.namespace.clone(), o.name.clone()), o.id);
@@ -100,6 +101,7 @@ impl State {
             RowKey::CaRotation => self.ca_rotation = None,
             RowKey::Level => self.level = ClusterVersion::FIRST,
             RowKey::Certificate(host) => drop(self.certificates.remove(host)),
+            RowKey::SlotHome(key) => drop(self.delete_slot_home(key)),
             RowKey::DataKey(id) => drop(self.data_keys.remove(id)),
             RowKey::Volume(id) => {
                 if let Some(o) = self.volumes.remove(id) {
@@ -137,6 +139,20 @@ impl State {
         self.index_peer(id);
         self.index_ingress_node(id);
         existed
+    }
+
+    fn put_slot_home(&mut self, new: Arc<SlotHome>) -> bool {
+        let key = new.key();
+        let existed = self.delete_slot_home(&key).is_some();
+        self.node_homes.insert((new.node, key.clone()));
+        self.slot_homes.insert(key, new);
+        existed
+    }
+
+    fn delete_slot_home(&mut self, key: &SlotKey) -> Option<Arc<SlotHome>> {
+        let old = self.slot_homes.remove(key)?;
+        self.node_homes.remove(&(old.node, key.clone()));
+        Some(old)
     }
 
     fn put_deployment(&mut self, new: Arc<Deployment>) -> bool {
@@ -187,9 +203,14 @@ impl State {
 
     fn put_instance(&mut self, new: Arc<Instance>) -> bool {
         let old = self.instances.insert(new.id, new.clone());
+        if let Some(old) = old.as_ref().filter(|old| old.slot != new.slot) {
+            self.slot_instances.remove(&(old.deployment, old.slot, old.id));
+        }
+        if old.as_ref().is_none_or(|old| old.slot != new.slot) {
+            self.slot_instances.insert((new.deployment, new.slot, new.id));
+        }
         if old.is_none() {
             self.deployment_instances.insert((new.deployment, new.id));
-            self.slot_instances.insert((new.deployment, new.slot, new.id));
             self.node_instances.insert((new.node, new.id));
         }
         self.index_endpoint(old.as_deref(), Some(&new));
@@ -337,6 +358,7 @@ impl State {
             RowKey::CaRotation => self.ca_rotation.clone().map(Row::CaRotation),
             RowKey::Level => self.cluster_version_row(),
             RowKey::Certificate(host) => self.certificates.get(host).cloned().map(Row::Certificate),
+            RowKey::SlotHome(key) => self.slot_homes.get(&**key).cloned().map(Row::SlotHome),
             RowKey::DataKey(id) => self.data_keys.get(id).cloned().map(Row::DataKey),
             RowKey::Audit(revision, part) => self.audit.get(&(*revision, *part)).cloned().map(Row::Audit),
             RowKey::Volume(k) => self.volumes.get(k).cloned().map(Row::Volume),

@@ -20,6 +20,7 @@ mod dependencies;
 mod difference;
 mod disconnect;
 mod event;
+mod failed_starts;
 mod finished;
 mod gpus;
 mod incarnation;
@@ -29,18 +30,24 @@ mod keys;
 mod migration;
 mod network;
 mod node_change;
+mod node_data;
 mod object;
+mod outage;
 mod parallel;
+mod placement;
 mod refusal;
 mod reply;
+mod report;
 mod rollout;
 mod row;
 mod scale;
 mod schedule;
+mod slot_home;
 mod state;
 mod switchover;
 mod volume;
 mod webhook;
+mod writers;
 
 pub use access::{ApiToken, TokenRotation, TokenUse, UserUpdate};
 pub use account::{Account, Role, Scope};
@@ -48,10 +55,11 @@ pub use action::Action;
 pub use attempt_outcome::AttemptOutcome;
 pub use audit::{AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, AuditedCommand};
 pub use authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};
-pub use cluster_version::{ClusterVersionRow, REPORTS_WITH_EPOCH, RESTARTS_PER_SLOT, SUPPORTED_VERSION};
-pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, InstanceReport};
+pub use cluster_version::{ClusterVersionRow, DATA_SAFETY, REPORTS_WITH_EPOCH, RESTARTS_PER_SLOT, SUPPORTED_VERSION};
+pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry};
 pub use dependencies::dependency_cycle;
 pub use event::{Event, EventKind, EventLevel};
+pub use failed_starts::{FailedStart, FailedStarts};
 pub use incarnation::{MEMBER_ID_STEP, NewIncarnation};
 pub use ingress::{
     AcmeAccount, Certificate, CertificateFailure, CertificateOrder, IngressCommand, IngressSnapshot, IssuedCertificate,
@@ -61,17 +69,22 @@ pub use keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue, Secret};
 pub use migration::{Migration, MigrationRequest, Rebalance};
 pub use network::NetworkSnapshot;
 pub use node_change::{NodeChange, NodeUpdate};
+pub use node_data::NodeData;
 pub use object::{
     Clock, ClusterMeta, Config, Deployment, Drain, Instance, JoinRole, JoinToken, Member, MemberState, Namespace, Node,
-    PastRequest, PlacementFailure, PlacementNote, RejectedNodes, RejectionReason,
+    PastRequest,
 };
+pub use outage::{LostRuntime, RuntimeOutage};
 pub use parallel::IndexProgress;
+pub use placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
 pub use refusal::{Refusal, RefusalCode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
+pub use report::InstanceReport;
 pub use rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, may_run, parent_replicas};
 pub use row::{Row, RowChange, RowKey, Table};
 pub use scale::Scale;
 pub use schedule::{Run, RunSchedule, ScheduleProgress};
+pub use slot_home::{SlotHome, SlotKey};
 pub use state::{LoadError, State, Usage};
 pub use switchover::may_start;
 pub use volume::{CreateVolume, RegistryPassword, Volume};
@@ -122,6 +135,10 @@ pub mod limits {
     pub const RESULTS_PER_ENTRY: usize = 500;
     /// Runs of one schedule that have not ended. Further runs are skipped.
     pub const UNFINISHED_RUNS: usize = 100;
+    /// Slots of deleted workers whose node is remembered, in case they are applied again. The oldest is deleted first.
+    pub const HOMES_OF_DELETED_WORKERS: usize = 10_000;
+    /// Nodes with failed starts that a deployment remembers. The oldest is deleted first.
+    pub const FAILED_NODES_PER_DEPLOYMENT: usize = 16;
     /// Ended instances that each slot of a worker keeps for their logs.
     pub const ENDED_PER_SLOT: usize = 1;
 }

@@ -13,7 +13,10 @@ use ring_types::{
 };
 
 use crate::ingress::routed_ports;
-use crate::{AcmeAccount, Migration, PreviousVersion, RegistryPassword, Reply, Rollout, Run, Scale, ScheduleProgress};
+use crate::{
+    AcmeAccount, FailedStart, FailedStarts, Migration, PlacementFailure, PreviousVersion, RegistryPassword, Reply, Rollout, Run,
+    RuntimeOutage, Scale, ScheduleProgress,
+};
 
 /// Properties of the whole cluster. There is one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +69,7 @@ pub struct Namespace {
     pub version: Revision,
 }
 
-/// A deployment. Only its number of replicas and its restart policy change in place. Any other change creates a new deployment.
+/// A deployment. Its replicas, its restart policy and its rules for data change in place. Any other change creates a new deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deployment {
     /// Deployment id.
@@ -123,69 +126,16 @@ pub struct Deployment {
     pub virtual_ip: Option<Ipv4Addr>,
     /// The inherited ages of routes from labels, by host and by route key. The default is `created_at`. Requires cluster version 4.
     pub routed_since: BTreeMap<String, Timestamp>,
+    /// A user has stopped the worker, or cancelled the job. Requires cluster version 5.
+    pub stopped: bool,
+    /// The nodes on which starts have failed recently, the latest last. Requires cluster version 5.
+    pub failed_starts: Vec<FailedStart>,
+    /// The destinations of the anonymous volumes that instances have reported. Requires cluster version 5.
+    pub anonymous_volumes: Vec<String>,
+    /// The earlier version whose anonymous volumes this one continues to use. Requires cluster version 5.
+    pub volume_origin: Option<DeploymentId>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
-}
-
-/// Why instances of a deployment have no node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlacementFailure {
-    /// Number of instances without a node.
-    pub missing: u32,
-    /// Rejected nodes for each reason, the most frequent reason first.
-    pub reasons: Vec<RejectedNodes>,
-}
-
-/// The placement result of a deployment.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlacementNote {
-    /// The deployment.
-    pub deployment: DeploymentId,
-    /// None if all instances have a node.
-    pub failure: Option<PlacementFailure>,
-}
-
-/// The number of nodes that were rejected for one reason.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RejectedNodes {
-    /// Why the nodes were rejected.
-    pub reason: RejectionReason,
-    /// Number of nodes.
-    pub nodes: u32,
-}
-
-/// Why a node was rejected.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RejectionReason {
-    /// The cluster has no nodes.
-    NoNodes,
-    /// The node is unreachable.
-    NotReady,
-    /// An operator cordoned the node.
-    Cordoned,
-    /// The runtime is missing or does not work on this node.
-    RuntimeMissing(String),
-    /// The node does not meet a constraint or is not in the requested list.
-    Constraint(String),
-    /// Too little free CPU. The value is the largest gap in millicores.
-    Cpu(u64),
-    /// Too little free memory. The value is the largest gap in bytes.
-    Memory(u64),
-    /// The node has reached `max_per_node`, or another instance uses its host network.
-    Full,
-    /// Another instance uses the published port.
-    Port(u16),
-    /// The data of a mounted volume is on another node.
-    Volume {
-        /// Name of the volume.
-        volume: String,
-        /// Name of the node with the data. None if that node was removed from the cluster.
-        node: Option<String>,
-    },
-    /// The agent does not support a field of the specification.
-    AgentTooOld,
-    /// Too few free GPUs. The value is the largest gap.
-    Gpus(u32),
 }
 
 /// One instance. It is bound to one node and starts at most once.
@@ -243,6 +193,12 @@ pub struct Instance {
     pub gpus: Vec<String>,
     /// The address in the cluster network. It is set with the placement, and is free again when the instance has exited.
     pub network_address: Option<Ipv4Addr>,
+    /// See [`crate::InstanceReport::volumes`].
+    pub volumes: BTreeMap<String, String>,
+    /// See [`crate::InstanceReport::process_ended`].
+    pub process_ended: bool,
+    /// The earliest time at which the agent can have interrupted this attempt of a job. Requires cluster version 5.
+    pub stop_requested_at: Option<Timestamp>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }
@@ -250,7 +206,7 @@ pub struct Instance {
 impl Instance {
     /// The instance runs and has passed its readiness checks.
     pub fn is_ready(&self, spec: &DeploymentSpec) -> bool {
-        self.state == InstanceState::Running && (!spec.is_gated() || self.ready_at.is_some())
+        self.state == InstanceState::Running && !self.process_ended && (!spec.is_gated() || self.ready_at.is_some())
     }
 
     /// The instance counts in the usage of its node. An instance on a lost node counts too, since it may still run and use
@@ -330,6 +286,10 @@ pub struct Node {
     pub block: Option<Ipv4Net>,
     /// The node has the ingress role. Requires cluster version 4.
     pub ingress: bool,
+    /// The runtimes that have stopped to answer. Requires cluster version 5.
+    pub outages: Vec<RuntimeOutage>,
+    /// Starts that failed here since the last successful one, and succeeded on other nodes. Requires cluster version 5.
+    pub failed_starts: Option<FailedStarts>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }

@@ -30,6 +30,8 @@ pub struct Rollout {
     pub ready: u32,
     /// All instances are replaced together. The old ones stop when all new ones are prepared. Requires cluster version 4.
     pub at_once: bool,
+    /// Both versions use the same data, so the old instance of a slot stops before the new one starts. Requires cluster version 5.
+    pub by_slot: bool,
 }
 
 /// Phase of a rolling update. It only moves forward.
@@ -61,6 +63,8 @@ pub struct PreviousVersion {
     pub spec: Arc<DeploymentSpec>,
     /// Its registry password.
     pub registry_password: Option<RegistryPassword>,
+    /// The owner of its anonymous volumes, which stay for a rollback. Requires cluster version 5.
+    pub volume_origin: Option<DeploymentId>,
 }
 
 /// Returns how many instances the parent keeps while `ready` instances of the child are ready.
@@ -86,7 +90,8 @@ fn writes_shared_volume(spec: &DeploymentSpec, level: ClusterVersion) -> bool {
 
 /// The instance runs or can still start. An instance that was stopped before its claim cannot start.
 pub fn may_run(instance: &Instance) -> bool {
-    instance.state.is_live() && !(instance.state == InstanceState::Assigned && instance.goal > Goal::Run)
+    let is_withdrawn = instance.state == InstanceState::Assigned && instance.goal > Goal::Run;
+    instance.state.is_live() && !is_withdrawn && !instance.process_ended
 }
 
 impl Deployment {
@@ -112,11 +117,11 @@ impl State {
     }
 
     /// The deployment may have one additional instance for a short time. This is not allowed if two instances would write to the same
-    /// volume, or if [`DeploymentSpec::stop_on_disconnect`] is set.
+    /// volume, if the additional one would lack the data of its slot, or if [`DeploymentSpec::stop_on_disconnect`] is set.
     pub fn may_surge(&self, deployment: &Deployment) -> bool {
         let spec = &deployment.spec;
         let alone = self.cluster_version() >= PRIVATE_UNNAMED_VOLUMES && spec.stop_on_disconnect.is_some();
-        !alone && !writes_shared_volume(spec, self.cluster_version())
+        !alone && !writes_shared_volume(spec, self.cluster_version()) && !self.has_slot_data(deployment)
     }
 
     /// Whether the new version can replace the old one, one instance at a time.
@@ -144,7 +149,7 @@ impl State {
 
     /// The instance can receive requests, and its node is not lost. For a lost node, the stored state is outdated.
     pub fn serves(&self, instance: &Instance, deployment: &Deployment) -> bool {
-        instance.serves(&deployment.spec) && !self.is_lost_or_removed(instance.node)
+        instance.serves(&deployment.spec) && !self.is_lost(instance)
     }
 
     /// The node is lost or was removed.

@@ -9,7 +9,8 @@ use ring_types::{
 
 use crate::{
     Account, ApiToken, AuditEntry, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow, Config, DataKey, Delivery,
-    Deployment, Event, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Secret, Volume, Webhook,
+    Deployment, Event, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Secret, SlotHome, SlotKey, Volume,
+    Webhook,
 };
 
 /// A table. The numbers are part of the stored format, so never change or reuse one.
@@ -40,11 +41,12 @@ pub enum Table {
     CaRotation = 21,
     Level = 22,
     Certificate = 23,
+    SlotHome = 24,
 }
 
 impl Table {
     /// All tables by number.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::Meta,
         Self::Namespace,
         Self::Deployment,
@@ -68,6 +70,7 @@ impl Table {
         Self::CaRotation,
         Self::Level,
         Self::Certificate,
+        Self::SlotHome,
     ];
 
     /// The name of the objects in this table, such as `join_token`.
@@ -120,6 +123,7 @@ pub enum RowKey {
     Level,
     /// The host.
     Certificate(String),
+    SlotHome(Box<SlotKey>),
 }
 
 impl RowKey {
@@ -149,6 +153,7 @@ impl RowKey {
             Self::CaRotation => Table::CaRotation,
             Self::Level => Table::Level,
             Self::Certificate(_) => Table::Certificate,
+            Self::SlotHome(_) => Table::SlotHome,
         }
     }
 }
@@ -180,6 +185,7 @@ pub enum Row {
     CaRotation(Arc<CaRotation>),
     Level(ClusterVersionRow),
     Certificate(Arc<Certificate>),
+    SlotHome(Arc<SlotHome>),
 }
 
 impl Row {
@@ -209,6 +215,7 @@ impl Row {
             Self::CaRotation(_) => RowKey::CaRotation,
             Self::Level(_) => RowKey::Level,
             Self::Certificate(o) => RowKey::Certificate(o.host.clone()),
+            Self::SlotHome(o) => RowKey::SlotHome(Box::new(o.key())),
         }
     }
 }

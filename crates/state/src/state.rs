@@ -14,7 +14,8 @@ use crate::ingress::RouteIndex;
 use crate::network::NetworkIndex;
 use crate::{
     Account, ApiToken, AuditEntry, Backlog, CaRotation, Certificate, Clock, ClusterMeta, Config, DataKey, Delivery, Deployment,
-    Event, IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Row, Secret, Volume, Webhook,
+    Event, IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Row, Secret, SlotHome, SlotKey,
+    Volume, Webhook,
 };
 
 /// Resources that the instances of a node reserve.
@@ -63,6 +64,7 @@ pub struct Tables {
     pub(crate) ca_rotation: Option<Arc<CaRotation>>,
     pub(crate) level: ClusterVersion,
     pub(crate) certificates: OrdMap<String, Arc<Certificate>>,
+    pub(crate) slot_homes: OrdMap<SlotKey, Arc<SlotHome>>,
     // Indexes. They are derived from the rows and not stored.
     pub(crate) request_ids: OrdMap<RequestId, Revision>,
     pub(crate) deployment_names: OrdSet<(Name, Name, DeploymentId)>,
@@ -85,6 +87,7 @@ pub struct Tables {
     pub(crate) queues: OrdSet<QueueKey>,
     pub(crate) index_progress: OrdMap<DeploymentId, Arc<IndexProgress>>,
     pub(crate) gpu_users: OrdSet<(NodeId, InstanceId)>,
+    pub(crate) node_homes: OrdSet<(NodeId, SlotKey)>,
     pub(crate) network: NetworkIndex,
     pub(crate) routes: RouteIndex,
     pub(crate) pending: OrdSet<(WebhookId, u64)>,
@@ -157,6 +160,7 @@ impl State {
             .chain(self.ca_rotation.iter().cloned().map(Row::CaRotation))
             .chain(self.cluster_version_row())
             .chain(self.certificates.values().cloned().map(Row::Certificate))
+            .chain(self.slot_homes.values().cloned().map(Row::SlotHome))
     }
 
     /// Index of the last log entry in this state.

@@ -29,6 +29,7 @@ fn mount(source: &str, driver: VolumeDriver) -> ring_types::Volume {
         driver,
         permission: Permission::ReadWrite,
         rollout_on_change: false,
+        shared: false,
     }
 }
 

@@ -6,6 +6,7 @@
 mod calendar;
 mod cluster_version;
 mod container;
+mod data;
 mod error_text;
 mod exit;
 mod health;

@@ -73,4 +73,7 @@ pub struct NodeInfo {
     /// The part of the node in the cluster network. None for older agents. Requires cluster version 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<Box<NodeNetwork>>,
+    /// A disk of the node is almost full. Requires cluster version 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disk_pressure: bool,
 }

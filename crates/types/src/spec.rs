@@ -117,6 +117,10 @@ pub struct DeploymentSpec {
     pub depends_on: Vec<Dependency>,
     /// The reaction to the loss of a node.
     pub on_node_loss: OnNodeLoss,
+    /// The manifest of a worker names `on_node_loss: reschedule` itself, so a slot may start on another node without its host
+    /// folders and anonymous volumes. Requires cluster version 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reschedule_with_data: bool,
     /// Time between SIGTERM and SIGKILL.
     pub stop_grace: Span,
     /// The agent stops an instance after this time without contact to a control node. A replacement starts only when that stop is
@@ -171,6 +175,7 @@ impl DeploymentSpec {
                 Kind::Worker => OnNodeLoss::Reschedule,
                 Kind::Job => OnNodeLoss::Fail,
             },
+            reschedule_with_data: false,
             stop_grace: Span::seconds(10),
             stop_on_disconnect: None,
             schedule: None,

@@ -128,6 +128,9 @@ pub struct Volume {
     /// Restart the deployment when the mounted config changes: `on_change: rollout`. Requires cluster version 4.
     #[serde(default, rename = "on_change", skip_serializing_if = "std::ops::Not::not", with = "on_change")]
     pub rollout_on_change: bool,
+    /// All nodes share this host folder, so it ties no slot to a node. Requires cluster version 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shared: bool,
 }
 
 /// The manifest values `ignore` and `rollout`.

@@ -276,15 +276,13 @@ impl InstanceFacts<'_> {
 
     pub(super) fn build_report(&self, record: &Record, state: InstanceState) -> Step {
         Step::Report(Box::new(InstanceReport {
-            instance: self.instance,
-            state,
             address: record.address.clone(),
             image_digest: record.image_digest.clone(),
             started_at: record.started_at,
             exit: record.exit.clone(),
             health: record.health.clone().filter(|_| state == InstanceState::Running),
             cut_off: record.cut_off && state >= InstanceState::Exited,
-            prepared: false,
+            ..InstanceReport::new(self.instance, state)
         }))
     }
 }

@@ -70,6 +70,7 @@ async fn a_stop_does_not_wait_for_a_hung_host_path() {
         driver: VolumeDriver::Local,
         permission: Permission::ReadWrite,
         rollout_on_change: false,
+        shared: false,
     });
     let mut stop = assignment(InstanceState::Claimed, Goal::Stop);
     stop.spec = Arc::clone(&run.spec);

@@ -189,7 +189,8 @@ impl Plane {
         state.revision += 1;
         state.instances.remove(&instance);
         let removed = vec![instance.to_string()];
-        let message = Assignments { revision: state.revision, complete: false, assignments: Vec::new(), removed };
+        let message =
+            Assignments { kept_volumes: None, revision: state.revision, complete: false, assignments: Vec::new(), removed };
         drop(state);
         self.push(Ours::Assignments(message));
     }
@@ -202,7 +203,8 @@ impl Plane {
 
     pub(crate) fn push_assignment(&self, assignment: Assignment) {
         let revision = self.state().revision;
-        let message = Assignments { revision, complete: false, assignments: vec![assignment], removed: Vec::new() };
+        let message =
+            Assignments { kept_volumes: None, revision, complete: false, assignments: vec![assignment], removed: Vec::new() };
         self.push(Ours::Assignments(message));
     }
 
@@ -370,7 +372,7 @@ impl Plane {
         let control_addresses = vec![self.address.to_string()];
         let (node_name, level) = ("node-1".into(), state.level);
         let welcome = Welcome { epoch, heartbeat_interval_ms: 50, control_addresses, node_name, generation: 0, level };
-        let complete = Assignments { revision, complete: true, assignments, removed: Vec::new() };
+        let complete = Assignments { kept_volumes: None, revision, complete: true, assignments, removed: Vec::new() };
         for message in [Ours::Welcome(welcome), Ours::Assignments(complete)] {
             push.try_send(Ok(ControlMessage { message: Some(message) })).unwrap();
         }

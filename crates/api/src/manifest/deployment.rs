@@ -74,6 +74,7 @@ pub(super) fn read(reader: &mut Reader, label: &str, key_line: Option<u32>, writ
         }
     }
     spec.on_node_loss = read.on_node_loss.unwrap_or(spec.on_node_loss);
+    spec.reschedule_with_data = spec.kind == Kind::Worker && read.on_node_loss == Some(OnNodeLoss::Reschedule);
     spec.config = read.image.config;
     // The rules of a schedule limit the length of the name.
     if let Some(name) = name.as_ref().filter(|_| spec.schedule.is_some()) {

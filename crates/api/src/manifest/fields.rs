@@ -61,7 +61,7 @@ tables! {
         "timeout", "duration", "none", "Only for jobs. ring stops a job after this time, and the job has failed.", deployment.spec.timeout;
         "retries", "whole number", "0", "Only for jobs. Number of further attempts after a failure.", deployment.spec.retries;
         "depends_on", "list of [dependencies](#dependency)", "none", "Deployments that have to complete or run first. They must not form a cycle.", deployment.spec.depends_on;
-        "on_node_loss", "`reschedule`, `wait`, `fail`", "workers `reschedule`, jobs `fail`", "Reaction when a node does not return within the grace period.", deployment.on_node_loss;
+        "on_node_loss", "`reschedule`, `wait`, `fail`", "workers `reschedule`, jobs `fail`", "Reaction when a node or its runtime does not return within the grace period. A slot with data waits for its node. If you write `reschedule` yourself, it starts elsewhere without its host folders and anonymous volumes.", deployment.on_node_loss;
         "stop_grace", "duration", "`10s`", "Time between SIGTERM and SIGKILL.", deployment.spec.stop_grace;
         "stop_on_disconnect", "duration", "none", "A disconnected node [stops its instances](../how-to/nodes.md#stop-instances-on-disconnect) after this time. At least `10s`.", deployment.spec.stop_on_disconnect;
         "schedule", "[schedule](#schedule), or a text such as `30 2 * * *`", "none", "Only for jobs. ring creates a run at each scheduled time. The name of the job has at most 60 characters.", deployment.spec.schedule;
@@ -112,12 +112,13 @@ tables! {
      with `:ro` for read-only access. An absolute source is a path of the node. `ring apply` uploads a relative, read-only source \
      as a config: `./conf:/etc/app:ro`. Other sources are volumes: `data:/data`." {
         "type", "`bind`, `volume`, `config`, `secret`", "", "A path of the node, a volume, a key of a config, or a secret.", mount.kind;
-        "source", "text", "none", "Path, or name of the volume, config or secret. A `volume` without a source is anonymous and is deleted with its instance. With driver `nfs`, `server:/path` is also valid.", mount.source;
+        "source", "text", "none", "Path, or name of the volume, config or secret. A `volume` without a source is anonymous: it survives restarts of its slot, but an update starts with an empty one. With driver `nfs`, `server:/path` is also valid.", mount.source;
         "destination", "absolute path", "", "Path in the instance. For `config` and `secret`, this is the path of the file.", mount.destination;
         "key", "text", "none", "Key of the `config`. Required by this type.", mount.key;
         "driver", "`local`, `nfs`", "`local`", "Only for `volume`. With `local`, the instances run on the node with the data. With `nfs`, they can run on any node.", mount.driver;
         "permission", "`rw`, `ro`", "`rw`", "`config` and `secret` are always read-only.", mount.permission;
         "on_change", "`ignore`, `rollout`", "`ignore`", "Only for `config`. `rollout` restarts the deployment when the config changes.", mount.on_change, mount::on_change;
+        "shared", "`true`, `false`", "`false`", "Only for `bind`. All nodes share this folder, and several versions may write to it. Otherwise a slot with a writable folder stays on its node, and an update stops its old instance first.", mount.shared;
     }
     RESOURCES(resources: Resources) "Resources" "CPU and memory of an instance. The planner reserves the requests on the node, or the limits if there are no requests." {
         "limits", "[amounts](#amounts)", "none", "Maximum usage. The runtime enforces it.", resources.limits;

@@ -19,6 +19,7 @@ pub(super) struct MountFields {
     pub(super) permission: Option<Permission>,
     /// True for `rollout`.
     pub(super) on_change: bool,
+    pub(super) shared: bool,
 }
 
 impl FromNode for Volume {
@@ -37,9 +38,13 @@ impl FromNode for Volume {
             let message = format!("on_change is only for config mounts, but this is a {kind} mount: remove it");
             reader.fail(&at, node.line, Rule::NotOfType, message);
         }
+        if let Some((node, at)) = fields.get("shared").filter(|_| read.shared && kind != VolumeKind::Bind) {
+            let message = format!("shared is only for bind mounts, but this is a {kind} mount: remove it, or use driver nfs");
+            reader.fail(&at, node.line, Rule::NotOfType, message);
+        }
         let permission = if read_only { Permission::ReadOnly } else { read.permission.unwrap_or_default() };
-        let MountFields { source, destination, key, driver, on_change, .. } = read;
-        Some(Self { kind, source, destination, key, driver, permission, rollout_on_change: on_change })
+        let MountFields { source, destination, key, driver, on_change, shared, .. } = read;
+        Some(Self { kind, source, destination, key, driver, permission, rollout_on_change: on_change, shared })
     }
 }
 

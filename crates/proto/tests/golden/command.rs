@@ -36,6 +36,7 @@ pub(crate) fn examples() -> Vec<Command> {
         crate::jobs::commands(),
         vec![Command::ScaleDeployment { id: DEPLOYMENT, replicas: 3 }],
         crate::network::commands(),
+        crate::data::commands(),
         vec![Command::Ingress(ring_state::IngressCommand::Configure(Default::default()))],
         vec![Command::Plan { actions: actions() }],
     ]

@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used)] // Tests may panic.
 
 mod command;
+mod data;
 mod ingress;
 mod jobs;
 mod names;
@@ -200,6 +201,14 @@ fn features_of_version_4_keep_their_bytes() {
 }
 
 #[test]
+fn data_of_slots_keeps_its_bytes() {
+    check_wire("report_volumes", &data::report());
+    for (example, row) in data::rows() {
+        check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
+    }
+}
+
+#[test]
 fn rolling_updates_keep_their_bytes() {
     check_wire("apply_rolling", &command::rolling());
     check_wire("outcomes_rolling", &reply::rolling());
@@ -257,6 +266,7 @@ fn examples_cover_all_kinds_and_files() {
         "node_register_level",
         "report_cut_off",
         "report_epoch",
+        "report_volumes",
         "node_silent_since",
         "deployment_agent_too_old",
         "secret_sealed",
@@ -269,6 +279,7 @@ fn examples_cover_all_kinds_and_files() {
     .into_iter()
     .chain(command::fourth_level().map(|(example, _)| example))
     .chain(object::fourth_level().map(|(example, _)| example))
+    .chain(data::rows().map(|(example, _)| example))
     .chain(network::rows().map(|(example, _)| example))
     .chain(ingress::rows().map(|(example, _)| example))
     .chain(jobs::rows().map(|(example, _)| example))

@@ -23,6 +23,7 @@ names! {
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
         RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
+        StopDeployment, StartDeployment, LoseRuntime,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
     ingress(IngressCommand) { SetRole, Configure, CreateAccount, PutCertificate, DeleteCertificate, RenewCertificate }
@@ -33,7 +34,7 @@ names! {
     reply(Reply) { Done, Refused, Deployments, Deleted, Member, Node, Epoch, Claims, Planned }
     row(Row) {
         Meta, Namespace, Deployment, Instance, Node, Secret, Config, User, Token, JoinToken, Member, Event, Request, Clock,
-        Volume, Audit, Webhook, Delivery, Leader, DataKey, CaRotation, Level, Certificate,
+        Volume, Audit, Webhook, Delivery, Leader, DataKey, CaRotation, Level, Certificate, SlotHome,
     }
 }
 

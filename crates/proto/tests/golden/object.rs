@@ -23,7 +23,7 @@ use crate::{
 const VERSION: Revision = Revision(300);
 
 pub(crate) fn examples() -> Vec<Row> {
-    [objects(), crate::webhook::rows()].concat()
+    [objects(), crate::webhook::rows(), vec![crate::data::home()]].concat()
 }
 
 pub(crate) fn meta() -> ClusterMeta {
@@ -152,7 +152,7 @@ pub(crate) fn begun() -> [(&'static str, Row); 3] {
 
 /// The new version of a rolling update.
 pub(crate) fn rolling() -> Row {
-    let previous = PreviousVersion { spec: Arc::new(spec::plain()), registry_password: Some(password()) };
+    let previous = PreviousVersion { spec: Arc::new(spec::plain()), registry_password: Some(password()), volume_origin: None };
     Row::Deployment(Arc::new(Deployment {
         rollout: Some(Rollout {
             phase: RolloutPhase::Progressing,
@@ -160,6 +160,7 @@ pub(crate) fn rolling() -> Row {
             progress_at: LATER,
             ready: 1,
             at_once: false,
+            by_slot: false,
         }),
         previous: Some(Arc::new(previous)),
         ..deployment()
@@ -217,6 +218,7 @@ pub(crate) fn volumes() -> [Volume; 2] {
         labels: map(&[("tier", "front")]),
         node: Some(NODE),
         stored_by_id: false,
+        used: false,
         created_at: AT,
         updated_at: LATER,
         version: VERSION,
@@ -255,6 +257,10 @@ pub(crate) fn deployment() -> Deployment {
         version: VERSION,
         virtual_ip: None,
         routed_since: Default::default(),
+        stopped: false,
+        failed_starts: Vec::new(),
+        anonymous_volumes: Vec::new(),
+        volume_origin: None,
     }
 }
 
@@ -301,6 +307,9 @@ pub(crate) fn instance() -> Instance {
         gpus: Vec::new(),
         version: VERSION,
         network_address: None,
+        volumes: map(&[]),
+        process_ended: false,
+        stop_requested_at: None,
     }
 }
 
@@ -332,6 +341,8 @@ pub(crate) fn node() -> Node {
         version: VERSION,
         block: None,
         ingress: false,
+        outages: Vec::new(),
+        failed_starts: None,
     }
 }
 
@@ -365,8 +376,14 @@ pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
         version: VERSION,
     };
     let held = Instance { restarts: 7, start_failures: 2, hold: true, prepared: true, ..instance() };
-    let rollout =
-        Rollout { phase: RolloutPhase::Progressing, deadline: Span::seconds(600), progress_at: LATER, ready: 1, at_once: true };
+    let rollout = Rollout {
+        phase: RolloutPhase::Progressing,
+        deadline: Span::seconds(600),
+        progress_at: LATER,
+        ready: 1,
+        at_once: true,
+        by_slot: false,
+    };
     [
         ("namespace_security", Row::Namespace(Arc::new(namespace))),
         ("config_binary", Row::Config(Arc::new(config))),
@@ -396,6 +413,7 @@ pub(crate) fn info() -> NodeInfo {
         level: ClusterVersion::FIRST,
         gpus: Vec::new(),
         network: None,
+        disk_pressure: false,
     }
 }
 

@@ -71,6 +71,7 @@ pub(crate) fn full() -> DeploymentSpec {
         concurrency: None,
         container: None,
         allow_from: Vec::new(),
+        reschedule_with_data: false,
         routes: Vec::new(),
     }
 }
@@ -84,6 +85,7 @@ fn volumes() -> Vec<Volume> {
         driver,
         permission,
         rollout_on_change: false,
+        shared: false,
     };
     vec![
         volume(VolumeKind::Bind, "/srv", None, VolumeDriver::Local, Permission::ReadOnly),

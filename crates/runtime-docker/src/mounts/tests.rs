@@ -16,6 +16,7 @@ fn volume(kind: VolumeKind, source: &str, destination: &str) -> Volume {
         driver: VolumeDriver::Local,
         permission: Permission::ReadOnly,
         rollout_on_change: false,
+        shared: false,
     }
 }
 

@@ -114,7 +114,7 @@ fn port(published: usize) -> Port {
 fn etc() -> Volume {
     let (source, destination) = ("/etc".to_owned(), "/host/etc".to_owned());
     let (driver, permission) = (VolumeDriver::Local, Permission::ReadOnly);
-    Volume { kind: VolumeKind::Bind, source, destination, key: None, driver, permission, rollout_on_change: false }
+    Volume { kind: VolumeKind::Bind, source, destination, key: None, driver, permission, rollout_on_change: false, shared: false }
 }
 
 /// Uses the simulated VMM. The instances have OCI images with shares, or disk images with a network.

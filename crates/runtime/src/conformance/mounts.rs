@@ -31,6 +31,7 @@ pub fn volume(kind: VolumeKind, source: &str, destination: &Path, permission: Pe
         driver: VolumeDriver::Local,
         permission,
         rollout_on_change: false,
+        shared: false,
     }
 }
 

@@ -1,10 +1,8 @@
-//! Changes of a deployment without a new record: replicas, restart policy, and the restart of stopped instances.
+//! Changes of a deployment without a new record: replicas, policies, and the restart of stopped instances.
 
 use std::sync::Arc;
 
-use ring_types::{
-    DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome as Ended, Goal, InstanceState, Kind, RestartPolicy, StopCause,
-};
+use ring_types::{DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome as Ended, Goal, InstanceState, Kind, StopCause};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::{Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, Refusal, RefusalCode, Reply};
@@ -31,15 +29,14 @@ impl Tx<'_> {
         Ok(Reply::Deployments(vec![self.amend(&current, &scaled)]))
     }
 
-    /// Applies a specification that changes only replicas and restart policy. A job keeps its result.
+    /// Applies a specification that changes only replicas and policies. A job keeps its result.
     pub(super) fn amend(&mut self, current: &Arc<Deployment>, spec: &DeploymentSpec) -> DeploymentOutcome {
         let unchanged = DeploymentOutcome { id: current.id, outcome: DeploymentChange::Unchanged };
-        self.set_restart_policy(current, spec.restart);
+        let policy_changed = self.set_policies(current, spec);
         if current.spec.kind == Kind::Job {
             return unchanged;
         }
-        let policy_changed = current.spec.restart != spec.restart;
-        let started = self.restart_stopped_slots(current);
+        let started = self.restart_stopped_slots(current) | self.resume(current.id);
         let latest = self.state.deployment(current.id).unwrap_or(current).clone();
         let scaled = latest.spec.replicas != spec.replicas;
         if scaled {
@@ -52,17 +49,37 @@ impl Tx<'_> {
         }
     }
 
-    /// Each instance gets a new generation, because agents reject a changed assignment with the same generation.
-    pub(super) fn set_restart_policy(&mut self, current: &Arc<Deployment>, restart: RestartPolicy) {
-        if current.spec.restart == restart {
-            return;
+    fn resume(&mut self, id: DeploymentId) -> bool {
+        let Some(stopped) = self.state.deployment(id).filter(|d| d.stopped).cloned() else { return false };
+        self.edit_deployment(&stopped, |d| (d.stopped, d.reason, d.message) = (false, String::new(), String::new()));
+        self.event(id, EventLevel::Info, EventKind::Scaled, EventSubject::NONE, "start requested".to_owned());
+        true
+    }
+
+    /// Takes the restart policy and the rules for data from `requested`. Returns whether this changes the behaviour.
+    pub(super) fn set_policies(&mut self, current: &Arc<Deployment>, requested: &DeploymentSpec) -> bool {
+        let mut spec = with_policies(&current.spec, requested);
+        let has_data = spec.data_folders().next().is_some() || !current.anonymous_volumes.is_empty();
+        // `ring scale` repeats the shown default of `on_node_loss`. That must not count as the decision of a user.
+        if !has_data && requested.replicas != current.spec.replicas {
+            spec.reschedule_with_data = current.spec.reschedule_with_data;
         }
-        let spec = Arc::new(DeploymentSpec { restart, ..DeploymentSpec::clone(&current.spec) });
-        self.edit_deployment(current, |d| d.spec = spec);
+        if *current.spec == spec {
+            return false;
+        }
+        let has_effect = has_data
+            || spec.has_host_address() != current.spec.has_host_address()
+            || (&spec.restart, &spec.volumes) != (&current.spec.restart, &current.spec.volumes);
+        self.edit_deployment(current, |d| d.spec = Arc::new(spec));
+        // Agents reject a changed assignment with the same generation.
         let existing = self.state.instances_of(current.id).filter(|i| i.state != InstanceState::Removed);
         for instance in existing.cloned().collect::<Vec<_>>() {
             self.put_instance(Instance { generation: instance.generation.next(), ..Instance::clone(&instance) });
         }
+        if self.state.protects_data() {
+            self.adopt_instances(current.id);
+        }
+        has_effect
     }
 
     /// Frees the slots that ring no longer restarts, so that the planner fills them again. Returns whether there were any.
@@ -95,6 +112,16 @@ impl Tx<'_> {
         self.event(current.id, EventLevel::Info, EventKind::RestartRequested, EventSubject::NONE, message);
         true
     }
+}
+
+/// `spec` with the restart policy and the rules for data of `requested`. They concern only the planner, so no instance restarts.
+pub(super) fn with_policies(spec: &DeploymentSpec, requested: &DeploymentSpec) -> DeploymentSpec {
+    let mut amended =
+        DeploymentSpec { restart: requested.restart, reschedule_with_data: requested.reschedule_with_data, ..spec.clone() };
+    for (mount, requested) in amended.volumes.iter_mut().zip(&requested.volumes) {
+        mount.shared = requested.shared;
+    }
+    amended
 }
 
 impl Instance {

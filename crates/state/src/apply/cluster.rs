@@ -58,7 +58,11 @@ impl Tx<'_> {
 
     pub(super) fn raise_level(&mut self, level: ClusterVersion) -> CommandResult {
         if level > self.state.cluster_version() {
+            let protected_data = self.state.protects_data();
             self.put(Row::Level(ClusterVersionRow { level }));
+            if self.state.protects_data() && !protected_data {
+                self.adopt_existing_data();
+            }
         }
         Ok(Reply::Done)
     }
@@ -136,6 +140,8 @@ impl Tx<'_> {
             silent_since: None,
             block: None,
             ingress: false,
+            outages: Vec::new(),
+            failed_starts: None,
             version: self.revision,
         };
         self.emit_node_status(&node, None, Some(node.status));
@@ -212,7 +218,9 @@ impl Tx<'_> {
         let epoch = if same_run { node.epoch } else { node.epoch.next() };
         let unreachable_since = (self.state.cluster_version() >= RECORDS_LAST_CONTACT).then_some(self.at);
         let info = self.without_foreign_key(&node, info.clone());
-        let mut changed = Node { info, boot, epoch, held: false, silent_since: unreachable_since, ..Node::clone(&node) };
+        let outages = self.outages_after(&node, &info);
+        self.deliver_stops(&node);
+        let mut changed = Node { info, outages, boot, epoch, held: false, silent_since: unreachable_since, ..Node::clone(&node) };
         if changed.drain.is_some_and(|drain| drain.until_return) && node.boot != boot {
             (changed.drain, changed.schedulable) = (None, true);
         }
@@ -279,7 +287,9 @@ impl Tx<'_> {
             node.drain = None;
         }
         let mut status = node.status;
-        if update.lost && status != NodeStatus::Lost {
+        if update.lost && status == NodeStatus::Ready && !node.outages.is_empty() {
+            node.outages.iter_mut().for_each(|outage| outage.lost = true);
+        } else if update.lost && status != NodeStatus::Lost {
             if status != NodeStatus::Unreachable {
                 return Err(Refusal::conflict(format!("node '{}' is not out of contact", node.name)));
             }
@@ -297,6 +307,7 @@ impl Tx<'_> {
             self.mark_lost(&instance, ring_types::UnknownExit::NodeRemoved);
         }
         self.emit_node_status(&node, Some(node.status), None);
+        self.forget_homes_on(id);
         self.delete(RowKey::Node(id));
         Ok(Reply::Done)
     }

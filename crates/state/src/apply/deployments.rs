@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ring_types::{Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Kind, Name, NodeStatus, Span};
 
+use super::amend::with_policies;
 use super::{CommandResult, EventSubject, Tx};
 use crate::{
     ApplyConfig, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, PreviousVersion,
@@ -43,6 +44,19 @@ pub(super) struct RolloutOptions {
     deadline: Span,
     /// The old instances stop together when all new ones are prepared.
     at_once: bool,
+    /// The old instance of each slot stops before the new one starts.
+    by_slot: bool,
+}
+
+/// How a request wants the instances to be replaced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pace {
+    /// All instances together.
+    Together,
+    /// One at a time if health checks show the progress, or if the slots have data.
+    Default,
+    /// One at a time.
+    OneByOne,
 }
 
 impl Tx<'_> {
@@ -102,8 +116,8 @@ impl Tx<'_> {
         {
             return outcome;
         }
-        let rolls = !options.force && !request.spec.health_checks.is_empty();
-        self.replace_deployment(&current, request, rolls, options.deadline)
+        let pace = if options.force { Pace::Together } else { Pace::Default };
+        self.replace_deployment(&current, request, pace, options.deadline)
     }
 
     /// Applies changes that need no new record: none, another number of replicas, or the cancellation of a running update.
@@ -124,20 +138,20 @@ impl Tx<'_> {
         let parent = self.state.parent_of(current).cloned()?;
         differs_only_in_place(&parent, request, in_place).then(|| {
             if in_place {
-                self.set_restart_policy(&parent, spec.restart);
+                self.set_policies(&parent, spec);
             }
             let parent = self.state.deployment(parent.id).unwrap_or(&parent).clone();
             self.cancel_rollout(current, &parent, Some(spec.replicas))
         })
     }
 
-    /// Replaces the current deployment by a new record. If `rolls` is set and both versions can run together, one instance is
-    /// replaced at a time. Otherwise all are replaced together.
+    /// Replaces the current deployment by a new record. If `pace` and both versions allow it, one instance is replaced at a time.
+    /// Otherwise all are replaced together.
     pub(super) fn replace_deployment(
         &mut self,
         current: &Arc<Deployment>,
         request: &ApplyDeployment,
-        rolls: bool,
+        pace: Pace,
         deadline: Span,
     ) -> DeploymentOutcome {
         // The next steps remove old versions from the owners of routes.
@@ -148,18 +162,24 @@ impl Tx<'_> {
         let base = rollout_parent.as_ref().unwrap_or(current).clone();
         let serves = self.state.supports_worker_recovery() && self.state.has_running_instance(&base);
         let active = rollout_parent.is_some() || serves || !self.state.is_final(&base);
-        let one_by_one = rolls && active && self.state.can_roll_out(&base.spec, &request.spec);
+        let may_roll = pace != Pace::Together && active && self.state.can_roll_out(&base.spec, &request.spec);
+        let shares_data = self.shares_slot_data(&base, request);
+        let has_several = base.desired_replicas() > 1 && request.spec.wanted() > 1;
+        let by_slot = may_roll && shares_data && has_several && self.agents_support_hold();
+        let rolls = pace == Pace::OneByOne || !request.spec.health_checks.is_empty();
+        let one_by_one = by_slot || (may_roll && rolls && !shares_data);
         let at_once = !one_by_one && self.can_prepare(current, &base, &request.spec);
         self.clear_failed_updates(&request.spec);
         let outcome = if one_by_one || at_once {
             if rollout_parent.is_some() {
                 self.mark_deleting(current, &format!("its rolling update gives way to {}", request.id));
             }
-            self.create(request, &Predecessor::RollingUpdate(&base, RolloutOptions { deadline, at_once }));
+            self.create(request, &Predecessor::RollingUpdate(&base, RolloutOptions { deadline, at_once, by_slot }));
             self.begin_rollout(&base, request.id, at_once);
             DeploymentChange::Updated(base.id)
         } else {
-            let source = Deployment { id: current.id, ..Deployment::clone(&base) };
+            let volume_origin = self.state.protects_data().then(|| base.volume_owner());
+            let source = Deployment { id: current.id, volume_origin, ..Deployment::clone(&base) };
             self.create(request, &Predecessor::Replaced(&source));
             let reason = format!("replaced by {}", request.id);
             self.mark_deleting(current, &reason);
@@ -191,13 +211,46 @@ impl Tx<'_> {
     fn can_prepare(&self, current: &Deployment, base: &Deployment, spec: &DeploymentSpec) -> bool {
         let workers = base.spec.kind == Kind::Worker && spec.kind == Kind::Worker;
         let alone = current.id == base.id || current.replaces_at_once();
-        let agents = || self.state.nodes().filter(|node| node.status != NodeStatus::Lost).all(|node| node.supports_hold());
         self.state.supports_worker_recovery()
             && workers
             && alone
             && spec.wanted() > 0
             && self.state.has_running_instance(base)
-            && agents()
+            && self.agents_support_hold()
+    }
+
+    fn agents_support_hold(&self) -> bool {
+        self.state.nodes().filter(|node| node.status != NodeStatus::Lost).all(|node| node.supports_hold())
+    }
+
+    /// Whether the slots of the requested version would use the data of a version that runs or can return.
+    fn shares_slot_data(&self, base: &Deployment, request: &ApplyDeployment) -> bool {
+        let (volume_origin, anonymous_volumes) = self.inherited_volumes(base, request);
+        let new = Deployment { id: request.id, spec: request.spec.clone(), volume_origin, anonymous_volumes, ..base.clone() };
+        let mut versions = self.state.deployments_named(&base.spec.namespace, &base.spec.name);
+        versions.any(|old| (old.id == base.id || self.state.startable_count(old.id) > 0) && self.state.share_slot_data(&new, old))
+    }
+
+    /// The owner and the destinations of the anonymous volumes that a new version continues to use. A restart keeps those of
+    /// `before`, and a rollback returns to those of the previous version. Any other version starts with new ones.
+    fn inherited_volumes(&self, before: &Deployment, request: &ApplyDeployment) -> (Option<DeploymentId>, Vec<String>) {
+        if !self.state.protects_data() || request.spec.kind == Kind::Job {
+            return (None, Vec::new());
+        }
+        if equal_apart_from_policies(&before.spec, &request.spec, true) {
+            return (Some(before.volume_owner()), before.anonymous_volumes.clone());
+        }
+        let previous = before.previous.as_ref().filter(|previous| equal_apart_from_policies(&previous.spec, &request.spec, true));
+        let owner = previous.and_then(|previous| previous.volume_origin);
+        let homes = self.state.homes_named(&before.spec.namespace, &before.spec.name).filter(|home| home.owner == owner);
+        let homes: Vec<_> = homes.filter(|_| owner.is_some()).collect();
+        // A rollback is urgent, so it must not wait for volumes that the update has already given up.
+        let is_usable = |node| self.state.node(node).is_some_and(|node| node.status == NodeStatus::Ready && node.schedulable);
+        if homes.is_empty() || !homes.iter().all(|home| is_usable(home.node)) {
+            return (None, Vec::new());
+        }
+        let destinations: BTreeSet<_> = homes.iter().flat_map(|home| home.volumes.keys().cloned()).collect();
+        (owner, destinations.into_iter().collect())
     }
 
     /// The newest deployment of this name that is being deleted. Its successor waits until it has stopped.
@@ -209,12 +262,14 @@ impl Tx<'_> {
         let (before, replaces, rollout) = match follows {
             Predecessor::Deleting(deleting) => (None, *deleting, None),
             Predecessor::Replaced(old) => (Some(*old), Some(old.id), None),
-            Predecessor::RollingUpdate(parent, RolloutOptions { deadline, at_once }) => {
-                let (phase, deadline, at_once) = (RolloutPhase::Progressing, *deadline, *at_once);
-                (Some(*parent), None, Some(Rollout { phase, deadline, progress_at: self.at, ready: 0, at_once }))
+            Predecessor::RollingUpdate(parent, options) => {
+                let RolloutOptions { deadline, at_once, by_slot } = *options;
+                let phase = RolloutPhase::Progressing;
+                (Some(*parent), None, Some(Rollout { phase, deadline, progress_at: self.at, ready: 0, at_once, by_slot }))
             }
         };
         let in_place = self.state.supports_worker_recovery();
+        let (volume_origin, anonymous_volumes) = before.map(|before| self.inherited_volumes(before, request)).unwrap_or_default();
         let deployment = Deployment {
             id: request.id,
             spec: request.spec.clone(),
@@ -244,6 +299,10 @@ impl Tx<'_> {
             completed_before: Vec::new(),
             virtual_ip: self.state.select_virtual_ip(&request.spec),
             routed_since: BTreeMap::new(),
+            stopped: false,
+            failed_starts: Vec::new(),
+            anonymous_volumes,
+            volume_origin,
             version: self.revision,
         };
         self.emit_status(&deployment, None);
@@ -359,16 +418,16 @@ fn digest(password: Option<&RegistryPassword>) -> Option<&[u8; 32]> {
     password.map(|password| &password.digest)
 }
 
-/// The deployment equals the requested one, except for values that change in place. Those are the replicas and, if `restart` is
-/// set, the restart policy.
+/// The deployment equals the requested one, except for values that change in place.
 fn differs_only_in_place(deployment: &Deployment, request: &ApplyDeployment, restart: bool) -> bool {
     let same_password = digest(deployment.registry_password.as_ref()) == digest(request.registry_password.as_ref());
-    let mut amended = DeploymentSpec::clone(&deployment.spec);
-    amended.replicas = request.spec.replicas;
-    if restart {
-        amended.restart = request.spec.restart;
-    }
-    same_password && amended == *request.spec
+    same_password && equal_apart_from_policies(&deployment.spec, &request.spec, restart)
+}
+
+/// Compares all but the replicas, the rules for data and, if `restart` is set, the restart policy.
+fn equal_apart_from_policies(old: &DeploymentSpec, new: &DeploymentSpec, restart: bool) -> bool {
+    let amended = with_policies(old, new);
+    DeploymentSpec { replicas: new.replicas, restart: if restart { new.restart } else { old.restart }, ..amended } == *new
 }
 
 /// The version for a rollback of the new record. This is the replaced version. If only values changed in place, it is the
@@ -381,5 +440,10 @@ fn previous_version(before: &Deployment, request: &ApplyDeployment, restart: boo
     if differs_only_in_place(before, request, restart) {
         return before.previous.clone();
     }
-    Some(Arc::new(PreviousVersion { spec: before.spec.clone(), registry_password: before.registry_password.clone() }))
+    let volume_origin = (!before.anonymous_volumes.is_empty()).then(|| before.volume_owner());
+    Some(Arc::new(PreviousVersion {
+        spec: before.spec.clone(),
+        registry_password: before.registry_password.clone(),
+        volume_origin,
+    }))
 }

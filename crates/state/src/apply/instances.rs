@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use ring_types::{
-    ClusterVersion, DeploymentId, Epoch, ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeId, StartFailure,
-    StopCause, UnknownExit,
+    ClusterVersion, DeploymentId, Epoch, ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, Kind, NodeId, NodeStatus,
+    StartFailure, StopCause, Timestamp, UnknownExit,
 };
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::{ClaimOutcome, Deployment, EventKind, EventLevel, Instance, InstanceReport, Refusal, Reply, State};
+use crate::{ClaimOutcome, Deployment, EventKind, EventLevel, Instance, InstanceReport, Node, Refusal, Reply, State};
 
 /// From this version on, all instances of a deployment use the first reported image digest.
 const IMAGES_ARE_PINNED: ClusterVersion = ClusterVersion(4);
@@ -67,6 +67,10 @@ impl Tx<'_> {
         }
         after.started_at = after.started_at.or(report.started_at);
         after.prepared |= report.prepared;
+        after.process_ended |= report.process_ended && self.is_worker(before);
+        if !report.volumes.is_empty() && self.is_worker(before) {
+            after.volumes.clone_from(&report.volumes);
+        }
         if report.state == InstanceState::Running {
             after.running_since = after.running_since.or(Some(self.at));
         }
@@ -75,6 +79,8 @@ impl Tx<'_> {
             after.exit = Some(Box::new(ExitStatus { node: before.node, ..exit.clone() }));
             if report.cut_off {
                 after.stop_cause = after.stop_cause.or(Some(StopCause::Disconnected));
+                // The agent reports this only for a process that it has stopped.
+                after.stop_requested_at = self.stop_time(before).map(|_| before.created_at);
             }
         }
         if after == **before {
@@ -84,7 +90,37 @@ impl Tx<'_> {
         self.record_transition_events(before, &after, corrected);
         self.record_health_events(before, &after);
         self.count_start_failures(before, &after);
+        self.record_start(before, &after);
+        self.put_changed_instance(before, after);
+    }
+
+    fn put_changed_instance(&mut self, before: &Instance, after: Instance) {
+        let id = after.id;
         self.put_instance(after);
+        if let Some(after) = self.state.instance(id).cloned() {
+            self.record_data(before, &after);
+        }
+    }
+
+    fn is_worker(&self, instance: &Instance) -> bool {
+        self.state.deployment(instance.deployment).is_some_and(|d| d.spec.kind == Kind::Worker)
+    }
+
+    /// The value of [`Instance::stop_requested_at`] for a stop that is requested now.
+    pub(super) fn stop_time(&self, instance: &Instance) -> Option<Timestamp> {
+        let interrupts = self.state.protects_data() && instance.uses_resources() && !self.is_worker(instance);
+        instance.stop_requested_at.or(interrupts.then_some(self.at))
+    }
+
+    /// A lost node learns only at its return about the stops that were requested meanwhile. Jobs that ended before have done so
+    /// by themselves.
+    pub(super) fn deliver_stops(&mut self, node: &Node) {
+        let is_undelivered =
+            |i: &&Arc<Instance>| i.uses_resources() && i.stop_requested_at.is_some_and(|at| at >= node.status_since);
+        let instances = self.state.instances_on(node.id).filter(|_| node.status == NodeStatus::Lost);
+        for instance in instances.filter(is_undelivered).cloned().collect::<Vec<_>>() {
+            self.put_instance(Instance { stop_requested_at: Some(self.at), ..Instance::clone(&instance) });
+        }
     }
 
     /// Records the latest health check results. An ended instance is no longer ready.
@@ -92,7 +128,8 @@ impl Tx<'_> {
         if let Some(health) = &report.health {
             after.health = Some(Box::new(health.clone()));
         }
-        let ready = after.state == InstanceState::Running && after.health.as_deref().is_some_and(|health| health.ready);
+        let runs = after.state == InstanceState::Running && !after.process_ended;
+        let ready = runs && after.health.as_deref().is_some_and(|health| health.ready);
         after.ready_at = if ready { after.ready_at.or(Some(self.at)) } else { None };
     }
 
@@ -201,7 +238,7 @@ impl Tx<'_> {
         after.exit =
             Some(Box::new(ExitStatus { outcome, started_at: before.started_at, finished_at: self.at, node: before.node }));
         self.event(after.deployment, EventLevel::Error, EventKind::InstanceLost, EventSubject::instance(&after), message);
-        self.put_instance(after);
+        self.put_changed_instance(before, after);
     }
 }
 

@@ -47,6 +47,7 @@ impl Tx<'_> {
             let message = format!("namespace '{name}' still has {}; delete those first", left.join(", "));
             return Err(Refusal::conflict(message));
         }
+        self.forget_homes_in(name);
         self.delete(RowKey::Namespace(name.clone()));
         Ok(Reply::Done)
     }

@@ -1,5 +1,6 @@
 //! Actions of a plan. Each one is checked against the current state, because it was decided on an older one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_types::{
@@ -78,7 +79,9 @@ impl Tx<'_> {
             && self.state.instance(planned.id).is_none()
             && self.slot_is_free(deployment, planned)
             && self.may_create_now(&node, deployment, planned.hold)
-            && self.node_fits(&node, deployment, planned.hold)
+            && self.state.home_node(deployment, planned.slot).is_none_or(|home| home == node.id)
+            && (planned.hold || self.state.is_only_writer(deployment, planned.slot, node.id))
+            && self.node_fits(&node, deployment, planned)
             && self.volumes_allow(node.id, deployment);
         let Some(gpus) = self.state.select_gpus(&node, deployment).filter(|_| fits) else { return false };
         let (restarts, start_failures) = self.slot_history(deployment, planned);
@@ -108,6 +111,9 @@ impl Tx<'_> {
             prepared: false,
             gpus,
             network_address: self.state.select_address(&node, &deployment.spec),
+            volumes: BTreeMap::new(),
+            process_ended: false,
+            stop_requested_at: None,
             version: self.revision,
         };
         let message = format!("assigned to {}", node.name);
@@ -115,6 +121,7 @@ impl Tx<'_> {
         self.put_instance(instance);
         self.start_migration(deployment);
         self.bind_volumes(node.id, deployment);
+        self.bind_slot(deployment, planned.slot, node.id);
         let retried = self.retry_message(deployment, planned);
         self.event(deployment.id, EventLevel::Info, EventKind::InstanceAssigned, place, message);
         if let Some(message) = retried {
@@ -136,7 +143,7 @@ impl Tx<'_> {
     fn accepts_instances(&self, deployment: &Deployment) -> bool {
         let stays_finished = deployment.is_finished_job() && self.state.cluster_version() >= FINISHED_JOBS_ARE_FINAL;
         let has_ended = deployment.deleting || stays_finished || deployment.has_failed_rollout() || deployment.is_replaced_run();
-        !has_ended && self.state.group_allows(deployment)
+        !has_ended && !deployment.stopped && self.state.group_allows(deployment)
     }
 
     /// Whether the instance can be created now. On hold, it needs an agent that supports this. Otherwise no excluded version may
@@ -154,7 +161,8 @@ impl Tx<'_> {
         let held = |i: &&Arc<Instance>| i.hold && i.goal == Goal::Run && i.state.is_live();
         let Some(instance) = self.state.instance(id).filter(held).cloned() else { return false };
         let free = self.state.deployment(instance.deployment).is_some_and(|d| {
-            !self.state.excluded_version_runs(d) && self.state.surge(&d.spec.namespace, &d.spec.name) != Some(0)
+            let has_room = self.state.surge(&d.spec.namespace, &d.spec.name) != Some(0);
+            has_room && !self.state.excluded_version_runs(d) && self.state.is_only_writer(d, instance.slot, instance.node)
         });
         if free {
             self.put_instance(Instance { hold: false, generation: instance.generation.next(), ..Instance::clone(&instance) });
@@ -230,11 +238,13 @@ impl Tx<'_> {
     }
 
     /// Placement was decided on an older state. So check the node and its free capacity again.
-    fn node_fits(&self, node: &Node, deployment: &Deployment, hold: bool) -> bool {
+    fn node_fits(&self, node: &Node, deployment: &Deployment, &PlannedInstance { slot, hold, .. }: &PlannedInstance) -> bool {
         let (cpu, memory) = deployment.spec.resources.reserved();
         let mut used = self.state.usage(node.id);
         // Ignore the resources of excluded versions, and of one old instance that ends before this one starts.
-        let replaced = self.state.parent_of(deployment).filter(|_| hold && !deployment.replaces_at_once());
+        // In an update slot by slot, that instance can also belong to an update that this one has superseded.
+        let writer = self.state.slot_writers(deployment, slot).next().and_then(|writer| self.state.deployment(writer.deployment));
+        let replaced = writer.or(self.state.parent_of(deployment)).filter(|_| hold && !deployment.replaces_at_once());
         let others =
             self.state.excluded_versions(deployment).map(|other| (other, usize::MAX)).chain(replaced.map(|parent| (parent, 1)));
         for (other, limit) in others {
@@ -269,7 +279,8 @@ impl Tx<'_> {
         }
         let generation = instance.generation.next();
         let stop_cause = instance.stop_cause.or(cause);
-        self.put_instance(Instance { generation, goal, stop_cause, ..Instance::clone(&instance) });
+        let stop_requested_at = self.stop_time(&instance);
+        self.put_instance(Instance { generation, goal, stop_cause, stop_requested_at, ..Instance::clone(&instance) });
         if let Some(cause) = cause.filter(|_| instance.state == InstanceState::Running && instance.goal == Goal::Run) {
             let message = format!("told to end: {cause}");
             self.event(
@@ -295,9 +306,9 @@ impl Tx<'_> {
         drain.deadline <= self.at || (replaced && !job)
     }
 
-    fn lose_instance(&mut self, id: InstanceId) -> bool {
+    pub(super) fn lose_instance(&mut self, id: InstanceId) -> bool {
         let may_run_on = |i: &Instance| self.state.stopped_at(i, Timestamp(0)).is_some_and(|stopped| self.at < stopped);
-        let lost = |i: &&Arc<Instance>| i.state.is_live() && self.state.is_lost_or_removed(i.node) && !may_run_on(i);
+        let lost = |i: &&Arc<Instance>| i.state.is_live() && self.state.is_lost(i) && !may_run_on(i);
         let Some(instance) = self.state.instance(id).filter(lost).cloned() else { return false };
         self.mark_lost(&instance, UnknownExit::NodeLost);
         true
@@ -305,7 +316,7 @@ impl Tx<'_> {
 
     fn forget_instance(&mut self, id: InstanceId) -> bool {
         let Some(instance) = self.state.instance(id) else { return false };
-        let cannot_report = self.state.is_lost_or_removed(instance.node) && instance.goal == Goal::Remove;
+        let cannot_report = self.state.is_lost(instance) && instance.goal == Goal::Remove;
         if instance.state != InstanceState::Removed && !cannot_report {
             return false;
         }
@@ -365,8 +376,8 @@ impl Tx<'_> {
     }
 
     fn forget_deployment(&mut self, id: ring_types::DeploymentId) -> bool {
-        let is_deleting = self.state.deployment(id).is_some_and(|d| d.deleting);
-        if !is_deleting || self.state.instances_of(id).next().is_some() {
+        let Some(deployment) = self.state.deployment(id).filter(|d| d.deleting).cloned() else { return false };
+        if self.state.instances_of(id).next().is_some() {
             return false;
         }
         let events: Vec<u64> = self.state.events(id).map(|e| e.id).collect();
@@ -374,6 +385,7 @@ impl Tx<'_> {
             self.delete(RowKey::Event(id, event));
         }
         self.delete(RowKey::Deployment(id));
+        self.forget_homes(&deployment);
         true
     }
 }

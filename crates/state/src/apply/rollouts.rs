@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Kind};
+use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Goal, Kind};
 
-use super::deployments::ApplyOptions;
+use super::deployments::{ApplyOptions, Pace};
 use super::{CommandResult, EventSubject, Tx};
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, Refusal, RefusalCode,
@@ -26,7 +26,8 @@ impl Tx<'_> {
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = current.registry_password.clone();
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, current.spec.clone()) };
-        let outcome = self.replace_deployment(&current, &successor, !is_job, deadline);
+        let outcome =
+            self.replace_deployment(&current, &successor, if is_job { Pace::Together } else { Pace::OneByOne }, deadline);
         if let Some(run) = current.run.clone() {
             self.set_run(successor.id, Run { replaced: false, ..run });
         }
@@ -66,8 +67,7 @@ impl Tx<'_> {
         let registry_password = previous.registry_password.clone();
         let spec = with_replicas(&previous.spec, current.spec.replicas, self.state.cluster_version());
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, spec) };
-        let rolls = !successor.spec.health_checks.is_empty();
-        Ok(Reply::Deployments(vec![self.replace_deployment(&current, &successor, rolls, deadline)]))
+        Ok(Reply::Deployments(vec![self.replace_deployment(&current, &successor, Pace::Default, deadline)]))
     }
 
     /// The deployment to replace, if it is the current one of its name.
@@ -210,7 +210,9 @@ impl Tx<'_> {
             }
             let parent = self.state.parent_of(deployment).filter(|p| !self.state.is_final(p) && p.placement_failure.is_none());
             return parent.is_none_or(|parent| {
-                self.state.is_switching(parent) || self.total_serving_count(parent) > parent.desired_replicas()
+                // The old version of a slot can start only after this instance has ended.
+                let blocks = self.state.slot_writers(parent, instance.slot).any(|writer| writer.id == instance.id);
+                blocks || self.state.is_switching(parent) || self.total_serving_count(parent) > parent.desired_replicas()
             });
         }
         let Some(child) = self.state.child_of(deployment) else { return false };
@@ -233,6 +235,10 @@ impl Tx<'_> {
         let mut named = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
         let Some(child) = named.find(|d| d.is_rolling_out() && d.id != deployment.id) else { return false };
         let Some(parent) = self.state.parent_of(child) else { return false };
+        if child.replaces_by_slot() {
+            let is_prepared = |i: &Arc<Instance>| i.hold && i.prepared && i.goal == Goal::Run && i.state.is_live();
+            return self.state.instances_of_slot(child.id, instance.slot).any(is_prepared);
+        }
         // The instances on hold are the ones that need the room.
         let live = self.state.startable_count(child.id);
         let is_due = live < child.desired_replicas() && live <= self.state.serving_count(child);

@@ -39,7 +39,20 @@ impl Tx<'_> {
         let (created_at, updated_at, version) = (self.at, self.at, self.revision);
         // If the request names a node, the data already exists there under namespace and name.
         let stored_by_id = self.state.cluster_version() >= VOLUMES_STORED_BY_ID && node.is_none();
-        let volume = Volume { id, namespace, name, driver, source, labels, node, stored_by_id, created_at, updated_at, version };
+        let volume = Volume {
+            id,
+            namespace,
+            name,
+            driver,
+            source,
+            labels,
+            node,
+            stored_by_id,
+            used: false,
+            created_at,
+            updated_at,
+            version,
+        };
         self.put(Row::Volume(Arc::new(volume)));
     }
 
@@ -73,10 +86,31 @@ impl Tx<'_> {
         let found: Vec<_> =
             self.state.mounted_volumes(&deployment.spec).filter_map(|(_, volume)| volume).filter(unbound).cloned().collect();
         for volume in found {
-            let (stored_by_id, updated_at, version) = (volume.stored_by_id && by_id, self.at, self.revision);
-            let bound = Volume { node: Some(node), stored_by_id, updated_at, version, ..Volume::clone(&volume) };
-            self.put(Row::Volume(Arc::new(bound)));
+            self.put_volume(Volume { node: Some(node), stored_by_id: volume.stored_by_id && by_id, ..Volume::clone(&volume) });
         }
+    }
+
+    pub(super) fn mark_volumes_used(&mut self, deployment: &Deployment, node: NodeId) {
+        let unused = self.state.local_volumes(deployment).filter(|volume| !volume.used && volume.node == Some(node));
+        for volume in unused.cloned().collect::<Vec<_>>() {
+            self.put_volume(Volume { used: true, ..Volume::clone(&volume) });
+        }
+    }
+
+    /// Unbinds the volumes that a placement has bound and no instance has used.
+    pub(super) fn release_unused_volumes(&mut self, deployment: &Deployment, node: NodeId) {
+        // A volume that is not stored by id can have been created for data that was already on the node.
+        let is_empty = |volume: &&Arc<Volume>| !volume.used && volume.stored_by_id && volume.node == Some(node);
+        let is_idle = |volume: &&Arc<Volume>| {
+            self.state.deployments_mounting(volume).all(|d| self.state.instances_of(d.id).all(|i| !i.state.is_live()))
+        };
+        for volume in self.state.local_volumes(deployment).filter(is_empty).filter(is_idle).cloned().collect::<Vec<_>>() {
+            self.put_volume(Volume { node: None, ..Volume::clone(&volume) });
+        }
+    }
+
+    pub(super) fn put_volume(&mut self, volume: Volume) {
+        self.put(Row::Volume(Arc::new(Volume { updated_at: self.at, version: self.revision, ..volume })));
     }
 
     pub(super) fn delete_volume(&mut self, id: VolumeId, force: bool) -> CommandResult {

@@ -107,6 +107,7 @@ fn deployments_and_objects() -> Vec<Case> {
     let replace = ReplaceDeployment { id: DeploymentId(ID), successor: DeploymentId(Uuid::from_u128(2)), rollout_deadline: None };
     let manifest = "ns: namespace ns, config settings, deployment web";
     let (secret, config, volume) = (SecretId(ID), ConfigId(ID), VolumeId(ID));
+    let lost_runtime = crate::LostRuntime { node: NodeId(ID), runtime: RuntimeKind::Docker, since: Timestamp(0) };
     vec![
         (bootstrap(), 1, Unchanged, Anytime, ""),
         (apply(|_, _| ()), 1, Unchanged, Anytime, manifest),
@@ -121,6 +122,9 @@ fn deployments_and_objects() -> Vec<Case> {
             "ns: deployment web",
         ),
         (Command::ScaleDeployment { id: replace.id, replicas: 2 }, 4, Unchanged, Anytime, "ns: deployment web scaled"),
+        (Command::StopDeployment { id: replace.id }, 5, Unchanged, Anytime, "ns: deployment web scaled"),
+        (Command::StartDeployment { id: replace.id, empty: true, slot: None }, 5, Unchanged, Anytime, "ns: deployment web"),
+        (Command::LoseRuntime(lost_runtime), 5, Unchanged, BeforeChange, ""),
         (Command::SuspendSchedule { id: replace.id, suspended: true }, 4, Unchanged, Anytime, "ns: deployment web"),
         (Command::ConfigureNetwork { enabled: true, plan: None }, 4, Unchanged, Anytime, ""),
         (Command::DeleteDeployments { ids: vec![DeploymentId(ID)] }, 1, Unchanged, Anytime, "ns: deployment web deleting"),
@@ -292,6 +296,9 @@ variants!(
         RerunFailed,
         RunSchedule,
         ScaleDeployment,
+        StopDeployment,
+        StartDeployment,
+        LoseRuntime,
         SuspendSchedule,
         ConfigureNetwork,
         SetNamespaceNetwork,

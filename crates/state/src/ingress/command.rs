@@ -4,6 +4,7 @@ use ring_types::ingress::IngressSettings;
 use ring_types::{NodeId, Revision};
 
 use super::{AcmeAccount, Certificate};
+use crate::cluster_version::{INGRESS, RequiredVersion};
 
 /// A change of roles, settings or certificates. Requires cluster version 4.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,4 +34,17 @@ pub enum IngressCommand {
         /// The host.
         host: String,
     },
+}
+
+impl IngressCommand {
+    pub(crate) fn required_version(&self) -> RequiredVersion {
+        match self {
+            Self::SetRole { .. }
+            | Self::Configure(_)
+            | Self::CreateAccount(_)
+            | Self::PutCertificate(_)
+            | Self::DeleteCertificate { .. }
+            | Self::RenewCertificate { .. } => INGRESS,
+        }
+    }
 }

@@ -133,7 +133,16 @@ impl Sim {
         if name == "worker-2" {
             let (kind, driver, permission) = (VolumeKind::Volume, VolumeDriver::Local, Permission::ReadOnly);
             let (source, destination) = ("data".to_owned(), "/data".to_owned());
-            spec.volumes = vec![Volume { kind, source, destination, key: None, driver, permission, rollout_on_change: false }];
+            spec.volumes = vec![Volume {
+                kind,
+                source,
+                destination,
+                key: None,
+                driver,
+                permission,
+                rollout_on_change: false,
+                shared: false,
+            }];
         }
         // This worker has `stop_on_disconnect`, so it never runs twice. Its replacement takes long, so it is rarely replaced.
         if name == "worker-3" {

@@ -13,7 +13,16 @@ fn paths(entries: &[&str]) -> HostPaths {
 
 fn mount(kind: VolumeKind, driver: VolumeDriver, source: &str) -> Volume {
     let (source, destination) = (source.to_owned(), "/data".to_owned());
-    Volume { kind, source, destination, key: None, driver, permission: Permission::ReadWrite, rollout_on_change: false }
+    Volume {
+        kind,
+        source,
+        destination,
+        key: None,
+        driver,
+        permission: Permission::ReadWrite,
+        rollout_on_change: false,
+        shared: false,
+    }
 }
 
 fn http(url: &str) -> HealthCheck {

@@ -84,7 +84,16 @@ impl TestHost {
 
 fn volume(kind: VolumeKind, source: &str, destination: &str, permission: Permission) -> Volume {
     let (source, destination) = (source.to_owned(), destination.to_owned());
-    Volume { kind, source, destination, key: None, driver: VolumeDriver::Local, permission, rollout_on_change: false }
+    Volume {
+        kind,
+        source,
+        destination,
+        key: None,
+        driver: VolumeDriver::Local,
+        permission,
+        rollout_on_change: false,
+        shared: false,
+    }
 }
 
 fn spec(volumes: Vec<Volume>) -> DeploymentSpec {

@@ -1,0 +1,90 @@
+//! Examples for the data of slots, runtime outages, failed starts and stopped deployments.
+
+use std::sync::Arc;
+
+use ring_state::{
+    Command, Deployment, FailedStart, FailedStarts, Instance, InstanceReport, LostRuntime, Node, PlacementFailure,
+    PreviousVersion, RejectedNodes, RejectionReason, Rollout, RolloutPhase, Row, RuntimeOutage, SlotHome, Volume,
+};
+use ring_types::{Epoch, InstanceState, Revision, RuntimeKind, Span};
+
+use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, map, name, object, spec};
+
+pub(crate) fn commands() -> Vec<Command> {
+    vec![
+        Command::StopDeployment { id: DEPLOYMENT },
+        Command::StartDeployment { id: DEPLOYMENT, empty: true, slot: Some(0) },
+        Command::LoseRuntime(LostRuntime { node: NODE, runtime: RuntimeKind::Docker, since: AT }),
+    ]
+}
+
+pub(crate) fn report() -> Command {
+    let running = InstanceReport::new(INSTANCE, InstanceState::Running);
+    let report = InstanceReport { volumes: map(&[("/data", "0a1b")]), process_ended: true, ..running };
+    Command::Report { node: NODE, epoch: Some(Epoch(5)), reports: vec![report] }
+}
+
+pub(crate) fn home() -> Row {
+    Row::SlotHome(Arc::new(SlotHome {
+        namespace: name("shop"),
+        name: name("db"),
+        owner: Some(OLDER),
+        slot: 2,
+        node: NODE,
+        folders: vec!["/srv/db".to_owned()],
+        volumes: map(&[("/data", "0a1b")]),
+        used: true,
+        updated_at: AT,
+        version: Revision(9),
+    }))
+}
+
+pub(crate) fn rows() -> [(&'static str, Row); 4] {
+    let instance = Instance {
+        volumes: map(&[("/data", "0a1b")]),
+        process_ended: true,
+        stop_requested_at: Some(LATER),
+        ..object::instance()
+    };
+    let mut node = Node {
+        outages: vec![RuntimeOutage { runtime: RuntimeKind::Docker, since: AT, lost: true }],
+        failed_starts: Some(FailedStarts { count: 3, message: "no space".to_owned(), at: LATER }),
+        ..object::node()
+    };
+    node.info.disk_pressure = true;
+    [
+        ("deployment_with_data", Row::Deployment(Arc::new(deployment()))),
+        ("instance_with_data", Row::Instance(Arc::new(instance))),
+        ("node_with_problems", Row::Node(Arc::new(node))),
+        ("volume_used", Row::Volume(Arc::new(Volume { used: true, ..object::volumes()[0].clone() }))),
+    ]
+}
+
+fn deployment() -> Deployment {
+    let mut spec = spec::full();
+    spec.reschedule_with_data = true;
+    spec.volumes[0].shared = true;
+    let reasons =
+        [RejectionReason::Data { slot: 1, node: Some("n1".to_owned()) }, RejectionReason::Writer, RejectionReason::Disk];
+    let reasons = reasons.into_iter().map(|reason| RejectedNodes { reason, nodes: 1 }).collect();
+    let deadline = Span::seconds(600);
+    let previous = PreviousVersion { spec: Arc::new(spec::plain()), registry_password: None, volume_origin: Some(OLDER) };
+    Deployment {
+        spec: Arc::new(spec),
+        placement_failure: Some(PlacementFailure { missing: 1, reasons }),
+        rollout: Some(Rollout {
+            phase: RolloutPhase::Progressing,
+            deadline,
+            progress_at: AT,
+            ready: 1,
+            at_once: false,
+            by_slot: true,
+        }),
+        previous: Some(Arc::new(previous)),
+        stopped: true,
+        failed_starts: vec![FailedStart { node: NODE, count: 2, at: LATER, message: "no space".to_owned() }],
+        anonymous_volumes: vec!["/data".to_owned()],
+        volume_origin: Some(OLDER),
+        ..object::deployment()
+    }
+}

@@ -1,0 +1,209 @@
+//! Records where the data of each slot is, from placements and reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, Name, NodeId};
+
+use super::Tx;
+use crate::{Deployment, Instance, Row, RowKey, SlotHome, SlotKey, Volume, limits};
+
+impl Instance {
+    /// A process of the instance may have written to its mounts.
+    pub(super) fn may_have_run(&self) -> bool {
+        let never_started = matches!(self.exit.as_deref().map(|exit| &exit.outcome), Some(ExitOutcome::NotStarted { .. }));
+        self.state >= InstanceState::Running && self.claim.is_some() && !self.hold && !never_started
+    }
+}
+
+impl Tx<'_> {
+    /// Binds a slot at its placement. The first report would be too late, because the node can be lost after the start.
+    pub(super) fn bind_slot(&mut self, deployment: &Deployment, slot: u32, node: NodeId) {
+        if self.state.keeps_folders(deployment) && self.state.folder_home(deployment, slot).is_none() {
+            self.put_home(SlotHome { folders: folders(deployment), ..self.new_home(deployment.slot_key(None, slot), node) });
+        }
+        if self.state.keeps_anonymous_volumes(deployment) && self.state.volume_home(deployment, slot).is_none() {
+            self.put_home(self.new_home(deployment.slot_key(Some(deployment.volume_owner()), slot), node));
+        }
+    }
+
+    /// Updates the location of the data after an instance has changed.
+    pub(super) fn record_data(&mut self, before: &Instance, after: &Instance) {
+        let has_run = after.may_have_run();
+        let has_ended = before.state.is_live() && !after.state.is_live();
+        let has_changed = has_run != before.may_have_run() || before.volumes != after.volumes || (has_ended && !has_run);
+        let found = self.state.deployment(after.deployment).filter(|_| has_changed && self.state.protects_data());
+        let Some(deployment) = found.cloned() else { return };
+        if after.volumes.keys().any(|destination| !deployment.anonymous_volumes.contains(destination)) {
+            let all: BTreeSet<_> = deployment.anonymous_volumes.iter().chain(after.volumes.keys()).cloned().collect();
+            self.edit_deployment(&deployment, |d| d.anonymous_volumes = all.into_iter().collect());
+        }
+        if has_run {
+            self.mark_volumes_used(&deployment, after.node);
+            self.record_homes(after.deployment, after);
+        } else if has_ended {
+            self.release_unused(&deployment, after);
+        }
+    }
+
+    /// Records the data of the running instances, after an upgrade or after a change of the rules for data.
+    pub(super) fn adopt_instances(&mut self, deployment: DeploymentId) {
+        let is_current = |i: &&Arc<Instance>| i.goal == Goal::Run && i.may_have_run();
+        let mut instances: Vec<_> = self.state.instances_of(deployment).filter(is_current).cloned().collect();
+        // The latest instance of a slot decides.
+        instances.sort_by_key(|i| (i.slot, i.attempt, i.created_at));
+        for instance in instances {
+            self.record_homes(deployment, &instance);
+        }
+    }
+
+    /// Records the data that exists when the cluster reaches [`crate::DATA_SAFETY`]. No instance restarts.
+    pub(super) fn adopt_existing_data(&mut self) {
+        let mut deployments: Vec<_> = self.state.deployments().filter(|d| !d.deleting && !d.has_failed_rollout()).collect();
+        // During an update the old version has the data, so it comes last.
+        deployments.sort_by_key(|d| (!d.is_rolling_out(), d.created_at));
+        for id in deployments.into_iter().map(|d| d.id).collect::<Vec<_>>() {
+            self.adopt_instances(id);
+        }
+        let used: Vec<_> = self.state.volumes().filter(|volume| self.may_have_data(volume)).cloned().collect();
+        for volume in used {
+            self.put_volume(Volume { used: true, ..Volume::clone(&volume) });
+        }
+    }
+
+    /// Older versions do not record the use of a volume. A placement counts as one, unless its instance has not started.
+    fn may_have_data(&self, volume: &Volume) -> bool {
+        let instances = || self.state.deployments_mounting(volume).flat_map(|d| self.state.instances_of(d.id));
+        let was_placed = volume.stored_by_id || volume.updated_at > volume.created_at;
+        let is_first_start = || instances().any(|i| i.created_at == volume.updated_at);
+        volume.node.is_some() && (instances().any(|i| i.may_have_run()) || (was_placed && !is_first_start()))
+    }
+
+    fn record_homes(&mut self, deployment: DeploymentId, instance: &Instance) {
+        let Some(deployment) = self.state.deployment(deployment).cloned() else { return };
+        let slot = self.normalise_slot(&deployment, instance);
+        if self.state.keeps_folders(&deployment) {
+            self.record_home(deployment.slot_key(None, slot), instance, |home| home.folders = folders(&deployment));
+        } else if deployment.spec.has_host_address() {
+            let key = deployment.slot_key(None, 0);
+            // The folders of an earlier version keep their node, for a rollback.
+            if self.state.slot_home(&key).is_none_or(|home| home.folders.is_empty()) {
+                self.record_home(key, instance, |_| {});
+            }
+        }
+        if self.state.keeps_anonymous_volumes(&deployment) {
+            self.record_home(deployment.slot_key(Some(deployment.volume_owner()), slot), instance, |home| {
+                if !instance.volumes.is_empty() && (instance.goal == Goal::Run || home.volumes.is_empty()) {
+                    home.volumes.clone_from(&instance.volumes);
+                }
+            });
+        }
+    }
+
+    /// An instance that is being stopped confirms a home, but creates none: the user may have chosen an empty start elsewhere.
+    fn record_home(&mut self, key: SlotKey, instance: &Instance, edit: impl FnOnce(&mut SlotHome)) {
+        let known = self.state.slot_home(&key).filter(|home| home.node == instance.node).cloned();
+        if known.is_none() && instance.goal > Goal::Run {
+            return;
+        }
+        let mut home = known.as_deref().cloned().unwrap_or_else(|| self.new_home(key, instance.node));
+        home.used = true;
+        edit(&mut home);
+        if known.as_deref() != Some(&home) {
+            self.put_home(home);
+        }
+    }
+
+    /// A drain or rebalance can leave an instance in a slot above the replicas. That slot is never filled again, so an instance
+    /// that turns out to have data takes a free lower one.
+    fn normalise_slot(&mut self, deployment: &Deployment, instance: &Instance) -> u32 {
+        let replicas = deployment.desired_replicas();
+        let is_kept = deployment.spec.kind == Kind::Worker && instance.goal == Goal::Run && self.state.has_slot_data(deployment);
+        if instance.slot < replicas || !is_kept {
+            return instance.slot;
+        }
+        let is_free = |slot: &u32| {
+            let mut others = self.state.instances_of_slot(deployment.id, *slot);
+            others.all(|i| i.goal > Goal::Run && !i.state.is_live())
+        };
+        let Some(slot) = (0..replicas).find(is_free) else { return instance.slot };
+        self.put_instance(Instance { slot, generation: instance.generation.next(), ..instance.clone() });
+        slot
+    }
+
+    /// Frees the node of a slot and of named volumes that no instance has used, so that the next start can avoid a broken node.
+    fn release_unused(&mut self, deployment: &Deployment, failed: &Instance) {
+        let homes = [self.state.folder_home(deployment, failed.slot), self.state.volume_home(deployment, failed.slot)];
+        let keys: Vec<_> =
+            homes.into_iter().flatten().filter(|home| !home.used && home.node == failed.node).map(|h| h.key()).collect();
+        let versions = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
+        let has_successor = versions.flat_map(|d| self.state.instances_of_slot(d.id, failed.slot)).any(|i| i.state.is_live());
+        for key in keys.into_iter().filter(|_| !has_successor) {
+            self.delete(RowKey::SlotHome(Box::new(key)));
+        }
+        self.release_unused_volumes(deployment, failed.node);
+    }
+
+    /// Deletes the homes that no version needs after `forgotten` was deleted.
+    pub(super) fn forget_homes(&mut self, forgotten: &Deployment) {
+        let (namespace, name) = (&forgotten.spec.namespace, forgotten.home_name());
+        let versions: Vec<_> = self.state.deployments_named(namespace, name).collect();
+        let owners = versions.iter().flat_map(|d| [Some(d.volume_owner()), d.previous.as_ref().and_then(|p| p.volume_origin)]);
+        let owners: BTreeSet<_> = owners.flatten().collect();
+        // The host folders of a worker outlive it, and users expect them when they apply the same name again.
+        let outlives = |home: &SlotHome| forgotten.spec.kind == Kind::Worker && home.used && !home.folders.is_empty();
+        let is_kept = |home: &SlotHome| home.owner.map_or(!versions.is_empty() || outlives(home), |id| owners.contains(&id));
+        let (kept, unused): (Vec<_>, Vec<_>) = self.state.homes_named(namespace, name).cloned().partition(|home| is_kept(home));
+        let leaves_homes = versions.is_empty() && !kept.is_empty();
+        self.delete_homes(unused);
+        if leaves_homes && self.state.slot_homes.len() > limits::HOMES_OF_DELETED_WORKERS {
+            let mut left = self.homes_of_deleted_workers(|_| true);
+            left.sort_by_key(|home| std::cmp::Reverse(home.updated_at));
+            self.delete_homes(left.into_iter().skip(limits::HOMES_OF_DELETED_WORKERS));
+        }
+    }
+
+    pub(super) fn forget_homes_in(&mut self, namespace: &Name) {
+        self.delete_homes(self.homes_of_deleted_workers(|home| home.namespace == *namespace));
+    }
+
+    /// A deleted worker that is applied again must not wait for a node that an operator has removed since then.
+    pub(super) fn forget_homes_on(&mut self, node: NodeId) {
+        self.delete_homes(self.homes_of_deleted_workers(|home| home.node == node));
+    }
+
+    fn homes_of_deleted_workers(&self, select: impl Fn(&SlotHome) -> bool) -> Vec<Arc<SlotHome>> {
+        let is_deleted = |home: &SlotHome| self.state.deployments_named(&home.namespace, &home.name).next().is_none();
+        self.state.slot_homes().filter(|home| select(home) && is_deleted(home)).cloned().collect()
+    }
+
+    pub(super) fn delete_homes(&mut self, homes: impl IntoIterator<Item = Arc<SlotHome>>) {
+        for home in homes {
+            self.delete(RowKey::SlotHome(Box::new(home.key())));
+        }
+    }
+
+    fn new_home(&self, SlotKey { namespace, name, owner, slot }: SlotKey, node: NodeId) -> SlotHome {
+        let (folders, volumes) = (Vec::new(), BTreeMap::new());
+        SlotHome {
+            namespace,
+            name,
+            owner,
+            slot,
+            node,
+            folders,
+            volumes,
+            used: false,
+            updated_at: self.at,
+            version: self.revision,
+        }
+    }
+
+    fn put_home(&mut self, home: SlotHome) {
+        self.put(Row::SlotHome(Arc::new(SlotHome { updated_at: self.at, version: self.revision, ..home })));
+    }
+}
+
+fn folders(deployment: &Deployment) -> Vec<String> {
+    deployment.spec.data_folders().map(|mount| mount.source.clone()).collect()
+}

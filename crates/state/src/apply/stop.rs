@@ -1,0 +1,154 @@
+//! Commands that stop and start deployments, and that let slots start without their data.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, NodeId, StartFailure, StopCause};
+
+use super::{CommandResult, EventSubject, Tx};
+use crate::{
+    Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, Refusal, RefusalCode, Reply, Volume,
+    may_run,
+};
+
+/// The message of a start that failed because of missing data recommends this option. Released clients cannot parse another
+/// [`StartFailure`], so the text marks this case.
+const EMPTY_START_OPTION: &str = "--empty";
+
+impl Tx<'_> {
+    pub(super) fn stop_deployment(&mut self, id: DeploymentId) -> CommandResult {
+        let current = self.current_version(id)?;
+        let name = full_name(&current);
+        if current.schedule.is_some() {
+            return Err(invalid(format!("job '{name}' has a schedule: pause it with `ring schedule suspend {name}`")));
+        }
+        if current.is_rolling_out() {
+            let next = format!("wait for the update, or cancel it with `ring rollback {name}`");
+            return Err(Refusal::conflict(format!("deployment '{name}' is being updated: {next}")));
+        }
+        if current.stopped || current.is_finished_job() {
+            return Ok(outcome(id, DeploymentChange::Unchanged));
+        }
+        self.edit_deployment(&current, |d| d.stopped = true);
+        self.event(id, EventLevel::Info, EventKind::Scaled, EventSubject::NONE, "stop requested".to_owned());
+        Ok(outcome(id, DeploymentChange::Scaled))
+    }
+
+    pub(super) fn start_deployment(&mut self, id: DeploymentId, empty: bool, slot: Option<u32>) -> CommandResult {
+        let current = self.current_version(id)?;
+        if empty {
+            self.start_empty(&current, slot)?;
+        } else if current.spec.kind == Kind::Job {
+            let name = full_name(&current);
+            return Err(invalid(format!("deployment '{name}' is a job: run it again with `ring deployment rerun {name}`")));
+        }
+        let started = self.amend(&current, &current.spec);
+        Ok(outcome(id, if empty { DeploymentChange::Scaled } else { started.outcome }))
+    }
+
+    fn current_version(&self, id: DeploymentId) -> Result<Arc<Deployment>, Refusal> {
+        let missing = || Refusal::not_found(format!("deployment '{id}'"));
+        let spec = &self.state.deployment(id).ok_or_else(missing)?.spec;
+        let current = self.state.deployment_named(&spec.namespace, &spec.name).ok_or_else(missing)?;
+        if current.id != id {
+            let name = full_name(current);
+            return Err(Refusal::conflict(format!("deployment '{name}': {id} is not the current version: use {}", current.id)));
+        }
+        Ok(current.clone())
+    }
+
+    /// Forgets the data of the slots that wait for it. Host folders and named volumes stay on their nodes.
+    fn start_empty(&mut self, deployment: &Arc<Deployment>, only: Option<u32>) -> Result<(), Refusal> {
+        let selected = (0..deployment.desired_replicas().max(1)).filter(|slot| only.is_none_or(|only| only == *slot));
+        let is_single = only.is_some() || deployment.desired_replicas() <= 1;
+        let waiting: Vec<u32> = selected.filter(|slot| self.waits_for_data(deployment, *slot, is_single)).collect();
+        if waiting.is_empty() {
+            let (name, slots) = (full_name(deployment), only.map_or("no slot".to_owned(), |slot| format!("no slot {slot}")));
+            let next = "if the node with the data will not return, declare it lost with `ring node lost NODE` first";
+            return Err(invalid(format!("deployment '{name}' has {slots} that waits for its data: {next}")));
+        }
+        self.forget_volume_data(deployment, waiting.iter().all(|slot| self.reports_missing_data(deployment, *slot)))?;
+        for slot in waiting {
+            let homes = [self.state.folder_home(deployment, slot), self.state.volume_home(deployment, slot)];
+            self.delete_homes(homes.into_iter().flatten().cloned().collect::<Vec<_>>());
+            self.clear_slot(deployment, slot);
+            let message = format!("slot {slot} starts without its data, as a user requested");
+            self.event(deployment.id, EventLevel::Warning, EventKind::RestartRequested, EventSubject::NONE, message);
+        }
+        Ok(())
+    }
+
+    /// `is_single`: the request can mean only this slot. Otherwise it could discard the data of slots that merely wait for their
+    /// turn in an update.
+    fn waits_for_data(&self, deployment: &Deployment, slot: u32, is_single: bool) -> bool {
+        let Some(node) = self.state.data_node(deployment, slot) else { return false };
+        let is_live = |d: &Deployment| self.state.instances_of_slot(d.id, slot).any(|i| i.state.is_live());
+        if deployment.spec.kind == Kind::Job && self.state.instances_of(deployment.id).any(|i| i.state == InstanceState::Running)
+        {
+            return false;
+        }
+        let mut versions = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
+        let is_unplaced = deployment.placement_failure.is_some() && !is_live(deployment);
+        self.is_leaving(node, deployment)
+            || self.reports_missing_data(deployment, slot)
+            || (is_unplaced && (is_single || !versions.any(|version| is_live(version))))
+    }
+
+    /// The node will not run the deployment again without an operator.
+    fn is_leaving(&self, node: NodeId, deployment: &Deployment) -> bool {
+        let outage = self.state.node(node).and_then(|node| node.outage(deployment.spec.runtime));
+        self.state.is_lost_or_removed(node) || self.state.is_draining(node) || outage.is_some_and(|outage| outage.lost)
+    }
+
+    fn reports_missing_data(&self, deployment: &Deployment, slot: u32) -> bool {
+        let is_missing = |i: &Instance| {
+            matches!(
+                i.exit.as_deref().map(|exit| &exit.outcome),
+                Some(ExitOutcome::NotStarted { cause: StartFailure::FileSystem, message }) if message.contains(EMPTY_START_OPTION)
+            )
+        };
+        let ended_or_running = self.state.instances_of_slot(deployment.id, slot).filter(|i| i.state >= InstanceState::Running);
+        ended_or_running.max_by_key(|i| (i.attempt, i.created_at)).is_some_and(|latest| is_missing(latest))
+    }
+
+    /// Lets the named volumes be created again. With `on_same_node` they keep their node, which may still have some of them.
+    fn forget_volume_data(&mut self, deployment: &Deployment, on_same_node: bool) -> Result<(), Refusal> {
+        for volume in self.state.local_volumes(deployment).cloned().collect::<Vec<_>>() {
+            let stays = on_same_node && volume.node.is_some_and(|node| !self.is_leaving(node, deployment));
+            let runs = |d: &Deployment| self.state.instances_of(d.id).any(|i| may_run(i) && !self.state.is_lost(i));
+            let others = self.state.deployments_mounting(&volume).filter(|d| d.spec.name != deployment.spec.name && runs(d));
+            let others: BTreeSet<_> = others.map(|d| full_name(d)).collect();
+            if let Some(other) = others.first().filter(|_| !stays) {
+                let volume = format!("volume '{}/{}'", volume.namespace, volume.name);
+                return Err(Refusal::conflict(format!(
+                    "deployment '{other}' still uses {volume}: run `ring stop {other}` first"
+                )));
+            }
+            self.put_volume(Volume { used: false, node: volume.node.filter(|_| stays), ..Volume::clone(&volume) });
+        }
+        Ok(())
+    }
+
+    /// Removes the instances of a slot, so that the next one starts at once. Attempts of a job that ran keep their results.
+    fn clear_slot(&mut self, deployment: &Deployment, slot: u32) {
+        let is_cleared = |i: &&Arc<Instance>| i.goal < Goal::Remove && (deployment.spec.kind == Kind::Worker || i.never_ran());
+        for instance in self.state.instances_of_slot(deployment.id, slot).filter(is_cleared).cloned().collect::<Vec<_>>() {
+            let (generation, stop_cause) = (instance.generation.next(), instance.stop_cause.or(Some(StopCause::Cleared)));
+            self.put_instance(Instance { generation, goal: Goal::Remove, stop_cause, ..Instance::clone(&instance) });
+            // With `on_node_loss: wait`, the planner would keep waiting for the instance.
+            self.lose_instance(instance.id);
+        }
+    }
+}
+
+fn full_name(deployment: &Deployment) -> String {
+    format!("{}/{}", deployment.spec.namespace, deployment.spec.name)
+}
+
+fn outcome(id: DeploymentId, outcome: DeploymentChange) -> Reply {
+    Reply::Deployments(vec![DeploymentOutcome { id, outcome }])
+}
+
+fn invalid(message: String) -> Refusal {
+    Refusal::new(RefusalCode::Invalid, message)
+}

@@ -1,0 +1,76 @@
+//! The stored reasons why instances have no node.
+
+use ring_types::DeploymentId;
+
+/// Why instances of a deployment have no node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlacementFailure {
+    /// Number of instances without a node.
+    pub missing: u32,
+    /// Rejected nodes for each reason, the most frequent reason first.
+    pub reasons: Vec<RejectedNodes>,
+}
+
+/// The placement result of a deployment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlacementNote {
+    /// The deployment.
+    pub deployment: DeploymentId,
+    /// None if all instances have a node.
+    pub failure: Option<PlacementFailure>,
+}
+
+/// The number of nodes that were rejected for one reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RejectedNodes {
+    /// Why the nodes were rejected.
+    pub reason: RejectionReason,
+    /// Number of nodes.
+    pub nodes: u32,
+}
+
+/// Why a node was rejected.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RejectionReason {
+    /// The cluster has no nodes.
+    NoNodes,
+    /// The node is unreachable.
+    NotReady,
+    /// An operator cordoned the node.
+    Cordoned,
+    /// The runtime is missing or does not work on this node.
+    RuntimeMissing(String),
+    /// The node does not meet a constraint or is not in the requested list.
+    Constraint(String),
+    /// Too little free CPU. The value is the largest gap in millicores.
+    Cpu(u64),
+    /// Too little free memory. The value is the largest gap in bytes.
+    Memory(u64),
+    /// The node has reached `max_per_node`, or another instance uses its host network.
+    Full,
+    /// Another instance uses the published port.
+    Port(u16),
+    /// The data of a mounted volume is on another node.
+    Volume {
+        /// Name of the volume.
+        volume: String,
+        /// Name of the node with the data. None if that node was removed from the cluster.
+        node: Option<String>,
+    },
+    /// The agent does not support a field of the specification.
+    AgentTooOld,
+    /// Too few free GPUs. The value is the largest gap.
+    Gpus(u32),
+    /// A slot can run only on the node with its host folders or anonymous volumes, and this node does not accept it. Requires
+    /// cluster version 5.
+    Data {
+        /// The slot.
+        slot: u32,
+        /// Name of the node with the data. None if that node was removed from the cluster.
+        node: Option<String>,
+    },
+    /// An earlier instance may still write to the data on this node. Requires cluster version 5.
+    Writer,
+    /// A disk of the node is almost full. Requires cluster version 5.
+    Disk,
+}

@@ -1,0 +1,57 @@
+//! The report of a node about one instance.
+
+use std::collections::BTreeMap;
+
+use ring_types::{ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Timestamp};
+
+/// The observed state of one instance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InstanceReport {
+    /// The instance.
+    pub instance: InstanceId,
+    /// The state.
+    pub state: InstanceState,
+    /// Network address.
+    pub address: Option<String>,
+    /// Digest of the image.
+    pub image_digest: Option<String>,
+    /// Start time of the process.
+    pub started_at: Option<Timestamp>,
+    /// Exit status. Required from [`InstanceState::Exited`] on if the instance has started.
+    pub exit: Option<ExitStatus>,
+    /// Results of the health checks. None if they are unchanged.
+    pub health: Option<Health>,
+    /// The agent stopped the instance because the host had no contact for too long. Requires cluster version 2.
+    pub cut_off: bool,
+    /// Image, secrets and mounts of an instance on hold are ready. Requires cluster version 4.
+    pub prepared: bool,
+    /// The writable anonymous volumes of a worker: the name of the storage by destination. Requires cluster version 5.
+    pub volumes: BTreeMap<String, String>,
+    /// The process of a worker has ended, but its runtime cannot give the exit status now. Requires cluster version 5.
+    pub process_ended: bool,
+}
+
+impl InstanceReport {
+    /// A report that contains only the state.
+    pub fn new(instance: InstanceId, state: InstanceState) -> Self {
+        let (exit, health) = (None, None);
+        Self {
+            instance,
+            state,
+            address: None,
+            image_digest: None,
+            started_at: None,
+            exit,
+            health,
+            cut_off: false,
+            prepared: false,
+            volumes: BTreeMap::new(),
+            process_ended: false,
+        }
+    }
+
+    /// How the instance ended, if it has ended.
+    pub fn outcome(&self) -> Option<&ExitOutcome> {
+        self.exit.as_ref().map(|exit| &exit.outcome)
+    }
+}

@@ -1,0 +1,63 @@
+//! Finds the instances that have to end before another one may use their data. The planner and the state machine use the same
+//! rules, so two versions of a slot never run on the same writable data.
+
+use std::sync::Arc;
+
+use ring_types::{InstanceState, Kind, NodeId};
+
+use crate::{Deployment, Instance, RolloutPhase, State, may_start};
+
+impl Deployment {
+    /// The deployment replaces, or has replaced, its parent slot by slot, and stops each old instance first.
+    pub fn replaces_by_slot(&self) -> bool {
+        self.rollout.is_some_and(|rollout| rollout.by_slot)
+    }
+
+    fn has_open_slot_update(&self) -> bool {
+        self.rollout.is_some_and(|rollout| rollout.by_slot && rollout.phase != RolloutPhase::Completed)
+    }
+}
+
+impl State {
+    /// Equal slots of the two versions use the same data. Different paths can be the same folder, so any two folders count.
+    pub(crate) fn share_slot_data(&self, one: &Deployment, other: &Deployment) -> bool {
+        let same_volumes = one.volume_owner() == other.volume_owner() && self.keeps_anonymous_volumes(one);
+        same_volumes || (self.keeps_folders(one) && self.keeps_folders(other))
+    }
+
+    /// The instances of other versions that have to end before a slot of this worker starts.
+    pub fn slot_writers<'a>(&'a self, worker: &'a Deployment, slot: u32) -> impl Iterator<Item = &'a Arc<Instance>> {
+        let is_paired = move |other: &&Arc<Deployment>| {
+            let updates = worker.has_open_slot_update() || other.has_open_slot_update();
+            other.id != worker.id && (updates || self.share_slot_data(worker, other))
+        };
+        let paired = self.versions_of(worker).filter(is_paired);
+        paired.flat_map(move |other| self.instances_of_slot(other.id, slot)).filter(|instance| may_start(instance))
+    }
+
+    /// The instances on a node that have to end before any instance of this worker starts there.
+    pub fn node_writers<'a>(&'a self, worker: &'a Deployment, node: NodeId) -> impl Iterator<Item = &'a Arc<Instance>> {
+        let has_folders = |d: &Deployment| d.spec.data_folders().next().is_some();
+        let has_data = move |d: &Deployment| has_folders(d) || self.has_local_data(d);
+        let versions = self.versions_of(worker).filter(move |other| has_data(worker) && has_data(other));
+        versions.flat_map(move |other| {
+            // With `on_node_loss: reschedule`, a single replica may start beside the old one, but only on another node.
+            let is_single = worker.spec.most() <= 1 && other.spec.most() <= 1;
+            let conflicts = other.id != worker.id && is_single && has_folders(worker) && has_folders(other);
+            // A lost instance can still run when its node returns.
+            let has_returned = |i: &Instance| i.state == InstanceState::Lost && !i.hold && !i.process_ended;
+            self.instances_on(node).filter(move |i| i.deployment == other.id && (has_returned(i) || (conflicts && may_start(i))))
+        })
+    }
+
+    /// No other instance can write to the data that this slot uses on this node.
+    pub fn is_only_writer(&self, deployment: &Deployment, slot: u32, node: NodeId) -> bool {
+        self.slot_writers(deployment, slot).next().is_none() && self.node_writers(deployment, node).next().is_none()
+    }
+
+    /// The versions whose instances these rules compare. A job needs no rules, because it waits for its whole predecessor.
+    fn versions_of<'a>(&'a self, deployment: &'a Deployment) -> impl Iterator<Item = &'a Arc<Deployment>> {
+        let applies = self.protects_data() && deployment.spec.kind == Kind::Worker;
+        applies.then(|| self.deployments_named(&deployment.spec.namespace, &deployment.spec.name)).into_iter().flatten()
+    }
+}

@@ -1,0 +1,75 @@
+//! Decides which mounts of a specification contain user data.
+
+use std::path::Path;
+
+use crate::{DeploymentSpec, Kind, OnNodeLoss, Permission, Volume, VolumeKind};
+
+/// Folders of devices, kernel interfaces and sockets. Their contents do not survive a restart of the host.
+const TRANSIENT: [&str; 6] = ["/dev", "/proc", "/sys", "/run", "/var/run", "/tmp/.X11-unix"];
+
+/// Hosts mount real disks below these transient folders.
+const MOUNTED_DISKS: [&str; 2] = ["/run/media", "/run/mnt"];
+
+impl Volume {
+    /// A writable path of one host that is neither a socket nor a device. Only the name decides, because all control nodes need
+    /// the same answer before any host has seen the path.
+    pub fn is_data_folder(&self) -> bool {
+        let path = Path::new(&self.source);
+        let is_below = |folders: &[&str]| folders.iter().any(|folder| path.starts_with(folder));
+        let is_socket = || path.extension().is_some_and(|extension| extension == "sock" || extension == "socket");
+        let is_transient = || is_socket() || (is_below(&TRANSIENT) && !is_below(&MOUNTED_DISKS));
+        self.kind == VolumeKind::Bind && self.permission == Permission::ReadWrite && !self.shared && !is_transient()
+    }
+}
+
+impl DeploymentSpec {
+    /// The mounts of host folders with data.
+    pub fn data_folders(&self) -> impl Iterator<Item = &Volume> {
+        self.volumes.iter().filter(|mount| mount.is_data_folder())
+    }
+
+    /// Whether a slot stays on the node with its host folders and anonymous volumes. The indexes of a parallel job are meant for
+    /// any node.
+    pub fn stays_with_data(&self) -> bool {
+        match self.kind {
+            Kind::Worker => !self.reschedule_with_data,
+            Kind::Job => self.on_node_loss != OnNodeLoss::Reschedule && self.parallel.is_none(),
+        }
+    }
+
+    /// Clients reach the only replica through a port of its host, so another node would change its address.
+    pub fn has_host_address(&self) -> bool {
+        self.kind == Kind::Worker && self.most() <= 1 && !self.ports.is_empty() && !self.reschedule_with_data
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::VolumeDriver;
+
+    fn bind(source: &str) -> Volume {
+        Volume {
+            kind: VolumeKind::Bind,
+            source: source.to_owned(),
+            destination: "/data".to_owned(),
+            key: None,
+            driver: VolumeDriver::Local,
+            permission: Permission::ReadWrite,
+            rollout_on_change: false,
+            shared: false,
+        }
+    }
+
+    #[test]
+    fn sockets_devices_read_only_and_shared_mounts_are_not_data() {
+        for path in ["/srv/pg", "/srv/app.db", "/development", "/running/data", "/run/media/disk/pg", "/tmp/cache", "/"] {
+            assert!(bind(path).is_data_folder(), "{path}");
+        }
+        for path in ["/var/run/docker.sock", "/srv/app.sock", "/dev/ttyUSB0", "/run/dbus", "/sys/fs/cgroup", "/proc"] {
+            assert!(!bind(path).is_data_folder(), "{path}");
+        }
+        assert!(!Volume { permission: Permission::ReadOnly, ..bind("/srv/pg") }.is_data_folder());
+        assert!(!Volume { shared: true, ..bind("/srv/pg") }.is_data_folder());
+    }
+}
