@@ -77,13 +77,21 @@ impl LeaseMonitor {
     }
 
     async fn propose_changes<C: Cluster>(&self, cluster: &C, check: LeaseCheck) -> Result<(), ProposeError> {
+        for lost in check.lost_runtimes {
+            tracing::warn!(node = %lost.node, runtime = %lost.runtime, "the runtime does not answer; its instances count as lost");
+            Self::propose(cluster, Command::LoseRuntime(lost)).await?;
+        }
         if check.changes.is_empty() {
             return Ok(());
         }
         for change in &check.changes {
             tracing::info!(node = %change.node, status = ?change.status, "node status changes");
         }
-        match cluster.propose(Command::SetNodeStatus { changes: check.changes }).await {
+        Self::propose(cluster, Command::SetNodeStatus { changes: check.changes }).await
+    }
+
+    async fn propose<C: Cluster>(cluster: &C, command: Command) -> Result<(), ProposeError> {
+        match cluster.propose(command).await {
             Ok(_) => Ok(()),
             Err(error @ (ProposeError::Shutdown | ProposeError::Storage(_))) => Err(error),
             Err(error) => {

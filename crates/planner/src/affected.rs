@@ -55,7 +55,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
             }
             RowKey::Node(id) => {
                 let (old, new) = (before.node(*id), state.node(*id));
-                capacity_changed |= new.is_some_and(|new| old.is_none_or(|old| accepts_more(old, new)));
+                capacity_changed |= old.zip(new).is_none_or(|(old, new)| accepts_more(old, new));
                 found.extend(state.instances_on(*id).map(|instance| instance.deployment));
             }
             RowKey::Secret(id) => {
@@ -78,6 +78,11 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
                     let uses = |d: &Deployment| d.spec.named_volumes().any(|(_, name)| name == volume.name);
                     add_users(state, &volume.namespace, uses, &mut found);
                 }
+            }
+            // A slot that no longer has a home can use any node.
+            RowKey::SlotHome(key) if state.slot_home(key).is_none() => {
+                found.extend(state.deployments_named(&key.namespace, &key.name).map(|d| d.id));
+                found.extend(state.runs_of(&key.namespace, &key.name).filter(|run| state.is_unfinished(run)).map(|run| run.id));
             }
             _ => {}
         }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_state::{Node, NodeChange, State};
+use ring_state::{LostRuntime, Node, NodeChange, State};
 use ring_types::{ClusterVersion, Epoch, NodeId, NodeStatus, Span, Timestamp};
 
 /// The cluster version that stores since when a node is unreachable.
@@ -52,6 +52,8 @@ impl Default for LeaseOptions {
 pub struct LeaseCheck {
     /// The nodes with a new status.
     pub changes: Vec<NodeChange>,
+    /// The runtime outages whose grace period is over.
+    pub lost_runtimes: Vec<LostRuntime>,
     /// The time when the next lease ends.
     pub wake_at: Option<Timestamp>,
     /// The number of nodes that stay unreachable because of loss suppression.
@@ -96,6 +98,7 @@ pub fn check_leases(
         }
     }
     check.apply_losses(state, &expired, suspects, now, options);
+    check.check_outages(state, now, options);
     check
 }
 
@@ -119,6 +122,20 @@ impl LeaseCheck {
         }
     }
 
+    /// Ends the grace period of runtime outages. If a runtime fails on too many nodes, an upgrade of all engines is more likely,
+    /// and their containers may still run.
+    fn check_outages(&mut self, state: &State, now: Timestamp, options: &LeaseOptions) {
+        let ready = || state.nodes().filter(|node| node.status == NodeStatus::Ready);
+        for (node, outage) in ready().flat_map(|node| node.outages.iter().filter(|o| !o.lost).map(move |o| (node, o))) {
+            let due = outage.since + options.lost_after;
+            self.schedule_check(due, now);
+            let affected = || ready().filter(|other| other.outage(outage.runtime).is_some()).count();
+            if due <= now && affected() <= allowed_losses(ready().count(), options) {
+                self.lost_runtimes.push(LostRuntime { node: node.id, runtime: outage.runtime, since: outage.since });
+            }
+        }
+    }
+
     /// Marks nodes as lost after the grace period, or suppresses all losses.
     ///
     /// Nodes that are only unreachable count too. The same fault can affect them, with a slightly later last heartbeat.
@@ -133,10 +150,7 @@ impl LeaseCheck {
         let recently = now - Span(options.lost_after.0.saturating_mul(COMMON_LOSS_PERIODS));
         let lost = state.nodes().filter(|node| node.status == NodeStatus::Lost && node.status_since >= recently).count();
         let alive = state.nodes().filter(|node| matches!(node.status, NodeStatus::Ready | NodeStatus::Unreachable)).count();
-        let total = alive + lost;
-        let share = total * options.max_lost_percent as usize / 100;
-        let allowed = if total <= 2 { share.max(1) } else { share };
-        if lost + suspects > allowed {
+        if lost + suspects > allowed_losses(alive + lost, options) {
             self.suppressed_losses = expired.len() as u32;
         }
         let (status, held) = if self.suppressed_losses > 0 { (NodeStatus::Unreachable, true) } else { (NodeStatus::Lost, false) };
@@ -147,4 +161,11 @@ impl LeaseCheck {
             }
         }
     }
+}
+
+/// Returns how many of `total` nodes may become lost together.
+fn allowed_losses(total: usize, options: &LeaseOptions) -> usize {
+    let share = total * options.max_lost_percent as usize / 100;
+    // In a tiny cluster the share can round down to zero, and no node could become lost.
+    if total <= 2 { share.max(1) } else { share }
 }

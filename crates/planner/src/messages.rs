@@ -4,8 +4,8 @@
 
 use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason};
 use ring_types::{
-    CheckKind, Cpu, DependencyCondition, DeploymentId, DeploymentSpec, ExitOutcome, Memory, Name, RestartPolicy, Span,
-    StartFailure, UnknownExit,
+    CheckKind, Cpu, DependencyCondition, DeploymentId, DeploymentSpec, ExitOutcome, Memory, Name, RestartPolicy, RuntimeKind,
+    Span, StartFailure, UnknownExit,
 };
 
 use crate::placement::Improvement;
@@ -204,8 +204,34 @@ pub(crate) fn permanent_failure(outcome: &ExitOutcome) -> Option<String> {
 }
 
 /// Explains why instances have no node.
-pub(crate) fn not_placed(failure: &PlacementFailure) -> String {
-    format!("no suitable node for {} of its instances: {}", failure.missing, reasons(&failure.reasons))
+pub(crate) fn not_placed(failure: &PlacementFailure, deployment: &Deployment) -> String {
+    let text = format!("no suitable node for {} of its instances: {}", failure.missing, reasons(&failure.reasons));
+    let data = failure.reasons.iter().find_map(|one| match &one.reason {
+        RejectionReason::Data { slot, node } => Some((Some(*slot).filter(|_| deployment.desired_replicas() > 1), node)),
+        RejectionReason::Volume { node, .. } => Some((None, node)),
+        _ => None,
+    });
+    let Some((slot, node)) = data else { return text };
+    let slot = slot.map_or_else(String::new, |slot| format!(" --slot {slot}"));
+    let wait =
+        if node.is_some() { "it waits for that node" } else { "`ring cluster join --replace` on that host brings it back" };
+    let (namespace, name) = (&deployment.spec.namespace, &deployment.spec.name);
+    format!("{text}; {wait}; to start without the data, run `ring start {namespace}/{name} --empty{slot}`")
+}
+
+/// The agent of a node cannot observe or stop instances.
+pub(crate) fn runtime_outage(runtime: RuntimeKind, node: &Name) -> String {
+    format!("{runtime} does not answer on {node}: repair it there; after the grace period, on_node_loss applies")
+}
+
+/// An update does not stop the old version, because one of its instances cannot be stopped.
+pub(crate) fn waits_for_unstoppable(node: &str) -> String {
+    format!("the old version keeps running, because ring cannot stop its instance on {node}; see `ring node inspect {node}`")
+}
+
+/// A user has stopped the worker.
+pub(crate) fn stopped(spec: &DeploymentSpec) -> String {
+    format!("a user has stopped it; start it with `ring start {}/{}`", spec.namespace, spec.name)
 }
 
 /// The instance is too large for every node.
@@ -237,10 +263,11 @@ fn describe_rejection(one: &RejectedNodes) -> String {
             let others = if one.nodes == 1 { "1 node".to_owned() } else { format!("{} nodes", one.nodes) };
             format!("volume {volume} is on {node}, which rules out {others}")
         }
-        RejectionReason::Volume { volume, node: None } => format!(
-            "volume {volume} is on a node that was removed; to continue without its data, run `ring volume delete {volume} \
-             --force` and apply the deployment again"
-        ),
+        RejectionReason::Volume { volume, node: None } => format!("volume {volume} is on a node that was removed"),
+        RejectionReason::Data { slot, node: Some(node) } => format!("slot {slot} has its data on {node}"),
+        RejectionReason::Data { slot, node: None } => format!("slot {slot} has its data on a node that was removed"),
+        RejectionReason::Writer => format!("an earlier instance still uses the data {on}"),
+        RejectionReason::Disk => format!("disk almost full {on}"),
     }
 }
 

@@ -76,20 +76,26 @@ fn preview_deployment<'a>(state: &'a State, placer: &mut Placer<'a>, deployment:
     let missing = deployment.desired_replicas().saturating_sub(u32::try_from(running().count()).unwrap_or(u32::MAX)) as usize;
     let free = (0..deployment.desired_replicas()).filter(|slot| !used.contains(slot)).take(missing);
     let instances = free.map(|slot| {
-        let mut placed = placer.place(deployment, &mut counts);
-        let first = if placed.is_ok() {
-            replaced.len().checked_sub(1)
-        } else {
-            let contends = capacity::may_need_capacity(deployment);
-            replaced.iter().rposition(|stopping| contends && placer.fits_without(deployment, &counts, stopping))
-        };
-        if let Some(index) = first {
-            placer.release(replaced.remove(index));
-        }
-        if placed.is_err() && first.is_some() {
-            placed = placer.place(deployment, &mut counts);
-        }
-        PreviewInstance { slot, placed: placed.map_err(|refused| messages::reasons(&refused.reasons)) }
+        placer.for_slot(deployment, slot, |placer| {
+            if deployment.replaces_by_slot() {
+                state.slot_writers(deployment, slot).for_each(|writer| placer.release(writer));
+                replaced.clear();
+            }
+            let mut placed = placer.place(deployment, &mut counts);
+            let first = if placed.is_ok() {
+                replaced.len().checked_sub(1)
+            } else {
+                let contends = capacity::may_need_capacity(deployment);
+                replaced.iter().rposition(|stopping| contends && placer.fits_without(deployment, &counts, stopping))
+            };
+            if let Some(index) = first {
+                placer.release(replaced.remove(index));
+            }
+            if placed.is_err() && first.is_some() {
+                placed = placer.place(deployment, &mut counts);
+            }
+            PreviewInstance { slot, placed: placed.map_err(|refused| messages::reasons(&refused.reasons)) }
+        })
     });
     Preview { waits_for, instances: instances.collect() }
 }

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Deployment, Instance, Node, State, limits, may_run};
-use ring_types::{DeploymentId, DeploymentStatus, Goal, InstanceId, InstanceState, Kind, NodeId, NodeStatus, VolumeDriver};
+use ring_types::{DeploymentId, DeploymentStatus, Goal, InstanceId, InstanceState, Kind, NodeId, NodeStatus};
 
 use crate::deployment::view;
 use crate::messages;
@@ -113,14 +113,15 @@ impl<'a> MovableDeployment<'a> {
     }
 }
 
-/// Returns true for workers whose instances can be replaced on another node. A local volume ties them to its node.
+/// Returns true for workers whose instances can be replaced on another node. Local data ties them to their nodes, and so does the
+/// published port of a single replica.
 fn may_move(state: &State, deployment: &Deployment) -> bool {
     let spec = &deployment.spec;
-    let mut mounted = state.mounted_volumes(spec).filter_map(|(_, volume)| volume);
     spec.kind == Kind::Worker
         && !deployment.deleting
         && !state.is_exclusive(spec)
-        && !mounted.any(|volume| volume.driver == VolumeDriver::Local)
+        && !state.has_local_data(deployment)
+        && state.address_node(deployment).is_none()
 }
 
 /// Returns true if all instances are ready and no rollout, drain or migration is in progress.

@@ -4,7 +4,7 @@ use ring_state::{Action, Deployment, State};
 use ring_types::{Condition, DeploymentStatus, ExitOutcome, ExitStatus, Goal, StartFailure};
 
 use crate::deployment::dependencies::UnmetDependency;
-use crate::deployment::view::{InstanceView, node_is_ready};
+use crate::deployment::view::InstanceView;
 use crate::messages;
 use crate::plan_builder::PlanBuilder;
 
@@ -52,6 +52,16 @@ impl DerivedStatus {
         }
     }
 
+    /// Names a runtime that does not answer, unless the status has another message.
+    pub(crate) fn explain_outage(&mut self, state: &State, deployment: &Deployment, views: &[InstanceView<'_>]) {
+        let runtime = deployment.spec.runtime;
+        let mut nodes = views.iter().filter(|view| view.is_live()).filter_map(|view| state.node(view.node));
+        if let Some(node) = nodes.find(|node| node.outage(runtime).is_some()).filter(|_| self.message.is_empty()) {
+            "runtime_unavailable".clone_into(&mut self.reason);
+            self.message = messages::runtime_outage(runtime, &node.name);
+        }
+    }
+
     /// Records the status if it has changed.
     pub(crate) fn record(mut self, deployment: &Deployment, out: &mut PlanBuilder) {
         self.conditions.sort_unstable();
@@ -88,7 +98,7 @@ pub(crate) fn exit_reason(outcome: &ExitOutcome) -> &'static str {
     }
 }
 
-/// Returns true if an instance with the goal `run` is on a node that is not ready.
+/// Returns true if an instance with the goal `run` is on a node that is not ready, or whose runtime does not answer.
 pub(crate) fn has_unreachable_instance(state: &State, views: &[InstanceView<'_>]) -> bool {
-    views.iter().any(|view| view.is_live() && view.goal == Goal::Run && !node_is_ready(state, view.node))
+    views.iter().any(|view| view.is_live() && view.goal == Goal::Run && !view.is_reachable(state))
 }

@@ -117,7 +117,7 @@ impl DeploymentPlanner<'_, '_> {
         let held = self.retained_instances();
         let cause = if followed && !self.retention_expired() { StopCause::Superseded } else { StopCause::Deleted };
         for view in &mut self.views {
-            if view.is_live() && view::node_is_gone(self.state, view.node) {
+            if view.is_live() && view.is_given_up(self.state) {
                 view::mark_lost(self.state, view, (self.leading_since, self.now), self.out);
             } else if held.contains(&view.id) {
                 continue;
@@ -139,7 +139,7 @@ impl DeploymentPlanner<'_, '_> {
     pub(crate) fn mark_lost(&mut self) -> bool {
         let waits = self.deployment.spec.on_node_loss == OnNodeLoss::Wait;
         let mut any = false;
-        for view in self.views.iter_mut().filter(|view| view.is_live() && view::node_is_gone(self.state, view.node)) {
+        for view in self.views.iter_mut().filter(|view| view.is_live() && view.is_given_up(self.state)) {
             let removed = self.state.node(view.node).is_none();
             let can_release = removed || !waits || view.state == InstanceState::Assigned;
             if can_release {
@@ -180,20 +180,22 @@ impl DeploymentPlanner<'_, '_> {
         let counts = self.counts.get_or_insert_with(|| InstanceCounts::from_views(state, spec, views));
         let excluded = state.excluded_versions(self.deployment).flat_map(|other| state.instances_of(other.id)).map(AsRef::as_ref);
         let mut excluded: Vec<&Instance> = excluded.collect();
-        let node = match self.placement {
+        let (deployment, mode) = (self.deployment, self.placement);
+        self.placement = match mode {
+            PlacementMode::OnHold { .. } => PlacementMode::OnHold { evicted: None },
+            PlacementMode::Migration(_) if excluded.is_empty() => PlacementMode::BestNode,
+            other => other,
+        };
+        let node = self.placer.for_slot(deployment, instance.slot, |placer| match mode {
             PlacementMode::OnHold { evicted } => {
                 excluded.extend(evicted);
-                self.placement = PlacementMode::OnHold { evicted: None };
-                self.placer.without_instances(&excluded, |placer| placer.place_held(self.deployment, counts))
+                placer.without_instances(&excluded, |placer| placer.place_held(deployment, counts))
             }
-            _ if !excluded.is_empty() => self.placer.without_instances(&excluded, |placer| placer.place(self.deployment, counts)),
-            PlacementMode::Migration(node) => {
-                self.placement = PlacementMode::BestNode;
-                self.placer.place_on(node, self.deployment, counts)
-            }
-            PlacementMode::IgnoreOtherVersions => self.placer.place_ignoring_other_versions(self.deployment, counts),
-            PlacementMode::BestNode => self.placer.place(self.deployment, counts),
-        }?;
+            _ if !excluded.is_empty() => placer.without_instances(&excluded, |placer| placer.place(deployment, counts)),
+            PlacementMode::Migration(node) => placer.place_on(node, deployment, counts),
+            PlacementMode::IgnoreOtherVersions => placer.place_ignoring_other_versions(deployment, counts),
+            PlacementMode::BestNode => placer.place(deployment, counts),
+        })?;
         let NewInstance { slot, attempt, restart } = instance;
         let (id, hold) = (self.ids.instance(), self.creates_on_hold());
         self.out.push(Action::CreateInstance { id, deployment: self.deployment.id, slot, attempt, node, restart, hold });

@@ -1,8 +1,8 @@
 //! The instances of a deployment after the actions that are already in the plan.
 
-use ring_state::{Action, Deployment, Instance, Migration, Node, State};
+use ring_state::{Action, Deployment, Instance, Migration, State};
 use ring_types::{
-    ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeId, NodeStatus, StartFailure, StopCause, Timestamp, UnknownExit,
+    ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeId, StartFailure, StopCause, Timestamp, UnknownExit,
 };
 
 use crate::plan_builder::PlanBuilder;
@@ -113,7 +113,18 @@ impl<'a> InstanceView<'a> {
 
     /// Returns true if the instance runs or can still start. A stopping instance without a claim cannot start.
     pub(crate) fn may_run(&self) -> bool {
-        self.is_live() && !(self.state == InstanceState::Assigned && self.goal > Goal::Run)
+        let is_withdrawn = self.state == InstanceState::Assigned && self.goal > Goal::Run;
+        self.is_live() && !is_withdrawn && !self.record.is_some_and(|record| record.process_ended)
+    }
+
+    /// Returns true if the node or the runtime of the instance is lost.
+    pub(crate) fn is_given_up(&self, state: &State) -> bool {
+        self.record.is_some_and(|record| state.is_lost(record))
+    }
+
+    /// Returns true if the node of the instance is ready and its runtime answers.
+    pub(crate) fn is_reachable(&self, state: &State) -> bool {
+        self.record.is_none_or(|record| state.is_reachable(record))
     }
 
     /// Returns the planned migration, unless the instance is stopping.
@@ -145,16 +156,6 @@ fn sorted<'a>(records: impl Iterator<Item = &'a std::sync::Arc<Instance>>) -> Ve
     let mut views: Vec<_> = records.map(|record| InstanceView::from_record(record)).collect();
     views.sort_by_key(|view| (view.slot, view.age()));
     views
-}
-
-/// Returns true if the node is lost or was removed.
-pub(crate) fn node_is_gone(state: &State, node: NodeId) -> bool {
-    state.is_lost_or_removed(node)
-}
-
-/// Returns true if the node has the status `ready`.
-pub(crate) fn node_is_ready(state: &State, node: NodeId) -> bool {
-    state.node(node).is_some_and(|node: &std::sync::Arc<Node>| node.status == NodeStatus::Ready)
 }
 
 /// Moves the goal of an instance forward.
@@ -191,7 +192,7 @@ pub(crate) fn mark_lost(
 /// instances without an assignment.
 pub(crate) fn forget(state: &State, views: &mut [InstanceView<'_>], all: bool, out: &mut PlanBuilder) {
     for view in views.iter_mut().filter(|view| !view.forgotten) {
-        let is_removed = view.goal == Goal::Remove && !view.is_live() && node_is_gone(state, view.node);
+        let is_removed = view.goal == Goal::Remove && !view.is_live() && view.is_given_up(state);
         let nothing_left = || all || view.was_withdrawn() || state.node(view.node).is_none();
         if view.state == InstanceState::Removed || (is_removed && nothing_left()) {
             view.forgotten = out.push(Action::ForgetInstance { instance: view.id });

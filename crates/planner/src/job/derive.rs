@@ -44,7 +44,9 @@ pub(super) fn status_before_start(
 ) -> DerivedStatus {
     blocked_status(planner, stop, noted).or_else(|| start_failure(&planner.views)).unwrap_or_else(|| match (stop, noted) {
         (Some(NotCreated::Blocked(Blocker::Predecessor)), _) => DerivedStatus::waits_for_predecessor(),
-        (_, Some(failure)) => DerivedStatus::with_reason(DeploymentStatus::Pending, "not_placed", messages::not_placed(failure)),
+        (_, Some(failure)) => {
+            DerivedStatus::with_reason(DeploymentStatus::Pending, "not_placed", messages::not_placed(failure, planner.deployment))
+        }
         _ => DerivedStatus::without_reason(DeploymentStatus::Pending),
     })
 }
@@ -106,7 +108,9 @@ fn retrying_status(
     noted: Option<&PlacementFailure>,
 ) -> DerivedStatus {
     let blocked = blocked_status(planner, stop, noted).or_else(|| start_failure(&planner.views)).or_else(|| {
-        noted.map(|failure| DerivedStatus::with_reason(DeploymentStatus::Running, "not_placed", messages::not_placed(failure)))
+        noted.map(|failure| {
+            DerivedStatus::with_reason(DeploymentStatus::Running, "not_placed", messages::not_placed(failure, planner.deployment))
+        })
     });
     if let Some(DerivedStatus { status: DeploymentStatus::InsufficientResources, .. }) = blocked {
         return DerivedStatus {
@@ -151,6 +155,9 @@ pub(super) fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceV
         ),
         (Some(exit), Some(AttemptOutcome::Failed)) if view.stop_cause == Some(StopCause::Disconnected) => {
             (StopCause::Disconnected.as_str(), messages::stopped_on_disconnect(&exit.outcome))
+        }
+        (Some(exit), Some(AttemptOutcome::Failed)) if exit.success() => {
+            ("interrupted", format!("ring stopped it before it had ended: {}", messages::describe_exit(&exit.outcome)))
         }
         (Some(exit), _) => (status::exit_reason(&exit.outcome), messages::describe_exit(&exit.outcome)),
     };

@@ -3,10 +3,10 @@
 //! A new attempt needs a remaining retry and an attempt outcome that allows a retry. A new instance of the same attempt needs
 //! proof that the previous instance never ran.
 
+mod cancelled;
 mod derive;
 mod parallel;
 pub(crate) mod queue;
-mod replaced;
 mod schedule;
 
 use ring_state::AttemptOutcome;
@@ -23,8 +23,8 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     if planner.mark_lost() {
         return;
     }
-    if job.is_replaced_run() && !replaced::has_completed(planner) {
-        return replaced::plan(planner);
+    if let Some(cancellation) = cancelled::find(planner) {
+        return cancelled::plan(planner, cancellation);
     }
     stop_timed_out(planner);
     drain::stop_overdue(planner, Goal::Stop);
@@ -50,12 +50,13 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     let mut derived = derive::derive(planner, stop.as_ref(), noted.as_ref());
     if has_unreachable_attempt(planner) {
         derived.conditions.push(Condition::NodeUnreachable);
+        derived.explain_outage(planner.state, job, &planner.views);
     }
     derived.record(planner.deployment, planner.out);
 }
 
 fn has_unreachable_attempt(planner: &DeploymentPlanner<'_, '_>) -> bool {
-    planner.views.iter().any(|view| view.is_live() && !view::node_is_ready(planner.state, view.node))
+    planner.views.iter().any(|view| view.is_live() && !view.is_reachable(planner.state))
 }
 
 /// The reason why the planner created no instance.

@@ -1,7 +1,9 @@
 //! Checks whether a node can run an instance, and gives the reason if it cannot.
 
-use ring_state::{Deployment, Node, RejectionReason, Usage};
-use ring_types::{ClusterVersion, Constraint, DeploymentSpec, NetworkMode, NodeId, NodeStatus, Port, Protocol, VolumeDriver};
+use std::sync::Arc;
+
+use ring_state::{Deployment, Node, RejectionReason, Usage, Volume};
+use ring_types::{ClusterVersion, Constraint, DeploymentSpec, NetworkMode, NodeId, NodeStatus, Port, Protocol};
 
 use super::{InstanceCounts, Placer};
 
@@ -38,8 +40,10 @@ impl Placer<'_> {
             .or_else(|| (self.on_hold && !node.supports_hold()).then_some(RejectionReason::AgentTooOld))
             .or_else(|| violated_rule(node, spec))
             .or_else(|| self.ingress_port(node, spec))
-            .or_else(|| self.volume_elsewhere(node.id, spec))
+            .or_else(|| self.volume_elsewhere(node.id, deployment))
             .or_else(|| (!node.schedulable).then_some(RejectionReason::Cordoned))
+            .or_else(|| self.disk_full(node, deployment))
+            .or_else(|| self.other_writer(node.id, deployment))
             .or_else(|| insufficient_capacity(node, usage, spec))
             .or_else(|| self.limit_reached(node.id, deployment, counts))
             .or_else(|| self.port_taken(node.id, spec))
@@ -52,13 +56,33 @@ impl Placer<'_> {
         (count >= limit).then_some(RejectionReason::Full)
     }
 
-    /// Rejects a node if the data of a local volume is on another node.
-    fn volume_elsewhere(&self, node: NodeId, spec: &DeploymentSpec) -> Option<RejectionReason> {
-        let local = self.state.mounted_volumes(spec).filter_map(|(_, volume)| volume).filter(|v| v.driver == VolumeDriver::Local);
-        let mut bound = local.filter_map(|v| Some((v, v.node.or_else(|| self.volumes.get(&v.id).copied())?)));
-        let (volume, holder) = bound.find(|(_, holder)| *holder != node)?;
+    /// Rejects a node if the data of a local volume is on another node. If none has a node yet, the volumes that other deployments
+    /// mount together with them decide.
+    fn volume_elsewhere(&self, node: NodeId, deployment: &Deployment) -> Option<RejectionReason> {
+        let holder = |volume: &Volume| volume.node.or_else(|| self.volumes.get(&volume.id).copied());
+        let mut own = self.state.local_volumes(deployment).filter_map(|volume| Some((volume, holder(volume)?))).peekable();
+        let (volume, holder) = if own.peek().is_some() {
+            own.find(|(_, holder)| *holder != node)?
+        } else {
+            // A lost node must not block volumes that have no data there.
+            let usable = |volume| Some((volume, holder(Arc::as_ref(volume)).filter(|on| !self.state.is_lost_or_removed(*on))?));
+            let mut groups = self.state.local_volumes(deployment).map(|volume| self.volume_groups.of(self.state, volume));
+            let first = groups.find_map(|group| group.iter().filter_map(|id| self.state.volume(*id)).find_map(usable));
+            first.filter(|(_, holder)| *holder != node)?
+        };
         let holder = self.state.node(holder).map(|node| node.name.to_string());
         Some(RejectionReason::Volume { volume: volume.name.to_string(), node: holder })
+    }
+
+    /// Rejects a node with disk pressure, unless the deployment has data there and so has no other choice.
+    fn disk_full(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
+        let slots = if self.state.has_slot_data(deployment) { deployment.desired_replicas().max(1) } else { 1 };
+        let has_data = || (0..slots).any(|slot| self.state.data_node(deployment, slot) == Some(node.id));
+        (node.info.disk_pressure && !has_data()).then_some(RejectionReason::Disk)
+    }
+
+    fn other_writer(&self, node: NodeId, deployment: &Deployment) -> Option<RejectionReason> {
+        self.state.node_writers(deployment, node).any(|i| !self.released.contains(&i.id)).then_some(RejectionReason::Writer)
     }
 
     /// Rejects an ingress node if the ingress needs a published port. Unlike a port of an instance, it does not become free.

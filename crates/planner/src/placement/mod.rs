@@ -5,18 +5,19 @@
 //! Each search continues after the end of the previous one. The result "no suitable node" always covers all nodes.
 
 mod filter;
+mod home;
 mod improvement;
 mod instance_counts;
 mod rejections;
 mod score;
+mod volume_groups;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_state::{Deployment, Instance, Node, State, Usage, may_run};
 use ring_types::{
-    ClusterVersion, Constraint, Cpu, DeploymentId, DeploymentSpec, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind,
-    VolumeDriver, VolumeId,
+    ClusterVersion, Constraint, Cpu, DeploymentId, DeploymentSpec, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, VolumeId,
 };
 
 pub(crate) use improvement::Improvement;
@@ -59,6 +60,9 @@ pub(crate) struct Placer<'a> {
     ignore_other_versions: bool,
     /// Requires agents that can prepare instances and hold them.
     on_hold: bool,
+    /// The only node for the current slot.
+    home: Option<home::Home>,
+    volume_groups: volume_groups::VolumeGroups,
 }
 
 impl<'a> Placer<'a> {
@@ -74,6 +78,8 @@ impl<'a> Placer<'a> {
             created: BTreeMap::new(),
             ignore_other_versions: false,
             on_hold: false,
+            home: None,
+            volume_groups: volume_groups::VolumeGroups::default(),
         }
     }
 
@@ -120,12 +126,13 @@ impl<'a> Placer<'a> {
 
     /// Returns true if a node accepts another instance. Reserves nothing.
     pub(crate) fn fits(&self, deployment: &Deployment, counts: &InstanceCounts) -> bool {
-        self.state.nodes().any(|node| self.rejection(node, self.usage(node.id), deployment, counts).is_none())
+        let mut nodes = self.state.nodes().filter(|node| self.is_allowed(node.id));
+        nodes.any(|node| self.rejection(node, self.usage(node.id), deployment, counts).is_none())
     }
 
     /// Returns true if the node of `stopping` would accept another instance after `stopping` has ended.
     pub(crate) fn fits_without(&mut self, deployment: &Deployment, counts: &InstanceCounts, stopping: &Instance) -> bool {
-        let Some(node) = self.state.node(stopping.node) else { return false };
+        let Some(node) = self.state.node(stopping.node).filter(|node| self.is_allowed(node.id)) else { return false };
         let usage = self.usage(node.id);
         let other_deployment = self
             .state
@@ -160,6 +167,9 @@ impl<'a> Placer<'a> {
 
     /// Selects a node for another instance and reserves its resources.
     pub(crate) fn place(&mut self, deployment: &'a Deployment, counts: &mut InstanceCounts) -> Result<NodeId, NoFeasibleNode> {
+        if let Some(home) = self.home {
+            return self.place_at_home(home, deployment, counts);
+        }
         let class = placement_class(deployment);
         // The usage only grows within a plan, so a failed placement fails again. `release` clears this cache.
         if let Some(refused) = class.as_ref().and_then(|class| self.failures.get(class)) {
@@ -186,7 +196,7 @@ impl<'a> Placer<'a> {
         // The reasons are needed only if no node is suitable. One placement can exclude most nodes of a large cluster.
         let mut excluded: Vec<&Node> = Vec::new();
         let mut rejections = RejectionCounts::default();
-        let mut best: Option<(score::Score, &'a Node)> = None;
+        let mut best: Option<((usize, score::Score), &'a Node)> = None;
         let (mut seen, mut fitting) = (0, 0);
         let start = if sampled { self.first_node() } else { NodeId(uuid::Uuid::nil()) };
         let nodes = state.nodes_from(start);
@@ -206,7 +216,7 @@ impl<'a> Placer<'a> {
                 continue;
             }
             fitting += 1;
-            let score = score::score(node, usage, &deployment.spec, counts);
+            let score = (score::failure_rank(state, deployment, node.id), score::score(node, usage, &deployment.spec, counts));
             if best.as_ref().is_none_or(|(least, _)| score < *least) {
                 best = Some((score, node));
             }
@@ -238,8 +248,7 @@ impl<'a> Placer<'a> {
         if !deployment.spec.ports.is_empty() {
             self.ports.entry(node.id).or_default().push(&deployment.spec);
         }
-        let local = self.state.mounted_volumes(&deployment.spec).filter_map(|(_, volume)| volume);
-        for volume in local.filter(|volume| volume.driver == VolumeDriver::Local && volume.node.is_none()) {
+        for volume in self.state.local_volumes(deployment).filter(|volume| volume.node.is_none()) {
             self.volumes.entry(volume.id).or_insert(node.id);
         }
         *self.created.entry((deployment.id, node.id)).or_default() += 1;
@@ -293,7 +302,7 @@ pub(crate) fn mix_bits(number: u64) -> u64 {
 /// Returns None if the filters depend on more than these properties.
 fn placement_class(deployment: &Deployment) -> Option<PlacementClass> {
     let spec = &deployment.spec;
-    if spec.named_volumes().next().is_some() {
+    if spec.named_volumes().next().is_some() || spec.data_folders().next().is_some() || !deployment.anonymous_volumes.is_empty() {
         return None;
     }
     if spec.placement.max_per_node.is_some() || spec.network == NetworkMode::Host || !spec.ports.is_empty() {

@@ -1,9 +1,23 @@
 //! Scores suitable nodes.
 
-use ring_state::{Node, Usage};
-use ring_types::{DeploymentSpec, Spread};
+use ring_state::{Deployment, FailedStart, Node, State, Usage};
+use ring_types::{DeploymentSpec, NodeId, Span, Spread};
 
 use super::{InstanceCounts, filter::label};
+
+/// After this time, a failed start no longer counts against a node.
+const FAILURES_EXPIRE: Span = Span::seconds(600);
+
+/// The starts of a deployment that have failed recently, the latest last.
+pub(super) fn recent_failures<'a>(state: &'a State, deployment: &'a Deployment) -> impl Iterator<Item = &'a FailedStart> {
+    deployment.failed_starts.iter().filter(|failed| failed.at + FAILURES_EXPIRE > state.clock())
+}
+
+/// 0 for a node without a failed start, and highest for the latest failure. It has priority over the score, because a broken node
+/// is also the emptiest one. If starts fail everywhere, they go to each node in turn.
+pub(super) fn failure_rank(state: &State, deployment: &Deployment, node: NodeId) -> usize {
+    recent_failures(state, deployment).position(|failed| failed.node == node).map_or(0, |position| position + 1)
+}
 
 /// The score of a node. The lowest one wins, compared field by field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

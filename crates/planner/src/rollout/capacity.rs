@@ -1,5 +1,5 @@
-//! Frees capacity for rolling updates of workers with published ports, GPUs or `max_per_node`. Both versions cannot always run
-//! on the same node.
+//! Frees capacity for rolling updates of workers with published ports, reserved resources, host folders or `max_per_node`. Both
+//! versions cannot always run on the same node.
 //!
 //! If a node accepts the next new instance, this instance starts first, as in every rolling update. Otherwise one old instance
 //! stops first, if this frees enough capacity. The planner checks all nodes for each decision and stores nothing.
@@ -26,7 +26,9 @@ pub(crate) enum CapacityNeed<'a> {
 
 /// Returns true if an old instance may have to stop before a new one can start.
 pub(crate) fn may_need_capacity(deployment: &Deployment) -> bool {
-    !deployment.spec.ports.is_empty() || deployment.spec.placement.max_per_node.is_some() || deployment.spec.gpus() > 0
+    let spec = &deployment.spec;
+    let reserves = spec.resources.reserved() != Default::default() || spec.gpus() > 0;
+    reserves || !spec.ports.is_empty() || spec.placement.max_per_node.is_some() || spec.data_folders().next().is_some()
 }
 
 /// Returns true if the next instance can be prepared while `evicted` still runs. A prepared container already has its GPUs.
@@ -50,12 +52,16 @@ fn needs_next_instance(state: &State, child: &Deployment, progress: RolloutProgr
 /// Returns what the next instance of `child` needs.
 pub(crate) fn capacity_need<'a>(state: &'a State, child: &Deployment, placer: &mut Placer<'a>) -> CapacityNeed<'a> {
     let counts = InstanceCounts::from_views(state, &child.spec, &view::instances(state, child.id));
-    if placer.fits(child, &counts) {
-        return CapacityNeed::Satisfied;
-    }
-    let Some(others) = replaceable_instances(state, child) else { return CapacityNeed::Wait };
-    let first = others.into_iter().find(|i| placer.fits_without(child, &counts, i));
-    first.map_or(CapacityNeed::Unavailable, CapacityNeed::Stop)
+    let is_free = |slot: &u32| !state.instances_of_slot(child.id, *slot).any(|i| i.state.is_live());
+    let next_slot = (0..child.desired_replicas()).find(is_free).unwrap_or(0);
+    placer.for_slot(child, next_slot, |placer| {
+        if placer.fits(child, &counts) {
+            return CapacityNeed::Satisfied;
+        }
+        let Some(others) = replaceable_instances(state, child) else { return CapacityNeed::Wait };
+        let first = others.into_iter().find(|i| placer.fits_without(child, &counts, i));
+        first.map_or(CapacityNeed::Unavailable, CapacityNeed::Stop)
+    })
 }
 
 /// Returns instances of other versions that may stop for the next new instance, in the preferred order. None if one is already
@@ -65,7 +71,7 @@ fn replaceable_instances<'a>(state: &'a State, child: &Deployment) -> Option<Vec
     let others = named().filter(|other| other.id != child.id);
     let mut others: Vec<(&Deployment, &Instance)> =
         others.flat_map(|other| state.instances_of(other.id).map(|i| (&**other, &**i))).filter(|(_, i)| may_run(i)).collect();
-    if others.iter().any(|(_, i)| i.goal > Goal::Run && view::node_is_ready(state, i.node)) {
+    if others.iter().any(|(_, i)| i.goal > Goal::Run && state.is_reachable(i)) {
         return None;
     }
     let serving: u32 = named().map(|one| state.serving_count(one)).sum();
@@ -82,10 +88,15 @@ impl<'a> DeploymentPlanner<'a, '_> {
     pub(crate) fn make_room(&mut self) {
         let (namespace, name) = (&self.deployment.spec.namespace, &self.deployment.spec.name);
         let mut named = self.state.deployments_named(namespace, name);
-        let Some(child) = named.find(|d| d.is_rolling_out() && d.id != self.deployment.id && may_need_capacity(d)) else {
+        let stops_first = |d: &Deployment| d.replaces_by_slot() || may_need_capacity(d);
+        let Some(child) = named.find(|d| d.is_rolling_out() && d.id != self.deployment.id && stops_first(d)) else {
             return;
         };
         if child.replaces_at_once() {
+            return;
+        }
+        if child.replaces_by_slot() {
+            self.stop_for_prepared_slot(child);
             return;
         }
         if let Some(held) = hold::held_instance(self.state, child) {

@@ -41,11 +41,16 @@ impl DeploymentPlanner<'_, '_> {
 
     fn may_start(&mut self, held: &Instance) -> bool {
         let (state, deployment) = (self.state, self.deployment);
+        if !state.is_only_writer(deployment, held.slot, held.node) {
+            return false;
+        }
         if deployment.replaces_at_once() {
             let prepares = deployment.is_rolling_out() && !state.can_switch(deployment);
             return !prepares && !state.excluded_version_runs(deployment);
         }
         let spec = &deployment.spec;
-        state.surge(&spec.namespace, &spec.name) != Some(0) && has_capacity(state, self.placer, held, &[])
+        // The placement of a slot has counted on the end of its old instance, and no other node could take it now.
+        let fits = deployment.replaces_by_slot() || has_capacity(state, self.placer, held, &[]);
+        fits && state.surge(&spec.namespace, &spec.name) != Some(0)
     }
 }

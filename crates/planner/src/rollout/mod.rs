@@ -3,11 +3,12 @@
 //! The planner stores no position of a rollout. The number of ready instances determines how many instances the old version
 //! keeps. So every leader makes the same decision.
 
+mod by_slot;
 pub(crate) mod capacity;
 mod hold;
 pub(crate) mod outdated;
 
-use ring_state::{Action, Deployment, Instance, RolloutPhase, State, may_run, parent_replicas};
+use ring_state::{Action, Deployment, Instance, RejectedNodes, RejectionReason, RolloutPhase, State, may_run, parent_replicas};
 use ring_types::{CheckAction, DeploymentStatus, FailingCheck, Goal, InstanceId, InstanceState, Span, StopCause, Timestamp};
 
 use crate::deployment::backoff::EventTimes;
@@ -67,9 +68,9 @@ pub(crate) enum Readiness {
 
 fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times: &EventTimes, now: Timestamp) -> Readiness {
     let spec = &deployment.spec;
-    let is_inactive = instance.goal > Goal::Run || instance.state != InstanceState::Running;
+    let is_inactive = instance.goal > Goal::Run || instance.state != InstanceState::Running || instance.process_ended;
     // The health of an instance on an unreachable node is unknown.
-    if is_inactive || !view::node_is_ready(state, instance.node) {
+    if is_inactive || !state.is_reachable(instance) {
         return Readiness::NotReady;
     }
     let failing = instance.health.as_deref().map_or(&[][..], |health| &health.failing);
@@ -142,6 +143,10 @@ impl<'a> DeploymentPlanner<'a, '_> {
                     self.placement = PlacementMode::OnHold { evicted: None };
                 }
                 progress(state, self.deployment, self.now)
+            }
+            RolloutRole::Parent(child) if child.replaces_by_slot() => {
+                self.max_new = surge;
+                progress(state, child, self.now)
             }
             RolloutRole::Parent(child) => {
                 let progress = progress(state, child, self.now);
@@ -231,6 +236,9 @@ impl<'a> DeploymentPlanner<'a, '_> {
         if self.state.is_switching(parent) {
             return Vec::new();
         }
+        if self.state.child_of(parent).map_or(self.deployment.replaces_by_slot(), |child| child.replaces_by_slot()) {
+            return self.retained_slots(parent);
+        }
         let named = self.state.deployments_named(&parent.spec.namespace, &parent.spec.name);
         // The current update and earlier failed ones replace missing instances too.
         let holds = |d: &Deployment| d.id < self.deployment.id && retention_deadline(d).is_none_or(|until| until > self.now);
@@ -258,13 +266,16 @@ impl<'a> DeploymentPlanner<'a, '_> {
 
     /// Returns the instance that has to stop because the old version has no capacity otherwise.
     fn first_to_make_room(&mut self, parent: &'a Deployment, serving: &[InstanceId]) -> Option<usize> {
-        parent.placement_failure.as_ref()?;
-        let counts = InstanceCounts::from_views(self.state, &parent.spec, &view::instances(self.state, parent.id));
-        if self.placer.fits(parent, &counts) {
-            return None;
-        }
-        let mut makes_room = |id| self.state.instance(id).is_some_and(|one| self.placer.fits_without(parent, &counts, one));
-        serving.iter().position(|id| makes_room(*id))
+        let (state, failure) = (self.state, parent.placement_failure.as_ref()?);
+        let waiting = |one: &RejectedNodes| if let RejectionReason::Data { slot, .. } = one.reason { Some(slot) } else { None };
+        let counts = InstanceCounts::from_views(state, &parent.spec, &view::instances(state, parent.id));
+        // A slot above the replicas has no home, so all nodes count.
+        self.placer.for_slot(parent, failure.reasons.iter().find_map(waiting).unwrap_or(u32::MAX), |placer| {
+            if placer.fits(parent, &counts) {
+                return None;
+            }
+            serving.iter().position(|id| state.instance(*id).is_some_and(|one| placer.fits_without(parent, &counts, one)))
+        })
     }
 
     /// Returns true if a deleted update must not keep instances any longer. Otherwise requests a new plan for the retention

@@ -21,6 +21,7 @@ pub(super) fn derive(
     derived.conditions.clear();
     if status::has_unreachable_instance(planner.state, &planner.views) {
         derived.conditions.push(Condition::NodeUnreachable);
+        derived.explain_outage(planner.state, planner.deployment, &planner.views);
     }
     if noted.is_some() {
         derived.conditions.push(Condition::NotPlaced);
@@ -51,6 +52,9 @@ pub(super) fn with_rollout(
     let message = match role {
         RolloutRole::Alone => return derived,
         RolloutRole::Parent(child) => messages::being_replaced(child.id),
+        RolloutRole::Child if let Some(old) = planner.state.unstoppable(deployment) => {
+            messages::waits_for_unstoppable(planner.state.node(old.node).map_or("", |node| node.name.as_str()))
+        }
         RolloutRole::Child if planner.creates_on_hold() && deployment.replaces_at_once() => {
             messages::preparing(planner.state.prepared_count(deployment), deployment.desired_replicas())
         }
@@ -139,7 +143,7 @@ fn progress_status(
     match (&findings.blocker, noted) {
         (Some(Blocker::Predecessor), _) => DerivedStatus::waits_for_predecessor(),
         (Some(Blocker::Dependency(unmet)), _) => DerivedStatus::waits_for(unmet),
-        (_, Some(failure)) => DerivedStatus::with_reason(status, "not_placed", messages::not_placed(failure)),
+        (_, Some(failure)) => DerivedStatus::with_reason(status, "not_placed", messages::not_placed(failure, planner.deployment)),
         _ if planner.deployment.desired_replicas() == 0 => {
             DerivedStatus::with_reason(status, "scaled_to_zero", messages::scaled_to_zero())
         }

@@ -2,7 +2,7 @@
 //!
 //! The planner stores no progress. It follows from the nodes and states of the instances, so a new leader continues the drain.
 
-use ring_types::{Goal, InstanceState, StopCause, VolumeDriver};
+use ring_types::{Goal, InstanceState, StopCause};
 
 use super::slots;
 use crate::deployment::view::{self, InstanceView};
@@ -26,7 +26,7 @@ pub(super) fn evict_next(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutR
         planner.desired += 1;
         return true;
     }
-    if !others_serve || planner.is_new_leader() || (!surges && uses_local_volume(planner)) {
+    if !others_serve || planner.is_new_leader() || (!surges && planner.state.has_local_data(planner.deployment)) {
         planner.desired = planner.desired.max(used);
         return true;
     }
@@ -63,10 +63,4 @@ pub(super) fn others_ready(planner: &mut DeploymentPlanner<'_, '_>, leaving: &[u
         }
     }
     all
-}
-
-/// Returns true if a local volume ties the deployment to its node, so that no replacement can run elsewhere.
-fn uses_local_volume(planner: &DeploymentPlanner<'_, '_>) -> bool {
-    let mut mounted = planner.state.mounted_volumes(&planner.deployment.spec).filter_map(|(_, volume)| volume);
-    mounted.any(|volume| volume.driver == VolumeDriver::Local)
 }

@@ -6,10 +6,11 @@ mod health;
 mod moves;
 mod restarts;
 mod slots;
+mod stopped;
 
 use std::collections::BTreeSet;
 
-use ring_state::{Instance, RejectedNodes, RejectionReason};
+use ring_state::{Instance, RejectionReason};
 use ring_types::{DeploymentStatus, Goal, InstanceState, OnNodeLoss, Span, StopCause, Timestamp, UnknownExit};
 
 use crate::deployment::view::{self, InstanceView};
@@ -48,6 +49,10 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     }
     if planner.deployment.has_failed_rollout() {
         planner.stop_failed_update();
+        return;
+    }
+    if planner.deployment.stopped {
+        stopped::plan(planner);
         return;
     }
     let role = planner.role();
@@ -121,7 +126,7 @@ pub(crate) fn is_settled(instance: &Instance, now: Timestamp) -> bool {
 
 /// Returns true if an instance with the goal `run` has been alive for [`MIN_ALIVE`]. Otherwise requests a new plan for this time.
 fn is_alive(planner: &mut DeploymentPlanner<'_, '_>) -> bool {
-    let runs = |view: &&InstanceView<'_>| view.goal == Goal::Run && view.state == InstanceState::Running;
+    let runs = |view: &&InstanceView<'_>| view.goal == Goal::Run && view.state == InstanceState::Running && view.may_run();
     let records: Vec<_> = planner.views.iter().filter(runs).filter_map(|view| view.record).collect();
     let alive = records.iter().any(|record| is_settled(record, planner.now));
     if !alive && let Some(since) = records.iter().filter_map(|record| record.running_since).min() {
@@ -189,6 +194,7 @@ fn create_missing(planner: &mut DeploymentPlanner<'_, '_>, findings: &mut Findin
     if findings.crash_loop {
         return;
     }
+    planner.select_slots(&mut missing);
     missing.truncate(planner.max_new.map_or(usize::MAX, |limit| limit as usize));
     if missing.is_empty() {
         return;
@@ -201,19 +207,22 @@ fn create_missing(planner: &mut DeploymentPlanner<'_, '_>, findings: &mut Findin
     create_all(planner, missing, findings);
 }
 
-/// Creates instances until the plan is full or no node is suitable.
+/// Creates instances until the plan is full or no node is suitable. A slot that waits for its own node does not delay the others.
 fn create_all(planner: &mut DeploymentPlanner<'_, '_>, missing: Vec<NewInstance>, findings: &mut Findings) {
     for one in missing {
+        planner.hold_for_writer(one.slot);
         match create(planner, one) {
             Ok(true) => findings.missing -= 1,
             Ok(false) => return,
             Err(None) => {
-                findings.missing = 0;
+                (findings.missing, findings.blocker) = (0, None);
                 return;
             }
             Err(Some(refused)) => {
-                findings.blocker = Some(Blocker::Placement(refused));
-                return;
+                findings.blocker.get_or_insert(Blocker::Placement(refused));
+                if !planner.state.has_slot_data(planner.deployment) {
+                    return;
+                }
             }
         }
     }
@@ -225,19 +234,23 @@ fn create(planner: &mut DeploymentPlanner<'_, '_>, instance: NewInstance) -> Res
         Err(refused) => refused,
         Ok(created) => return Ok(created),
     };
-    let contended = |one: &RejectedNodes| matches!(one.reason, RejectionReason::Port(_) | RejectionReason::Full);
-    let contended = refused.reasons.iter().any(contended);
+    let has_reason = |is: fn(&RejectionReason) -> bool| refused.reasons.iter().any(|one| is(&one.reason));
+    let is_taken = has_reason(|reason| matches!(reason, RejectionReason::Port(_) | RejectionReason::Full));
+    let is_short =
+        has_reason(|reason| matches!(reason, RejectionReason::Cpu(_) | RejectionReason::Memory(_) | RejectionReason::Writer));
+    let contended = is_taken || (is_short && !refused.too_large);
     if contended && planner.stopped_for_update {
         return Err(None);
     }
-    if planner.deployment.is_rolling_out() && !planner.creates_on_hold() && capacity::may_need_capacity(planner.deployment) {
+    let is_rolling = planner.deployment.is_rolling_out() && !planner.deployment.replaces_by_slot();
+    if is_rolling && !planner.creates_on_hold() && capacity::may_need_capacity(planner.deployment) {
         match planner.request_capacity() {
             CapacityGrant::Prepared => return planner.create(instance).map_err(|_| None),
             CapacityGrant::Later if contended => return Err(None),
             CapacityGrant::Later | CapacityGrant::Never => {}
         }
     }
-    if !contended {
+    if !is_taken {
         return Err(Some(refused));
     }
     let limited = planner.deployment.is_rolling_out() && planner.deployment.spec.placement.max_per_node.is_some();

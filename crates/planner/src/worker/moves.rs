@@ -62,7 +62,7 @@ fn next_step(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutRole<'_>, ind
     let open = |node: &ring_state::Node| node.status == NodeStatus::Ready && node.schedulable;
     let is_open = planner.state.node(pending.to).is_some_and(|node| open(node));
     let has_expired = pending.until <= planner.now || planner.deployment.status.is_final();
-    if has_expired || !is_open || !matches!(role, RolloutRole::Alone) {
+    if has_expired || !is_open || planner.state.has_slot_data(planner.deployment) || !matches!(role, RolloutRole::Alone) {
         return MigrationStep::Cancel;
     }
     planner.out.wake_at(pending.until);

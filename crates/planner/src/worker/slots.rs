@@ -87,12 +87,18 @@ pub(super) fn slots(views: &[InstanceView<'_>]) -> Vec<Slot> {
 
 /// Removes surplus slots: first ended ones, then those that do not run, then those that are not ready. Among equal slots, the
 /// highest number is removed first. An ended slot above the wanted number is always removed, because it cannot restart there.
+///
+/// With data, only the numbers decide. A remaining slot above the wanted number would leave its data at its next restart.
 pub(super) fn remove_surplus(planner: &mut DeploymentPlanner<'_, '_>, cause: StopCause) {
     let desired = planner.desired;
     let slots = slots(&planner.views);
     let mut used: Vec<_> = slots.iter().filter(|slot| slot.in_use()).collect();
     let surplus = used.len().saturating_sub(desired as usize);
-    if surplus > 0 {
+    let by_number = cause == StopCause::ScaledDown && planner.state.has_slot_data(planner.deployment);
+    let surplus = if by_number { used.iter().filter(|slot| slot.number >= desired).count() } else { surplus };
+    if by_number {
+        used.reverse();
+    } else if surplus > 0 {
         used.sort_by_cached_key(|slot| (removal_rank(planner, slot), Reverse(slot.number)));
     }
     let dead_beyond = |slot: &&&Slot| slot.state == SlotState::Ended && slot.number >= desired;
@@ -110,7 +116,7 @@ fn removal_rank(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> u8 {
     match slot.state {
         SlotState::Live(index) => {
             let view = &planner.views[index];
-            let runs = view.state == InstanceState::Running && view::node_is_ready(planner.state, view.node);
+            let runs = view.state == InstanceState::Running && view.is_reachable(planner.state);
             let ready = view.record.is_some_and(|record| record.is_ready(&planner.deployment.spec));
             1 + u8::from(runs) + u8::from(runs && ready)
         }

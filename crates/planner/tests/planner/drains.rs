@@ -229,6 +229,7 @@ fn a_volume_without_a_name_belongs_to_one_instance() {
         driver: VolumeDriver::Local,
         permission: Permission::ReadWrite,
         rollout_on_change: false,
+        shared: false,
     };
     let spec = DeploymentSpec { volumes: vec![anonymous], ..gated("w", 1, "v1") };
     assert_eq!(most_at_once(spec), 2, "the new instance is ready before the old one stops");

@@ -18,6 +18,7 @@ fn mounts(rollout_on_change: bool) -> DeploymentSpec {
         driver: VolumeDriver::Local,
         permission: Permission::ReadOnly,
         rollout_on_change,
+        shared: false,
     };
     DeploymentSpec { volumes: vec![volume], ..gated("w", 1, "v1") }
 }

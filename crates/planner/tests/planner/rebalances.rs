@@ -159,6 +159,7 @@ fn ineligible_instances_do_not_migrate() {
         driver,
         permission,
         rollout_on_change: false,
+        shared: false,
     };
     let mut host = gated("host", 1, "v1");
     host.network = NetworkMode::Host;

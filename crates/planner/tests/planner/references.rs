@@ -21,6 +21,7 @@ fn mount(kind: VolumeKind, source: &str, key: Option<&str>) -> Volume {
         driver: VolumeDriver::Local,
         permission: Permission::ReadOnly,
         rollout_on_change: false,
+        shared: false,
     }
 }
 

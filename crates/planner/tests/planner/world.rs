@@ -351,7 +351,7 @@ impl World {
         self.send_report(InstanceReport { started_at, exit, ..InstanceReport::new(id, state) });
     }
 
-    fn send_report(&mut self, report: InstanceReport) {
+    pub(crate) fn send_report(&mut self, report: InstanceReport) {
         let node = self.state.instance(report.instance).unwrap().node;
         self.apply(Command::Report { node, epoch: None, reports: vec![report] });
     }

@@ -15,6 +15,7 @@ pub(super) const REASONS: &[&str] = &[
     "runtime",
     "constraint",
     "volume",
+    "disk",
     "agent_too_old",
     "waiting",
 ];
@@ -45,7 +46,8 @@ const fn label(reason: &RejectionReason) -> &'static str {
         RejectionReason::Cordoned => "cordoned",
         RejectionReason::RuntimeMissing(_) => "runtime",
         RejectionReason::Constraint(_) => "constraint",
-        RejectionReason::Volume { .. } => "volume",
+        RejectionReason::Volume { .. } | RejectionReason::Data { .. } | RejectionReason::Writer => "volume",
+        RejectionReason::Disk => "disk",
         RejectionReason::AgentTooOld => "agent_too_old",
     }
 }

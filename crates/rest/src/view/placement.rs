@@ -18,15 +18,17 @@ const fn is_permanent(reason: &RejectionReason) -> bool {
         | RejectionReason::Constraint(_)
         | RejectionReason::Port(_)
         | RejectionReason::Volume { node: None, .. }
+        | RejectionReason::Data { .. }
         | RejectionReason::AgentTooOld => true,
-        // Resources become free, and nodes return or are uncordoned. If a volume is on a known node, this node has its own
-        // reason.
+        // Resources become free, and nodes return or are uncordoned. If data is on a known node, this node has its own reason.
         RejectionReason::NotReady
         | RejectionReason::Cordoned
         | RejectionReason::Cpu(_)
         | RejectionReason::Memory(_)
         | RejectionReason::Gpus(_)
         | RejectionReason::Full
+        | RejectionReason::Writer
+        | RejectionReason::Disk
         | RejectionReason::Volume { node: Some(_), .. } => false,
     }
 }

@@ -1,0 +1,29 @@
+//! Plans a worker that a user has stopped. It keeps the output of its last instances.
+
+use ring_types::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
+
+use crate::deployment::{DeploymentPlanner, view};
+use crate::messages;
+use crate::status::DerivedStatus;
+
+pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
+    for view in &mut planner.views {
+        if view.state == InstanceState::Lost || view.was_withdrawn() {
+            view::set_goal(view, Goal::Remove, StopCause::Cleared, planner.out);
+        } else {
+            // Ended instances get the goal too, so that a later start is no restart after a crash.
+            view::set_goal(view, Goal::Stop, StopCause::ScaledDown, planner.out);
+        }
+    }
+    view::forget(planner.state, &mut planner.views, false, planner.out);
+    if planner.out.is_incomplete() {
+        return;
+    }
+    planner.record_placement(None);
+    let mut derived =
+        DerivedStatus::with_reason(DeploymentStatus::Pending, "stopped", messages::stopped(&planner.deployment.spec));
+    if planner.views.iter().any(|view| view.is_live() && !view.is_reachable(planner.state)) {
+        derived.conditions.push(Condition::NodeUnreachable);
+    }
+    derived.record(planner.deployment, planner.out);
+}
