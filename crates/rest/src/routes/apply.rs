@@ -19,7 +19,7 @@ use ring_types::{ConfigId, DeploymentId, DeploymentSpec, Name, RestartPolicy, Sp
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use super::{dependencies, feasibility, missing_references};
+use super::{data_warnings, dependencies, feasibility, missing_references};
 use crate::App;
 use crate::auth::{self, Caller, Resource, Verb};
 use crate::body::{Json, Raw};
@@ -65,10 +65,20 @@ async fn apply_deployments(
         return Err(ApiError::internal(format!("unexpected reply to an apply command: {:?}", done.reply)));
     };
     let mut applied = reply(&manifest, outcomes, &view.state, done.revision.0);
-    if !manifest.configs.is_empty() || manifest.deployments.iter().any(|entry| !entry.spec.config_refs().is_empty()) {
-        applied.outdated = outdated::outdated(&manifest, &app.wait_applied(&done).await?);
+    let mounts = |entry: &DeploymentEntry| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
+    // Most requests need no warning from the new state, and do not wait until this control node has it.
+    if !manifest.configs.is_empty() || manifest.deployments.iter().any(mounts) {
+        let after = app.wait_applied(&done).await?;
+        applied.outdated = outdated::outdated(&manifest, &after);
+        for one in &mut applied.deployments {
+            one.warnings.extend(after.deployment(one.id).and_then(|new| data_warnings::discarded(&view.state, new)));
+        }
     }
     Ok(Json(ApplyAnswer::Applied(applied)))
+}
+
+fn has_anonymous_volumes(state: &State, spec: &DeploymentSpec) -> bool {
+    state.deployments_named(&spec.namespace, &spec.name).any(|version| !version.anonymous_volumes.is_empty())
 }
 
 fn parse_manifest(body: &[u8], state: &State) -> Result<Manifest> {
@@ -78,6 +88,10 @@ fn parse_manifest(body: &[u8], state: &State) -> Result<Manifest> {
     })?;
     if !state.supports_worker_recovery() {
         manifest.deployments.iter_mut().for_each(|entry| restore_old_restart_limit(&mut entry.spec));
+    }
+    if !state.protects_data() {
+        // Older cluster versions always behave like this, and cannot store the difference.
+        manifest.deployments.iter_mut().for_each(|entry| entry.spec.reschedule_with_data = false);
     }
     violations.extend(feasibility::infeasible_ports(&manifest, state));
     violations.extend(dependencies::violations(&manifest, state));

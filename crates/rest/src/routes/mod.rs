@@ -6,6 +6,7 @@ mod authority;
 mod certificates;
 mod cluster;
 mod configs;
+mod data_warnings;
 mod dependencies;
 mod deployments;
 mod events;

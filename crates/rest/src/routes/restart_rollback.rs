@@ -8,6 +8,7 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::apply::apply_outcome;
+use super::data_warnings;
 use super::deployments::check_access;
 use crate::App;
 use crate::auth::Caller;
@@ -64,19 +65,21 @@ pub(super) async fn replace(
 
 /// Commits a command that creates or restores deployments, and returns them.
 pub(super) async fn commit_deployments(app: &App, request: &RequestContext, command: Command) -> Result<Json<ApplyReply>> {
+    let before = app.store.local_state();
     let (done, state) = app.commit_and_read(request, command).await?;
     let Reply::Deployments(outcomes) = &done.reply else {
         return Err(ApiError::internal(format!("unexpected reply to a deployment command: {:?}", done.reply)));
     };
     let applied = outcomes.iter().filter_map(|outcome| {
-        let spec = &state.deployment(outcome.id)?.spec;
+        let deployment = state.deployment(outcome.id)?;
+        let spec = &deployment.spec;
         Some(Applied {
             label: spec.name.to_string(),
             id: outcome.id,
             namespace: spec.namespace.to_string(),
             name: spec.name.to_string(),
             outcome: apply_outcome(outcome.outcome),
-            warnings: Vec::new(),
+            warnings: data_warnings::discarded(&before, deployment).into_iter().collect(),
         })
     });
     Ok(Json(ApplyReply { deployments: applied.collect(), outdated: Vec::new(), revision: done.revision.0 }))

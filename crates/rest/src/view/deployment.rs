@@ -59,7 +59,7 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         timeout: spec.timeout,
         retries: spec.retries,
         depends_on: spec.depends_on.clone(),
-        on_node_loss: Some(spec.on_node_loss),
+        on_node_loss: on_node_loss(deployment),
         stop_grace: Some(spec.stop_grace),
         stop_on_disconnect: spec.stop_on_disconnect,
         options: spec.into(),
@@ -194,4 +194,13 @@ pub(crate) fn event(state: &State, event: &Event) -> model::DeploymentEvent {
         instance: event.instance,
         node: event.node.and_then(|node| node_name(state, node)),
     }
+}
+
+/// None for a worker with data and the default policy, which waits for its node. Clients copy this field into manifests, where
+/// `reschedule` would let the worker start without its data.
+pub(crate) fn on_node_loss(deployment: &ring_state::Deployment) -> Option<ring_types::OnNodeLoss> {
+    let spec = &deployment.spec;
+    let is_tied = spec.data_folders().next().is_some() || !deployment.anonymous_volumes.is_empty();
+    let is_default = spec.on_node_loss == ring_types::OnNodeLoss::Reschedule && spec.stays_with_data();
+    (!(is_tied && is_default)).then_some(spec.on_node_loss)
 }

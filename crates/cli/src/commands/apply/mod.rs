@@ -1,6 +1,7 @@
 //! `ring apply`: applies manifests and waits for their deployments.
 
 pub(crate) mod files;
+mod image_volumes;
 pub(crate) mod load;
 mod local_files;
 mod merge;
@@ -98,6 +99,7 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     print_next_runs(&client, &loaded.manifest, &reply, print_line).await?;
     routes::print_routes(&client, &loaded.manifest, print_line).await?;
     let (ended, result) = wait(&client, &args, &loaded.manifest, &reply, print_line).await?;
+    image_volumes::warn(&client, &loaded, &reply, &ended).await;
     print_result(format, &reply, &ended)?;
     result
 }

@@ -8,7 +8,7 @@ use ring_types::Span;
 use super::DeploymentArg;
 use crate::commands::wait::{Until, Wait, summary};
 use crate::error::CliError;
-use crate::output::{Reply, print_data};
+use crate::output::{Reply, print_data, print_warning};
 use crate::time::parse_duration;
 
 #[derive(Debug, Args)]
@@ -28,6 +28,7 @@ pub(crate) async fn report_replacement(client: &Client, args: &ReplacementArgs, 
     let mut watched = Vec::new();
     for applied in &reply.deployments {
         let name = format!("{}/{}", applied.namespace, applied.name);
+        applied.warnings.iter().for_each(|warning| print_warning(&format!("{name}: {warning}")));
         print_data(&format!("deployment {name} {} (id {})", applied.outcome, applied.id))?;
         watched.push((applied.id, name));
     }

@@ -13,7 +13,7 @@ use ring_types::{DeploymentSpec, Name, Revision};
 use serde_json::Value;
 
 use super::changes::{added, changes};
-use super::{apply_outcome, missing_references, namespaces};
+use super::{apply_outcome, data_warnings, missing_references, namespaces};
 use crate::clock;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
@@ -83,6 +83,8 @@ fn deployment(
         };
         PlannedInstance { slot: expected.slot, node, reason }
     });
+    let discarded = after.deployment(outcome.id).and_then(|new| data_warnings::discarded(before, new));
+    let about_data = discarded.into_iter().chain(current.and_then(|_| data_warnings::ties(spec))).collect();
     PlannedDeployment {
         label: entry.label.clone(),
         namespace: spec.namespace.to_string(),
@@ -94,7 +96,7 @@ fn deployment(
         changes: fields(current.map(AsRef::as_ref), after.deployment(outcome.id).map(AsRef::as_ref), entry),
         placement: placed.collect(),
         waits_for: preview.waits_for,
-        warnings: [entry.warnings.clone(), missing_references::missing(entry, manifest, before)].concat(),
+        warnings: [entry.warnings.clone(), missing_references::missing(entry, manifest, before), about_data].concat(),
     }
 }
 
@@ -120,6 +122,12 @@ fn fields(current: Option<&Deployment>, then: Option<&Deployment>, entry: &Deplo
     };
     let mut found = changes(&shape(&current.spec), &shape(spec));
     found.extend(then.and_then(|then| password(current, then)));
+    let policies = then.map(|then| (view::on_node_loss(current), view::on_node_loss(then)));
+    if let Some((from, to)) = policies.filter(|(from, to)| from != to && current.spec.on_node_loss == spec.on_node_loss)
+        && current.spec.reschedule_with_data != spec.reschedule_with_data
+    {
+        found.push(FieldChange { path: "on_node_loss".to_owned(), from: serde_json::json!(from), to: serde_json::json!(to) });
+    }
     found
 }
 
@@ -135,6 +143,7 @@ fn shape(spec: &DeploymentSpec) -> Value {
         fields.remove("parallel");
         fields.remove("container");
         fields.remove("allow_from");
+        fields.remove("reschedule_with_data");
         fields.extend(options);
     }
     value

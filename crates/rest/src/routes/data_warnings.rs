@@ -1,0 +1,45 @@
+//! Warnings about the data of a deployment: which anonymous volumes a new version discards, and what ties it to its nodes.
+
+use ring_state::{Deployment, State};
+use ring_types::{DeploymentSpec, Kind, VolumeKind};
+
+/// Warns that this version, or the next one, starts without the anonymous volumes. `before` is the state before the request.
+pub(super) fn discarded(before: &State, new: &Deployment) -> Option<String> {
+    let spec = &new.spec;
+    let current = before.deployment_named(&spec.namespace, &spec.name);
+    // During an update, the data is still with the old version.
+    let old = current.filter(|d| d.id != new.id).map(|current| before.parent_of(current).unwrap_or(current));
+    if let Some(old) = old.filter(|old| !old.anonymous_volumes.is_empty() && old.volume_owner() != new.volume_owner()) {
+        let (paths, name) = (old.anonymous_volumes.join(", "), format!("{}/{}", spec.namespace, spec.name));
+        let way_back = format!("; until the next update, `ring rollback {name}` returns to it");
+        let way_back = if before.keeps_anonymous_volumes(old) { way_back.as_str() } else { "" };
+        let advice = unmounted(spec, &old.anonymous_volumes).map(|path| format!("; {}", advice(spec, path))).unwrap_or_default();
+        return Some(format!("this version discards the data in the anonymous volume {paths}{way_back}{advice}"));
+    }
+    let declared = spec.volumes.iter().filter(|mount| mount.kind == VolumeKind::Volume && mount.source.is_empty());
+    let path = new.anonymous_volumes.first().or(declared.map(|mount| &mount.destination).next());
+    let path = path.filter(|_| spec.kind == Kind::Worker)?;
+    Some(format!("{path} is an anonymous volume, so each update discards its data; {}", advice(spec, path)))
+}
+
+/// The first of these paths that has no named volume or host folder in `spec`.
+fn unmounted<'a>(spec: &DeploymentSpec, paths: &'a [String]) -> Option<&'a String> {
+    paths.iter().find(|path| !spec.volumes.iter().any(|mount| mount.destination == **path && !mount.source.is_empty()))
+}
+
+fn advice(spec: &DeploymentSpec, path: &str) -> String {
+    // Only one replica may write to a named volume.
+    let source = if spec.most() > 1 { format!("/srv/{}", spec.name) } else { format!("{}-data", spec.name) };
+    format!("to keep new data across updates, write: volumes: [\"{source}:{path}\"]")
+}
+
+/// Explains for `ring diff` why an existing deployment stays on its nodes.
+pub(super) fn ties(spec: &DeploymentSpec) -> Option<String> {
+    if let Some(folder) = spec.data_folders().next().filter(|_| spec.stays_with_data()) {
+        let updates = if spec.kind == Kind::Worker { ", and an update stops its old instance first" } else { "" };
+        let next = "if all nodes share this folder, set shared: true on the mount";
+        return Some(format!("each slot stays on the node with its host folder {}{updates}; {next}", folder.source));
+    }
+    let port = spec.ports.first().filter(|_| spec.has_host_address())?.published;
+    Some(format!("its only replica stays on the node that publishes port {port}, so an update stops the old instance first"))
+}
