@@ -61,6 +61,7 @@ impl Sample for Row {
             |s| Self::CaRotation(Sample::sample(s)),
             |s| Self::Level(Sample::sample(s)),
             |s| Self::Certificate(Sample::sample(s)),
+            |s| Self::SlotHome(Sample::sample(s)),
         ];
         source.one_of(&makers)(source)
     }
