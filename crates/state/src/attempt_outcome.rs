@@ -63,7 +63,7 @@ impl Instance {
         // The clock of the node can be wrong, but the duration is right. The first report follows the start, so this is the latest
         // possible end by the clock of the leader.
         let ran = self.exit.as_deref().and_then(|exit| Some(exit.finished_at.since(exit.started_at?)));
-        self.running_since.zip(ran).is_none_or(|(since, ran)| since + ran >= requested_at)
+        self.running_since.zip(ran).is_none_or(|(since, ran)| since + ran > requested_at)
     }
 
     /// The instance was stopped for its time limit and really ran that long. By the clock of its host it can have ended in time,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ring_types::{InstanceState, Kind, NodeId};
 
-use crate::{Deployment, Instance, RolloutPhase, State, may_start};
+use crate::{Deployment, Instance, RolloutPhase, State, may_run, may_start};
 
 impl Deployment {
     /// The deployment replaces, or has replaced, its parent slot by slot, and stops each old instance first.
@@ -44,9 +44,11 @@ impl State {
             // With `on_node_loss: reschedule`, a single replica may start beside the old one, but only on another node.
             let is_single = worker.spec.most() <= 1 && other.spec.most() <= 1;
             let conflicts = other.id != worker.id && is_single && has_folders(worker) && has_folders(other);
+            // An instance on hold is about to take the folder, unless it waits for all instances of the old version.
+            let occupies = |i: &Instance| if other.replaces_at_once() { may_start(i) } else { may_run(i) };
             // A lost instance can still run when its node returns.
             let has_returned = |i: &Instance| i.state == InstanceState::Lost && !i.hold && !i.process_ended;
-            self.instances_on(node).filter(move |i| i.deployment == other.id && (has_returned(i) || (conflicts && may_start(i))))
+            self.instances_on(node).filter(move |i| i.deployment == other.id && (has_returned(i) || (conflicts && occupies(i))))
         })
     }
 

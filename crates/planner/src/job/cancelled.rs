@@ -24,17 +24,17 @@ const STOPPED: Cancellation =
 pub(super) fn find(planner: &DeploymentPlanner<'_, '_>) -> Option<Cancellation> {
     let job = planner.deployment;
     let cancellation = if job.stopped { Some(STOPPED) } else { job.is_replaced_run().then_some(REPLACED) };
-    cancellation.filter(|cancellation| !has_completed(planner, cancellation.cause))
+    cancellation.filter(|_| !has_completed(planner))
 }
 
-fn has_completed(planner: &DeploymentPlanner<'_, '_>, cause: StopCause) -> bool {
+fn has_completed(planner: &DeploymentPlanner<'_, '_>) -> bool {
     let job = planner.deployment;
     let completed = match planner.state.index_progress(job.id) {
         Some(progress) => super::parallel::is_complete(progress),
         None => super::completed_attempt(planner).is_some() && !planner.views.iter().any(InstanceView::is_live),
     };
-    // Without the time of the stop, an exit code of 0 can be the answer to it.
-    let was_stopped = || planner.state.instances_of(job.id).any(|i| i.stop_cause == Some(cause) && i.stop_requested_at.is_none());
+    // Cluster version 4 does not store the time of a stop, so an exit code of 0 can be the answer to it.
+    let was_stopped = || planner.state.instances_of(job.id).any(|i| i.stop_cause == Some(StopCause::Superseded));
     job.status == DeploymentStatus::Completed || (completed && !was_stopped())
 }
 

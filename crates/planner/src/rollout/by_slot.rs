@@ -28,7 +28,12 @@ impl DeploymentPlanner<'_, '_> {
     /// Removes the missing instances whose data another version uses. For the new version, it sorts them instead.
     pub(crate) fn select_slots(&self, missing: &mut Vec<NewInstance>) {
         let (state, worker) = (self.state, self.deployment);
-        if worker.is_rolling_out() && worker.replaces_by_slot() {
+        let has_data = worker.spec.data_folders().next().is_some() || state.has_slot_data(worker);
+        let mut versions = state.deployments_named(&worker.spec.namespace, &worker.spec.name);
+        if has_data && state.protects_data() && versions.any(|other| self.placer.has_created(other.id)) {
+            // The rules for writers see only stored instances. The new instance of the other version causes another plan.
+            missing.clear();
+        } else if worker.is_rolling_out() && worker.replaces_by_slot() {
             // Slots that are down come first. If one cannot start, the update fails before it has stopped a healthy instance.
             missing.sort_by_cached_key(|one| is_served(state, worker, one.slot));
         } else if !self.creates_on_hold() {

@@ -27,8 +27,12 @@ pub(crate) enum CapacityNeed<'a> {
 /// Returns true if an old instance may have to stop before a new one can start.
 pub(crate) fn may_need_capacity(deployment: &Deployment) -> bool {
     let spec = &deployment.spec;
-    let reserves = spec.resources.reserved() != Default::default() || spec.gpus() > 0;
-    reserves || !spec.ports.is_empty() || spec.placement.max_per_node.is_some() || spec.data_folders().next().is_some()
+    needs_whole_units(deployment) || spec.resources.reserved() != Default::default() || spec.data_folders().next().is_some()
+}
+
+/// Returns true if a single instance of the old version often takes all that a node can give to the new one.
+fn needs_whole_units(deployment: &Deployment) -> bool {
+    !deployment.spec.ports.is_empty() || deployment.spec.placement.max_per_node.is_some() || deployment.spec.gpus() > 0
 }
 
 /// Returns true if the next instance can be prepared while `evicted` still runs. A prepared container already has its GPUs.
@@ -110,7 +114,12 @@ impl<'a> DeploymentPlanner<'a, '_> {
             return;
         }
         let need = capacity_need(self.state, child, self.placer);
-        if !matches!(need, CapacityNeed::Unavailable) {
+        let is_scarce = match need {
+            CapacityNeed::Satisfied => needs_whole_units(child),
+            CapacityNeed::Wait | CapacityNeed::Stop(_) => true,
+            CapacityNeed::Unavailable => false,
+        };
+        if is_scarce {
             self.max_new = Some(0);
         }
         // If the agent can prepare the new instance first, the old one stops later.

@@ -42,12 +42,13 @@ impl World {
         for _ in 0..seconds {
             self.settle();
             lowest = lowest.min(self.ready_count());
+            self.advance(Span(1));
             let reachable: Vec<_> = self.state.instances().filter(|i| self.state.is_reachable(i)).cloned().collect();
             for instance in reachable {
                 self.act(&instance);
                 self.check_writers();
             }
-            self.advance(Span::seconds(1));
+            self.advance(Span(999));
         }
         self.settle();
         lowest

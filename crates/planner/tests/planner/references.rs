@@ -278,7 +278,7 @@ fn a_volume_of_a_removed_node_is_reported_with_advice() {
     world.settle();
     let message = world.deployment(id).message.clone();
     assert!(
-        message.contains("volume data is on a node that was removed") && message.contains("ring volume delete data"),
+        message.contains("volume data is on a node that was removed") && message.contains("ring start ns/j --empty"),
         "{message}"
     );
     world.apply(Command::DeleteVolume { id: data, force: true });
@@ -316,6 +316,9 @@ fn a_lost_node_keeps_its_data_and_the_worker_waits_for_it() {
     assert_eq!(world.live(id).len(), 0);
     assert!(world.deployment(id).message.contains("volume data is on"), "{}", world.deployment(id).message);
     world.register(holder, 4000, 8000);
+    world.settle();
+    assert_eq!(world.live(id).len(), 0, "the lost instance may still write to the volume");
+    world.run_agents();
     world.settle();
     let wanted: Vec<_> = world.live(id).into_iter().filter(|i| i.goal == Goal::Run).collect();
     assert_eq!(wanted.iter().map(|i| i.node).collect::<Vec<_>>(), [holder]);
