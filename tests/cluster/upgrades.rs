@@ -16,8 +16,6 @@ use serde_json::{Value, json};
 
 use crate::schedules::{EACH_SECOND, runs, wait_event};
 
-/// The cluster version of the previous release.
-const PREVIOUS_VERSION: u64 = 3;
 /// The time limit until the rejected previous release stops.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(30);
 const SERVER_SCRIPT: &str = "trap 'exit 0' TERM; while :; do sleep 0.1; done";
@@ -136,20 +134,23 @@ fn upgrade_agent(cluster: &Cluster, agent: usize) {
 
 /// Upgrades the control nodes one after another. The first one returns to the previous release once.
 fn upgrade_controls(cluster: &Cluster, written: &AcknowledgedWrites, old: &Path, worker: &str) {
+    let (previous, _) = cluster_version(cluster, 0);
+    assert!(previous < u64::from(SUPPORTED_VERSION.0));
     upgrade_control(cluster, written, 0, None);
     assert_eq!(apply_worker(cluster), worker, "an unchanged manifest must not replace instances");
-    assert_eq!(cluster_version(cluster, 0), (PREVIOUS_VERSION, vec!["c2".to_owned(), "c3".to_owned()]));
+    assert_eq!(cluster_version(cluster, 0), (previous, vec!["c2".to_owned(), "c3".to_owned()]));
     let told = cluster.cli_to(0).ok(["cluster", "status"]).unwrap();
-    assert!(told.contains(&format!("{PREVIOUS_VERSION}; {SUPPORTED_VERSION} needs an upgrade of c2, c3")), "{told}");
+    assert!(told.contains(&format!("{previous}; {SUPPORTED_VERSION} needs an upgrade of c2, c3")), "{told}");
     upgrade_control(cluster, written, 0, Some(old));
     upgrade_control(cluster, written, 0, None);
     upgrade_control(cluster, written, 1, None);
-    assert_eq!(cluster_version(cluster, 1), (PREVIOUS_VERSION, vec!["c3".to_owned()]));
+    assert_eq!(cluster_version(cluster, 1), (previous, vec!["c3".to_owned()]));
     upgrade_agent(cluster, 1);
     cluster.post(0, "/namespaces", &json!({ "name": "closed" }), &new_key()).unwrap();
-    let early = set_security_level(cluster);
-    assert!(early.status == 409 && early.body.contains("level 4"), "{} {}", early.status, early.body);
-    check_new_fields_are_rejected(cluster);
+    if previous < 4 {
+        check_version_4_is_rejected(cluster);
+    }
+    check_version_5_is_rejected(cluster, worker);
     upgrade_control(cluster, written, 2, None);
     wait::until(IN_TIME, "the new cluster version on all control nodes", || {
         (0..3).all(|control| cluster_version(cluster, control) == (u64::from(SUPPORTED_VERSION.0), Vec::new()))
@@ -199,8 +200,10 @@ fn a_host_of_the_previous_release_is_not_admitted() {
     assert_eq!(cluster.get_any("/cluster/members").unwrap().as_array().unwrap().len(), 1);
 }
 
-/// Checks that the first control node rejects the fields that the previous release would ignore.
-fn check_new_fields_are_rejected(cluster: &Cluster) {
+/// Checks that the first control node rejects the features that a release with cluster version 3 would ignore.
+fn check_version_4_is_rejected(cluster: &Cluster) {
+    let early = set_security_level(cluster);
+    assert!(early.status == 409 && early.body.contains("level 4"), "{} {}", early.status, early.body);
     let fields = json!({ "schedule": "0 3 * * *", "completions": 2, "concurrency": "group", "gpus": 1, "read_only": true });
     for (field, value) in fields.as_object().unwrap() {
         let mut early = job("early", Runtime::Docker, "true");
@@ -208,6 +211,54 @@ fn check_new_fields_are_rejected(cluster: &Cluster) {
         let reply = cluster.post(0, "/deployments", &manifest([early]), &new_key()).unwrap();
         assert!(reply.status == 409 && reply.body.contains("level 4"), "{field}: {} {}", reply.status, reply.body);
     }
+}
+
+fn check_version_5_is_rejected(cluster: &Cluster, worker: &str) {
+    // The schedule needs only version 4, and must not hide the higher requirement.
+    let mut early = job("early", Runtime::Docker, "true");
+    early["schedule"] = "0 3 * * *".into();
+    early["volumes"] = json!([{ "type": "bind", "source": "/srv/files", "destination": "/files", "shared": true }]);
+    let requests = [("/deployments".to_owned(), manifest([early])), (format!("/deployments/{worker}/stop"), json!({}))];
+    for (path, body) in requests {
+        let reply = cluster.post(0, &path, &body, &new_key()).unwrap();
+        assert!(reply.status == 409 && reply.body.contains("level 5"), "{path}: {} {}", reply.status, reply.body);
+    }
+}
+
+#[test]
+fn an_upgrade_ties_a_running_worker_to_its_folder_without_a_restart() {
+    let Some(old) = previous_binary() else { return };
+    if !rustix::process::geteuid().is_root() {
+        return report::skipped("upgrades", "a process needs root for a mount");
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::loopback_with(1, 2, &with_binary(&old)).unwrap();
+    let mut db = worker("db", Runtime::Process, SERVER_SCRIPT);
+    db["volumes"] = json!([{ "type": "bind", "source": dir.path(), "destination": dir.path() }]);
+    let file = dir.path().join("db.json");
+    std::fs::write(&file, manifest([db.clone()]).to_string()).unwrap();
+    let id = cluster.apply_one(db).unwrap();
+    let first = cluster.wait_status(&id, "running").unwrap()["instances"][0].clone();
+
+    upgrade_control(&cluster, &AcknowledgedWrites::default(), 0, None);
+    (0..2).for_each(|agent| upgrade_agent(&cluster, agent));
+    wait::until(IN_TIME, "the new cluster version", || cluster_version(&cluster, 0).0 == u64::from(SUPPORTED_VERSION.0)).unwrap();
+    let diff = cluster.cli().run(["diff", "-f", file.to_str().unwrap()]).unwrap();
+    assert!(diff.success() && diff.stderr.contains("stays on the node with its host folder"), "{}{}", diff.stdout, diff.stderr);
+    let old_client = cluster.cli().clone().binary(&old);
+    old_client.ok(["apply", "-f", file.to_str().unwrap()]).unwrap();
+    // A client that copies the shown fields into a manifest must not untie the worker. The oldest release has no such command.
+    old_client.run(["scale", "test/db=1"]).unwrap();
+    let instances = cluster.deployment(&id).unwrap()["instances"].clone();
+    assert!(instances.as_array().unwrap().len() == 1 && instances[0]["id"] == first["id"], "{instances}");
+
+    let drain = ["node", "drain", first["node"].as_str().unwrap(), "--now"];
+    cluster.cli().ok(drain).unwrap();
+    let waits = |shown: &Value| shown["message"].as_str().is_some_and(|message| message.contains("ring start test/db --empty"));
+    cluster.wait_deployment(&id, "a slot that waits for its data", waits).unwrap();
+    cluster.cli().ok(["start", "test/db", "--empty"]).unwrap();
+    let has_moved = |shown: &Value| shown["status"] == "running" && shown["instances"][0]["node"] != first["node"];
+    cluster.wait_deployment(&id, "an empty start on the other node", has_moved).unwrap();
 }
 
 #[test]
