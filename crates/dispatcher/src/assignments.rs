@@ -75,7 +75,7 @@ impl AssignmentSet {
         }
         // The state can be newer than the keys. So each removal checks the list, which must arrive no later than the goal.
         let removes = !message.removed.is_empty() || message.assignments.iter().any(|one| one.goal == goal_number(Goal::Remove));
-        if removes || self.kept_volumes.is_none() || keys.iter().any(|key| matches!(key, RowKey::SlotHome(_))) {
+        if removes || keys.iter().any(|key| matches!(key, RowKey::SlotHome(_))) {
             message.kept_volumes = self.changed_volumes(state);
         }
         (!message.assignments.is_empty() || !message.removed.is_empty() || message.kept_volumes.is_some()).then_some(message)

@@ -120,3 +120,16 @@ fn the_cluster_version_only_rises_and_rejects_newer_features() {
     assert_eq!(again.cluster_version(), ClusterVersion(3), "the rows contain the version");
     assert_eq!(World::new().state.cluster_version(), SUPPORTED_VERSION, "a new cluster starts with the version of its release");
 }
+
+#[test]
+fn a_manifest_requires_the_highest_version_of_its_fields() {
+    let mut old = common::worker("a", 1);
+    old.allow_from = vec!["*".to_owned()];
+    let mut new = common::worker("b", 1);
+    (new.reschedule_with_data, new.stop_on_disconnect) = (true, Some(Span::seconds(30)));
+    for specs in [[old.clone(), new.clone()], [new, old]] {
+        let deployments = specs.map(|spec| ApplyDeployment::new(DeploymentId(Uuid::nil()), Arc::new(spec))).to_vec();
+        let apply = Command::Apply { namespaces: vec![], configs: vec![], deployments, force: false, rollout_deadline: None };
+        assert_eq!(apply.required_version().0, ClusterVersion(5));
+    }
+}

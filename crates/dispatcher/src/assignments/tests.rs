@@ -69,3 +69,18 @@ fn indexes_have_their_own_gpus_and_share_one_specification() {
     let workers = AssignmentSet::new(NODE).complete(&cluster()).assignments;
     assert!(workers.iter().all(|one| one.spec.is_some()), "older agents need each specification");
 }
+
+#[test]
+fn a_node_receives_each_change_of_the_volumes_to_keep() {
+    let (mut state, mut sent) = (cluster(), AssignmentSet::new(NODE));
+    let kept = |message: Option<Assignments>| message.and_then(|message| message.kept_volumes).map(|kept| kept.names);
+    assert_eq!(kept(Some(sent.complete(&state))), Some(Vec::new()));
+    let running = ring_state::InstanceReport::new(instance(0), InstanceState::Running);
+    let reports = vec![ring_state::InstanceReport { volumes: [("/data".to_owned(), "0a1b".to_owned())].into(), ..running }];
+    run(&mut state, Command::Report { node: NODE, epoch: None, reports });
+    // The notification for the report has not arrived yet, but the removal must not overtake the list.
+    let remove = Action::SetGoal { instance: instance(0), goal: Goal::Remove, cause: None };
+    let keys = run(&mut state, Command::Plan { actions: vec![remove] });
+    assert_eq!(kept(sent.change(&state, &keys)), Some(vec!["0a1b".to_owned()]));
+    assert_eq!(sent.change(&state, &keys), None, "an unchanged list is not sent again");
+}

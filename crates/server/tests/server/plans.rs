@@ -92,3 +92,35 @@ async fn a_plan_needs_the_rights_of_an_apply_obeys_its_rules_and_keeps_passwords
     assert_eq!(plan["deployments"][0]["changes"], hidden);
     control.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_names_what_ties_a_deployment_to_its_nodes_and_what_it_discards() {
+    let control = TestControlNode::first().await;
+    let admin = control.admin().await;
+    let plan =
+        async |manifest: &Value| admin.post("/deployments?dry_run=true", manifest).await.expect(200)["deployments"][0].clone();
+    let folder = worker("a:1", json!({ "volumes": ["/srv/db:/data", "/var/run/app.sock:/app.sock"] }));
+    admin.post("/deployments", &folder).await.expect(200);
+    assert!(plan(&folder).await["warnings"][0].as_str().unwrap().contains("its host folder /srv/db, and an update stops"));
+    assert_eq!(admin.get("/deployments").await.expect(200)[0]["on_node_loss"], Value::Null);
+
+    let mut moving = folder.clone();
+    moving["deployments"]["web"]["on_node_loss"] = "reschedule".into();
+    let mut shared = folder;
+    shared["deployments"]["web"]["volumes"][0] =
+        json!({ "type": "bind", "source": "/srv/db", "destination": "/data", "shared": true });
+    for (manifest, path) in [(moving, "on_node_loss"), (shared, "volumes")] {
+        let planned = plan(&manifest).await;
+        assert_eq!((&planned["how"], &planned["warnings"]), (&json!("scale"), &json!([])), "{planned}");
+        assert!(planned["changes"][0]["path"].as_str().unwrap().starts_with(path), "{planned}");
+    }
+
+    let anonymous = worker("a:1", json!({ "replicas": 1, "volumes": [{ "type": "volume", "destination": "/data" }] }));
+    let applied = admin.post("/deployments", &anonymous).await.expect(200);
+    let warning = applied["deployments"][0]["warnings"][0].as_str().unwrap();
+    assert!(
+        warning.contains("each update discards its data") && warning.ends_with(r#"volumes: ["web-data:/data"]"#),
+        "{warning}"
+    );
+    control.stop().await;
+}
