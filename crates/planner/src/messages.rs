@@ -214,7 +214,7 @@ pub(crate) fn not_placed(failure: &PlacementFailure, deployment: &Deployment) ->
     let Some((slot, node)) = data else { return text };
     let slot = slot.map_or_else(String::new, |slot| format!(" --slot {slot}"));
     let wait =
-        if node.is_some() { "it waits for that node" } else { "`ring cluster join --replace` on that host brings it back" };
+        if node.is_some() { "it waits for that node" } else { "`ring cluster token create --replace NODE` lets its host return" };
     let (namespace, name) = (&deployment.spec.namespace, &deployment.spec.name);
     format!("{text}; {wait}; to start without the data, run `ring start {namespace}/{name} --empty{slot}`")
 }

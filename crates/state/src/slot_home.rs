@@ -43,7 +43,7 @@ pub struct SlotHome {
     pub folders: Vec<String>,
     /// The anonymous volumes: the name of the storage by destination.
     pub volumes: BTreeMap<String, String>,
-    /// An instance may have run here. Until then, a failed start deletes the row, so that the next one can use another node.
+    /// An instance may have run here. Until then, a failed first start deletes the row, so that the next can use another node.
     pub used: bool,
     /// Time of the last change.
     pub updated_at: Timestamp,

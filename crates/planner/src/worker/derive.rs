@@ -155,7 +155,15 @@ fn progress_status(
 fn start_failure(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot]) -> Option<DerivedStatus> {
     let not_running = |slot: &&Slot| slot.live().is_none_or(|index| planner.views[index].state != InstanceState::Running);
     let ended = slots.iter().filter(not_running).filter_map(|slot| slot.ended).map(|index| &planner.views[index]);
-    let (cause, message) = ended.filter(|view| crash(planner, view).is_none()).find_map(InstanceView::start_failure_detail)?;
+    // A later instance of the slot has run, and was then lost.
+    let is_outdated = |failed: &InstanceView<'_>| {
+        let mut later = planner.state.instances_of_slot(planner.deployment.id, failed.slot);
+        later.any(|i| {
+            i.state == InstanceState::Lost && i.running_since.is_some() && failed.record.is_some_and(|f| i.attempt > f.attempt)
+        })
+    };
+    let mut failed = ended.filter(|view| crash(planner, view).is_none() && !is_outdated(view));
+    let (cause, message) = failed.find_map(InstanceView::start_failure_detail)?;
     Some(status::from_start_failure(cause, message))
 }
 

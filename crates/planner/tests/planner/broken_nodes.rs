@@ -45,6 +45,21 @@ fn started(spec: DeploymentSpec) -> World {
 }
 
 #[test]
+fn an_old_failed_start_is_not_the_status_after_a_loss() {
+    let mut world = World::current(3);
+    world.create(worker("db", 1));
+    world.step();
+    let first = world.state.instances().next().unwrap().id;
+    world.fail_start(first, StartFailure::Create);
+    world.run_for(10);
+    world.set_node(world.slots()[&0].node, NodeStatus::Lost);
+    for _ in 0..3 {
+        world.step();
+        assert!(!world.message().contains("simulated failure"), "{}", world.message());
+    }
+}
+
+#[test]
 fn instances_of_a_stopped_engine_are_replaced_after_the_grace_period() {
     let mut world = started(unchecked("v1"));
     let dead = world.slots()[&1].clone();

@@ -2,8 +2,8 @@
 
 use ring_state::{Command, DATA_SAFETY, DeploymentChange};
 use ring_types::{
-    ClusterVersion, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, NodeStatus, Port, Protocol, Span, StartFailure,
-    VolumeKind,
+    ClusterVersion, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, Port, Protocol, Span,
+    StartFailure, VolumeKind,
 };
 
 use crate::data_world::{mount, with_folder};
@@ -178,6 +178,37 @@ fn an_empty_start_leaves_the_other_slots_alone() {
     world.run_for(5);
     let after = world.data();
     assert!(after[&0] != before[&0] && after[&1] == before[&1] && after[&2] == before[&2]);
+}
+
+#[test]
+fn an_empty_start_after_missing_data_stays_with_the_remaining_data() {
+    for spec in databases("v1") {
+        let mut world = started(spec);
+        let node = world.slots()[&0].node;
+        let next_instance = |world: &mut World| {
+            for _ in 0..20 {
+                world.step();
+                let mut instances = world.state.instances_of(world.db());
+                if let Some(next) = instances.find(|i| i.state == InstanceState::Assigned && i.goal == Goal::Run) {
+                    return (next.id, next.node);
+                }
+                drop(instances);
+                world.advance(Span(5000));
+            }
+            panic!("no new instance");
+        };
+        world.end(world.slots()[&0].id, ExitOutcome::Code(1));
+        let (blocked, _) = next_instance(&mut world);
+        world.claim(blocked);
+        let message = "the data is missing: run `ring start ns/db --empty`".to_owned();
+        world.end(blocked, ExitOutcome::NotStarted { cause: StartFailure::FileSystem, message });
+        world.start_empty(None).unwrap();
+        for _ in 0..3 {
+            let (next, on) = next_instance(&mut world);
+            assert_eq!(on, node);
+            world.fail_start(next, StartFailure::Create);
+        }
+    }
 }
 
 #[test]

@@ -12,10 +12,13 @@ use crate::world::{World, creates, job, needs, worker};
 /// Returns true if the action can cause further actions in the next plan.
 ///
 /// An action can free capacity, or change the status of a dependency. A counted restart changes the backoff. A new attempt of a
-/// job stops the lost one before it. An update without capacity makes the old version stop an instance.
+/// job stops the lost one before it. An update without capacity makes the old version stop an instance. While an instance of an
+/// update starts, the old version reports no lack of capacity.
 fn causes_actions(world: &World, action: &Action) -> bool {
     match action {
-        Action::CreateInstance { restart, attempt, .. } => *restart || *attempt > 1,
+        Action::CreateInstance { deployment, restart, attempt, .. } => {
+            *restart || *attempt > 1 || world.state.deployment(*deployment).is_some_and(|d| d.is_rolling_out())
+        }
         Action::LoseInstance { .. } | Action::ForgetInstance { .. } => true,
         Action::ForgetDeployment { .. } | Action::NoteRollout { .. } | Action::EndRollout { .. } => true,
         Action::NotePlacement(note) => world.state.deployment(note.deployment).is_some_and(|d| d.is_rolling_out()),

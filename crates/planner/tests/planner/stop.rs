@@ -18,7 +18,7 @@ fn running_job(world: &mut World, retries: u32) -> DeploymentId {
 fn a_stopped_worker_keeps_its_output_and_starts_with_its_data() {
     let starts: [fn(&mut World); 2] = [
         |world| drop(world.apply(Command::StartDeployment { id: world.db(), empty: false, slot: None })),
-        |world| drop(world.change(with_folder(2, "v1"), false)),
+        |world| _ = world.change(with_folder(2, "v1"), false),
     ];
     for start in starts {
         let mut world = World::current(3);
@@ -86,7 +86,7 @@ fn a_job_that_ended_before_the_stop_has_completed() {
         let mut world = World::current(1);
         let id = running_job(&mut world, 0);
         let (instance, ended_at) = (world.live(id)[0].id, world.now);
-        world.advance(Span::seconds(1));
+        world.advance(Span::seconds(3));
         stop(&mut world, id);
         world.settle();
         world.end_at(instance, ExitOutcome::Code(0), ended_at);

@@ -3,15 +3,33 @@
 use ring_state::{Deployment, State};
 use ring_types::{DeploymentSpec, Kind, VolumeKind};
 
-/// Warns that this version, or the next one, starts without the anonymous volumes. `before` is the state before the request.
+/// Warns that a deployment can start without its data. `before` is the state before the request.
 pub(super) fn discarded(before: &State, new: &Deployment) -> Option<String> {
+    unknown_node(before, new).or_else(|| discarded_volumes(before, new))
+}
+
+/// A worker that had no instance during the upgrade to cluster version 5 has no recorded node.
+fn unknown_node(before: &State, new: &Deployment) -> Option<String> {
+    let current = before.deployment_named(&new.spec.namespace, &new.spec.name)?;
+    let is_unknown = before.keeps_folders(current) && current.desired_replicas() == 0 && before.folder_home(current, 0).is_none();
+    let starts_anywhere = new.desired_replicas() > 0 && new.spec.placement.nodes.is_empty();
+    let folder = &new.spec.data_folders().next().filter(|_| is_unknown && starts_anywhere)?.source;
+    Some(format!("ring knows no node with the host folder {folder}; if a node has its data, name that node in placement.nodes"))
+}
+
+/// Warns that this version, or the next one, starts without the anonymous volumes.
+fn discarded_volumes(before: &State, new: &Deployment) -> Option<String> {
     let spec = &new.spec;
     let current = before.deployment_named(&spec.namespace, &spec.name);
     // During an update, the data is still with the old version.
     let old = current.filter(|d| d.id != new.id).map(|current| before.parent_of(current).unwrap_or(current));
-    if let Some(old) = old.filter(|old| !old.anonymous_volumes.is_empty() && old.volume_owner() != new.volume_owner()) {
+    // A restart keeps the data, and a warning would suggest otherwise.
+    if old.is_some_and(|old| old.volume_owner() == new.volume_owner()) {
+        return None;
+    }
+    if let Some(old) = old.filter(|old| !old.anonymous_volumes.is_empty()) {
         let (paths, name) = (old.anonymous_volumes.join(", "), format!("{}/{}", spec.namespace, spec.name));
-        let way_back = format!("; until the next update, `ring rollback {name}` returns to it");
+        let way_back = format!("; until the next update, `ring deployment rollback {name}` returns to it");
         let way_back = if before.keeps_anonymous_volumes(old) { way_back.as_str() } else { "" };
         let advice = unmounted(spec, &old.anonymous_volumes).map(|path| format!("; {}", advice(spec, path))).unwrap_or_default();
         return Some(format!("this version discards the data in the anonymous volume {paths}{way_back}{advice}"));
@@ -29,8 +47,12 @@ fn unmounted<'a>(spec: &DeploymentSpec, paths: &'a [String]) -> Option<&'a Strin
 
 fn advice(spec: &DeploymentSpec, path: &str) -> String {
     // Only one replica may write to a named volume.
-    let source = if spec.most() > 1 { format!("/srv/{}", spec.name) } else { format!("{}-data", spec.name) };
-    format!("to keep new data across updates, write: volumes: [\"{source}:{path}\"]")
+    let (source, limit) = if spec.most() > 1 {
+        (format!("/srv/{}", spec.name), " and placement: {max_per_node: 1}")
+    } else {
+        (format!("{}-data", spec.name), "")
+    };
+    format!("to keep new data across updates, write: volumes: [\"{source}:{path}\"]{limit}")
 }
 
 /// Explains for `ring diff` why an existing deployment stays on its nodes.

@@ -282,7 +282,9 @@ impl Tx<'_> {
         let stop_requested_at = self.stop_time(&instance);
         self.put_instance(Instance { generation, goal, stop_cause, stop_requested_at, ..Instance::clone(&instance) });
         if let Some(cause) = cause.filter(|_| instance.state == InstanceState::Running && instance.goal == Goal::Run) {
-            let message = format!("told to end: {cause}");
+            // Released clients know no cause for `ring stop`.
+            let is_stopped = self.state.deployment(instance.deployment).is_some_and(|d| d.stopped);
+            let message = format!("told to end: {}", if is_stopped { "stopped".to_owned() } else { cause.to_string() });
             self.event(
                 instance.deployment,
                 EventLevel::Info,

@@ -134,14 +134,15 @@ impl Tx<'_> {
     /// Frees the node of a slot and of named volumes that no instance has used, so that the next start can avoid a broken node.
     fn release_unused(&mut self, deployment: &Deployment, failed: &Instance) {
         let homes = [self.state.folder_home(deployment, failed.slot), self.state.volume_home(deployment, failed.slot)];
-        let keys: Vec<_> =
-            homes.into_iter().flatten().filter(|home| !home.used && home.node == failed.node).map(|h| h.key()).collect();
+        // Only the placement that chose the node can undo this. After an empty start, the node can still have a part of the data.
+        let is_new = |home: &&Arc<SlotHome>| !home.used && home.node == failed.node && home.updated_at == failed.created_at;
+        let keys: Vec<_> = homes.into_iter().flatten().filter(is_new).map(|home| home.key()).collect();
         let versions = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
         let has_successor = versions.flat_map(|d| self.state.instances_of_slot(d.id, failed.slot)).any(|i| i.state.is_live());
         for key in keys.into_iter().filter(|_| !has_successor) {
             self.delete(RowKey::SlotHome(Box::new(key)));
         }
-        self.release_unused_volumes(deployment, failed.node);
+        self.release_unused_volumes(deployment, failed);
     }
 
     /// Deletes the homes that no version needs after `forgotten` was deleted.

@@ -1,14 +1,14 @@
 //! Commands that stop and start deployments, and that let slots start without their data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, NodeId, StartFailure, StopCause};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::{
-    Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, Refusal, RefusalCode, Reply, Volume,
-    may_run,
+    Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, Refusal, RefusalCode, Reply, Row, SlotHome,
+    Volume, may_run,
 };
 
 /// The message of a start that failed because of missing data recommends this option. Released clients cannot parse another
@@ -23,7 +23,7 @@ impl Tx<'_> {
             return Err(invalid(format!("job '{name}' has a schedule: pause it with `ring schedule suspend {name}`")));
         }
         if current.is_rolling_out() {
-            let next = format!("wait for the update, or cancel it with `ring rollback {name}`");
+            let next = format!("wait for the update, or cancel it with `ring deployment rollback {name}`");
             return Err(Refusal::conflict(format!("deployment '{name}' is being updated: {next}")));
         }
         if current.stopped || current.is_finished_job() {
@@ -69,8 +69,7 @@ impl Tx<'_> {
         }
         self.forget_volume_data(deployment, waiting.iter().all(|slot| self.reports_missing_data(deployment, *slot)))?;
         for slot in waiting {
-            let homes = [self.state.folder_home(deployment, slot), self.state.volume_home(deployment, slot)];
-            self.delete_homes(homes.into_iter().flatten().cloned().collect::<Vec<_>>());
+            self.forget_slot_data(deployment, slot);
             self.clear_slot(deployment, slot);
             let message = format!("slot {slot} starts without its data, as a user requested");
             self.event(deployment.id, EventLevel::Warning, EventKind::RestartRequested, EventSubject::NONE, message);
@@ -111,6 +110,20 @@ impl Tx<'_> {
         ended_or_running.max_by_key(|i| (i.attempt, i.created_at)).is_some_and(|latest| is_missing(latest))
     }
 
+    /// A slot that misses data on a working node stays there, because its other folders can be intact.
+    fn forget_slot_data(&mut self, deployment: &Deployment, slot: u32) {
+        let homes = [self.state.folder_home(deployment, slot), self.state.volume_home(deployment, slot)];
+        for home in homes.into_iter().flatten().cloned().collect::<Vec<_>>() {
+            if self.reports_missing_data(deployment, slot) && !self.is_leaving(home.node, deployment) {
+                // The time stays, so that no failed start appears to have created the home.
+                let (volumes, version) = (BTreeMap::new(), self.revision);
+                self.put(Row::SlotHome(Arc::new(SlotHome { used: false, volumes, version, ..SlotHome::clone(&home) })));
+            } else {
+                self.delete_homes([home]);
+            }
+        }
+    }
+
     /// Lets the named volumes be created again. With `on_same_node` they keep their node, which may still have some of them.
     fn forget_volume_data(&mut self, deployment: &Deployment, on_same_node: bool) -> Result<(), Refusal> {
         for volume in self.state.local_volumes(deployment).cloned().collect::<Vec<_>>() {
@@ -124,7 +137,9 @@ impl Tx<'_> {
                     "deployment '{other}' still uses {volume}: run `ring stop {other}` first"
                 )));
             }
-            self.put_volume(Volume { used: false, node: volume.node.filter(|_| stays), ..Volume::clone(&volume) });
+            // The time stays, so that no failed start appears to have bound the volume.
+            let (node, version) = (volume.node.filter(|_| stays), self.revision);
+            self.put(Row::Volume(Arc::new(Volume { used: false, node, version, ..Volume::clone(&volume) })));
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use ring_types::{NodeId, VolumeDriver, VolumeId};
 
 use super::{CommandResult, Tx};
 use crate::cluster_version::VOLUMES_STORED_BY_ID;
-use crate::{ApplyDeployment, CreateVolume, Deployment, Node, Refusal, RefusalCode, Reply, Row, RowKey, Volume};
+use crate::{ApplyDeployment, CreateVolume, Deployment, Instance, Node, Refusal, RefusalCode, Reply, Row, RowKey, Volume};
 
 impl Node {
     /// The agent can store volumes under their ids. Older agents use namespace and name.
@@ -97,10 +97,11 @@ impl Tx<'_> {
         }
     }
 
-    /// Unbinds the volumes that a placement has bound and no instance has used.
-    pub(super) fn release_unused_volumes(&mut self, deployment: &Deployment, node: NodeId) {
+    /// Unbinds the volumes that the placement of `failed` has bound and no instance has used.
+    pub(super) fn release_unused_volumes(&mut self, deployment: &Deployment, failed: &Instance) {
+        let was_bound = |volume: &Volume| volume.node == Some(failed.node) && volume.updated_at == failed.created_at;
         // A volume that is not stored by id can have been created for data that was already on the node.
-        let is_empty = |volume: &&Arc<Volume>| !volume.used && volume.stored_by_id && volume.node == Some(node);
+        let is_empty = |volume: &&Arc<Volume>| !volume.used && volume.stored_by_id && was_bound(volume);
         let is_idle = |volume: &&Arc<Volume>| {
             self.state.deployments_mounting(volume).all(|d| self.state.instances_of(d.id).all(|i| !i.state.is_live()))
         };
