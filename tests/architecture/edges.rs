@@ -14,7 +14,7 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("store", &["state", "proto", "types"]),
     ("controller", &["planner", "store", "state", "types"]),
     ("runtime", &["types"]),
-    ("runtime-docker", &["runtime", "types"]),
+    ("runtime-docker", &["runtime", "runtime-host", "types"]),
     ("runtime-host", &["runtime", "types"]),
     ("runtime-process", &["runtime", "runtime-host", "types"]),
     ("guest", &[]),

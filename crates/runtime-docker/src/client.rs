@@ -63,6 +63,7 @@ impl Client {
 
     async fn reconnect(&self) -> Result<Docker, RuntimeError> {
         self.forget();
+        self.config.sockets.select().await;
         let docker = self.open_connection().map_err(|error| self.unavailable(&error))?;
         let negotiated = timeout(REQUEST_TIMEOUT / 2, docker.negotiate_version()).await;
         let docker = with_version(negotiated.map_err(|_| self.timed_out())?.map_err(|error| self.unavailable(&error))?);

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use ring_runtime::registry::HostClient;
 use ring_types::{Memory, Name, NodeId, RuntimeKind};
 
+use crate::sockets::SocketSearch;
+
 /// Type of the engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Engine {
@@ -43,8 +45,12 @@ impl Engine {
 /// Address of the engine, and settings for the containers.
 #[derive(Clone, Debug)]
 pub struct DockerConfig {
-    /// `unix:///path`, `/path`, `tcp://host:port` or `http://host:port`. None: the default socket of the engine.
+    /// `unix:///path`, `/path`, `tcp://host:port` or `http://host:port`. None: one of `sockets`.
     pub host: Option<String>,
+    /// Sockets to search while `host` is None. Without any, the default socket of the engine applies.
+    pub sockets: SocketSearch,
+    /// The host does not need the engine, so a missing socket is no problem.
+    pub optional: bool,
     /// Type of the engine.
     pub engine: Engine,
     /// Id of this node. Containers get it as a label, and the driver manages only containers with this label. None: the driver
@@ -67,6 +73,8 @@ impl Default for DockerConfig {
     fn default() -> Self {
         Self {
             host: None,
+            sockets: SocketSearch::default(),
+            optional: false,
             engine: Engine::default(),
             node: None,
             files: None,
@@ -82,7 +90,9 @@ impl DockerConfig {
     /// Address with its scheme.
     pub(crate) fn address(&self) -> String {
         match self.host.as_deref() {
-            None | Some("") => self.engine.socket().to_owned(),
+            None | Some("") => {
+                self.sockets.socket().map_or_else(|| self.engine.socket().to_owned(), |path| format!("unix://{}", path.display()))
+            }
             Some(path) if path.starts_with('/') => format!("unix://{path}"),
             Some(host) => host.to_owned(),
         }

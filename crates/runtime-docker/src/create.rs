@@ -108,12 +108,14 @@ fn bindings(ports: &[Port], runtime: RuntimeKind) -> HashMap<String, Option<Vec<
 pub(crate) fn cause(message: &str) -> StartFailure {
     let message = message.to_ascii_lowercase();
     let contains_any = |words: &[&str]| words.iter().any(|word| message.contains(word));
-    if contains_any(&["no such image"]) {
+    if ring_runtime::names_full_disk(&message) {
+        StartFailure::FileSystem
+    } else if contains_any(&["no such image"]) {
         StartFailure::ImageNotFound
     } else if contains_any(&["port is already allocated", "address already in use", "network", "cannot assign requested address"])
     {
         StartFailure::Network
-    } else if contains_any(&["mount", "bind source path", "volume", "no space left"]) {
+    } else if contains_any(&["mount", "bind source path", "volume"]) {
         StartFailure::FileSystem
     } else {
         StartFailure::Create

@@ -10,8 +10,8 @@ use bollard::query_parameters::{RemoveContainerOptions, StopContainerOptions};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use ring_runtime::{
-    ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, NativeHealth, Observed, Prepared, Runtime,
-    RuntimeError, RuntimeErrorKind, StoredVolume, Workload,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, NativeHealth, Observed,
+    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, StartFailure};
 use tokio::time::{Instant, sleep, timeout};
@@ -22,7 +22,7 @@ use crate::containers::{Containers, absent};
 use crate::prepare::prepare;
 use crate::start::Starts;
 use crate::state::observed;
-use crate::{events, exec, health, labels, logs, network, ports, stats, volumes};
+use crate::{anonymous, events, exec, health, labels, logs, network, other_nodes, ports, process, stats, volumes};
 
 /// Maximum number of concurrent container inspections.
 const MAX_CONCURRENT: usize = 16;
@@ -50,6 +50,32 @@ impl DockerRuntime {
     pub fn new(config: DockerConfig) -> Self {
         Self { containers: Arc::new(Containers::new(config)), starts: Arc::default() }
     }
+
+    async fn remove_container(&self, instance: InstanceId, options: RemoveContainerOptions) -> Result<(), RuntimeError> {
+        let found = self.containers.inspect(instance).await?;
+        let networks = found.as_ref().map(network::container_networks).unwrap_or_default();
+        let deadline = Instant::now() + FILES_TIMEOUT;
+        while let Some(id) = self.containers.id(instance).await? {
+            let options = options.clone();
+            let client = &self.containers.client;
+            let request =
+                client.request_within(FILES_TIMEOUT, |docker| async move { docker.remove_container(&id, Some(options)).await });
+            match request.await? {
+                Ok(()) => {}
+                Err(error) if status(&error) == Some(404) => {}
+                // Another client is removing the container. Retry until it has finished.
+                Err(error) if error_message(&error).contains("already in progress") && Instant::now() < deadline => {
+                    sleep(Duration::from_millis(50)).await;
+                }
+                Err(error) => {
+                    return Err(client.error(RuntimeErrorKind::Other, &format!("cannot remove instance {instance}"), &error));
+                }
+            }
+            self.containers.forget(instance);
+        }
+        network::remove_unused(&self.containers, &networks).await;
+        self.containers.files.remove(instance).await
+    }
 }
 
 #[async_trait]
@@ -62,11 +88,20 @@ impl Runtime for DockerRuntime {
         let (version, problem) = match timeout(PROBE_TIMEOUT, self.containers.probe_cache.probe(&self.containers.client)).await {
             Ok(Ok(version)) => (version, None),
             Ok(Err(error)) => (String::new(), Some(error.message)),
-            Err(_) => {
-                (String::new(), Some(format!("{} does not answer within {} seconds", self.kind(), PROBE_TIMEOUT.as_secs())))
-            }
+            Err(_) => (String::new(), Some(self.containers.client.timed_out().message)),
         };
         RuntimeReport { kind: self.kind(), version, problem }
+    }
+
+    async fn ping(&self) -> Result<(), RuntimeError> {
+        let client = &self.containers.client;
+        let answer = timeout(PROBE_TIMEOUT, client.request(|docker| async move { docker.ping().await })).await;
+        answer.map_err(|_| client.timed_out())??.map(drop).map_err(|error| client.unavailable(&error))
+    }
+
+    fn is_present(&self) -> bool {
+        let config = &self.containers.config;
+        !config.optional || config.sockets.socket().is_some_and(std::path::Path::exists)
     }
 
     fn supports_cluster_network(&self) -> bool {
@@ -74,6 +109,10 @@ impl Runtime for DockerRuntime {
         let address = self.containers.config.address();
         let is_rootful = |socket: &str| std::fs::metadata(socket).ok().is_none_or(|socket| socket.uid() == 0);
         address.strip_prefix("unix://").is_some_and(is_rootful) && !self.containers.probe_cache.is_rootless()
+    }
+
+    fn images(&self) -> Option<&dyn ring_runtime::ImageStore> {
+        Some(&*self.containers)
     }
 
     async fn prepare(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
@@ -122,6 +161,7 @@ impl Runtime for DockerRuntime {
             stream::iter(listed).map(|summary| self.containers.inspect_listed(summary)).buffer_unordered(MAX_CONCURRENT);
         let mut found: Vec<FoundInstance> = inspections.try_filter_map(|found| async move { Ok(found) }).try_collect().await?;
         found.sort_unstable_by_key(|found| found.instance);
+        other_nodes::report(&self.containers).await;
         Ok(found)
     }
 
@@ -140,32 +180,41 @@ impl Runtime for DockerRuntime {
     }
 
     async fn remove(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        self.remove_container(instance, RemoveContainerOptions { v: true, force: false, link: false }).await
+    }
+
+    async fn remove_keeping_volumes(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        self.remove_container(instance, RemoveContainerOptions { v: false, force: false, link: false }).await
+    }
+
+    async fn anonymous_volumes(&self, instance: InstanceId) -> Result<AnonymousVolumes, RuntimeError> {
         let found = self.containers.inspect(instance).await?;
-        let networks = found.as_ref().map(network::container_networks).unwrap_or_default();
-        let deadline = Instant::now() + FILES_TIMEOUT;
-        while let Some(id) = self.containers.id(instance).await? {
-            let options = RemoveContainerOptions { v: true, force: false, link: false };
-            let client = &self.containers.client;
-            let request =
-                client.request_within(FILES_TIMEOUT, |docker| async move { docker.remove_container(&id, Some(options)).await });
-            match request.await? {
-                Ok(()) => {}
-                Err(error) if status(&error) == Some(404) => {}
-                // Another client is removing the container. Retry until it has finished.
-                Err(error) if error_message(&error).contains("already in progress") && Instant::now() < deadline => {
-                    sleep(Duration::from_millis(50)).await;
-                }
-                Err(error) => {
-                    return Err(client.error(RuntimeErrorKind::Other, &format!("cannot remove instance {instance}"), &error));
-                }
-            }
-            self.containers.forget(instance);
+        Ok(found.map(|container| anonymous::of_container(&self.containers.config, container)).unwrap_or_default())
+    }
+
+    async fn delete_storage(&self, name: &str) -> Result<(), RuntimeError> {
+        if !anonymous::is_anonymous(&self.containers.config, name) {
+            return Ok(());
         }
-        network::remove_unused(&self.containers, &networks).await;
-        self.containers.files.remove(instance).await
+        volumes::delete_anonymous(&self.containers.client, name).await
+    }
+
+    async fn process(&self, instance: InstanceId) -> Result<Option<String>, RuntimeError> {
+        if !self.containers.is_local() {
+            return Ok(None);
+        }
+        Ok(self.containers.inspect(instance).await?.as_ref().and_then(process::identify))
+    }
+
+    async fn wait_ended(&self, process: &str) {
+        process::wait_ended(process).await;
     }
 
     async fn delete_volume(&self, volume: &StoredVolume) -> Result<(), RuntimeError> {
+        // An engine that was never found has no data. One that has stopped since may have some.
+        if !self.is_present() && !self.containers.config.sockets.has_selected() {
+            return Ok(());
+        }
         if self.containers.config.is_external_volume(&volume.namespace, volume.name.as_str()) {
             let message =
                 format!("the volume is in external_volumes; delete its data with `{} volume rm {}`", self.kind(), volume.name);

@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 
 use ring_runtime::Workload;
-use ring_types::{DeploymentId, InstanceId, Name, NodeId};
+use ring_types::{DeploymentId, DeploymentSpec, InstanceId, Name, NodeId};
 
 pub(crate) const DEPLOYMENT: &str = "ring_deployment";
 pub(crate) const INSTANCE: &str = "ring_instance";
 const GENERATION: &str = "ring_generation";
-const NODE: &str = "ring_node";
+pub(crate) const NODE: &str = "ring_node";
 
 /// The labels of a container. Labels of ring override those of the workload.
 pub(crate) fn container_labels(workload: &Workload, node: Option<NodeId>) -> HashMap<String, String> {
@@ -44,6 +44,11 @@ pub(crate) fn deployment(labels: &HashMap<String, String>) -> Option<DeploymentI
 pub(crate) fn container_name(workload: &Workload) -> String {
     let id = workload.instance.0.as_u128();
     format!("{}_{}_{:08x}", workload.spec.namespace, workload.spec.name, id & 0xffff_ffff)
+}
+
+/// Whether a result of [`container_name`] belongs to any version of this deployment.
+pub(crate) fn is_container_of(name: &str, spec: &DeploymentSpec) -> bool {
+    name.rsplit_once('_').is_some_and(|(deployment, _)| deployment == format!("{}_{}", spec.namespace, spec.name))
 }
 
 pub(crate) fn network_name(namespace: &Name) -> String {

@@ -26,6 +26,7 @@
 //! of sending another one. One gap remains after an engine hangs with an unread start request and the agent is killed. The
 //! requests of the next agent can then overtake that start request.
 
+mod anonymous;
 mod client;
 mod config;
 mod containers;
@@ -41,13 +42,16 @@ mod labels;
 mod logs;
 mod mounts;
 mod network;
+mod other_nodes;
 mod outages;
 mod ports;
 mod prepare;
 mod probe;
+mod process;
 mod pulls;
 mod rotation;
 mod secret_files;
+mod sockets;
 mod start;
 mod state;
 mod stats;
@@ -55,3 +59,4 @@ mod volumes;
 
 pub use config::{DockerConfig, Engine};
 pub use driver::DockerRuntime;
+pub use sockets::SocketSearch;

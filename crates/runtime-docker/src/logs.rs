@@ -18,7 +18,7 @@ use ring_types::{InstanceId, Timestamp};
 use tokio::time::timeout;
 
 use crate::client::REQUEST_TIMEOUT;
-use crate::containers::Containers;
+use crate::containers::{Containers, absent};
 
 /// The requested output lines.
 pub(crate) async fn lines(
@@ -26,6 +26,8 @@ pub(crate) async fn lines(
     instance: InstanceId,
     request: LogRequest,
 ) -> Result<BoxStream<'static, Result<LogLine, RuntimeError>>, RuntimeError> {
+    // The cached id may belong to a deleted container. Its log would look like a failure of the engine, or like no output.
+    containers.inspect(instance).await?.ok_or_else(|| absent(instance))?;
     let (request, surplus) = tail::tail_request(&containers, instance, request).await?;
     let mut gap = surplus == 0 && truncation::is_truncated(&containers, instance, request.since).await;
     let lines = if request.follow {

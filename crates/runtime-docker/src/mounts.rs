@@ -6,7 +6,7 @@
 //! | `volume` with a name | engine volume `ring_<id>`, or `ring_<namespace>_<name>` without an id | kept |
 //! | `volume` in `external_volumes` of the configuration | existing engine volume of the same name | kept |
 //! | `volume` with driver `nfs`, source `server:/path` | `ring_<namespace>_nfs_<digest>`, mounted by the engine | kept |
-//! | `volume` without a source | anonymous volume | deleted |
+//! | `volume` without a source | anonymous volume, or the one of the slot | kept or deleted, as the agent decides |
 //! | `config`, `secret` | one file on an in-memory file system, read-only | deleted |
 
 use std::collections::HashMap;
@@ -17,7 +17,8 @@ use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
 use ring_types::{Name, Permission, StartFailure, Volume, VolumeDriver, VolumeKind};
 use sha2::{Digest, Sha256};
 
-use crate::client::{Client, error_message, status};
+use crate::anonymous;
+use crate::client::{Client, error_message};
 use crate::config::DockerConfig;
 use crate::volumes::{self, NAMESPACE, VOLUME};
 
@@ -26,7 +27,8 @@ const DIGEST_BYTES: usize = 8;
 
 /// The mounts of a workload. `files` are the paths of its files, in the same order.
 pub(crate) fn mounts(config: &DockerConfig, workload: &Workload, files: &[PathBuf]) -> Result<Vec<Mount>, RuntimeError> {
-    workload.spec.volumes.iter().map(|volume| mount(config, workload, volume, files)).collect()
+    let of_spec = workload.spec.volumes.iter().map(|volume| mount(config, workload, volume, files));
+    of_spec.chain(anonymous::image_mounts(workload).map(Ok)).collect()
 }
 
 fn mount(config: &DockerConfig, workload: &Workload, volume: &Volume, files: &[PathBuf]) -> Result<Mount, RuntimeError> {
@@ -37,6 +39,7 @@ fn mount(config: &DockerConfig, workload: &Workload, volume: &Volume, files: &[P
         }
         VolumeKind::Volume => {
             let name = request(workload, volume)?.and_then(|request| request.name);
+            let name = name.or_else(|| workload.slot_volume(&volume.destination).map(str::to_owned));
             (MountType::VOLUME, name, volume.permission == Permission::ReadOnly)
         }
         VolumeKind::Config | VolumeKind::Secret => (MountType::BIND, Some(file(workload, volume, files)?), true),
@@ -62,13 +65,33 @@ fn file(workload: &Workload, volume: &Volume, files: &[PathBuf]) -> Result<Strin
     })
 }
 
-/// Creates the missing named volumes of a workload. Existing data stays unchanged.
+/// Creates the named volumes of a workload that were never used. Existing data stays unchanged.
 pub(crate) async fn ensure_volumes(client: &Client, config: &DockerConfig, workload: &Workload) -> Result<(), RuntimeError> {
+    check_existing_data(client, config, workload).await?;
     for volume in &workload.spec.volumes {
         if is_external(config, workload, volume) {
             check_exists(client, volume).await?;
         } else if let Some(request) = request(workload, volume)? {
             ensure(client, &workload.spec.namespace, volume, request).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The engine creates each missing volume of a container, so the driver has to check them first.
+async fn check_existing_data(client: &Client, config: &DockerConfig, workload: &Workload) -> Result<(), RuntimeError> {
+    let engine = config.engine.kind();
+    let cause = format!("`{engine} volume prune` or `{engine} system prune` deleted it, or the disk of {engine} is not mounted");
+    for (destination, name) in &workload.data.slot_volumes {
+        if !(anonymous::is_anonymous(config, name) && volumes::exists(client, name).await?) {
+            return Err(workload.missing_slot_volume(destination, name, &cause));
+        }
+    }
+    for volume in workload.used_volumes().filter(|volume| !is_external(config, workload, volume)) {
+        if let Some(name) = request(workload, volume)?.and_then(|request| request.name)
+            && !volumes::exists(client, &name).await?
+        {
+            return Err(workload.missing_volume(volume, &cause));
         }
     }
     Ok(())
@@ -81,13 +104,10 @@ fn is_external(config: &DockerConfig, workload: &Workload, volume: &Volume) -> b
 
 /// The engine would create a missing volume, and the instance would start without its data.
 async fn check_exists(client: &Client, volume: &Volume) -> Result<(), RuntimeError> {
-    match client.request(|docker| async move { docker.inspect_volume(&volume.source).await }).await? {
-        Ok(_) => Ok(()),
-        Err(error) if status(&error) == Some(404) => {
-            Err(volume_error(volume, "the engine has no such volume; create it, or remove it from external_volumes of the node"))
-        }
-        Err(error) => Err(volume_error(volume, &error_message(&error))),
+    if volumes::exists(client, &volume.source).await? {
+        return Ok(());
     }
+    Err(volume_error(volume, "the engine has no such volume; create it, or remove it from external_volumes of the node"))
 }
 
 /// Creates a volume, or checks the owner of an existing one. Two namespaces can produce the same volume name (`a_b` and `c`, `a`

@@ -1,5 +1,6 @@
 //! Checks whether the engine is available, and which limits it does not support.
 
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -17,6 +18,9 @@ const INFO_TIMEOUT: Duration = Duration::from_secs(2);
 /// Only one of this many probes asks Podman for its version.
 const PROBES_PER_VERSION: u32 = 60;
 
+/// Default directory of a containerd that Docker did not start itself.
+const CONTAINERD_ROOT: &str = "/var/lib/containerd";
+
 /// Description of an engine and its host.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EngineFacts {
@@ -27,12 +31,20 @@ pub(crate) struct EngineFacts {
     pub(crate) processors: Option<i64>,
     /// Default log driver.
     pub(crate) log_driver: Option<String>,
+    /// Data directories. The first one has the images.
+    directories: Vec<PathBuf>,
 }
 
 impl EngineFacts {
     fn of(version: String, info: &SystemInfo) -> Self {
         let description = Some(describe(&version, info));
-        Self { version, description, processors: info.ncpu, log_driver: info.logging_driver.clone() }
+        Self {
+            version,
+            description,
+            processors: info.ncpu,
+            log_driver: info.logging_driver.clone(),
+            directories: directories(info),
+        }
     }
 }
 
@@ -91,9 +103,23 @@ impl ProbeCache {
         self.rootless.load(Ordering::Relaxed)
     }
 
+    /// The data directories of the engine, if it has described itself.
+    pub(crate) fn directories(&self) -> Vec<PathBuf> {
+        self.current().map(|facts| facts.directories).unwrap_or_default()
+    }
+
     fn current(&self) -> Option<EngineFacts> {
         self.facts.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
+}
+
+fn directories(info: &SystemInfo) -> Vec<PathBuf> {
+    let Some(root) = info.docker_root_dir.as_deref().map(Path::new) else { return Vec::new() };
+    // With the image store of containerd, the directory of Docker has only volumes and logs. No request returns the other one.
+    let uses_containerd = info.driver_status.iter().flatten().flatten().any(|text| text.starts_with("io.containerd.snapshotter"));
+    let is_separate = uses_containerd && !is_rootless(info) && !root.join("containerd/daemon").exists();
+    let images = Some(Path::new(CONTAINERD_ROOT)).filter(|path| is_separate && path.exists());
+    images.into_iter().chain([root]).map(Path::to_owned).collect()
 }
 
 fn is_rootless(info: &SystemInfo) -> bool {

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use bollard::errors::Error;
 use bollard::query_parameters::RemoveVolumeOptions;
 use ring_runtime::{RuntimeError, RuntimeErrorKind, StoredVolume};
 
@@ -43,8 +44,27 @@ pub(crate) async fn delete(client: &Client, volume: &StoredVolume) -> Result<(),
     if found.labels.get(NAMESPACE).is_some_and(|owner| owner != volume.namespace.as_str()) {
         return Ok(());
     }
-    match client.request(|docker| async move { docker.remove_volume(engine_name, None::<RemoveVolumeOptions>).await }).await? {
-        Err(error) if status(&error) != Some(404) => Err(failed(error)),
-        _ => Ok(()),
+    remove(client, engine_name).await?.map_err(failed)
+}
+
+/// Deletes an anonymous volume. Succeeds when it does not exist.
+pub(crate) async fn delete_anonymous(client: &Client, name: &str) -> Result<(), RuntimeError> {
+    let removed = remove(client, name).await?;
+    removed
+        .map_err(|error| client.error(RuntimeErrorKind::Other, &format!("cannot delete the anonymous volume '{name}'"), &error))
+}
+
+/// Whether the engine has a volume with this name.
+pub(crate) async fn exists(client: &Client, name: &str) -> Result<bool, RuntimeError> {
+    match client.request(|docker| async move { docker.inspect_volume(name).await }).await? {
+        // Podman also finds a volume by the beginning of its name.
+        Ok(found) => Ok(found.name == name),
+        Err(error) if status(&error) == Some(404) => Ok(false),
+        Err(error) => Err(client.error(RuntimeErrorKind::Other, &format!("cannot inspect the volume '{name}'"), &error)),
     }
+}
+
+async fn remove(client: &Client, name: &str) -> Result<Result<(), Error>, RuntimeError> {
+    let removed = client.request(|docker| async move { docker.remove_volume(name, None::<RemoveVolumeOptions>).await }).await?;
+    Ok(removed.or_else(|error| if status(&error) == Some(404) { Ok(()) } else { Err(error) }))
 }

@@ -37,6 +37,7 @@ async fn containers_and_their_host() {
     following_returns_the_output_of_all_log_files(&daemon).await;
     deleted_output_is_marked_as_a_gap(&daemon).await;
     log_rotation_has_the_configured_limits(&daemon).await;
+    the_output_of_a_pruned_container_is_not_found(&daemon).await;
     probes_run_as_often_as_specified(&daemon).await;
     a_probe_that_cannot_be_executed_says_why(&daemon).await;
 }
@@ -49,6 +50,7 @@ async fn containers_of_podman_and_their_host() {
     an_occupied_port_is_named(&daemon).await;
     limits_the_engine_would_refuse(&daemon).await;
     the_data_of_a_volume_is_its_own(&daemon).await;
+    the_output_of_a_pruned_container_is_not_found(&daemon).await;
     let job = workload(&["true"]);
     daemon.runtime().prepare(&job).await.unwrap();
     daemon.runtime().remove(job.instance).await.unwrap();
@@ -278,6 +280,20 @@ async fn log_rotation_has_the_configured_limits(daemon: &Daemon) {
     let options = daemon.docker(&["inspect", "--format", "{{json .HostConfig.LogConfig.Config}}", &name]);
     assert_eq!(options, r#"{"max-file":"20","max-size":"262144"}"#);
     runtime.remove(job.instance).await.unwrap();
+}
+
+/// The driver still has the id of the container in its cache.
+async fn the_output_of_a_pruned_container_is_not_found(daemon: &Daemon) {
+    let runtime = daemon.runtime();
+    for request in [LogRequest::default(), FOLLOW] {
+        let job = workload(&["echo", "result"]);
+        launch(&runtime, &job).await;
+        assert_eq!(outcome(&runtime, job.instance).await, ExitOutcome::Code(0));
+        daemon.docker(&["container", "prune", "--force", "--filter", &format!("label=ring_instance={}", job.instance)]);
+        let error = runtime.logs(job.instance, request).await.err().unwrap();
+        assert_eq!(error.kind, RuntimeErrorKind::NotFound, "{error}");
+        runtime.remove(job.instance).await.unwrap();
+    }
 }
 
 fn checked(command: &str, interval: Span) -> Workload {

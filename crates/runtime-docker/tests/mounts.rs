@@ -29,6 +29,7 @@ async fn mounts_and_a_real_daemon() {
     fs::set_permissions(temp.path(), fs::Permissions::from_mode(0o755)).unwrap();
     check(&daemon.runtime(), &workload, temp.path()).await;
     volumes_stay_or_go(&daemon).await;
+    daemon.check_image_volumes().await;
     two_namespaces_that_spell_the_same_name(&daemon).await;
     external_volumes_keep_their_names(&daemon).await;
     a_file_server(&daemon).await;

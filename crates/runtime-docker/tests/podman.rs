@@ -50,6 +50,7 @@ async fn the_driver_and_a_real_podman() {
         ("stats", stats::check(driver, make).boxed_local()),
         ("a limit", stats::memory_limit(driver, make).boxed_local()),
         ("mounts", mounts::check(driver, make, dir).boxed_local()),
+        ("volumes of the image", daemon.check_image_volumes().boxed_local()),
         ("container options", container_options(driver, dir).boxed_local()),
         ("an unknown GPU", unknown_gpu(driver).boxed_local()),
     ];

@@ -1,4 +1,4 @@
-//! Shared parts of drivers that run instances as host processes: records, logs, processes, locks, hints and secret files.
+//! Shared parts of drivers that run instances as host processes: records, logs, processes, locks, hints, secret files and storage.
 
 pub mod dir_watch;
 pub mod hints;
@@ -7,3 +7,4 @@ pub mod logs;
 pub mod proc;
 pub mod record;
 pub mod secret_files;
+pub mod storage;

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, test_kill_process};
 use serde::{Deserialize, Serialize};
 
 use crate::dir_watch::watch_readable;
@@ -51,6 +51,15 @@ impl ProcessId {
     /// Whether the process exists and has not exited.
     pub fn alive(self) -> bool {
         stat(self.pid).is_some_and(|stat| stat.id == self && !stat.zombie)
+    }
+
+    /// Whether the process has certainly exited. Unlike the opposite of [`Self::alive`], it is false when `/proc` is unreadable.
+    pub fn has_ended(self) -> bool {
+        match stat(self.pid) {
+            // A process whose first thread has ended looks like a zombie while its other threads run.
+            Some(stat) => stat.id != self || (stat.zombie && stat.threads <= 1),
+            None => self.raw().is_some_and(|pid| test_kill_process(pid) == Err(Errno::SRCH)),
+        }
     }
 
     /// Sends a signal if the process is alive.
@@ -173,6 +182,7 @@ mod tests {
         let me = ProcessId::from_pid(i32::try_from(std::process::id()).unwrap()).unwrap();
         assert!(me.alive());
         assert!(!ProcessId { start: me.start + 1, ..me }.alive());
+        assert!(!me.has_ended() && ProcessId { start: me.start + 1, ..me }.has_ended());
         assert!(!boot_id().is_empty());
     }
 }

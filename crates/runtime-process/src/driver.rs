@@ -11,12 +11,13 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::{
-    ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, Observed, Prepared, Runtime, RuntimeError,
-    RuntimeErrorKind, StoredVolume, Workload,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, Observed, Prepared,
+    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, Workload,
 };
 use ring_runtime_host::hints::Hints;
 use ring_runtime_host::locks::Locks;
 use ring_runtime_host::logs;
+use ring_runtime_host::storage::Storage;
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -41,6 +42,10 @@ impl ProcessConfig {
     /// Directory of the named volumes, next to the instances: see [`StoredVolume::dir`].
     fn volumes(&self) -> PathBuf {
         self.root.with_file_name("volumes")
+    }
+
+    fn storage(&self) -> Storage {
+        Storage::new(&self.root)
     }
 }
 
@@ -114,14 +119,17 @@ impl Runtime for ProcessRuntime {
         prepare::check(workload)?;
         let dir = self.shared.dir(workload.instance);
         let mounts = mounts::plan(workload, &dir, &self.shared.config.volumes())?;
+        workload.check_volume_dirs(&self.shared.config.volumes())?;
+        self.shared.config.storage().check(workload)?;
         let record = prepare::record(workload, mounts);
         if !self.shared.cgroups.enforces(record.limits) {
             tracing::warn!(instance = %workload.instance, "limits are not enforced: {}", self.shared.cgroups.describe());
         }
-        let state = self.shared.blocking(move |_| {
+        let owned = workload.clone();
+        let state = self.shared.blocking(move |shared| {
             let state = observe(&dir)?;
             if state == State::Absent {
-                prepare::make(&dir, &record)?;
+                prepare::make(&dir, &record, || shared.config.storage().link_slot_volumes(&owned))?;
             }
             Ok(state)
         });
@@ -150,6 +158,22 @@ impl Runtime for ProcessRuntime {
     }
 
     async fn remove(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        self.remove_keeping_volumes(instance).await?;
+        self.shared.blocking(move |shared| shared.config.storage().delete_created_by(instance)).await
+    }
+
+    async fn anonymous_volumes(&self, instance: InstanceId) -> Result<AnonymousVolumes, RuntimeError> {
+        let lock = self.shared.lock(instance);
+        let _held = lock.lock().await;
+        self.shared.blocking(move |shared| mounts::keep_volumes(&shared.config.storage(), instance, &shared.dir(instance))).await
+    }
+
+    async fn delete_storage(&self, name: &str) -> Result<(), RuntimeError> {
+        let name = name.to_owned();
+        self.shared.blocking(move |shared| shared.config.storage().delete(&name)).await
+    }
+
+    async fn remove_keeping_volumes(&self, instance: InstanceId) -> Result<(), RuntimeError> {
         let lock = self.shared.lock(instance);
         let _held = lock.lock().await;
         if let State::Starting(_) | State::Running(..) = self.shared.observe(instance).await? {

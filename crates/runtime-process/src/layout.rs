@@ -8,7 +8,7 @@
 //!     exit        exit status, the last file that the shim writes
 //!     work/       working directory of the instance
 //!     logs/       numbered files with the output
-//!     volumes/    anonymous volumes
+//!     volumes/    anonymous volumes, or links to those that outlive the instance
 //!     resolver/   files for name resolution in the cluster network
 //!     files/      mount point of the configs and secrets, which only the instance can see
 //! ```
@@ -64,6 +64,11 @@ impl InstanceDir {
     /// Directory of an anonymous volume, by the number of its mount.
     pub(crate) fn volume(&self, number: usize) -> PathBuf {
         self.0.join("volumes").join(number.to_string())
+    }
+
+    /// The number of the mount, if `path` is a result of [`Self::volume`].
+    pub(crate) fn volume_number(&self, path: &Path) -> Option<usize> {
+        path.file_name()?.to_str()?.parse().ok().filter(|number| self.volume(*number) == path)
     }
 
     pub(crate) fn files(&self) -> PathBuf {

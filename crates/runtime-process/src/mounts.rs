@@ -10,15 +10,16 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Component, Path, PathBuf};
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
-use ring_types::{Name, Permission, StartFailure, Volume, VolumeDriver, VolumeKind};
+use ring_runtime::{AnonymousVolumes, RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime_host::storage::Storage;
+use ring_types::{InstanceId, Name, Permission, StartFailure, Volume, VolumeDriver, VolumeKind};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_bind_recursive, mount_change, mount_remount};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
 
 use crate::env::StartOrder;
 use crate::layout::InstanceDir;
-use crate::record::{Mount, Record, Source};
+use crate::record::{self, Mount, Record, Source};
 use ring_runtime_host::proc::ProcessId;
 
 /// The mounts of a workload. `volumes` is the directory of named volumes.
@@ -130,6 +131,21 @@ pub(crate) fn make_volumes(record: &Record) -> io::Result<()> {
         chown(path, record.user, record.group)?;
     }
     Ok(())
+}
+
+/// Moves the writable anonymous volumes of an instance to the storage, and returns their names.
+pub(crate) fn keep_volumes(storage: &Storage, instance: InstanceId, dir: &InstanceDir) -> io::Result<AnonymousVolumes> {
+    let mounts = record::read::<Record>(&dir.record())?.map(|record| record.mounts).unwrap_or_default();
+    let mut volumes = AnonymousVolumes::new();
+    for mount in mounts.iter().filter(|mount| !mount.read_only) {
+        if let Source::Path(path) = &mount.source
+            && let Some(number) = dir.volume_number(path)
+        {
+            let name = storage.keep(instance, number, |path| fs::create_dir_all(path))?;
+            volumes.insert(mount.destination.display().to_string(), name);
+        }
+    }
+    Ok(volumes)
 }
 
 /// Moves the calling process to a new mount namespace and creates the mounts of its order. The process must have one thread.

@@ -70,13 +70,15 @@ pub(crate) fn record(workload: &Workload, mounts: Vec<Mount>) -> Record {
 }
 
 /// Creates the directory. The record is written last and marks the instance as complete. All files are on disk on return.
-pub(crate) fn make(dir: &InstanceDir, record: &Record) -> io::Result<()> {
+/// `link_volumes` adds the existing volumes before the missing ones are created.
+pub(crate) fn make(dir: &InstanceDir, record: &Record, link_volumes: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     make_dir(dir.path(), 0o711)?;
     make_dir(&dir.logs(), 0o700)?;
     make_dir(&dir.work(), 0o700)?;
     if record.user.is_some() || record.group.is_some() {
         chown(dir.work(), record.user, record.group)?;
     }
+    link_volumes()?;
     make_volumes(record)?;
     record::write(&dir.record(), record)?;
     dir.path().parent().map_or(Ok(()), record::sync_dir)

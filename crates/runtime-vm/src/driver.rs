@@ -9,8 +9,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::{
-    ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, Observed, Prepared, Runtime, RuntimeError,
-    RuntimeErrorKind, StoredVolume, Workload,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, Observed, Prepared,
+    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -139,6 +139,10 @@ impl Runtime for VmRuntime {
         let lock = self.instances.lock(workload.instance);
         let _held = lock.lock().await;
         let state = self.adopter.observe(workload.instance).await?;
+        if matches!(state, InstanceState::Absent | InstanceState::Created) {
+            workload.check_volume_dirs(&self.config.shares.volumes)?;
+            self.instances.storage().check(workload)?;
+        }
         self.preparer.prepare(workload, state).await
     }
 
@@ -165,6 +169,24 @@ impl Runtime for VmRuntime {
     }
 
     async fn remove(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        self.remove_keeping_volumes(instance).await?;
+        let storage = self.instances.storage();
+        blocking(move || storage.delete_created_by(instance)).await
+    }
+
+    async fn anonymous_volumes(&self, instance: InstanceId) -> Result<AnonymousVolumes, RuntimeError> {
+        let lock = self.instances.lock(instance);
+        let _held = lock.lock().await;
+        let instances = Arc::clone(&self.instances);
+        blocking(move || instances.keep_volumes(instance)).await
+    }
+
+    async fn delete_storage(&self, name: &str) -> Result<(), RuntimeError> {
+        let (storage, name) = (self.instances.storage(), name.to_owned());
+        blocking(move || storage.delete(&name)).await
+    }
+
+    async fn remove_keeping_volumes(&self, instance: InstanceId) -> Result<(), RuntimeError> {
         let lock = self.instances.lock(instance);
         let _held = lock.lock().await;
         let state = self.adopter.observe(instance).await?;

@@ -11,12 +11,14 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ring_runtime::{FoundInstance, Observed, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{AnonymousVolumes, FoundInstance, Observed, RuntimeError, RuntimeErrorKind};
 use ring_runtime_host::locks::Locks;
+use ring_runtime_host::storage::{Storage, anonymous_mounts};
 use ring_types::{InstanceId, RuntimeKind};
 
 use crate::config::VmConfig;
 use crate::host::files::remove_all;
+use crate::storage::shares::create_volume_dir;
 use layout::{InstanceDir, REMOVING, parse_instance_dir};
 use observe::observe;
 use record::{BootSource, InstanceRecord};
@@ -82,6 +84,21 @@ impl Instances {
         }
         all.sort_unstable_by_key(|found| found.instance);
         Ok(all)
+    }
+
+    pub(crate) fn storage(&self) -> Storage {
+        Storage::new(&self.root)
+    }
+
+    /// Moves the writable anonymous volumes of an instance to the storage, and returns their names.
+    pub(crate) fn keep_volumes(&self, instance: InstanceId) -> io::Result<AnonymousVolumes> {
+        let mut volumes = AnonymousVolumes::new();
+        let Some(record) = record::read::<InstanceRecord>(&self.dir(instance).record())? else { return Ok(volumes) };
+        for (number, volume) in anonymous_mounts(&record.spec) {
+            let name = self.storage().keep(instance, number, |path| create_volume_dir(path, &record.spec))?;
+            volumes.insert(volume.destination.clone(), name);
+        }
+        Ok(volumes)
     }
 
     /// Returns the root file systems of all instances.

@@ -34,6 +34,19 @@ impl RuntimeError {
         Self { kind, message: message.into() }
     }
 
+    /// Whether a write failed, because a disk of the host is full.
+    pub fn is_full_disk(&self) -> bool {
+        matches!(self.kind, RuntimeErrorKind::Start(_) | RuntimeErrorKind::Other) && names_full_disk(&self.message)
+    }
+
+    /// Gives a preparation that failed for a full disk this cause, regardless of the step that failed.
+    pub fn explain_full_disk(self) -> Self {
+        if !self.is_full_disk() {
+            return self;
+        }
+        Self::new(RuntimeErrorKind::Start(StartFailure::FileSystem), format!("the disk of the node is full: {}", self.message))
+    }
+
     /// Whether the same operation can be repeated unchanged.
     pub const fn retryable(&self) -> bool {
         match self.kind {
@@ -41,4 +54,10 @@ impl RuntimeError {
             RuntimeErrorKind::Start(_) | RuntimeErrorKind::Command(_) | RuntimeErrorKind::NotFound => false,
         }
     }
+}
+
+/// Whether a message contains the text of `ENOSPC` or `EDQUOT`. Engines report these errors only as text.
+pub fn names_full_disk(message: &str) -> bool {
+    let message = message.to_ascii_lowercase();
+    ["no space left", "disk quota exceeded", "disk is full"].iter().any(|text| message.contains(text))
 }

@@ -9,6 +9,7 @@ mod exec;
 mod script;
 mod world;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -62,6 +63,30 @@ impl FakeRuntime {
     pub fn set_problem(&self, problem: Option<&str>) {
         self.world().problem = problem.map(str::to_owned);
         self.wake(Some(Hint::Everything));
+    }
+
+    /// Makes probes, inspections, lists and stops wait like those of a frozen engine, or continues them.
+    pub fn set_hanging(&self, hangs: bool) {
+        self.world().hangs = hangs;
+        self.wake(None);
+    }
+
+    /// Sets whether the host has the engine. An absent engine is unavailable too.
+    pub fn set_present(&self, present: bool) {
+        self.world().absent = !present;
+        self.set_problem((!present).then_some("the engine has no socket"));
+    }
+
+    /// The storage names of all anonymous volumes.
+    pub fn storage(&self) -> BTreeSet<String> {
+        self.world().storage.clone()
+    }
+
+    /// Deletes all named and anonymous volumes without the driver.
+    pub fn prune_volumes(&self) {
+        let mut world = self.world();
+        world.storage.clear();
+        world.named_volumes.clear();
     }
 
     /// Sets a fixed time. The default is the system clock.

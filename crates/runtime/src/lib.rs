@@ -7,11 +7,13 @@
 mod clock;
 #[cfg(feature = "conformance")]
 pub mod conformance;
+mod data;
 mod error;
 mod exec;
 mod fake;
 mod gpu;
 mod health;
+mod images;
 mod ingress;
 mod logs;
 mod network;
@@ -26,11 +28,13 @@ use futures::stream::BoxStream;
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 
 pub use clock::now;
-pub use error::{RuntimeError, RuntimeErrorKind};
+pub use data::{AnonymousVolumes, ExistingData};
+pub use error::{RuntimeError, RuntimeErrorKind, names_full_disk};
 pub use exec::{ExecEvent, ExecInput, ExecRequest, ExecSession, TerminalSize};
 pub use fake::{FakeCall, FakeExec, FakeRuntime, FakeScript, FakeStart};
 pub use gpu::GpuKind;
 pub use health::{NativeHealth, NativeProbe, NativeVerdict};
+pub use images::{ImageStore, StoredImage};
 pub use ingress::Ingress;
 pub use logs::{LineCounter, LineSkipper, LogLine, LogRequest, LogSource};
 pub use network::{ClusterAttachment, ClusterNetwork};
@@ -57,9 +61,24 @@ pub trait Runtime: Send + Sync + 'static {
     /// Checks whether the runtime is usable. It never fails: the report contains a problem. It returns within 5 seconds.
     async fn probe(&self) -> RuntimeReport;
 
+    /// Checks whether the engine answers. It is cheaper than [`Self::probe`], and returns within 5 seconds.
+    async fn ping(&self) -> Result<(), RuntimeError> {
+        Ok(())
+    }
+
+    /// False while the host shows no sign of an engine that its configuration does not require. The engine can appear later.
+    fn is_present(&self) -> bool {
+        true
+    }
+
     /// Whether the driver can use [`Workload::network`], as of the last successful [`Self::probe`].
     fn supports_cluster_network(&self) -> bool {
         false
+    }
+
+    /// The images of the runtime, if the agent has to delete the unused ones.
+    fn images(&self) -> Option<&dyn ImageStore> {
+        None
     }
 
     /// Pulls the image and creates the instance without starting it. Does nothing if the instance exists in any state. It can
@@ -85,6 +104,37 @@ pub trait Runtime: Send + Sync + 'static {
     /// Removes an instance that has exited or was never started, with its container, files, logs and anonymous volumes. Succeeds
     /// when the instance does not exist.
     async fn remove(&self, instance: InstanceId) -> Result<(), RuntimeError>;
+
+    /// The writable anonymous volumes of a prepared instance in any state. Empty when the instance does not exist. A later
+    /// instance can mount them through [`ExistingData::slot_volumes`].
+    async fn anonymous_volumes(&self, instance: InstanceId) -> Result<AnonymousVolumes, RuntimeError> {
+        let _ = instance;
+        Ok(AnonymousVolumes::new())
+    }
+
+    /// Like [`Self::remove`], but the storage that [`Self::anonymous_volumes`] has returned stays.
+    async fn remove_keeping_volumes(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        self.remove(instance).await
+    }
+
+    /// Deletes the storage of an anonymous volume. Succeeds when it does not exist. The caller ensures that no instance uses it.
+    async fn delete_storage(&self, name: &str) -> Result<(), RuntimeError> {
+        let _ = name;
+        Ok(())
+    }
+
+    /// The identity of the process of a running instance, for [`Self::wait_ended`]. It is valid until the host restarts. None
+    /// when this host cannot see the process, and for drivers that need no engine to detect an exit.
+    async fn process(&self, instance: InstanceId) -> Result<Option<String>, RuntimeError> {
+        let _ = instance;
+        Ok(None)
+    }
+
+    /// Returns when a result of [`Self::process`] has certainly ended. It does not use the engine.
+    async fn wait_ended(&self, process: &str) {
+        let _ = process;
+        std::future::pending::<()>().await;
+    }
 
     /// Deletes the data of a local volume. Succeeds when this runtime has none. The caller ensures that no instance uses the
     /// volume.

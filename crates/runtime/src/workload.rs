@@ -29,6 +29,8 @@ pub struct Workload {
     pub image_digest: Option<String>,
     /// Ids of the mounted local volumes by name, if their data is stored by id: see [`crate::StoredVolume`].
     pub volume_ids: BTreeMap<String, VolumeId>,
+    /// The data that earlier instances left on this host.
+    pub data: crate::ExistingData,
     /// Ids of the GPUs of the instance: see [`crate::GpuKind`].
     pub gpus: Vec<String>,
     /// None if the instance is not in the cluster network.
@@ -165,6 +167,7 @@ mod tests {
             registry: None,
             image_digest: digest.map(str::to_owned),
             volume_ids: BTreeMap::new(),
+            data: crate::ExistingData::default(),
             gpus: Vec::new(),
             network: None,
         };

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use ring_cli::NodeSettings;
-use ring_cli::config::{DockerSection, find_engine_socket};
+use ring_cli::config::{DockerSection, engine_sockets};
 use ring_runtime::Runtime;
-use ring_runtime_docker::{DockerConfig, DockerRuntime, Engine};
+use ring_runtime_docker::{DockerConfig, DockerRuntime, Engine, SocketSearch};
 use ring_runtime_process::{ProcessConfig, ProcessRuntime};
 use ring_runtime_vm::VmRuntime;
 use ring_server::node::AgentHost;
@@ -17,7 +17,7 @@ use super::micro_vms;
 /// This program. The path stays valid if the file is replaced after the start.
 pub(super) const SELF: &str = "/proc/self/exe";
 
-/// Creates the process runtime, and all other runtimes that are enabled or found.
+/// Creates the process runtime, the engines that are not disabled, and micro-VMs if they are enabled or found.
 pub(super) async fn all(settings: &NodeSettings, host: &AgentHost) -> anyhow::Result<Vec<Arc<dyn Runtime>>> {
     let shim_command = vec![SELF.into(), super::SHIM.into()];
     let process = ProcessConfig { root: host.data_dir.join("process"), shim_command };
@@ -25,9 +25,8 @@ pub(super) async fn all(settings: &NodeSettings, host: &AgentHost) -> anyhow::Re
     let mut found: Vec<Arc<dyn Runtime>> = vec![Arc::new(process.context("cannot start the process runtime")?)];
     let section = &settings.config.server.runtime;
     for (engine, section) in [(Engine::Docker, &section.docker), (Engine::Podman, &section.podman)] {
-        let address = address(engine, section);
-        if section.enabled.unwrap_or(address.is_some()) {
-            found.push(Arc::new(DockerRuntime::new(config(engine, address, section, host))));
+        if section.enabled != Some(false) {
+            found.push(Arc::new(DockerRuntime::new(config(engine, section, host))));
         }
     }
     if let Some(mut config) = micro_vms::config(section, &host.data_dir)? {
@@ -38,10 +37,17 @@ pub(super) async fn all(settings: &NodeSettings, host: &AgentHost) -> anyhow::Re
     Ok(found)
 }
 
-fn config(engine: Engine, address: Option<String>, section: &DockerSection, host: &AgentHost) -> DockerConfig {
+/// Without a setting, the host has an engine as soon as one of its default sockets exists.
+fn config(engine: Engine, section: &DockerSection, host: &AgentHost) -> DockerConfig {
+    let kind = match engine {
+        Engine::Docker => RuntimeKind::Docker,
+        Engine::Podman => RuntimeKind::Podman,
+    };
     let defaults = DockerConfig::default();
     DockerConfig {
-        host: address,
+        host: section.host.clone(),
+        sockets: if section.host.is_none() { SocketSearch::new(engine_sockets(kind)) } else { SocketSearch::default() },
+        optional: section.enabled.is_none() && section.host.is_none(),
         engine,
         node: Some(host.node),
         log_max_size: section.log_max_size.unwrap_or(defaults.log_max_size),
@@ -49,14 +55,4 @@ fn config(engine: Engine, address: Option<String>, section: &DockerSection, host
         external_volumes: section.external_volumes.clone(),
         ..defaults
     }
-}
-
-/// The address of an engine: the configured one, else a default socket that exists. Without a setting, an engine is enabled if it
-/// has an address.
-fn address(engine: Engine, section: &DockerSection) -> Option<String> {
-    let kind = match engine {
-        Engine::Docker => RuntimeKind::Docker,
-        Engine::Podman => RuntimeKind::Podman,
-    };
-    section.host.clone().or_else(|| find_engine_socket(kind).map(|path| format!("unix://{}", path.display())))
 }

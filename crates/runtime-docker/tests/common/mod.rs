@@ -16,7 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use ring_runtime::Workload;
+use ring_runtime::conformance::{launch as launch_instance, outcome, texts};
+use ring_runtime::{AnonymousVolumes, LogRequest, Runtime as _, Workload};
 use ring_runtime_docker::{DockerConfig, DockerRuntime, Engine};
 use ring_types::{DeploymentSpec, Generation, InstanceId, Kind, Name, PullPolicy, RuntimeKind};
 
@@ -150,7 +151,37 @@ impl Daemon {
         std::fs::read_to_string(path).unwrap_or_default()
     }
 
+    /// An instance on an image with `VOLUME` passes its data to the next one, and a deleted volume blocks the start.
+    pub(crate) async fn check_image_volumes(&self) {
+        const DECLARING: &str = "ring-test/volume:1";
+        self.import_as(DECLARING, &["--change", "VOLUME /data"]);
+        let runtime = self.runtime();
+        let worker = |volumes: &AnonymousVolumes| {
+            let mut worker = workload(&["sh", "-c", "echo line >> /data/page; cat /data/page"]);
+            DECLARING.clone_into(&mut Arc::make_mut(&mut worker.spec).image);
+            worker.data.slot_volumes.clone_from(volumes);
+            worker
+        };
+        let mut volumes = AnonymousVolumes::new();
+        for lines in 1..=3 {
+            let worker = worker(&volumes);
+            launch_instance(&runtime, &worker).await;
+            outcome(&runtime, worker.instance).await;
+            assert_eq!(texts(&runtime, worker.instance, LogRequest::default()).await.len(), lines);
+            volumes = runtime.anonymous_volumes(worker.instance).await.unwrap();
+            assert_eq!(volumes.keys().collect::<Vec<_>>(), ["/data"]);
+            runtime.remove_keeping_volumes(worker.instance).await.unwrap();
+        }
+        self.docker(&["volume", "rm", &volumes["/data"]]);
+        let refused = runtime.prepare(&worker(&volumes)).await.unwrap_err();
+        assert!(refused.message.contains("prune") && refused.message.contains("--empty"), "{refused}");
+    }
+
     fn import(&self) {
+        self.import_as(IMAGE, &[]);
+    }
+
+    fn import_as(&self, image: &str, options: &[&str]) {
         let dir = tempfile::tempdir().unwrap();
         let bin = dir.path().join("bin");
         std::fs::create_dir(&bin).unwrap();
@@ -161,7 +192,9 @@ impl Daemon {
         let tar = Command::new("tar").arg("-C").arg(dir.path()).args(["-c", "bin"]).output().unwrap();
         assert!(tar.status.success());
         let mut import = Command::new("docker")
-            .args(["-H", &self.host, "import", "-", IMAGE])
+            .args(["-H", &self.host, "import"])
+            .args(options)
+            .args(["-", image])
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .spawn()
@@ -246,6 +279,7 @@ pub(crate) fn workload(command: &[&str]) -> Workload {
         registry: None,
         image_digest: None,
         volume_ids: BTreeMap::new(),
+        data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
         network: None,
     }

@@ -46,6 +46,7 @@ pub(crate) fn workload(command: &[&str]) -> Workload {
         registry: None,
         image_digest: None,
         volume_ids: BTreeMap::new(),
+        data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
         network: None,
     }

@@ -13,7 +13,7 @@
 //!     run/        events and log of the VMM, serial console
 //!     logs/       output in numbered files
 //!     shares/     files of the virtiofsd processes
-//!     volumes/    anonymous volumes
+//!     volumes/    anonymous volumes, or links to those that outlive the instance
 //! <sockets>/<instance id>/
 //!     api         REST API of the VMM
 //!     vsock       vsock of the guest; the driver listens on vsock_1024

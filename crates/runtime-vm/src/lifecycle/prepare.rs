@@ -43,7 +43,8 @@ impl Preparer {
         let prepared = prepared(&boot);
         let record = InstanceRecord::new(workload, boot, cpus, memory);
         let dir = self.instances.dir(workload.instance);
-        blocking(move || create_files(&dir, &record)).await.map_err(file_system_error)?;
+        let (storage, owned) = (self.instances.storage(), workload.clone());
+        blocking(move || create_files(&dir, &record, || storage.link_slot_volumes(&owned))).await.map_err(file_system_error)?;
         self.instances.secret_files.store(workload.instance, SecretContents::of(workload));
         Ok(prepared)
     }
@@ -88,7 +89,7 @@ fn check_files(workload: &Workload) -> Result<(), RuntimeError> {
 
 /// Creates the directory of an instance. The record is written last, because the instance exists as soon as it has one. All files
 /// are synced to disk.
-fn create_files(dir: &InstanceDir, record: &InstanceRecord) -> io::Result<()> {
+fn create_files(dir: &InstanceDir, record: &InstanceRecord, link_volumes: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     // Deletes the files of an interrupted attempt.
     remove_all(dir.path())?;
     for path in [dir.path(), &dir.logs(), &dir.run()] {
@@ -97,6 +98,7 @@ fn create_files(dir: &InstanceDir, record: &InstanceRecord) -> io::Result<()> {
     if let BootSource::Disk(image) = &record.boot {
         disk::copy(image, &dir.disk())?;
     }
+    link_volumes()?;
     record::write(&dir.record(), record)?;
     dir.path().parent().map_or(Ok(()), record::sync_dir)
 }

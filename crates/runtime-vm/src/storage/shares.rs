@@ -8,7 +8,7 @@
 //! | `bind` of a directory | this directory | remains |
 //! | `bind` of a file | a directory with only this file, in the namespace of `virtiofsd` | remains |
 //! | `volume` with a name | a directory of its own, see [`ring_runtime::StoredVolume::dir`] | remains |
-//! | `volume` without a source | `volumes/NUMBER` of the instance | deleted |
+//! | `volume` without a source | `volumes/NUMBER` of the instance | see [`ring_runtime_host::storage`] |
 //! | `volume` with driver `nfs` | rejected | |
 //!
 //! Each `virtiofsd` has its own mount namespace. A read-only share is a read-only mount in this namespace, so even a compromised
@@ -21,6 +21,7 @@ mod plan;
 mod version;
 
 pub(crate) use daemon::ShareDaemon;
+pub(crate) use plan::create_volume_dir;
 pub use version::VersionCache;
 
 use std::collections::BTreeMap;

@@ -43,6 +43,7 @@ pub(crate) fn workload(image: &str, policy: PullPolicy, password: Option<&str>) 
         image_digest: None,
         network: None,
         volume_ids: BTreeMap::new(),
+        data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
     }
 }

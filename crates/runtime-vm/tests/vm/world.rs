@@ -139,6 +139,7 @@ impl World {
             image_digest: None,
             network: None,
             volume_ids: BTreeMap::new(),
+            data: ring_runtime::ExistingData::default(),
             gpus: Vec::new(),
         }
     }

@@ -8,7 +8,7 @@ use ring_types::{ExitOutcome, InstanceId, Permission, StartFailure, Volume, Volu
 
 use super::exec::run;
 use super::{FOLLOW, Make, finish, launch, outcome, printed, remove_completely, texts};
-use crate::{MountedFile, Runtime, RuntimeErrorKind, Workload};
+use crate::{AnonymousVolumes, MountedFile, Runtime, RuntimeErrorKind, Workload};
 
 /// Runs all cases in order. `dir` is a directory of the host that every user and the engine can read.
 pub async fn check(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
@@ -16,6 +16,9 @@ pub async fn check(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
     missing_bind_source(runtime, make, dir).await;
     named_volumes(runtime, make, dir).await;
     anonymous_volumes(runtime, make, dir).await;
+    slot_volumes(runtime, make, dir).await;
+    removal_with_anonymous_volumes(runtime, make, dir).await;
+    used_volumes(runtime, make, dir).await;
     files(runtime, make, dir).await;
     missing_file_content(runtime, make, dir).await;
     commands_see_the_mounts(runtime, make, dir).await;
@@ -109,6 +112,92 @@ pub async fn anonymous_volumes(runtime: &dyn Runtime, make: Make<'_>, dir: &Path
     for _ in 0..2 {
         assert_eq!(printed_by(runtime, &with(make, &script, mounted())).await, ["mine"]);
     }
+}
+
+/// An anonymous volume passes from one instance to the next, whether the earlier one still exists or not. After the deletion of
+/// its storage, the start fails.
+pub async fn slot_volumes(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
+    let at = dir.join("slot");
+    let script = format!("echo line >> {at}/page; cat {at}/page", at = at.display());
+    let worker = |volumes: &AnonymousVolumes| {
+        let mut workload = with(make, &script, vec![volume(VolumeKind::Volume, "", &at, Permission::ReadWrite)]);
+        workload.data.slot_volumes.clone_from(volumes);
+        workload
+    };
+    let first = worker(&AnonymousVolumes::new());
+    runtime.prepare(&first).await.expect("prepare");
+    let volumes = runtime.anonymous_volumes(first.instance).await.expect("volumes");
+    assert_eq!(volumes.keys().collect::<Vec<_>>(), [&at.display().to_string()]);
+    let lines_of = async |workload: &Workload| {
+        launch(runtime, workload).await;
+        assert_eq!(outcome(runtime, workload.instance).await, ExitOutcome::Code(0));
+        assert_eq!(runtime.anonymous_volumes(workload.instance).await.expect("volumes"), volumes);
+        texts(runtime, workload.instance, FOLLOW).await.len()
+    };
+    let (second, third) = (worker(&volumes), worker(&volumes));
+    assert_eq!((lines_of(&first).await, lines_of(&second).await), (1, 2));
+    for earlier in [&first, &second] {
+        runtime.remove_keeping_volumes(earlier.instance).await.expect("remove");
+        assert_eq!(runtime.anonymous_volumes(earlier.instance).await.expect("volumes"), AnonymousVolumes::new());
+    }
+    assert_eq!(lines_of(&third).await, 3);
+    runtime.remove_keeping_volumes(third.instance).await.expect("remove");
+    for name in volumes.values().chain(volumes.values()) {
+        runtime.delete_storage(name).await.expect("delete");
+    }
+    assert_blocked(runtime, worker(&volumes), &at.display().to_string()).await;
+}
+
+/// The volumes of an instance are known after its exit too. The normal removal deletes them.
+pub async fn removal_with_anonymous_volumes(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
+    let at = dir.join("late");
+    let mounted = || vec![volume(VolumeKind::Volume, "", &at, Permission::ReadWrite)];
+    let first = with(make, &format!("echo kept > {}/page", at.display()), mounted());
+    launch(runtime, &first).await;
+    assert_eq!(outcome(runtime, first.instance).await, ExitOutcome::Code(0));
+    let volumes = runtime.anonymous_volumes(first.instance).await.expect("volumes");
+    let reader = || {
+        let mut workload = with(make, &format!("cat {}/page", at.display()), mounted());
+        workload.data.slot_volumes.clone_from(&volumes);
+        workload
+    };
+    let second = reader();
+    launch(runtime, &second).await;
+    assert_eq!(texts(runtime, second.instance, FOLLOW).await, ["kept"]);
+    outcome(runtime, second.instance).await;
+    runtime.remove_keeping_volumes(second.instance).await.expect("remove");
+    remove_completely(runtime, first.instance).await;
+    assert_blocked(runtime, reader(), &at.display().to_string()).await;
+}
+
+/// A named volume that was used is mounted while it exists, and is never created again.
+pub async fn used_volumes(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
+    let at = dir.join("used");
+    let name = format!("used-{}", tail(make(&["true"]).instance));
+    let first_use = |script: &str| with(make, script, vec![volume(VolumeKind::Volume, &name, &at, Permission::ReadWrite)]);
+    let later_use = || {
+        let mut workload = first_use(&format!("cat {}/page", at.display()));
+        workload.data.used.insert(at.display().to_string());
+        workload
+    };
+    let writer = first_use(&format!("echo kept > {}/page", at.display()));
+    printed_by(runtime, &writer).await;
+    assert_eq!(printed_by(runtime, &later_use()).await, ["kept"]);
+    let stored = writer.stored_volume(ring_types::Name::new(&name).expect("a name"));
+    runtime.delete_volume(&stored).await.expect("delete");
+    assert_blocked(runtime, later_use(), &name).await;
+}
+
+/// Asserts that a workload does not start without the data of `subject`. The second attempt shows that the first created nothing.
+async fn assert_blocked(runtime: &dyn Runtime, mut workload: Workload, subject: &str) {
+    "node-7".clone_into(&mut workload.data.node);
+    let command = format!("`ring start {}/{} --empty`", workload.spec.namespace, workload.spec.name);
+    for _ in 0..2 {
+        let refused = runtime.prepare(&workload).await.expect_err("missing data must block the start");
+        assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::FileSystem), "{refused}");
+        assert!([subject, "node-7", &command].iter().all(|part| refused.message.contains(part)), "{refused}");
+    }
+    remove_completely(runtime, workload.instance).await;
 }
 
 /// Every user of an instance can read configs and secrets, and none can write them.

@@ -10,8 +10,8 @@ use super::exec;
 use super::script::{FakeCall, FakeScript, FakeStart};
 use super::{FakeRuntime, World};
 use crate::{
-    ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, NativeHealth, Observed, Prepared, Runtime,
-    RuntimeError, RuntimeErrorKind, Workload,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, NativeHealth, Observed,
+    Prepared, Runtime, RuntimeError, RuntimeErrorKind, Workload,
 };
 
 fn not_found(instance: InstanceId) -> RuntimeError {
@@ -25,9 +25,14 @@ impl Runtime for FakeRuntime {
     }
 
     async fn probe(&self) -> RuntimeReport {
+        self.wait(|world| !world.hangs).await;
         let mut world = self.world();
         let problem = world.record_call(FakeCall::Probe).err().map(|error| error.message);
         RuntimeReport { kind: self.kind, version: "fake".to_owned(), problem }
+    }
+
+    fn is_present(&self) -> bool {
+        !self.world().absent
     }
 
     async fn prepare(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
@@ -38,7 +43,7 @@ impl Runtime for FakeRuntime {
         if let Some(error) = world.next_prepare_error(instance) {
             return Err(error);
         }
-        let prepared = world.create(workload);
+        let prepared = world.create(workload)?;
         drop(world);
         self.wake(Some(Hint::Instance(instance)));
         Ok(prepared)
@@ -54,11 +59,13 @@ impl Runtime for FakeRuntime {
 
     async fn inspect(&self, instance: InstanceId) -> Result<Observed, RuntimeError> {
         self.enter(FakeCall::Inspect(instance))?;
+        self.wait(|world| !world.hangs).await;
         self.wait(|world| !world.script(instance).hold_inspect || world.released.contains(&instance)).await;
         Ok(self.world().observed(instance))
     }
 
     async fn list(&self) -> Result<Vec<FoundInstance>, RuntimeError> {
+        self.wait(|world| !world.hangs).await;
         let mut world = self.world();
         world.record_call(FakeCall::List)?;
         let found = world.instances.iter().map(|(instance, found)| FoundInstance {
@@ -72,6 +79,7 @@ impl Runtime for FakeRuntime {
 
     async fn stop(&self, instance: InstanceId, grace: Span) -> Result<(), RuntimeError> {
         self.enter(FakeCall::Stop(instance, grace))?;
+        self.wait(|world| !world.hangs).await;
         let ignores_term = self.world().script(instance).ignores_term;
         let running = |world: &World| matches!(world.observed(instance), Observed::Running { .. });
         if ignores_term && running(&self.world()) {
@@ -86,6 +94,13 @@ impl Runtime for FakeRuntime {
     }
 
     async fn remove(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        let volumes = self.world().volumes(instance);
+        self.remove_keeping_volumes(instance).await?;
+        self.world().storage.retain(|name| !volumes.values().any(|own| own == name));
+        Ok(())
+    }
+
+    async fn remove_keeping_volumes(&self, instance: InstanceId) -> Result<(), RuntimeError> {
         self.enter(FakeCall::Remove(instance))?;
         let mut world = self.world();
         if matches!(world.observed(instance), Observed::Running { .. }) {
@@ -95,6 +110,29 @@ impl Runtime for FakeRuntime {
         drop(world);
         self.wake(Some(Hint::Instance(instance)));
         Ok(())
+    }
+
+    async fn anonymous_volumes(&self, instance: InstanceId) -> Result<AnonymousVolumes, RuntimeError> {
+        let world = self.world();
+        world.check_available().map(|()| world.volumes(instance))
+    }
+
+    async fn delete_storage(&self, name: &str) -> Result<(), RuntimeError> {
+        let mut world = self.world();
+        world.check_available()?;
+        world.storage.remove(name);
+        Ok(())
+    }
+
+    async fn process(&self, instance: InstanceId) -> Result<Option<String>, RuntimeError> {
+        let world = self.world();
+        world.check_available().map(|()| world.script(instance).visible_process.then(|| instance.to_string()))
+    }
+
+    async fn wait_ended(&self, process: &str) {
+        let runs =
+            |world: &World| process.parse().is_ok_and(|instance| matches!(world.observed(instance), Observed::Running { .. }));
+        self.wait(|world| !runs(world)).await;
     }
 
     fn hints(&self) -> BoxStream<'static, Hint> {

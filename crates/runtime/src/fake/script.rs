@@ -29,6 +29,10 @@ pub struct FakeScript {
     pub health: Option<NativeHealth>,
     /// `inspect` waits for [`super::FakeRuntime::release`].
     pub hold_inspect: bool,
+    /// Destinations of the volumes that the image declares.
+    pub image_volumes: Vec<String>,
+    /// The host can see the process of the instance without the runtime.
+    pub visible_process: bool,
 }
 
 /// Behaviour of a command in an instance.

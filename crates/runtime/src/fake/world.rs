@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ring_types::{DeploymentId, ExitOutcome, InstanceId, Timestamp};
+use ring_types::{DeploymentId, ExitOutcome, InstanceId, Permission, Timestamp, Volume, VolumeKind};
 
 use super::script::{FakeCall, FakeScript};
-use crate::{LogLine, Observed, Prepared, RuntimeError, RuntimeErrorKind, Workload};
+use crate::{AnonymousVolumes, LogLine, Observed, Prepared, RuntimeError, RuntimeErrorKind, Workload};
 
 pub(super) struct FakeInstance {
     pub(super) deployment: DeploymentId,
@@ -13,6 +13,7 @@ pub(super) struct FakeInstance {
     pub(super) lines: Vec<LogLine>,
     /// Result of its preparation.
     pub(super) prepared: Prepared,
+    pub(super) volumes: AnonymousVolumes,
 }
 
 /// The state behind the lock.
@@ -27,6 +28,12 @@ pub(super) struct World {
     pub(super) calls: Vec<FakeCall>,
     pub(super) problem: Option<String>,
     pub(super) clock: Option<Timestamp>,
+    pub(super) hangs: bool,
+    pub(super) absent: bool,
+    /// Storage names of the anonymous volumes.
+    pub(super) storage: BTreeSet<String>,
+    /// Named volumes as `NAMESPACE/NAME`.
+    pub(super) named_volumes: BTreeSet<String>,
 }
 
 impl World {
@@ -37,6 +44,10 @@ impl World {
     /// Records a call. Fails while the runtime is unavailable.
     pub(super) fn record_call(&mut self, call: FakeCall) -> Result<(), RuntimeError> {
         self.calls.push(call);
+        self.check_available()
+    }
+
+    pub(super) fn check_available(&self) -> Result<(), RuntimeError> {
         match &self.problem {
             Some(problem) => Err(RuntimeError::new(RuntimeErrorKind::Unavailable, problem.clone())),
             None => Ok(()),
@@ -54,18 +65,52 @@ impl World {
     }
 
     /// Creates an instance if it does not exist. A tag resolves to the digest of the script, and a digest to itself.
-    pub(super) fn create(&mut self, workload: &Workload) -> Prepared {
+    pub(super) fn create(&mut self, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        if let Some(existing) = self.instances.get(&workload.instance) {
+            self.workloads.insert(workload.instance, workload.clone());
+            return Ok(existing.prepared.clone());
+        }
+        let volumes = self.create_volumes(workload)?;
         let resolved = self.script(workload.instance).image_digest.clone();
         let from_registry = resolved.is_some();
         let image_digest = workload.image_digest.clone().filter(|_| from_registry).or(resolved);
         let prepared = Prepared { image_digest, from_registry };
-        let created = FakeInstance { deployment: workload.deployment, observed: Observed::Created, lines: Vec::new(), prepared };
+        let (deployment, observed) = (workload.deployment, Observed::Created);
+        let created = FakeInstance { deployment, observed, lines: Vec::new(), prepared, volumes };
         self.workloads.insert(workload.instance, workload.clone());
-        self.instances.entry(workload.instance).or_insert(created).prepared.clone()
+        Ok(self.instances.entry(workload.instance).or_insert(created).prepared.clone())
+    }
+
+    fn create_volumes(&mut self, workload: &Workload) -> Result<AnonymousVolumes, RuntimeError> {
+        let full_name = |volume: &Volume| format!("{}/{}", workload.spec.namespace, volume.source);
+        if let Some(volume) = workload.used_volumes().find(|volume| !self.named_volumes.contains(&full_name(volume))) {
+            return Err(workload.missing_volume(volume, "it was pruned"));
+        }
+        let mut volumes = workload.data.slot_volumes.clone();
+        if let Some((destination, name)) = volumes.iter().find(|(_, name)| !self.storage.contains(*name)) {
+            return Err(workload.missing_slot_volume(destination, name, "it was pruned"));
+        }
+        let mut destinations = self.script(workload.instance).image_volumes.clone();
+        for volume in workload.spec.volumes.iter().filter(|volume| volume.kind == VolumeKind::Volume) {
+            if !volume.source.is_empty() {
+                self.named_volumes.insert(full_name(volume));
+            } else if volume.permission == Permission::ReadWrite {
+                destinations.push(volume.destination.clone());
+            }
+        }
+        for (number, destination) in destinations.into_iter().enumerate() {
+            volumes.entry(destination).or_insert_with(|| format!("{}-{number}", workload.instance));
+        }
+        self.storage.extend(volumes.values().cloned());
+        Ok(volumes)
     }
 
     pub(super) fn observed(&self, instance: InstanceId) -> Observed {
         self.instances.get(&instance).map_or(Observed::Absent, |found| found.observed.clone())
+    }
+
+    pub(super) fn volumes(&self, instance: InstanceId) -> AnonymousVolumes {
+        self.instances.get(&instance).map(|found| found.volumes.clone()).unwrap_or_default()
     }
 
     /// Starts an instance.

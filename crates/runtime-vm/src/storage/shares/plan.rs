@@ -50,7 +50,8 @@ fn plan_share(
         create_volume_dir(&path, spec).map_err(|error| {
             format!("volume '{}' at '{}': cannot create {}: {error}", volume.source, volume.destination, path.display())
         })?;
-        path
+        // A kept anonymous volume is a link, which the sandbox of virtiofsd cannot follow.
+        if path.is_symlink() { path.canonicalize().unwrap_or(path) } else { path }
     };
     let read_only = volume.permission == Permission::ReadOnly;
     Ok(PlannedShare { tag: format!("ring{number}"), source, destination: volume.destination.clone(), read_only })
@@ -95,7 +96,8 @@ fn volume_path(
     Ok(stored.dir(&config.volumes))
 }
 
-fn create_volume_dir(path: &Path, spec: &DeploymentSpec) -> io::Result<()> {
+/// Creates the directory of a volume if it is missing.
+pub(crate) fn create_volume_dir(path: &Path, spec: &DeploymentSpec) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }

@@ -23,6 +23,7 @@ fn workload() -> Workload {
         registry: None,
         image_digest: None,
         volume_ids: BTreeMap::new(),
+        data: crate::ExistingData::default(),
         gpus: Vec::new(),
         network: None,
     }

@@ -1,0 +1,65 @@
+//! Data that an instance expects on its host, and the errors when it is missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use ring_types::{Name, StartFailure, Volume, VolumeDriver, VolumeKind};
+
+use crate::{RuntimeError, RuntimeErrorKind, Workload};
+
+/// The storage names of writable anonymous volumes, by destination. Only the driver that returned a name can interpret it.
+pub type AnonymousVolumes = BTreeMap<String, String>;
+
+/// The data of earlier instances. A driver never creates it again, because the program would start empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExistingData {
+    /// The instance mounts this storage instead of new anonymous volumes.
+    pub slot_volumes: AnonymousVolumes,
+    /// Destinations whose named volume or host folder was used before.
+    pub used: BTreeSet<String>,
+    /// Name of this node, for messages.
+    pub node: String,
+}
+
+impl Workload {
+    /// The storage for the anonymous volume at `destination`. None: the instance gets a new volume.
+    pub fn slot_volume(&self, destination: &str) -> Option<&str> {
+        // Engines report a destination without its last slash, and paths compare equal without it.
+        let found = self.data.slot_volumes.iter().find(|(at, _)| Path::new(at) == Path::new(destination));
+        found.map(|(_, name)| name.as_str())
+    }
+
+    /// The mounts of named volumes that must exist on this host.
+    pub fn used_volumes(&self) -> impl Iterator<Item = &Volume> {
+        let is_named = |v: &&Volume| (v.kind, v.driver) == (VolumeKind::Volume, VolumeDriver::Local) && !v.source.is_empty();
+        self.spec.volumes.iter().filter(is_named).filter(|volume| self.data.used.contains(&volume.destination))
+    }
+
+    /// Checks that each of [`Self::used_volumes`] has its directory below `volumes`.
+    pub fn check_volume_dirs(&self, volumes: &Path) -> Result<(), RuntimeError> {
+        let is_missing =
+            |volume: &&Volume| Name::new(&volume.source).is_ok_and(|name| !self.stored_volume(name).dir(volumes).is_dir());
+        let cause = || format!("its directory below {} was deleted, or its disk is not mounted", volumes.display());
+        self.used_volumes().find(is_missing).map_or(Ok(()), |volume| Err(self.missing_volume(volume, &cause())))
+    }
+
+    /// The error for one of [`Self::used_volumes`].
+    pub fn missing_volume(&self, volume: &Volume, cause: &str) -> RuntimeError {
+        self.missing_data(&format!("volume '{}' at '{}'", volume.source, volume.destination), cause)
+    }
+
+    /// The error for one of [`ExistingData::slot_volumes`].
+    pub fn missing_slot_volume(&self, destination: &str, name: &str, cause: &str) -> RuntimeError {
+        self.missing_data(&format!("the anonymous volume '{name}' at '{destination}'"), cause)
+    }
+
+    /// The error that blocks a start without the data of `what`. The cluster recognizes it by the text `--empty`.
+    pub fn missing_data(&self, what: &str, cause: &str) -> RuntimeError {
+        let message = format!(
+            "the data of {what} is missing on node '{}': probably {cause}; restore the data, or start without it: \
+             `ring start {}/{} --empty`",
+            self.data.node, self.spec.namespace, self.spec.name
+        );
+        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+    }
+}
