@@ -1,5 +1,9 @@
 //! Gives devices and GPUs of the host to a container.
 
+mod nvidia;
+
+use std::path::Path;
+
 use bollard::models::{DeviceMapping, DeviceRequest, HostConfig};
 use ring_runtime::{GpuKind, RuntimeError, RuntimeErrorKind, Workload};
 use ring_types::StartFailure;
@@ -7,17 +11,41 @@ use ring_types::StartFailure;
 use crate::config::Engine;
 use crate::containers::Containers;
 use crate::create::non_empty;
+use nvidia::NvidiaGpus;
 
 /// Adds the devices and GPUs of a workload to its container.
-pub(crate) fn attach(host: &mut HostConfig, workload: &Workload, engine: Engine) {
-    let (mut nvidia, mut cdi) = (gpus(workload, GpuKind::Nvidia), gpus(workload, GpuKind::Cdi));
-    if engine == Engine::Podman {
-        // Podman ignores requests for all drivers except `cdi`.
-        cdi.extend(nvidia.drain(..).map(|id| format!("nvidia.com/gpu={id}")));
+pub(crate) async fn attach(host: &mut HostConfig, workload: &Workload, containers: &Containers) -> Result<(), RuntimeError> {
+    let ids = gpus(workload, GpuKind::Nvidia);
+    // Podman ignores requests for all drivers except `cdi`.
+    let nvidia = if ids.is_empty() || containers.config.engine == Engine::Podman {
+        NvidiaGpus::with_cdi(&ids)
+    } else {
+        NvidiaGpus::for_docker(ids, &cdi_names(containers).await?, containers.is_local().then_some(Path::new("/")))
+    };
+    add_devices(host, workload, nvidia);
+    Ok(())
+}
+
+/// The CDI devices that Docker knows now. Versions before 28.2 list none.
+async fn cdi_names(containers: &Containers) -> Result<Vec<String>, RuntimeError> {
+    let reply = containers.client.request(|docker| async move { docker.info().await }).await?;
+    let info = reply.map_err(|error| containers.failed("cannot read the CDI devices of Docker", &error))?;
+    Ok(info.discovered_devices.into_iter().flatten().filter_map(|device| device.id).collect())
+}
+
+fn add_devices(host: &mut HostConfig, workload: &Workload, nvidia: NvidiaGpus) {
+    let capabilities = Some(vec![vec!["gpu".to_owned()]]);
+    let hook = request("nvidia", nvidia.hook_ids).map(|one| DeviceRequest { capabilities, ..one });
+    let cdi = request("cdi", [gpus(workload, GpuKind::Cdi), nvidia.cdi_names].concat());
+    host.device_requests = non_empty(hook.into_iter().chain(cdi));
+    let mut devices = mappings(workload);
+    for file in nvidia.files {
+        // The manifest can name the same file.
+        if !devices.iter().any(|device| device.path_in_container.as_ref() == Some(&file)) {
+            devices.push(mapping(&file, &file, "rw"));
+        }
     }
-    let nvidia = request("nvidia", nvidia).map(|one| DeviceRequest { capabilities: Some(vec![vec!["gpu".to_owned()]]), ..one });
-    host.device_requests = non_empty(nvidia.into_iter().chain(request("cdi", cdi)));
-    host.devices = non_empty(mappings(workload));
+    host.devices = non_empty(devices);
 }
 
 fn gpus(workload: &Workload, kind: GpuKind) -> Vec<String> {
@@ -32,12 +60,15 @@ fn request(driver: &str, ids: Vec<String>) -> Option<DeviceRequest> {
     })
 }
 
-fn mappings(workload: &Workload) -> Vec<DeviceMapping> {
-    let mapping = |source: &str, destination: &str, permissions: &str| DeviceMapping {
+fn mapping(source: &str, destination: &str, permissions: &str) -> DeviceMapping {
+    DeviceMapping {
         path_on_host: Some(source.to_owned()),
         path_in_container: Some(destination.to_owned()),
         cgroup_permissions: Some(permissions.to_owned()),
-    };
+    }
+}
+
+fn mappings(workload: &Workload) -> Vec<DeviceMapping> {
     let devices = workload.spec.container.iter().flat_map(|options| &options.devices);
     let devices = devices.map(|device| mapping(&device.source, &device.destination, &device.permissions));
     devices.chain(gpus(workload, GpuKind::Path).into_iter().map(|path| mapping(&path, &path, "rw"))).collect()
@@ -94,16 +125,18 @@ mod tests {
     use super::*;
     use crate::create::tests::workload;
 
-    fn attached(ids: &[&str], engine: Engine) -> Value {
+    fn attached(ids: &[&str], nvidia: NvidiaGpus) -> Value {
         let mut host = HostConfig::default();
-        attach(&mut host, &Workload { gpus: ids.iter().map(ToString::to_string).collect(), ..workload() }, engine);
+        add_devices(&mut host, &Workload { gpus: ids.iter().map(ToString::to_string).collect(), ..workload() }, nvidia);
         serde_json::to_value(host).unwrap()
     }
 
     #[test]
     fn each_engine_receives_gpus_in_its_own_form() {
         let ids = ["GPU-a1", "amd.com/gpu=0", "/dev/gpu"];
-        let (docker, podman) = (attached(&ids, Engine::Docker), attached(&ids, Engine::Podman));
+        let uuids = vec![ids[0].to_owned()];
+        let podman = attached(&ids, NvidiaGpus::with_cdi(&uuids));
+        let docker = attached(&ids, NvidiaGpus::for_docker(uuids, &[], None));
         let nvidia = json!({ "Driver": "nvidia", "DeviceIDs": ["GPU-a1"], "Capabilities": [["gpu"]] });
         assert_eq!(docker["DeviceRequests"], json!([nvidia, { "Driver": "cdi", "DeviceIDs": ["amd.com/gpu=0"] }]));
         assert_eq!(
@@ -112,7 +145,15 @@ mod tests {
         );
         let devices = json!([{ "PathOnHost": "/dev/gpu", "PathInContainer": "/dev/gpu", "CgroupPermissions": "rw" }]);
         assert_eq!((&docker["Devices"], &podman["Devices"]), (&devices, &devices));
-        assert_eq!(attached(&[], Engine::Docker), json!({}));
+        assert_eq!(attached(&[], NvidiaGpus::default()), json!({}));
+    }
+
+    #[test]
+    fn each_device_file_of_the_hook_is_requested_once() {
+        let files = ["/dev/nvidia0", "/dev/nvidiactl"].map(str::to_owned).to_vec();
+        let host = attached(&["/dev/nvidiactl"], NvidiaGpus { files, ..NvidiaGpus::default() });
+        let paths: Value = host["Devices"].as_array().unwrap().iter().map(|device| device["PathOnHost"].clone()).collect();
+        assert_eq!(paths, json!(["/dev/nvidiactl", "/dev/nvidia0"]));
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::containers::Containers;
 use crate::create;
 use crate::fit::fit;
 use crate::image::{self, ImageRequest, Images};
-use crate::{devices, labels, mounts, network};
+use crate::{devices, labels, mounts, network, other_nodes};
 
 /// Label with the registry digest of the container's image.
 const DIGEST: &str = "ring_image_digest";
@@ -49,12 +49,13 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
         let _lock = containers.networks.lock().await;
         network::ensure(containers, &name, workload.network.as_ref().map(|attachment| attachment.mtu)).await?;
     }
+    other_nodes::check_writers(containers, workload, &mounts).await?;
     mounts::ensure_volumes(client, config, workload).await?;
     containers.files.write(workload.instance, &workload.files).await?;
     let prepared = image.prepared();
     let mut body = create::container(workload, config.node, mounts);
     network::cluster::attach(&mut body, workload);
-    devices::attach(body.host_config.get_or_insert_default(), workload, config.engine);
+    devices::attach(body.host_config.get_or_insert_default(), workload, containers).await?;
     if let Some(digest) = prepared.image_digest.clone().filter(|_| prepared.from_registry) {
         body.labels.get_or_insert_default().insert(DIGEST.to_owned(), digest);
     }
