@@ -16,6 +16,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use crate::client::Client;
 use crate::config::Engine;
 use crate::containers::Containers;
+use crate::health::ProbeTimeouts;
 use crate::{labels, network};
 
 /// The event request reaches back by this time, so that no event is lost between the last inspection and the new stream.
@@ -42,7 +43,7 @@ pub(crate) fn hints(containers: Arc<Containers>) -> BoxStream<'static, Hint> {
     stream::unfold(receiver, |mut receiver| async move { receiver.recv().await.map(|hint| (hint, receiver)) }).boxed()
 }
 
-async fn read(containers: &Containers, sender: &mpsc::Sender<Hint>) {
+async fn read(containers: &Arc<Containers>, sender: &mpsc::Sender<Hint>) {
     // Sent immediately, even without an engine, so that the agent inspects it and detects that it is unavailable.
     if sender.send(Hint::Everything).await.is_err() {
         return;
@@ -79,7 +80,7 @@ async fn wait_available(client: &Client) -> bool {
 
 /// Forwards events until the stream breaks or the engine hangs. Returns the last time at which the engine was available, or None
 /// when the receiver is gone.
-async fn forward_events(containers: &Containers, since: Duration, sender: &mpsc::Sender<Hint>) -> Option<Timestamp> {
+async fn forward_events(containers: &Arc<Containers>, since: Duration, sender: &mpsc::Sender<Hint>) -> Option<Timestamp> {
     let (client, config) = (&containers.client, &containers.config);
     // Podman events have no labels, so a label filter finds nothing. The container id identifies the instance instead.
     let labelled = config.engine == Engine::Docker;
@@ -89,13 +90,16 @@ async fn forward_events(containers: &Containers, since: Duration, sender: &mpsc:
     let mut last_event_at = now();
     let Ok(docker) = client.docker().await else { return Some(last_event_at) };
     let mut events = docker.events(Some(options)).boxed();
+    let mut probes = ProbeTimeouts::default();
     let mut ping = interval(PING);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             event = events.next() => {
                 let Some(Ok(mut event)) = event else { return Some(now()) };
-                if !labelled {
+                if labelled {
+                    probes.observe(containers, &event);
+                } else {
                     add_label(&mut event, containers);
                 }
                 if let Some(hint) = hint(event) {

@@ -6,6 +6,7 @@
 mod end;
 mod input;
 mod output;
+mod processes;
 mod terminal;
 
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, sleep};
 use crate::client::{Client, status};
 use crate::containers::Containers;
 use crate::state::observed;
+pub(crate) use end::{Purpose, end};
 pub(crate) use output::exit_code;
 
 use end::EndOnDrop;
@@ -31,16 +33,26 @@ use input::Input;
 /// started.
 const RESIZE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Extends the script of a probe, so that the driver can end it. After SIGURG, the shell reaps its children and fails, instead of
+/// running its next command. If another program has replaced the shell, it ignores this signal.
+pub(crate) fn probe_script(script: &str) -> String {
+    format!("trap 'wait; exit 124' URG; {script}")
+}
+
 /// Runs a command in the container of an instance.
 pub(crate) async fn exec(
     containers: &Arc<Containers>,
     instance: InstanceId,
-    request: ExecRequest,
+    mut request: ExecRequest,
 ) -> Result<ExecSession, RuntimeError> {
+    let purpose = if request.is_probe { Purpose::Probe } else { Purpose::User };
+    if let (Purpose::Probe, Some(script)) = (purpose, request.command.last_mut()) {
+        *script = probe_script(script);
+    }
     let container = running(containers, instance).await?;
     let exec = create(containers, instance, container.id.unwrap_or_default(), &request).await?;
     // From here on, the command may run and has to be ended.
-    let ending = EndOnDrop::new(Arc::clone(containers), exec.clone());
+    let ending = EndOnDrop::new(Arc::clone(containers), exec.clone(), purpose);
     let (id, address, has_terminal) = (exec.clone(), containers.client.address(), request.terminal.is_some());
     let response = containers.client.request(|docker| async move {
         if has_terminal {

@@ -1,29 +1,44 @@
 //! Health checks that Docker runs by itself: their configuration and their results.
 
+mod timeouts;
+
 use bollard::models::{ContainerInspectResponse, Health, HealthConfig, HealthStatusEnum, HealthcheckResult};
 use ring_runtime::{NativeHealth, NativeProbe, NativeVerdict};
 use ring_types::{CheckKind, DeploymentSpec, RuntimeKind, Span};
 
 use crate::exec;
 use crate::state::time;
+pub(crate) use timeouts::ProbeTimeouts;
 
 /// Beginning of the engine's message after a probe timeout.
 const TOO_LONG: &str = "Health check exceeded timeout";
+
+/// Additional time in the timeout of the engine, in which [the driver ends the probe](timeouts).
+const END_TIME: Span = Span::seconds(3);
+
+/// Beginning of the script of a probe: a command without effect. The timeout in milliseconds follows.
+const TIMEOUT_MARK: &str = ": ring-timeout-ms=";
 
 /// The health check of a container. None for Podman: its checks need systemd timers, which a host may not have. The agent runs
 /// the command instead.
 pub(crate) fn config(spec: &DeploymentSpec) -> Option<HealthConfig> {
     let (_, check) = spec.native_check().filter(|_| spec.runtime == RuntimeKind::Docker)?;
     let CheckKind::Command { command } = &check.kind else { return None };
+    let script = format!("{TIMEOUT_MARK}{}; {}", check.timeout.0, exec::probe_script(command));
     Some(HealthConfig {
-        test: Some(vec!["CMD-SHELL".to_owned(), command.clone()]),
+        test: Some(vec!["CMD-SHELL".to_owned(), script]),
         interval: nanoseconds(check.interval),
-        timeout: nanoseconds(check.timeout),
+        timeout: nanoseconds(Span(check.timeout.0.saturating_add(END_TIME.0))),
         retries: Some(check.threshold.into()),
         start_period: nanoseconds(check.start_period),
         // Without this value, Docker probes every five seconds during the start period.
         start_interval: nanoseconds(check.interval),
     })
+}
+
+/// The timeout in the script of a probe. None for other commands, and for containers of older releases.
+fn timeout_of_script(script: &str) -> Option<Span> {
+    script.split_once(TIMEOUT_MARK)?.1.split_once(';')?.0.parse().ok().map(Span)
 }
 
 fn nanoseconds(span: Span) -> Option<i64> {
@@ -39,7 +54,16 @@ pub(crate) fn native(container: &ContainerInspectResponse) -> Option<NativeHealt
         HealthStatusEnum::STARTING => NativeVerdict::Starting,
         HealthStatusEnum::EMPTY | HealthStatusEnum::NONE => return None,
     };
-    Some(NativeHealth { verdict, probes: log.unwrap_or_default().into_iter().filter_map(probe).collect() })
+    let script = container.config.as_ref().and_then(|config| config.healthcheck.as_ref()?.test.as_ref()?.last());
+    let timeout = script.and_then(|script| timeout_of_script(script));
+    let probes = log.unwrap_or_default().into_iter().filter_map(probe).map(|probe| apply_timeout(probe, timeout));
+    Some(NativeHealth { verdict, probes: probes.collect() })
+}
+
+/// The engine stores an ordinary exit code for a probe that ended between the real timeout and its own.
+fn apply_timeout(probe: NativeProbe, timeout: Option<Span>) -> NativeProbe {
+    let is_late = timeout.is_some_and(|timeout| probe.finished_at.since(probe.started_at) >= timeout);
+    if is_late { NativeProbe { code: -1, ..probe } } else { probe }
 }
 
 /// The engine returns a negative code after a timeout and after a failed execution. Only the message distinguishes them.
@@ -82,8 +106,10 @@ mod tests {
     #[test]
     fn the_engine_runs_readiness_commands() {
         let config = config(&spec(RuntimeKind::Docker, true)).unwrap();
-        assert_eq!(config.test.unwrap(), ["CMD-SHELL", "curl -f localhost"]);
-        assert_eq!((config.interval, config.timeout), (Some(1_500_000_000), Some(2_000_000_000)));
+        let [kind, script] = &config.test.unwrap()[..] else { panic!("a health check has one script") };
+        assert!(kind == "CMD-SHELL" && script.ends_with("; curl -f localhost"), "{script}");
+        assert_eq!((timeout_of_script(script), timeout_of_script("curl -f localhost")), (Some(Span::seconds(2)), None));
+        assert_eq!((config.interval, config.timeout), (Some(1_500_000_000), Some(5_000_000_000)));
         assert_eq!(config.start_interval, config.interval);
         assert_eq!((config.retries, config.start_period), (Some(4), Some(30_000_000_000)));
         assert_eq!(super::config(&spec(RuntimeKind::Docker, false)), None);

@@ -67,7 +67,7 @@ impl ExecSessions {
             Err(answer) => return Some(answer),
         };
         let terminal = start.terminal.map(size);
-        let request = ExecRequest { command: start.command, stdin: start.stdin, terminal };
+        let request = ExecRequest { command: start.command, stdin: start.stdin, terminal, is_probe: false };
         let (events, waiting) = mpsc::channel(INPUT_WINDOW as usize + 1);
         let (size, sizes) = watch::channel(terminal);
         let receiver = InputReceiver { events: waiting, size: sizes };

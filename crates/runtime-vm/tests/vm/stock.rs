@@ -189,7 +189,7 @@ async fn a_service_supports_exec_survives_its_agent_and_stops_gracefully() {
     stock.launch(&runtime, &service).await;
     printed(&runtime, service.instance, "ready").await;
     let command = ["sh", "-c", "echo in; id -un; echo err >&2; exit 7"].map(ToOwned::to_owned).to_vec();
-    let run = ExecRequest { command, stdin: false, terminal: None };
+    let run = ExecRequest { command, ..ExecRequest::default() };
     let begun = Instant::now();
     let told = within(async { collect_output(runtime.exec(service.instance, run.clone()).await.unwrap()).await }).await;
     println!("duration of a command: {:?}", begun.elapsed());

@@ -19,6 +19,7 @@ pub async fn check(runtime: &dyn Runtime, make: Make<'_>) {
     terminal_with_control_bytes(runtime, instance).await;
     terminal_resize(runtime, instance).await;
     dropped_session(runtime, instance).await;
+    probes(runtime, instance).await;
     finish(runtime, &workload).await;
     ends_with_instance(runtime, make).await;
 }
@@ -64,7 +65,13 @@ async fn begin(
     terminal: Option<TerminalSize>,
 ) -> ExecSession {
     let command = command.iter().map(ToString::to_string).collect();
-    with_timeout(runtime.exec(instance, ExecRequest { command, stdin, terminal })).await.expect("exec")
+    with_timeout(runtime.exec(instance, ExecRequest { command, stdin, terminal, is_probe: false })).await.expect("exec")
+}
+
+/// Starts the probe of a health check.
+pub async fn begin_probe(runtime: &dyn Runtime, instance: InstanceId, script: &str) -> ExecSession {
+    let command = ["sh", "-c", script].map(str::to_owned).to_vec();
+    with_timeout(runtime.exec(instance, ExecRequest { command, is_probe: true, ..ExecRequest::default() })).await.expect("exec")
 }
 
 /// Commands fail in instances that are missing, created or exited.
@@ -190,12 +197,28 @@ pub async fn dropped_session(runtime: &dyn Runtime, instance: InstanceId) {
             panic!("the command has not printed its process ids");
         };
         drop(session);
-        let pids = String::from_utf8_lossy(&pids).trim().to_owned();
-        let alive = format!("for pid in {pids}; do kill -0 $pid 2>/dev/null && exit 1; done; exit 0");
-        let waiting = async { while run(runtime, instance, &["sh", "-c", &alive]).await.2 != 0 {} };
-        with_timeout(waiting).await;
+        wait_gone(runtime, instance, &pids).await;
     }
     assert_eq!(run(runtime, instance, &["true"]).await.2, 0);
+}
+
+/// A probe returns its output and exit code. After a timeout, all its processes are gone, including the zombies.
+pub async fn probes(runtime: &dyn Runtime, instance: InstanceId) {
+    let (out, _, code) = collect_output(begin_probe(runtime, instance, "echo fine; exit 3 # comment").await).await;
+    assert_eq!((out.as_str(), code), ("fine\n", 3));
+    let mut session = begin_probe(runtime, instance, "sh -c 'sleep 500 & echo $PPID $$ $!; wait' | cat").await;
+    let ExecEvent::Stdout(pids) = with_timeout(session.events.next()).await.expect("an event").expect("an event") else {
+        panic!("the probe has not printed its process ids");
+    };
+    drop(session);
+    wait_gone(runtime, instance, &pids).await;
+}
+
+/// Waits until these process ids do not exist. A zombie still exists.
+async fn wait_gone(runtime: &dyn Runtime, instance: InstanceId, pids: &[u8]) {
+    let pids = String::from_utf8_lossy(pids);
+    let gone = format!("for pid in {}; do kill -0 $pid 2>/dev/null && exit 1; done; exit 0", pids.trim());
+    with_timeout(async { while run(runtime, instance, &["sh", "-c", &gone]).await.2 != 0 {} }).await;
 }
 
 /// Commands end when their instance exits.

@@ -15,7 +15,7 @@ const MAX_OUTPUT_BYTES: usize = MAX_OUTPUT_CHARS * 4;
 pub(super) async fn run(subject: &ProbeTarget, command: &str, timeout: Span) -> ProbeOutcome {
     let deadline = Instant::now() + timeout.duration();
     let command = ["sh", "-c", command].map(str::to_owned).to_vec();
-    let request = ExecRequest { command, stdin: false, terminal: None };
+    let request = ExecRequest { command, stdin: false, terminal: None, is_probe: true };
     let session = match timeout_at(deadline, subject.runtime.exec(subject.instance, request)).await {
         Ok(Ok(session)) => session,
         Ok(Err(error)) => return ProbeOutcome::runtime_error(error),

@@ -1,0 +1,132 @@
+//! Finds and kills the processes of a command in a container, through `/proc` of the host.
+//!
+//! A process whose parent has ended becomes a child of the first process of the container. Most programs never wait for such
+//! children, so they stay as zombies. Probes repeat without end, so their processes are killed before their parents.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::thread::sleep;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+/// Time for a parent to reap its killed children.
+const ROUND: Duration = Duration::from_millis(20);
+
+/// After this number of rounds, the rest of a probe is killed at once.
+const MAX_ROUNDS: u32 = 50;
+
+/// One of this many rounds interrupts shells that keep starting children.
+const ROUNDS_PER_INTERRUPT: u32 = 10;
+
+/// A started command.
+#[derive(Clone)]
+pub(super) struct Command {
+    /// Process id of the command on the host. It is also the id of its session.
+    pub(super) leader: i32,
+    pub(super) container: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Process {
+    pid: i32,
+    parent: i32,
+    session: i32,
+    is_zombie: bool,
+    catches_interrupt: bool,
+}
+
+impl Command {
+    /// Kills the session at once, so that a script does not continue with its next line.
+    pub(super) fn kill_session(&self) {
+        for process in all_processes().filter(|process| self.has_in_session(process)) {
+            signal(process.pid, Signal::KILL);
+        }
+    }
+
+    /// Kills a probe with all its descendants, and leaves no zombies. Blocks for about a second at most.
+    pub(super) fn kill_probe(&self) {
+        // The trap of the probe's shell makes it exit after its current command: see `super::probe_script`.
+        if self.is_in_container(self.leader) {
+            signal(self.leader, Signal::URG);
+        }
+        for round in 1..=MAX_ROUNDS {
+            let processes = self.session_and_descendants();
+            if processes.iter().all(|process| process.is_zombie) {
+                return;
+            }
+            let parents: BTreeSet<_> = processes.iter().map(|process| process.parent).collect();
+            let (inner, leaves): (Vec<Process>, Vec<Process>) = processes.iter().partition(|one| parents.contains(&one.pid));
+            // A nested script with a loop always has a child. After Ctrl-C, a shell waits for this child and exits.
+            let interrupts = round % ROUNDS_PER_INTERRUPT == 0;
+            for process in inner.iter().filter(|process| interrupts && process.catches_interrupt) {
+                signal(process.pid, Signal::INT);
+            }
+            for process in leaves {
+                signal(process.pid, if interrupts { Signal::INT } else { Signal::KILL });
+            }
+            sleep(ROUND);
+        }
+        for process in self.session_and_descendants() {
+            signal(process.pid, Signal::KILL);
+        }
+    }
+
+    /// Includes zombies, because their parents have to live until they have reaped them.
+    fn session_and_descendants(&self) -> Vec<Process> {
+        let (mut found, mut others): (Vec<_>, Vec<_>) = all_processes().partition(|process| self.has_in_session(process));
+        let mut next = 0;
+        while let Some(parent) = found.get(next).map(|process| process.pid) {
+            found.extend(others.extract_if(.., |process| process.parent == parent));
+            next += 1;
+        }
+        found
+    }
+
+    /// Process ids are reused, so the session alone is not sufficient. A zombie has left its control group.
+    fn has_in_session(&self, process: &Process) -> bool {
+        process.session == self.leader && !process.is_zombie && self.is_in_container(process.pid)
+    }
+
+    fn is_in_container(&self, pid: i32) -> bool {
+        let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+        !self.container.is_empty() && groups.contains(&self.container)
+    }
+}
+
+fn signal(pid: i32, signal: Signal) {
+    // The process may have exited, or belong to a user that the agent may not signal.
+    let _ = Pid::from_raw(pid).map(|pid| kill_process(pid, signal));
+}
+
+fn all_processes() -> impl Iterator<Item = Process> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    pids.filter_map(|pid| parse(pid, &fs::read_to_string(format!("/proc/{pid}/stat")).ok()?))
+}
+
+/// Parses `/proc/PID/stat`, as described in `proc_pid_stat(5)`. The name before the fields can contain any character.
+fn parse(pid: i32, stat: &str) -> Option<Process> {
+    let fields: Vec<_> = stat.rsplit_once(')')?.1.split_ascii_whitespace().collect();
+    let caught_signals: u64 = fields.get(31)?.parse().ok()?;
+    Some(Process {
+        pid,
+        parent: fields.get(1)?.parse().ok()?,
+        session: fields.get(3)?.parse().ok()?,
+        is_zombie: fields.first() == Some(&"Z"),
+        catches_interrupt: caught_signals & (1 << (Signal::INT.as_raw() - 1)) != 0,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fields_follow_the_last_parenthesis() {
+        let stat = "7 (a) Z 9 (b) S 4 6 5 0 -1 4194304 1 0 0 0 0 0 0 0 20 0 1 0 99 2654208 2 1 1 1 1 0 0 0 0 4 65538 1 0 0 17";
+        let expected = Process { pid: 7, parent: 4, session: 5, is_zombie: false, catches_interrupt: true };
+        assert_eq!(parse(7, stat), Some(expected));
+        assert_eq!(parse(7, "7 (a) S 4"), None);
+    }
+}
