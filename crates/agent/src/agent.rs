@@ -16,6 +16,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::AgentConfig;
 use crate::context::{Context, backoff, boot_id};
+use crate::data::{Folders, Storage, storage};
+use crate::disk::Disks;
 use crate::drain_on_stop::DrainOnStop;
 use crate::error::AgentError;
 use crate::host_usage::{self, HostHistory};
@@ -27,6 +29,7 @@ use crate::metrics::StatsCache;
 use crate::node_info;
 use crate::outbox::Outbox;
 use crate::path_resolver::PathResolver;
+use crate::runtimes::RuntimeReports;
 use crate::session::{Connection, Sessions};
 use crate::stats::Sampler;
 use crate::usage::{self, UsageBuffer};
@@ -60,43 +63,27 @@ impl Agent {
     pub async fn run(self, shutdown: impl Future<Output = ()> + Send) -> Result<(), AgentError> {
         let Self { config, connection } = self;
         let (ledger, records) = Ledger::open(&config.data_dir, config.node)?;
-        let runtimes: BTreeMap<_, _> = config.runtimes.iter().map(|runtime| (runtime.kind(), Arc::clone(runtime))).collect();
-        tracing::info!(node = %config.node, instances = records.len(), runtimes = ?runtimes.keys(), "agent starting");
-        let host_boot = boot_id();
-        let context = Arc::new(Context {
-            node: config.node,
-            last_heartbeat: LastHeartbeat::open(&config.data_dir, &host_boot, since_boot()),
-            host_boot,
-            ledger,
-            outbox: Outbox::default(),
-            stats: Sampler::default(),
-            stats_cache: StatsCache::default(),
-            host_usage: HostHistory::default(),
-            usage: UsageBuffer::default(),
-            drain_on_stop: DrainOnStop::default(),
-            runtimes,
-            network: config.network.clone(),
-            ingress: HostIngress::new(config.ingress.clone()),
-            rules: config.rules.clone(),
-            path_resolver: PathResolver::default(),
-            timing: config.timing,
-            cluster_version: AtomicU32::new(0),
-        });
+        let context = Arc::new(open_context(&config, ledger, connection.subscribe()));
+        tracing::info!(node = %config.node, instances = records.len(), "agent starting");
         let stop = CancellationToken::new();
         let _stop_all = stop.clone().drop_guard();
         let (panics, mut panicked) = mpsc::unbounded_channel();
         let instances = Instances::new(Arc::clone(&context), records, stop, panics);
         // Dropping this future aborts these tasks.
         let mut parts = JoinSet::new();
+        let reports = RuntimeReports::new(&context, &instances);
+        parts.spawn(storage::clean_up(Arc::clone(&context), Arc::clone(&instances)));
         for runtime in context.runtimes.values() {
+            parts.spawn(reports.clone().watch(Arc::clone(runtime), Arc::clone(&context), Arc::clone(&instances)));
             let (runtime, instances, context) = (Arc::clone(runtime), Arc::clone(&instances), Arc::clone(&context));
             parts.spawn(async move { watch_runtime(&runtime, &instances, &context).await });
         }
         parts.spawn(usage::measure_periodically(Arc::clone(&context), Arc::clone(&instances)));
         parts.spawn(host_usage::measure_periodically(Arc::clone(&context)));
+        parts.spawn(crate::disk::run(Arc::clone(&context), Arc::clone(&instances)));
         let all = Arc::clone(&instances);
         let (drain_context, drain) = (Arc::clone(&context), config.drain_on_stop);
-        parts.spawn(async move { run_sessions(config, context, all, connection).await });
+        parts.spawn(async move { run_sessions(config, context, all, (connection, reports)).await });
         let stop_requested = async {
             shutdown.await;
             if let Some(within) = drain {
@@ -118,18 +105,49 @@ impl Agent {
     }
 }
 
+fn open_context(config: &AgentConfig, ledger: Ledger, connection: watch::Receiver<Connection>) -> Context {
+    let runtimes: BTreeMap<_, _> = config.runtimes.iter().map(|runtime| (runtime.kind(), Arc::clone(runtime))).collect();
+    let host_boot = boot_id();
+    Context {
+        node: config.node,
+        last_heartbeat: LastHeartbeat::open(&config.data_dir, &host_boot, since_boot()),
+        host_boot,
+        ledger,
+        outbox: Outbox::default(),
+        stats: Sampler::default(),
+        stats_cache: StatsCache::default(),
+        host_usage: HostHistory::default(),
+        disks: Disks::open(&config.data_dir, config.disk, config.runtimes.clone()),
+        usage: UsageBuffer::default(),
+        drain_on_stop: DrainOnStop::default(),
+        runtimes,
+        network: config.network.clone(),
+        ingress: HostIngress::new(config.ingress.clone()),
+        rules: config.rules.clone(),
+        path_resolver: PathResolver::default(),
+        storage: Storage::open(&config.data_dir),
+        folders: Folders::open(&config.data_dir),
+        connection,
+        timing: config.timing,
+        cluster_version: AtomicU32::new(0),
+    }
+}
+
 /// Collects the node information and runs the sessions. Returns the reason when the node was removed from the cluster.
 async fn run_sessions(
     config: AgentConfig,
     context: Arc<Context>,
     instances: Arc<Instances>,
-    connection: watch::Sender<Connection>,
+    (connection, reports): (watch::Sender<Connection>, RuntimeReports),
 ) -> String {
-    let (sender, info) = watch::channel::<NodeInfo>(node_info::gather(&config).await);
-    let sessions = Sessions::new(config.clone(), context, instances, info, connection);
+    let mut runtimes = reports.first(&instances).await;
+    let first = node_info::gather(&config, &mut runtimes).await;
+    let (sender, info) = watch::channel(NodeInfo { disk_pressure: context.disks.has_pressure().await, ..first });
+    let sessions = Sessions::new(config.clone(), Arc::clone(&context), instances, info, connection);
     tokio::select! {
         why = sessions.run() => why,
-        () = node_info::refresh_periodically(config, sender) => "the check of the host and its runtimes stopped".to_owned(),
+        why = context.disks.publish_pressure(sender.clone()) => why,
+        () = node_info::refresh_periodically(config, runtimes, sender) => "the check of the host and its runtimes stopped".to_owned(),
     }
 }
 
@@ -157,7 +175,7 @@ async fn watch_runtime(runtime: &Arc<dyn Runtime>, instances: &Arc<Instances>, c
                     }
                     found => {
                         (failures, listing) = (0, None);
-                        instances.adopt(found.and_then(Result::ok).unwrap_or_default());
+                        instances.adopt(kind, found.and_then(Result::ok).unwrap_or_default());
                     }
                 },
             }

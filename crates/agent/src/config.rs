@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ring_runtime::{ClusterNetwork, Ingress, Runtime};
+use ring_state::HostFingerprint;
 use ring_types::{NodeCapacity, NodeId};
 use tonic::transport::Channel;
 
+use crate::disk::DiskRules;
 use crate::error::ConnectError;
 use crate::host_rules::HostRules;
 
@@ -19,6 +21,11 @@ use crate::host_rules::HostRules;
 pub trait ControlConnector: Send + Sync + 'static {
     /// Connects to `address`, the `host:port` of a cluster port.
     async fn connect(&self, address: &str) -> Result<Channel, ConnectError>;
+
+    /// Distinguishes this host from copies that have the same certificate.
+    fn fingerprint(&self) -> Option<HostFingerprint> {
+        None
+    }
 
     /// Receives the fingerprints of the trusted certificate authorities. The first one signs certificates. With `confirm`, the
     /// cluster waits until this node confirms the change. The call must return quickly.
@@ -54,6 +61,8 @@ pub struct AgentConfig {
     pub drain_on_stop: Option<Duration>,
     /// Rules for the access of instances to this host.
     pub rules: HostRules,
+    /// Rules for the clean-up of images and for disk pressure.
+    pub disk: DiskRules,
     /// Intervals and timeouts.
     pub timing: AgentTiming,
 }

@@ -9,8 +9,11 @@ use std::time::Duration;
 use rand::Rng as _;
 use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError, RuntimeErrorKind};
 use ring_types::{InstanceId, NodeId, RuntimeKind, StartFailure};
+use tokio::sync::watch;
 
 use crate::config::AgentTiming;
+use crate::data::{Folders, Storage};
+use crate::disk::Disks;
 use crate::drain_on_stop::DrainOnStop;
 use crate::host_rules::HostRules;
 use crate::host_usage::HostHistory;
@@ -20,6 +23,7 @@ use crate::ledger::Ledger;
 use crate::metrics::StatsCache;
 use crate::outbox::Outbox;
 use crate::path_resolver::PathResolver;
+use crate::session::Connection;
 use crate::stats::Sampler;
 use crate::usage::UsageBuffer;
 
@@ -34,6 +38,7 @@ pub(crate) struct Context {
     pub(crate) stats: Sampler,
     pub(crate) stats_cache: StatsCache,
     pub(crate) host_usage: HostHistory,
+    pub(crate) disks: Disks,
     pub(crate) usage: UsageBuffer,
     pub(crate) drain_on_stop: DrainOnStop,
     pub(crate) last_heartbeat: LastHeartbeat,
@@ -42,6 +47,9 @@ pub(crate) struct Context {
     pub(crate) ingress: HostIngress,
     pub(crate) rules: HostRules,
     pub(crate) path_resolver: PathResolver,
+    pub(crate) storage: Storage,
+    pub(crate) folders: Folders,
+    pub(crate) connection: watch::Receiver<Connection>,
     pub(crate) timing: AgentTiming,
     /// Cluster version from the latest welcome message.
     pub(crate) cluster_version: AtomicU32,
@@ -51,6 +59,11 @@ impl Context {
     /// The cluster version. 0 for version 3 and older, and before the first session.
     pub(crate) fn cluster_version(&self) -> u32 {
         self.cluster_version.load(Ordering::Relaxed)
+    }
+
+    /// Whether the cluster stores the anonymous volumes of slots, and the end of a process without its exit status.
+    pub(crate) fn stores_data(&self) -> bool {
+        self.cluster_version() >= ring_state::DATA_SAFETY.0
     }
 
     /// Waits until the cluster network of this host is ready for an instance.

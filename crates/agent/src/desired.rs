@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use ring_types::network::ADDRESS_VARIABLE;
-use ring_types::{DeploymentId, DeploymentSpec, Generation, Goal, InstanceId, InstanceState, Parallel, Revision, Span};
+use ring_types::{DeploymentId, DeploymentSpec, Generation, Goal, InstanceId, InstanceState, Kind, Parallel, Revision, Span};
 
 /// The specification, goal and generation of one instance, as a control node sends them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +85,11 @@ impl Desired {
     /// The assigned address in the cluster network.
     pub(crate) const fn network_address(&self) -> Option<Ipv4Addr> {
         if let Self::Assigned(assignment) = self { assignment.network_address } else { None }
+    }
+
+    /// The kind of the deployment, if the instance is assigned.
+    pub(crate) fn kind(&self) -> Option<Kind> {
+        if let Self::Assigned(assignment) = self { Some(assignment.spec.kind) } else { None }
     }
 
     /// The assignment after `offered` was received. `recorded` is the generation in the ledger.

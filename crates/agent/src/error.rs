@@ -6,7 +6,7 @@ use crate::LedgerError;
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
     /// The ledger cannot be opened.
-    #[error("cannot open the ledger of the agent: {0}")]
+    #[error("cannot open the ledger of the agent")]
     Ledger(#[from] LedgerError),
     /// The node was removed from the cluster.
     #[error("{0}: the agent stops; workloads keep running")]

@@ -1,5 +1,7 @@
 //! All instances of this node, each with its own task. Forwards messages of control nodes and runtimes to these tasks.
 
+mod writers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -14,7 +16,7 @@ use tokio_util::task::TaskTracker;
 use crate::context::Context;
 use crate::desired::{Assignment, Desired};
 use crate::health::History;
-use crate::mailbox::{ClaimAnswer, Mailbox, short_id};
+use crate::mailbox::{ClaimAnswer, Mailbox, Presence, short_id};
 use crate::record::Record;
 use crate::task::InstanceTask;
 
@@ -28,6 +30,8 @@ pub(crate) struct AssignmentUpdate {
     pub(crate) listed: BTreeSet<InstanceId>,
     pub(crate) assignments: Vec<Assignment>,
     pub(crate) removed: Vec<InstanceId>,
+    /// The storage that the slots of this node keep. None when it is unchanged, and below cluster version 5.
+    pub(crate) kept_volumes: Option<BTreeSet<String>>,
 }
 
 pub(crate) struct Instances {
@@ -46,6 +50,8 @@ struct State {
     complete: bool,
     /// Epoch of the latest session.
     epoch: Option<Epoch>,
+    /// Runtimes that have listed their instances in this run.
+    listed: BTreeSet<RuntimeKind>,
 }
 
 struct InstanceEntry {
@@ -90,6 +96,10 @@ impl Instances {
     /// Applies an assignment message.
     pub(crate) fn assign(self: &Arc<Self>, assigned: AssignmentUpdate) {
         let mut state = self.state();
+        // This comes first, so that the list is in effect when a task removes its instance.
+        if assigned.complete || assigned.kept_volumes.is_some() {
+            self.context.storage.set_kept(assigned.revision, assigned.kept_volumes);
+        }
         for assignment in assigned.assignments {
             self.apply_assignment(&mut state, assignment);
         }
@@ -158,8 +168,9 @@ impl Instances {
     }
 
     /// Adds instances that a runtime has but the ledger does not.
-    pub(crate) fn adopt(self: &Arc<Self>, found: Vec<FoundInstance>) {
+    pub(crate) fn adopt(self: &Arc<Self>, kind: RuntimeKind, found: Vec<FoundInstance>) {
         let mut state = self.state();
+        state.listed.insert(kind);
         for found in found {
             if state.entries.contains_key(&found.instance) {
                 continue;
@@ -177,6 +188,16 @@ impl Instances {
         }
     }
 
+    /// Whether any instance uses this runtime.
+    pub(crate) fn uses(&self, kind: RuntimeKind) -> bool {
+        self.state().entries.values().any(|known| known.mailbox.runtime() == Some(kind))
+    }
+
+    /// Whether the task of an instance has removed it, or the instance has no task.
+    pub(crate) fn is_removed(&self, instance: InstanceId) -> bool {
+        self.state().entries.get(&instance).is_none_or(|known| known.mailbox.presence() == Presence::Removed)
+    }
+
     /// The runtime of an instance.
     pub(crate) fn runtime_of(&self, instance: InstanceId) -> Option<Arc<dyn Runtime>> {
         let kind = self.state().entries.get(&instance)?.mailbox.runtime()?;
@@ -192,6 +213,15 @@ impl Instances {
             is_autoscaled.then(|| self.context.runtime(assignment.spec.runtime).map(|runtime| (*id, runtime))).flatten()
         };
         state.entries.iter().filter_map(scales).collect()
+    }
+
+    /// The images that the assignments need.
+    pub(crate) fn assigned_images(&self) -> crate::disk::Assigned {
+        let image = |known: &InstanceEntry| match &known.desired {
+            Desired::Assigned(assignment) => Some((Arc::clone(&assignment.spec), assignment.image_digest.clone())),
+            Desired::Unknown | Desired::Unassigned => None,
+        };
+        self.state().entries.values().filter_map(image).collect()
     }
 
     /// Whether any instance has to stop when this node loses contact.
@@ -220,6 +250,7 @@ impl Instances {
         let mailbox = Arc::new(Mailbox::default());
         if let Some(record) = &record {
             mailbox.set_runtime(record.runtime);
+            self.context.storage.add(instance, record.runtime, &record.volumes);
         }
         let history = Arc::<History>::default();
         let known = InstanceEntry {
@@ -231,7 +262,7 @@ impl Instances {
             needs_contact: record.as_ref().is_some_and(|record| record.stop_on_disconnect.is_some()),
         };
         state.entries.insert(instance, known);
-        let task = InstanceTask::new(Arc::clone(&self.context), instance, (mailbox, history), record);
+        let task = InstanceTask::new((Arc::clone(&self.context), Arc::downgrade(self)), instance, (mailbox, history), record);
         let (all, stop, panics) = (Arc::downgrade(self), self.stop.clone(), self.panics.clone());
         self.tracker.spawn(async move {
             let run = AssertUnwindSafe(task.run(|| remove_if_idle(&all, instance))).catch_unwind();
@@ -269,6 +300,7 @@ fn remove_if_idle(all: &Weak<Instances>, instance: InstanceId) -> bool {
     if is_idle {
         state.entries.remove(&instance);
         all.context.stats.forget(instance);
+        all.context.storage.check_soon();
     }
     is_idle
 }

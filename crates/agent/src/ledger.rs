@@ -4,6 +4,7 @@
 
 mod file;
 mod frame;
+mod reserve;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,6 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::record::Record;
 use crate::step::Durability;
 use file::LedgerFile;
+use reserve::Reserve;
 
 /// Number of changes that can wait for the writer.
 const QUEUE: usize = 256;
@@ -85,7 +87,7 @@ impl Ledger {
         let file = LedgerFile::open(dir, node)?;
         let records = file.records().clone();
         let (jobs, queue) = mpsc::channel(QUEUE);
-        tokio::spawn(write_all(file, queue));
+        tokio::spawn(write_all(file, Reserve::new(dir), queue));
         Ok((Self { jobs }, records))
     }
 
@@ -121,16 +123,17 @@ impl Ledger {
 }
 
 /// The writer: takes all waiting changes, writes them together and sends the results.
-async fn write_all(mut file: LedgerFile, mut queue: mpsc::Receiver<WriteRequest>) {
+async fn write_all(mut file: LedgerFile, mut reserve: Reserve, mut queue: mpsc::Receiver<WriteRequest>) {
     while let Some(first) = queue.recv().await {
         // Instances of one assignment write at the same moment. They should all share this fsync.
         tokio::task::yield_now().await;
         let batch: Vec<_> = once(first).chain(from_fn(|| queue.try_recv().ok())).take(QUEUE).collect();
         let sync = batch.iter().any(|job| job.durability == Durability::Fsync);
         let (changes, waiting): (Vec<_>, Vec<_>) = batch.into_iter().map(|job| (job.change, job.done)).unzip();
-        let append = tokio::task::spawn_blocking(move || (file.append(changes, sync), file));
+        let append =
+            tokio::task::spawn_blocking(move || (reserve.protect(|| file.append(changes.clone(), sync)), (file, reserve)));
         let Ok((result, returned)) = append.await else { return };
-        file = returned;
+        (file, reserve) = returned;
         for done in waiting {
             // The caller may have stopped waiting. The record is written in any case.
             let _ = done.send(result.clone());

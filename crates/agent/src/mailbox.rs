@@ -1,9 +1,9 @@
 //! Updates for the task of one instance. A new value replaces the older one of the same kind, so a mailbox does not grow.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
-use ring_runtime::{MountedFile, RegistryLogin};
+use ring_runtime::{AnonymousVolumes, MountedFile, RegistryLogin};
 use ring_types::{Health, InstanceId, InstanceState, RuntimeKind, VolumeId};
 use tokio::sync::Notify;
 
@@ -22,6 +22,10 @@ pub(crate) struct Grant {
     pub(crate) exports: BTreeMap<String, String>,
     /// Ids of local volumes by volume name.
     pub(crate) volume_ids: BTreeMap<String, VolumeId>,
+    /// The storage that the instance mounts instead of new anonymous volumes.
+    pub(crate) slot_volumes: AnonymousVolumes,
+    /// Destinations whose named volume or host folder must exist.
+    pub(crate) used_data: BTreeSet<String>,
 }
 
 #[derive(Clone)]
@@ -45,12 +49,26 @@ pub(crate) struct InstanceUpdate {
     pub(crate) acknowledged: Option<InstanceState>,
     /// The changed health of the instance.
     pub(crate) health: Option<Health>,
+    /// The process has certainly ended.
+    pub(crate) process_ended: bool,
     /// The runtime may have a new state for the instance.
     pub(crate) inspect: bool,
     /// The runtime is available again, so failed operations can be retried.
     pub(crate) recovered: bool,
     /// A session was opened. True when its epoch differs, so that earlier claims are invalid.
     pub(crate) epoch_changed: Option<bool>,
+}
+
+/// The remains of an instance on this host, for other parts of the agent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// The process runs, or the task does not know.
+    #[default]
+    MayRun,
+    /// The process was not started or has ended.
+    Stopped,
+    /// The runtime no longer has the instance.
+    Removed,
 }
 
 #[derive(Default)]
@@ -65,6 +83,7 @@ struct State {
     pending: bool,
     /// The runtime of the instance, for other parts of the agent.
     runtime: Option<RuntimeKind>,
+    presence: Presence,
 }
 
 impl Mailbox {
@@ -99,6 +118,15 @@ impl Mailbox {
 
     pub(crate) fn runtime(&self) -> Option<RuntimeKind> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).runtime
+    }
+
+    pub(crate) fn presence(&self) -> Presence {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).presence
+    }
+
+    /// Returns the previous value.
+    pub(crate) fn set_presence(&self, presence: Presence) -> Presence {
+        std::mem::replace(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner).presence, presence)
     }
 
     pub(crate) fn set_runtime(&self, kind: RuntimeKind) {

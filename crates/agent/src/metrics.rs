@@ -43,7 +43,7 @@ pub(crate) async fn collect(context: &Context, instances: &Instances, request: &
     };
     let targets = targets(instances, &request.instance_ids);
     let (instances, tunnels, ingress) = tokio::join!(context.stats_cache.read(&targets, deadline), tunnels, ingress);
-    NodeMetrics { host: Some(context.host_usage.last(1)), instances, tunnels, ingress }
+    NodeMetrics { host: Some(context.host_usage.last(1)), instances, tunnels, ingress, disks: context.disks.to_wire() }
 }
 
 fn targets(instances: &Instances, ids: &[String]) -> Targets {

@@ -1,9 +1,7 @@
 //! Collects the description of this host: capacity, runtimes and labels.
 
 use std::thread::available_parallelism;
-use std::time::Duration;
 
-use futures::future::join_all;
 use ring_types::network::NodeNetwork;
 use ring_types::{Cpu, Memory, NodeCapacity, NodeInfo, RuntimeReport};
 use sysinfo::{MemoryRefreshKind, RefreshKind, System};
@@ -11,14 +9,12 @@ use tokio::sync::watch;
 
 use crate::config::AgentConfig;
 
-/// Timeout of the probe of one runtime.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
-
-/// Collects the description of the host and probes its runtimes.
-pub(crate) async fn gather(config: &AgentConfig) -> NodeInfo {
+/// Collects the description of the host, with the latest reports of its runtimes.
+pub(crate) async fn gather(config: &AgentConfig, reports: &mut watch::Receiver<Vec<RuntimeReport>>) -> NodeInfo {
+    let runtimes = reports.borrow_and_update().clone();
     NodeInfo {
         capacity: config.capacity.unwrap_or_else(capacity),
-        runtimes: probe(config).await,
+        runtimes: runtimes.clone(),
         labels: config.labels.clone(),
         agent_version: env!("CARGO_PKG_VERSION").to_owned(),
         platform: format!("{}/{}", std::env::consts::OS, std::env::consts::ARCH),
@@ -26,17 +22,24 @@ pub(crate) async fn gather(config: &AgentConfig) -> NodeInfo {
         address: config.address.clone(),
         level: ring_state::SUPPORTED_VERSION,
         gpus: config.rules.gpus.ids().to_vec(),
-        network: describe_network(config).await,
+        network: describe_network(config, &runtimes).await,
         disk_pressure: false,
     }
 }
 
-/// Probes the runtimes periodically and publishes changes.
-pub(crate) async fn refresh_periodically(config: AgentConfig, info: watch::Sender<NodeInfo>) {
+/// Publishes each change of the runtimes, and checks the network periodically.
+pub(crate) async fn refresh_periodically(
+    config: AgentConfig,
+    mut reports: watch::Receiver<Vec<RuntimeReport>>,
+    info: watch::Sender<NodeInfo>,
+) {
     loop {
-        tokio::time::sleep(config.timing.probe_interval).await;
-        let runtimes = probe(&config).await;
-        let network = describe_network(&config).await;
+        tokio::select! {
+            Ok(()) = reports.changed() => {}
+            () = tokio::time::sleep(config.timing.probe_interval) => {}
+        }
+        let runtimes = reports.borrow_and_update().clone();
+        let network = describe_network(&config, &runtimes).await;
         info.send_if_modified(|info| {
             let changed = info.runtimes != runtimes || info.network != network;
             info.network = network;
@@ -49,19 +52,12 @@ pub(crate) async fn refresh_periodically(config: AgentConfig, info: watch::Sende
     }
 }
 
-/// Call it after [`probe`], which tells the drivers whether they can attach instances.
-async fn describe_network(config: &AgentConfig) -> Option<Box<NodeNetwork>> {
+/// A driver knows from its probe whether it can attach instances, so only runtimes with a report count.
+async fn describe_network(config: &AgentConfig, reports: &[RuntimeReport]) -> Option<Box<NodeNetwork>> {
     let mut network = config.network.as_ref()?.describe().await;
+    network.runtimes.retain(|kind| reports.iter().any(|report| report.kind == *kind));
     network.runtimes.retain(|kind| config.runtimes.iter().any(|one| one.kind() == *kind && one.supports_cluster_network()));
     Some(Box::new(network))
-}
-
-async fn probe(config: &AgentConfig) -> Vec<RuntimeReport> {
-    let probes = config.runtimes.iter().map(|runtime| async {
-        let late = RuntimeReport { kind: runtime.kind(), version: String::new(), problem: Some("does not answer".into()) };
-        config.rules.apply_to_report(tokio::time::timeout(PROBE_TIMEOUT, runtime.probe()).await.unwrap_or(late))
-    });
-    join_all(probes).await
 }
 
 /// Processors and memory that this process may use: those of the host, or the limits of its control group.

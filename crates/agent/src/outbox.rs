@@ -117,8 +117,8 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
         health,
         cut_off: _,
         prepared: _,
-        volumes: _,
-        process_ended: _,
+        volumes,
+        process_ended,
     } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
@@ -126,6 +126,10 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
     report.started_at = report.started_at.or(started_at);
     report.exit = report.exit.take().or(exit);
     report.health = report.health.take().or(health);
+    report.process_ended |= process_ended && report.state == InstanceState::Running;
+    if report.volumes.is_empty() {
+        report.volumes = volumes;
+    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Resolves host paths without blocking other work.
+//! Resolves or examines host paths without blocking other work.
 //!
 //! A path on an unresponsive file system blocks its thread until the file system responds. An example is NFS without its server.
 //! So each path has at most one thread, and later requests for this path wait for the same thread. These threads are not in the
@@ -17,17 +17,20 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// Timeout of one path.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
-type Resolved = Result<PathBuf, Arc<io::Error>>;
+type Resolved<T> = Result<T, Arc<io::Error>>;
 
-/// A function that resolves all links of a path.
-type Resolve = dyn Fn(&Path) -> io::Result<PathBuf> + Send + Sync;
+type Running<T> = Shared<oneshot::Receiver<Resolved<T>>>;
 
-pub(crate) struct PathResolver {
-    resolve: Arc<Resolve>,
+/// A blocking function of a path.
+type Resolve<T> = dyn Fn(&Path) -> io::Result<T> + Send + Sync;
+
+/// The default resolves all links of a path.
+pub(crate) struct PathResolver<T = PathBuf> {
+    resolve: Arc<Resolve<T>>,
     timeout: Duration,
-    running: Arc<Mutex<HashMap<PathBuf, Shared<oneshot::Receiver<Resolved>>>>>,
+    running: Arc<Mutex<HashMap<PathBuf, Running<T>>>>,
 }
 
 impl Default for PathResolver {
@@ -36,14 +39,13 @@ impl Default for PathResolver {
     }
 }
 
-impl PathResolver {
-    /// Creates a resolver with the function that resolves all links of a path.
-    pub(crate) fn new(resolve: impl Fn(&Path) -> io::Result<PathBuf> + Send + Sync + 'static, timeout: Duration) -> Self {
+impl<T: Clone + Send + Sync + 'static> PathResolver<T> {
+    pub(crate) fn new(resolve: impl Fn(&Path) -> io::Result<T> + Send + Sync + 'static, timeout: Duration) -> Self {
         Self { resolve: Arc::new(resolve), timeout, running: Arc::default() }
     }
 
-    /// Resolves all links of a path. Returns [`io::ErrorKind::TimedOut`] if the file system does not respond.
-    pub(crate) async fn resolve(&self, path: &Path) -> Resolved {
+    /// Calls the function for a path. Returns [`io::ErrorKind::TimedOut`] if the file system does not respond.
+    pub(crate) async fn resolve(&self, path: &Path) -> Resolved<T> {
         let running = self.join_or_begin(path)?;
         let stopped = |_| Err(Arc::new(io::Error::other("the thread for this path has failed")));
         timeout(self.timeout, running).await.map_or_else(
@@ -55,7 +57,7 @@ impl PathResolver {
         )
     }
 
-    fn join_or_begin(&self, path: &Path) -> Result<Shared<oneshot::Receiver<Resolved>>, Arc<io::Error>> {
+    fn join_or_begin(&self, path: &Path) -> Result<Running<T>, Arc<io::Error>> {
         let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(running) = all.get(path) {
             return Ok(running.clone());

@@ -1,5 +1,6 @@
 //! Record of one instance in the ledger. It contains no specification and no environment, and therefore no secrets.
 
+use ring_runtime::AnonymousVolumes;
 use ring_types::{DeploymentId, ExitStatus, Generation, Health, InstanceState, Revision, RuntimeKind, Span, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +64,15 @@ pub struct Record {
     /// The time without contact exceeded the limit. The instance has to stop even if contact returns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cut_off: bool,
+    /// The instance is known to be a job. False for workers, and in the records of releases without this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub job: bool,
+    /// The writable anonymous volumes of a worker.
+    #[serde(default, skip_serializing_if = "AnonymousVolumes::is_empty")]
+    pub volumes: AnonymousVolumes,
+    /// The process of a worker: see [`ring_runtime::Runtime::process`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
 }
 
 impl Record {

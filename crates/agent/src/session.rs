@@ -4,8 +4,10 @@ mod addresses;
 mod event_loop;
 mod exec;
 mod incarnation;
+mod leftovers;
 mod logs;
 mod requests;
+mod runs;
 mod streams;
 mod wire;
 
@@ -22,7 +24,6 @@ use tokio::time::timeout;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
-use uuid::Uuid;
 
 use crate::config::{AgentConfig, ControlConnector};
 use crate::context::{Context, backoff};
@@ -31,6 +32,7 @@ use crate::last_heartbeat::since_boot;
 use addresses::Addresses;
 use event_loop::SessionLoop;
 use incarnation::KnownIncarnation;
+use runs::Runs;
 
 /// Number of outgoing messages that can wait for the connection, without instance and command output.
 const MESSAGE_QUEUE: usize = 32;
@@ -56,7 +58,7 @@ pub struct Connection {
 enum SessionEnd {
     /// The connection failed or was closed.
     Disconnected(String),
-    /// The node was removed from the cluster.
+    /// The node was removed from the cluster, or belongs to another host.
     NodeRemoved(String),
 }
 
@@ -69,7 +71,7 @@ pub(crate) struct Sessions {
     connection: watch::Sender<Connection>,
     addresses: Addresses,
     incarnation: KnownIncarnation,
-    boot: Uuid,
+    runs: Runs,
 }
 
 /// A session after the welcome message.
@@ -91,11 +93,15 @@ impl Sessions {
     ) -> Self {
         let addresses = Addresses::load(&config.data_dir, &config.control_addresses);
         let followed = KnownIncarnation::load(&config.data_dir);
-        Self { config, context, instances, info, connection, addresses, incarnation: followed, boot: Uuid::new_v4() }
+        let runs = Runs::begin(&config.data_dir, config.connector.fingerprint());
+        Self { config, context, instances, info, connection, addresses, incarnation: followed, runs }
     }
 
     /// Runs one session after another. Returns the reason when the node was removed from the cluster.
     pub(crate) async fn run(mut self) -> String {
+        if let Some(reason) = self.runs.rejection() {
+            return reason.to_owned();
+        }
         let mut failures = 0;
         loop {
             let address = self.addresses.next();
@@ -144,6 +150,16 @@ impl Sessions {
         (true, exchange.run(open.inbound, &mut self.addresses).await)
     }
 
+    fn hello(&mut self) -> Hello {
+        Hello {
+            node_id: self.config.node.to_string(),
+            boot_id: self.runs.current.to_string(),
+            info: Some(self.info.borrow_and_update().to_wire()),
+            fingerprint: self.runs.fingerprint.map(|fingerprint| fingerprint.to_wire()),
+            earlier_runs: self.runs.earlier().map(|run| run.to_wire()).collect(),
+        }
+    }
+
     /// Connects, sends the hello message and waits for the welcome message.
     async fn open(&mut self, address: &str) -> Result<OpenSession, SessionEnd> {
         let lost = |what: &str, reason: String| SessionEnd::Disconnected(format!("{address}: {what}: {reason}"));
@@ -154,9 +170,7 @@ impl Sessions {
             .map_err(|e| lost("connect", e.to_string()))?;
         let (outgoing, ours) = mpsc::channel(MESSAGE_QUEUE);
         let (logs, log_output) = mpsc::channel(OUTPUT_QUEUE);
-        let info = self.info.borrow_and_update().to_wire();
-        let (node_id, boot_id) = (self.config.node.to_string(), self.boot.to_string());
-        let hello = AgentMessage { message: Some(agent_message::Message::Hello(Hello { node_id, boot_id, info: Some(info) })) };
+        let hello = AgentMessage { message: Some(agent_message::Message::Hello(self.hello())) };
         // The queue is new, so it has room.
         let _ = outgoing.try_send(hello);
         let messages = event_loop::prioritize(ReceiverStream::new(ours), ReceiverStream::new(log_output));
@@ -176,7 +190,12 @@ impl Sessions {
                 let connector = Arc::clone(&self.config.connector);
                 Ok(OpenSession { inbound, outgoing, logs, welcome, connector })
             }
-            Some(control_message::Message::Goodbye(goodbye)) if goodbye.fatal => Err(SessionEnd::NodeRemoved(goodbye.reason)),
+            Some(control_message::Message::Goodbye(goodbye)) if goodbye.fatal => {
+                if goodbye.is_copy {
+                    self.runs.reject(&goodbye.reason);
+                }
+                Err(SessionEnd::NodeRemoved(goodbye.reason))
+            }
             Some(control_message::Message::Goodbye(goodbye)) => Err(lost("goodbye", goodbye.reason)),
             _ => Err(lost("hello", "the first message is not a welcome message".into())),
         }

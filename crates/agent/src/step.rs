@@ -8,6 +8,8 @@
 //!
 //! All instances of a deployment run the same image. The first instance that resolves a tag reports the digest and waits until
 //! the cluster has recorded one. See [`InstanceFacts::pending_requirement`].
+//!
+//! Data has one writer on a host: an instance does not start while [`RunState::other_writer`] is set.
 
 mod facts;
 
@@ -22,6 +24,9 @@ pub use facts::{Claim, InstanceFacts, RunState};
 
 /// Stop grace period for foreign instances without a record.
 const ORPHAN_GRACE: Span = Span::seconds(10);
+
+/// Time between two checks whether another writer has stopped.
+const WRITER_POLL: Span = Span(250);
 
 /// One step. Afterwards the facts have changed or are read again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +76,16 @@ pub fn next_step(facts: &InstanceFacts<'_>) -> Step {
         Phase::Started => started(facts, record),
         Phase::Exited => exited(facts, record),
         Phase::Removed => removed(facts, record),
+    }
+}
+
+/// The report to send while the current step waits for the runtime or the ledger. A stopped engine or a full disk must not keep a
+/// failing instance ready.
+pub fn report_while_blocked(facts: &InstanceFacts<'_>) -> Option<InstanceReport> {
+    let record = facts.record.filter(|record| record.phase == Phase::Started && *facts.desired != Desired::Unassigned)?;
+    match facts.urgent_report(facts.updated_record(record).as_ref().unwrap_or(record))? {
+        Step::Report(report) => Some(*report),
+        _ => None,
     }
 }
 
@@ -127,6 +142,9 @@ fn before_start(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         (Phase::Claiming, _) => Step::Write(Box::new(Record { phase: Phase::Claimed, ..record.clone() }), Durability::Lazy),
         (_, None) => Step::Prepare,
         (_, Some(prepared)) => facts.pending_requirement(assignment, prepared).unwrap_or_else(|| {
+            if facts.run_state.other_writer {
+                return Step::WaitFor(WRITER_POLL);
+            }
             let record = Record {
                 phase: Phase::Starting,
                 image_digest: prepared.image_digest.clone(),
@@ -176,7 +194,10 @@ fn starting(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         (_, _, Some((failure, message))) => facts.record_not_started(record, *failure, message),
         (Observed::Absent, ..) => facts.record_vanished(record),
         (Observed::Created, Desired::Assigned(assignment), None) if assignment.hold => Step::Wait,
-        (Observed::Created, Desired::Assigned(assignment), None) => check_start(facts, record, assignment).unwrap_or(Step::Start),
+        (Observed::Created, Desired::Assigned(assignment), None) => {
+            let start = if facts.run_state.other_writer { Step::WaitFor(WRITER_POLL) } else { Step::Start };
+            check_start(facts, record, assignment).unwrap_or(start)
+        }
         (Observed::Created, ..) => Step::Wait,
     }
 }
@@ -186,13 +207,13 @@ fn started(facts: &InstanceFacts<'_>, record: &Record) -> Step {
     if *facts.desired == Desired::Unassigned {
         return facts.remove_foreign(record.stop_grace);
     }
-    let Some(observed) = facts.observed else { return Step::Inspect };
+    let Some(observed) = facts.observed else { return facts.urgent_report(record).unwrap_or(Step::Inspect) };
     match observed {
         Observed::Exited { .. } => facts.record_observed(record, observed),
         Observed::Absent | Observed::Created => facts.record_vanished(record),
         Observed::Running { .. } => {
             let report_step =
-                facts.wait_until_stable(record).or_else(|| facts.report(record)).or_else(|| facts.health_report(record));
+                facts.wait_until_stable(record).or_else(|| facts.report(record)).or_else(|| facts.running_report(record));
             report_step.unwrap_or(match facts.goal() {
                 Goal::Run => facts.check_contact(record),
                 Goal::Stop | Goal::Remove => facts.stop_after_delay(record.stop_grace),

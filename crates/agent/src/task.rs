@@ -1,16 +1,21 @@
 //! The task of one instance. It executes the steps that [`next_step`] returns, and waits independently of other instances.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+mod data;
+mod watch;
+
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ring_runtime::{Observed, Runtime, RuntimeError, RuntimeErrorKind, Workload, now};
+use ring_runtime::{AnonymousVolumes, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, now};
 use ring_state::InstanceReport;
-use ring_types::{DeploymentSpec, EnvValue, Goal, InstanceId, InstanceState, RuntimeKind, Span, StartFailure, VolumeDriver};
+use ring_types::{Goal, InstanceId, InstanceState, RuntimeKind, Span, StartFailure};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::{Context, backoff};
+use crate::data::Folders;
 use crate::desired::Desired;
-use crate::health::{History, ProbeTarget, Prober};
+use crate::health::{History, Prober};
+use crate::instances::Instances;
 use crate::last_heartbeat::since_boot;
 use crate::ledger::LedgerError;
 use crate::mailbox::{ClaimAnswer, Grant, InstanceUpdate, Mailbox, short_id};
@@ -26,12 +31,20 @@ const PREPARE_TRIES: u32 = 5;
 
 pub(crate) struct InstanceTask {
     context: Arc<Context>,
+    /// All instances of this node.
+    instances: Weak<Instances>,
     instance: InstanceId,
     mailbox: Arc<Mailbox>,
     /// Results of the health checks, for requests of control nodes.
     history: Arc<History>,
     /// Runs the health checks while the instance runs and has the goal to run.
     prober: Option<Prober>,
+    /// Waits for the end of the process without the runtime.
+    exit_watch: Option<AbortOnDropHandle<()>>,
+    /// The runtime was asked for the process in this run.
+    asked_process: bool,
+    /// The slot for which this run has remembered the data folders. A running instance can move to a lower slot.
+    folders_slot: Option<u32>,
     desired: Desired,
     record: Option<Record>,
     observed: Option<Observed>,
@@ -54,17 +67,21 @@ enum StepError {
 impl InstanceTask {
     /// Creates a task that continues from the record in the ledger.
     pub(crate) fn new(
-        context: Arc<Context>,
+        (context, instances): (Arc<Context>, Weak<Instances>),
         instance: InstanceId,
         (mailbox, history): (Arc<Mailbox>, Arc<History>),
         record: Option<Record>,
     ) -> Self {
         Self {
             context,
+            instances,
             instance,
             mailbox,
             history,
             prober: None,
+            exit_watch: None,
+            asked_process: false,
+            folders_slot: None,
             desired: Desired::Unknown,
             record,
             observed: None,
@@ -80,7 +97,7 @@ impl InstanceTask {
             if let Some(update) = self.mailbox.take() {
                 self.apply_update(update);
             }
-            self.update_prober();
+            self.update_watchers();
             let step = self.next();
             let name = step_name(&step);
             let result = match step {
@@ -108,9 +125,15 @@ impl InstanceTask {
     }
 
     fn next(&mut self) -> Step {
+        self.check_writers();
+        self.decide(next_step)
+    }
+
+    fn decide<T>(&mut self, decision: impl FnOnce(&InstanceFacts<'_>) -> T) -> T {
         let since_boot = since_boot();
         self.run_state.pins_images = self.context.cluster_version() >= PINS_IMAGES;
-        next_step(&InstanceFacts {
+        self.run_state.set_stores_data(self.context.stores_data());
+        decision(&InstanceFacts {
             node: self.context.node,
             instance: self.instance,
             host_boot: &self.context.host_boot,
@@ -122,29 +145,6 @@ impl InstanceTask {
             since_boot: since_boot.into(),
             heartbeat_age: self.context.last_heartbeat.age(since_boot),
         })
-    }
-
-    /// Health checks run from the first sight of the process until it exits or has to stop.
-    fn update_prober(&mut self) {
-        let to_probe = match &self.desired {
-            Desired::Assigned(assignment) if assignment.goal == Goal::Run => Some(&assignment.spec),
-            _ => None,
-        };
-        let runs = self.record.as_ref().filter(|record| record.phase == Phase::Started);
-        let Some((spec, record)) = to_probe.filter(|spec| !spec.health_checks.is_empty()).zip(runs) else {
-            self.prober = None;
-            return;
-        };
-        if self.prober.is_some() {
-            return;
-        }
-        if let (Some(Observed::Running { started_at, address }), Ok(runtime)) = (&self.observed, self.runtime()) {
-            let address = self.desired.network_address().map(|own| own.to_string()).or_else(|| address.clone());
-            let (spec, started_at) = (Arc::clone(spec), *started_at);
-            let subject = ProbeTarget { instance: self.instance, spec, runtime, address, started_at };
-            let (history, mailbox) = (Arc::clone(&self.history), Arc::clone(&self.mailbox));
-            self.prober = Some(Prober::start(subject, record.health.clone(), history, mailbox));
-        }
     }
 
     fn apply_update(&mut self, update: InstanceUpdate) {
@@ -174,6 +174,7 @@ impl InstanceTask {
         }
         self.run_state.committed_state = self.run_state.committed_state.max(update.acknowledged);
         self.run_state.health = update.health.or(self.run_state.health.take());
+        self.run_state.process_ended |= update.process_ended;
         if update.inspect {
             self.observed = None;
             if let Some(prober) = &self.prober {
@@ -233,24 +234,18 @@ impl InstanceTask {
                 let disconnected = self.record.as_ref().is_some_and(|record| record.cut_off);
                 tracing::info!(instance = short_id(self.instance), %grace, cut_off = disconnected, "stopping");
                 self.observed = None;
-                self.runtime()?.stop(self.instance, grace).await?;
+                let (runtime, instance) = (self.runtime()?, self.instance);
+                self.while_reporting(runtime.stop(instance, grace)).await?;
             }
             Step::Remove => {
                 self.observed = None;
-                self.runtime()?.remove(self.instance).await?;
+                self.remove().await?;
                 self.run_state.recreated |= self.run_state.prepared.take().is_some();
             }
             Step::Report(report) => self.report(*report),
             Step::Wait | Step::WaitFor(_) | Step::Forget => {}
         }
         Ok(())
-    }
-
-    async fn inspect(&self) -> Result<Observed, RuntimeError> {
-        match self.runtime()?.inspect(self.instance).await {
-            Err(error) if error.kind == RuntimeErrorKind::NotFound => Ok(Observed::Absent),
-            other => other,
-        }
     }
 
     async fn write(&mut self, record: Record, durability: Durability) -> Result<(), LedgerError> {
@@ -288,21 +283,18 @@ impl InstanceTask {
 
     /// Prepares the instance. An update that requires another step cancels the preparation.
     async fn prepare(&mut self) -> Result<(), StepError> {
-        let Some(workload) = self.workload() else { return Ok(()) };
+        let Desired::Assigned(assignment) = self.desired.clone() else { return Ok(()) };
+        let workload = self.workload(&assignment);
         let Ok(runtime) = self.runtime() else {
             let message = format!("the {} runtime is not configured on this node", workload.spec.runtime);
             self.run_state.failure = Some((StartFailure::Create, message));
             return Ok(());
         };
         let (context, mailbox) = (Arc::clone(&self.context), Arc::clone(&self.mailbox));
-        let address = self.desired.network_address();
         // A host path can be on an unresponsive file system. So an update also cancels its check.
-        let mut preparing = Box::pin(async move {
-            let mut workload = context.rules.check_workload(workload, &context.path_resolver).await?;
-            if let Some(address) = address {
-                workload.network = Some(context.attach(workload.instance, address).await?);
-            }
-            runtime.prepare(&workload).await
+        let mut preparing = Box::pin(async {
+            let prepared = data::prepare(&context, &*runtime, &workload, &assignment).await;
+            prepared.map_err(|error| Folders::explain(&workload, error))
         });
         let mut slow = Box::pin(tokio::time::sleep(SLOW_PREPARE));
         let mut reported = false;
@@ -325,9 +317,12 @@ impl InstanceTask {
         self.prepared(result)
     }
 
-    fn prepared(&mut self, result: Result<ring_runtime::Prepared, RuntimeError>) -> Result<(), StepError> {
+    fn prepared(&mut self, result: Result<(Prepared, AnonymousVolumes), RuntimeError>) -> Result<(), StepError> {
         match result {
-            Ok(prepared) => self.run_state.prepared = Some(prepared),
+            Ok((prepared, volumes)) => {
+                self.run_state.prepared = Some(prepared);
+                self.set_volumes(volumes);
+            }
             Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message }) => {
                 self.run_state.failure = Some((cause, message));
             }
@@ -361,30 +356,6 @@ impl InstanceTask {
         if self.run_state.queued_state.is_none() {
             self.report(InstanceReport::new(self.instance, InstanceState::Preparing));
         }
-    }
-
-    fn workload(&self) -> Option<Workload> {
-        let Desired::Assigned(assignment) = &self.desired else { return None };
-        let plain = assignment.spec.environment.iter().filter_map(|(name, value)| match value {
-            EnvValue::Plain(text) => Some((name.clone(), text.clone())),
-            EnvValue::Secret(_) => None,
-        });
-        let mut environment: BTreeMap<_, _> = plain.collect();
-        environment.extend(self.grant.environment.clone());
-        environment.extend(assignment.variables());
-        Some(Workload {
-            instance: self.instance,
-            deployment: assignment.deployment,
-            generation: assignment.generation,
-            spec: with_exports(&assignment.spec, &self.grant.exports),
-            environment,
-            files: self.grant.files.clone(),
-            registry: self.grant.registry.clone(),
-            image_digest: assignment.image_digest.clone(),
-            volume_ids: self.grant.volume_ids.clone(),
-            gpus: assignment.gpus.clone(),
-            network: None,
-        })
     }
 
     async fn start(&mut self) -> Result<(), StepError> {
@@ -428,29 +399,19 @@ impl InstanceTask {
             tracing::debug!(instance, step, times, delay_ms, %problem, "step failed again");
         }
         let deadline = tokio::time::Instant::now() + delay;
+        // The failed step was the write of the exit status, for example on a full disk.
+        self.run_state.process_ended |= self.record.as_ref().is_some_and(|record| record.phase == Phase::Started)
+            && matches!(self.observed, Some(Observed::Exited { .. } | Observed::Absent));
+        self.report_while_blocked();
         while let Ok(update) = tokio::time::timeout_at(deadline, self.mailbox.next()).await {
             let should_retry = update.desired.is_some() || update.recovered;
             self.apply_update(update);
+            self.report_while_blocked();
             if should_retry {
                 return;
             }
         }
     }
-}
-
-/// The specification with the exports of volumes on a file server, because drivers do not know these volumes by name.
-fn with_exports(spec: &Arc<DeploymentSpec>, exports: &BTreeMap<String, String>) -> Arc<DeploymentSpec> {
-    if exports.is_empty() {
-        return Arc::clone(spec);
-    }
-    let mut spec = DeploymentSpec::clone(spec);
-    for volume in spec.volumes.iter_mut().filter(|volume| volume.object().is_some()) {
-        if let Some(export) = exports.get(&volume.source) {
-            volume.source.clone_from(export);
-            volume.driver = VolumeDriver::Nfs;
-        }
-    }
-    Arc::new(spec)
 }
 
 fn step_name(step: &Step) -> &'static str {

@@ -15,6 +15,9 @@ use crate::record::Record;
 
 /// Version of the file format.
 const FORMAT: u32 = 1;
+/// The agent does not replace such a file itself, because it can be the only record of an exit status.
+const DAMAGED: &str =
+    "it is not a ledger file; move only this file away and start the agent again, which then finds its instances";
 /// Smaller files are not compacted.
 const COMPACT_ABOVE: u64 = 256 * 1024;
 /// A file is compacted after it has grown by this factor.
@@ -136,7 +139,7 @@ fn lock(dir: &Path) -> Result<File, LedgerError> {
 /// The records of a file and the end of its last complete frame.
 fn read(bytes: &[u8], path: &Path, node: NodeId) -> Result<(BTreeMap<InstanceId, Record>, usize), LedgerError> {
     let format = |cause: String| LedgerError::Format { path: path.to_owned(), cause };
-    let (payload, mut at) = frame::split(bytes).ok_or_else(|| format("it is not a ledger file".into()))?;
+    let (payload, mut at) = frame::split(bytes).ok_or_else(|| format(DAMAGED.into()))?;
     let header: Header = frame::decode(payload).map_err(|e| format(e.to_string()))?;
     if header.format != FORMAT {
         return Err(format(format!("format {} is not supported by this release, which uses format {FORMAT}", header.format)));

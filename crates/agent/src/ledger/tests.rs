@@ -117,7 +117,8 @@ fn a_second_agent_and_another_node_are_refused() {
     let other = NodeId(Uuid::from_u128(10));
     assert!(matches!(LedgerFile::open(dir.path(), other), Err(LedgerError::WrongNode { .. })));
     fs::write(dir.path().join("ledger"), b"something else").unwrap();
-    assert!(matches!(LedgerFile::open(dir.path(), NODE), Err(LedgerError::Format { .. })));
+    let error = LedgerFile::open(dir.path(), NODE).err().unwrap();
+    assert!(matches!(error, LedgerError::Format { .. }) && error.to_string().contains("move only this file away"), "{error}");
 }
 
 #[test]

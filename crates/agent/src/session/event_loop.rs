@@ -23,6 +23,7 @@ use tonic::Streaming;
 
 use super::addresses::Addresses;
 use super::exec::ExecSessions;
+use super::leftovers::Leftovers;
 use super::requests::AgentRequests;
 use super::streams::Streams;
 use super::{OpenSession, SessionEnd, logs, wire};
@@ -51,6 +52,7 @@ pub(super) struct SessionLoop {
     outgoing: mpsc::Sender<AgentMessage>,
     logs: Streams,
     execs: ExecSessions,
+    leftovers: Leftovers,
     requests: AgentRequests,
     epoch: u64,
     heartbeat_interval: Duration,
@@ -122,6 +124,7 @@ impl SessionLoop {
             outgoing: open.outgoing.clone(),
             logs: logs::streams(open.logs.clone()),
             execs: ExecSessions::new(open.logs.clone()),
+            leftovers: Leftovers::new(&open.welcome),
             requests,
             epoch: open.welcome.epoch,
             heartbeat_interval,
@@ -148,6 +151,7 @@ impl SessionLoop {
             let result = tokio::select! {
                 message = inbound.next() => self.handle_message(message, addresses),
                 _ = ticks.tick() => self.tick(),
+                () = self.leftovers.cleared() => Ok(()),
                 () = context.outbox.changed() => {
                     // Other instances that are ready to run add their claims and reports to the same message.
                     tokio::task::yield_now().await;
@@ -177,11 +181,13 @@ impl SessionLoop {
         sent.map_err(|_| SessionEnd::Disconnected("the control node does not read its messages".into()))
     }
 
-    /// Repeats the description of a host with GPUs or a tunnel after a welcome message. Control nodes drop them below
-    /// [`STORES_FULL_INFO`], and the version can also grow between the registration and the first welcome message.
+    /// Repeats the description of a host with GPUs, a tunnel or disk pressure after a welcome message. Control nodes drop them
+    /// at older cluster versions, and the version can also grow between the registration and the first welcome message.
     fn repeat_info(&self) -> Result<(), SessionEnd> {
         let info = self.info.borrow();
-        if (info.gpus.is_empty() && info.network.is_none()) || self.context.cluster_version() < STORES_FULL_INFO {
+        if (info.gpus.is_empty() && info.network.is_none() && !info.disk_pressure)
+            || self.context.cluster_version() < STORES_FULL_INFO
+        {
             return Ok(());
         }
         self.send(Ours::Info(NodeInfoUpdate { info: Some(info.to_wire()) }))
@@ -217,7 +223,8 @@ impl SessionLoop {
     fn send_waiting(&mut self) -> Result<(), SessionEnd> {
         let timeout = self.context.timing.reply_timeout;
         if self.claim.is_free() {
-            let claims = self.context.outbox.claims();
+            let mut claims = self.context.outbox.claims();
+            claims.retain(|instance| self.leftovers.allows(|| self.instances.runtime_of(*instance)));
             if !claims.is_empty() {
                 self.sequence += 1;
                 let instance_ids = claims.iter().map(ToString::to_string).collect();
@@ -254,6 +261,7 @@ impl SessionLoop {
                 let assigned = wire::read_assignments(message)
                     .map_err(|reason| SessionEnd::Disconnected(format!("unreadable assignments: {reason}")))?;
                 tracing::debug!(revision = %assigned.revision, complete = assigned.complete, named = assigned.listed.len(), "assignments");
+                self.leftovers.assigned(&assigned);
                 self.instances.assign(assigned);
             }
             Some(Theirs::Network(update)) => self.update_network(update)?,

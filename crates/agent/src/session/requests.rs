@@ -105,6 +105,13 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
     if let Some(About::HostHistory(_)) = &agent_request.about {
         return Ok(answer::About::HostHistory(context.host_usage.last(usize::MAX)));
     }
+    if let Some(About::Disks(_)) = &agent_request.about {
+        return Ok(answer::About::Disks(wire::DiskList { disks: context.disks.to_wire() }));
+    }
+    if let Some(About::PruneImages(request)) = &agent_request.about {
+        let progress = context.disks.prune(request).await.map_err(|error| RequestError { error, not_found: false })?;
+        return Ok(answer::About::PruneImages(progress));
+    }
     let not_found =
         || RequestError { error: format!("instance {} is not on this node", agent_request.instance_id), not_found: true };
     let instance = super::wire::instance(&agent_request.instance_id).map_err(|_| not_found())?;
@@ -118,7 +125,15 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
             let runtime = instances.runtime_of(instance).ok_or_else(not_found)?;
             Ok(answer::About::Stats(stats::to_wire(measure(context, &*runtime, instance).await?)))
         }
-        Some(About::DeleteVolume(_) | About::Tunnels(_) | About::Ingress(_) | About::Metrics(_) | About::HostHistory(_))
+        Some(
+            About::DeleteVolume(_)
+            | About::Tunnels(_)
+            | About::Ingress(_)
+            | About::Metrics(_)
+            | About::HostHistory(_)
+            | About::Disks(_)
+            | About::PruneImages(_),
+        )
         | None => {
             Err(RequestError { error: "this agent does not support the request; upgrade the agent".into(), not_found: false })
         }

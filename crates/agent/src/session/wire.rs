@@ -31,7 +31,8 @@ pub(super) fn read_assignments(message: wire::Assignments) -> Result<AssignmentU
         }
     }
     let removed = message.removed.iter().map(|id| instance(id)).collect::<Result<_, _>>()?;
-    Ok(AssignmentUpdate { revision, complete: message.complete, listed: named, assignments, removed })
+    let kept_volumes = message.kept_volumes.map(|kept| kept.names.into_iter().collect());
+    Ok(AssignmentUpdate { revision, complete: message.complete, listed: named, assignments, removed, kept_volumes })
 }
 
 /// Parses an instance id.
@@ -104,6 +105,8 @@ pub(super) fn claim_answer(result: wire::ClaimResult) -> ClaimAnswer {
             registry: result.registry.map(login),
             exports: result.exports,
             volume_ids,
+            slot_volumes: result.slot_volumes,
+            used_data: result.used_data.into_iter().collect(),
         })
     } else {
         ClaimAnswer::Unusable(result.config_error)

@@ -61,6 +61,9 @@ pub(crate) fn record(phase: Phase) -> Record {
         health: None,
         stop_on_disconnect: None,
         cut_off: false,
+        job: true,
+        volumes: ring_runtime::AnonymousVolumes::new(),
+        process: None,
     }
 }
 

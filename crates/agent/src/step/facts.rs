@@ -1,9 +1,9 @@
 //! The known facts of one instance, and the steps that follow from them.
 
-use ring_runtime::{Observed, Prepared};
+use ring_runtime::{AnonymousVolumes, Observed, Prepared};
 use ring_state::InstanceReport;
 use ring_types::{
-    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, NodeId, Span, StartFailure, Timestamp, UnknownExit,
+    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Kind, NodeId, Span, StartFailure, Timestamp, UnknownExit,
 };
 
 use super::{Durability, Step};
@@ -39,6 +39,20 @@ pub struct RunState {
     pub recreated: bool,
     /// Until this time since the boot of the host, a started process is not yet reported as running.
     pub stable_at: Option<Span>,
+    /// The writable anonymous volumes of a worker. None until the runtime has named them in this run.
+    pub volumes: Option<AnonymousVolumes>,
+    /// The process of a worker, if the runtime has named one in this run.
+    pub process: Option<String>,
+    /// The process of a worker has certainly ended, but the runtime or the ledger cannot provide its exit status now.
+    pub process_ended: bool,
+    /// An instance that the cluster has given up may still write to the data of this instance.
+    pub other_writer: bool,
+    /// The cluster stores the volumes and the end of the process. See [`RunState::set_stores_data`].
+    pub stores_data: bool,
+    /// A queued report contains the volumes.
+    pub queued_volumes: bool,
+    /// A queued report contains the end of the process.
+    pub queued_end: bool,
 }
 
 impl RunState {
@@ -46,9 +60,19 @@ impl RunState {
     pub fn record_queued(&mut self, report: &InstanceReport) {
         self.queued_state = self.queued_state.max(Some(report.state));
         self.queued_health = report.health.clone().or(self.queued_health.take());
+        self.queued_volumes |= !report.volumes.is_empty();
+        self.queued_end |= report.process_ended;
         if report.state == InstanceState::Preparing {
             self.queued_preparation = Some((report.image_digest.clone(), report.prepared));
         }
+    }
+
+    /// Sets [`Self::stores_data`]. An older cluster version has dropped this data from earlier reports, so they are repeated.
+    pub fn set_stores_data(&mut self, stores_data: bool) {
+        if stores_data && !self.stores_data {
+            (self.queued_volumes, self.queued_end) = (false, false);
+        }
+        self.stores_data = stores_data;
     }
 }
 
@@ -136,7 +160,9 @@ impl InstanceFacts<'_> {
             return Step::Wait;
         }
         let report = InstanceReport::new(self.instance, InstanceState::Preparing);
-        Step::Report(Box::new(InstanceReport { image_digest: digest.cloned(), prepared, ..report }))
+        // While the digest is open, the instance may be created again with other volumes.
+        let volumes = self.run_state.volumes.clone().filter(|_| prepared).unwrap_or_default();
+        Step::Report(Box::new(InstanceReport { image_digest: digest.cloned(), prepared, volumes, ..report }))
     }
 
     /// Delays the first report of a started process, because a process that exits immediately never counts as running. None after
@@ -189,6 +215,9 @@ impl InstanceFacts<'_> {
             health: None,
             stop_on_disconnect: assignment.spec.stop_on_disconnect,
             cut_off: false,
+            job: assignment.spec.kind == Kind::Job,
+            volumes: AnonymousVolumes::new(),
+            process: None,
         }
     }
 
@@ -200,8 +229,18 @@ impl InstanceFacts<'_> {
         };
         let reported = self.run_state.committed_state.max(record.reported);
         let health = self.run_state.health.as_ref().or(record.health.as_ref());
-        let newer = generation != record.generation || reported != record.reported || health != record.health.as_ref();
-        newer.then(|| Record { generation, reported, health: health.cloned(), ..record.clone() })
+        let volumes = self.run_state.volumes.as_ref().unwrap_or(&record.volumes);
+        let process = self.run_state.process.as_ref().or(record.process.as_ref());
+        let newer = (generation, reported, health, volumes, process)
+            != (record.generation, record.reported, record.health.as_ref(), &record.volumes, record.process.as_ref());
+        newer.then(|| Record {
+            generation,
+            reported,
+            health: health.cloned(),
+            volumes: volumes.clone(),
+            process: process.cloned(),
+            ..record.clone()
+        })
     }
 
     /// Records that the runtime has reported a running or exited process.
@@ -267,21 +306,51 @@ impl InstanceFacts<'_> {
         (reported < Some(state)).then(|| self.build_report(record, state))
     }
 
-    /// The report of the health. None when this run has already queued it. The previous run may not have sent the health in the
-    /// ledger, so each run reports it once. A repeated report has no effect.
-    pub(super) fn health_report(&self, record: &Record) -> Option<Step> {
-        let has_changed = record.health.is_some() && record.health != self.run_state.queued_health;
-        has_changed.then(|| self.build_report(record, InstanceState::Running))
+    /// The report of a running instance with news. None when this run has already queued them. The previous run may not have sent
+    /// the health and the volumes in the ledger, so each run reports them once. A repeated report has no effect.
+    pub(super) fn running_report(&self, record: &Record) -> Option<Step> {
+        let health = self.health(record);
+        let has_news = (health.is_some() && health != self.run_state.queued_health)
+            || (self.has_ended(record) && !self.run_state.queued_end)
+            || (self.run_state.stores_data
+                && !self.run_state.queued_volumes
+                && !self.is_job(record)
+                && !record.volumes.is_empty());
+        has_news.then(|| self.build_report(record, InstanceState::Running))
+    }
+
+    /// The report that must not wait for the runtime: the result of a probe, or the end of the process. An instance that the
+    /// cluster does not know as running gets no traffic, so it can wait.
+    pub(super) fn urgent_report(&self, record: &Record) -> Option<Step> {
+        let is_urgent = self.run_state.health.is_some() || self.has_ended(record);
+        if is_urgent && self.report(record).is_none() { self.running_report(record) } else { None }
+    }
+
+    /// Whether the process of a worker has ended, although the ledger has no exit status yet.
+    fn has_ended(&self, record: &Record) -> bool {
+        self.run_state.process_ended && !self.is_job(record)
+    }
+
+    /// A dead process is not ready, also if its command checks cannot run.
+    fn health(&self, record: &Record) -> Option<Health> {
+        record.health.clone().map(|health| Health { ready: health.ready && !self.has_ended(record), ..health })
+    }
+
+    fn is_job(&self, record: &Record) -> bool {
+        record.job || self.desired.kind() == Some(Kind::Job)
     }
 
     pub(super) fn build_report(&self, record: &Record, state: InstanceState) -> Step {
+        let runs = state == InstanceState::Running;
         Step::Report(Box::new(InstanceReport {
             address: record.address.clone(),
             image_digest: record.image_digest.clone(),
             started_at: record.started_at,
             exit: record.exit.clone(),
-            health: record.health.clone().filter(|_| state == InstanceState::Running),
+            health: self.health(record).filter(|_| runs),
             cut_off: record.cut_off && state >= InstanceState::Exited,
+            volumes: if self.is_job(record) { AnonymousVolumes::new() } else { record.volumes.clone() },
+            process_ended: runs && self.has_ended(record),
             ..InstanceReport::new(self.instance, state)
         }))
     }

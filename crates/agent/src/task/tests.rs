@@ -1,11 +1,12 @@
 //! Tests of single steps of a task.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU32;
 use std::thread;
 
 use ring_runtime::{FakeCall, FakeRuntime};
-use ring_types::{ExitOutcome, HostPaths, NodeId, Permission, Volume, VolumeKind};
+use ring_types::{ExitOutcome, HostPaths, NodeId, Permission, Volume, VolumeDriver, VolumeKind};
 use tokio::sync::mpsc;
 
 use super::*;
@@ -28,6 +29,7 @@ const DEADLINE: Duration = Duration::from_secs(30);
 fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathResolver) -> Context {
     let node = NodeId(uuid::Uuid::from_u128(1));
     Context {
+        disks: crate::disk::Disks::open(dir, crate::DiskRules::default(), Vec::new()),
         node,
         host_boot: String::new(),
         ledger: Ledger::open(dir, node).unwrap().0,
@@ -41,6 +43,9 @@ fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathReso
         runtimes: BTreeMap::from([(RuntimeKind::Docker, Arc::new(runtime.clone()) as Arc<dyn Runtime>)]),
         rules: HostRules { paths: Some(HostPaths::new(vec!["/mnt".to_owned()]).unwrap()), ..HostRules::default() },
         path_resolver,
+        storage: crate::data::Storage::open(dir),
+        folders: Folders::open(dir),
+        connection: tokio::sync::watch::Sender::default().subscribe(),
         timing: AgentTiming::default(),
         cluster_version: AtomicU32::new(0),
         network: None,
@@ -76,7 +81,7 @@ async fn a_stop_does_not_wait_for_a_hung_host_path() {
     stop.spec = Arc::clone(&run.spec);
     let (context, mailbox) = (Arc::new(context(dir.path(), &runtime, resolver)), Arc::new(Mailbox::default()));
     let claimed = record(Phase::Claimed);
-    let mut task = InstanceTask::new(context, run.instance, (Arc::clone(&mailbox), Arc::default()), Some(claimed));
+    let mut task = InstanceTask::new((context, Weak::new()), run.instance, (Arc::clone(&mailbox), Arc::default()), Some(claimed));
     task.desired = Desired::Assigned(run);
     task.run_state.claim = Claim::Granted;
     assert_eq!(task.next(), Step::Prepare);

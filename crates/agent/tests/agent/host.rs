@@ -34,6 +34,7 @@ impl ControlConnector for Plain {
 pub(crate) struct Host {
     pub(crate) plane: Plane,
     pub(crate) runtime: FakeRuntime,
+    pub(crate) other_runtimes: Vec<Arc<dyn Runtime>>,
     pub(crate) dir: TempDir,
     pub(crate) addresses: Vec<String>,
     pub(crate) rules: HostRules,
@@ -69,6 +70,7 @@ impl Host {
         Self {
             plane,
             runtime,
+            other_runtimes: Vec::new(),
             dir,
             addresses,
             rules: HostRules::default(),
@@ -90,11 +92,12 @@ impl Host {
     pub(crate) fn start(&mut self) {
         assert!(self.agent.is_none(), "the agent is already running");
         let config = AgentConfig {
+            disk: ring_agent::DiskRules::default(),
             data_dir: self.dir.path().to_owned(),
             node: NODE,
             control_addresses: self.addresses.clone(),
             connector: Arc::new(Plain),
-            runtimes: vec![Arc::new(self.runtime.clone()) as Arc<dyn Runtime>],
+            runtimes: [vec![Arc::new(self.runtime.clone()) as Arc<dyn Runtime>], self.other_runtimes.clone()].concat(),
             labels: BTreeMap::from([("zone".to_owned(), "a".to_owned())]),
             address: String::new(),
             capacity: None,
@@ -170,7 +173,7 @@ impl Host {
     }
 
     /// Polls a condition that has no notification.
-    async fn poll(&self, what: &str, ready: impl Fn() -> bool) {
+    pub(crate) async fn poll(&self, what: &str, ready: impl Fn() -> bool) {
         let mut looks = tokio::time::interval(Duration::from_millis(2));
         let waited = tokio::time::timeout(Duration::from_secs(30), async {
             while !ready() {

@@ -4,6 +4,7 @@
 mod claims;
 mod connection;
 mod crashes;
+mod data;
 mod exec;
 mod gpus;
 mod health;
@@ -12,5 +13,6 @@ mod images;
 mod ingress;
 mod life;
 mod logs;
+mod outages;
 mod plane;
 mod questions;

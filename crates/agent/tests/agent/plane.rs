@@ -14,7 +14,7 @@ use ring_proto::agent::v1::control_message::Message as Ours;
 use ring_proto::agent::v1::question::About;
 use ring_proto::agent::v1::{
     AgentMessage, Answer, Assignment, Assignments, ClaimReply, ClaimRequest, ClaimResult, ControlMessage, HeartbeatReply,
-    LeaveReply, LogLine, Question, ReportReply, ReportRequest, StreamEnd, Welcome, exec_output,
+    KeptVolumes, LeaveReply, LogLine, Question, ReportReply, ReportRequest, StreamEnd, Welcome, exec_output,
 };
 use ring_state::InstanceReport;
 use ring_types::{DeploymentSpec, ExitOutcome, Goal, Health, InstanceId, InstanceState, NodeInfo};
@@ -71,6 +71,10 @@ pub(crate) struct State {
     pub(crate) boot: String,
     /// Cluster version. From 4 on, the first reported digest applies to all instances.
     pub(crate) level: u32,
+    /// The kept volumes of a complete set.
+    pub(crate) kept: Option<Vec<String>>,
+    /// Further fields of each claim.
+    pub(crate) claim: ClaimResult,
     pub(crate) revision: u64,
     pub(crate) claims_asked: u32,
     pub(crate) log_lines: BTreeMap<u64, Vec<LogLine>>,
@@ -321,7 +325,7 @@ impl Plane {
             });
             let secret_environment = [("PASSWORD".to_owned(), "open sesame".to_owned())].into();
             let config_error = state.faults.config_error.clone();
-            ClaimResult { instance_id: id.clone(), granted, secret_environment, config_error, ..ClaimResult::default() }
+            ClaimResult { instance_id: id.clone(), granted, secret_environment, config_error, ..state.claim.clone() }
         });
         let results = results.collect();
         if state.faults.lose_claim_replies > 0 {
@@ -371,8 +375,9 @@ impl Plane {
         let assignments = listed.map(|(instance, known)| self.assignment(*instance, known)).collect();
         let control_addresses = vec![self.address.to_string()];
         let (node_name, level) = ("node-1".into(), state.level);
-        let welcome = Welcome { epoch, heartbeat_interval_ms: 50, control_addresses, node_name, generation: 0, level };
-        let complete = Assignments { kept_volumes: None, revision, complete: true, assignments, removed: Vec::new() };
+        let welcome = Welcome { epoch, heartbeat_interval_ms: 50, control_addresses, node_name, level, ..Welcome::default() };
+        let kept_volumes = state.kept.clone().map(|names| KeptVolumes { names });
+        let complete = Assignments { kept_volumes, revision, complete: true, assignments, removed: Vec::new() };
         for message in [Ours::Welcome(welcome), Ours::Assignments(complete)] {
             push.try_send(Ok(ControlMessage { message: Some(message) })).unwrap();
         }

@@ -1,0 +1,8 @@
+//! Protects the data of instances on this host: anonymous volumes that slots keep, and host folders.
+
+mod file;
+mod folders;
+pub(crate) mod storage;
+
+pub(crate) use folders::Folders;
+pub(crate) use storage::Storage;

@@ -1,0 +1,150 @@
+//! Detects a host folder whose disk is not mounted, without writing to the folder.
+//!
+//! The agent remembers the identity of each data folder at each start. A mount point without its disk is empty and is another
+//! directory. A folder that the program has emptied is the same directory, and a restored one is not empty.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::time::SystemTime;
+
+use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, now};
+use ring_types::{DeploymentSpec, Kind, StartFailure, Timestamp, Volume};
+use serde::{Deserialize, Serialize};
+
+use super::file::SavedValue;
+use crate::path_resolver::{PathResolver, TIMEOUT};
+
+/// Number of remembered folders. A new one replaces the one that was not used for the longest time.
+const MAX_FOLDERS: usize = 4096;
+
+/// The data folders of instances on this host.
+pub(crate) struct Folders {
+    /// By slot and path. The first start of another slot must not accept a missing disk for this one.
+    known: SavedValue<BTreeMap<String, KnownFolder>>,
+    reader: PathResolver<Folder>,
+}
+
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+struct KnownFolder {
+    identity: Identity,
+    used_at: Timestamp,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+struct Identity {
+    /// Unlike the device number, this id stays the same after a boot on most file systems.
+    file_system: u64,
+    inode: u64,
+    /// A new directory often gets the inode of a deleted one.
+    created: Option<SystemTime>,
+}
+
+#[derive(Clone, Copy)]
+struct Folder {
+    identity: Identity,
+    is_empty: bool,
+}
+
+impl Folders {
+    pub(crate) fn open(data_dir: &Path) -> Self {
+        Self { known: SavedValue::open(data_dir.join("folders.json")), reader: PathResolver::new(read, TIMEOUT) }
+    }
+
+    /// Checks that the used folders of a workload have their data, and remembers its folders for the next start.
+    pub(crate) async fn check(&self, workload: &Workload, slot: u32) -> Result<(), RuntimeError> {
+        let mut found = Vec::new();
+        for volume in workload.spec.volumes.iter().filter(|volume| volume.is_data_folder()) {
+            let is_used = workload.data.used.contains(&volume.destination);
+            if !is_used && workload.spec.kind == Kind::Job {
+                continue;
+            }
+            let key = key(&workload.spec, slot, volume);
+            let expected = self.known.lock().get(&key).filter(|_| is_used).map(|known| known.identity);
+            match self.reader.resolve(Path::new(&volume.source)).await {
+                Ok(folder) if folder.is_empty && expected.is_some_and(|expected| expected != folder.identity) => {
+                    return Err(
+                        workload.missing_data(&describe(volume), "its disk is not mounted, because the folder is empty and new")
+                    );
+                }
+                Ok(folder) => found.push((key, folder.identity)),
+                Err(error) if expected.is_some() => return Err(unreadable(workload, volume, &error)),
+                // An engine on another host, or outside of the agent's container, can have the folder. Its driver decides.
+                Err(_) => {}
+            }
+        }
+        self.remember(found).await;
+        Ok(())
+    }
+
+    /// Remembers the unknown folders of an instance that runs already.
+    pub(crate) async fn adopt(&self, spec: &DeploymentSpec, slot: u32) {
+        let mut found = Vec::new();
+        for volume in spec.volumes.iter().filter(|volume| volume.is_data_folder()) {
+            let key = key(spec, slot, volume);
+            let is_known = self.known.lock().contains_key(&key);
+            if !is_known && let Ok(folder) = self.reader.resolve(Path::new(&volume.source)).await {
+                found.push((key, folder.identity));
+            }
+        }
+        self.remember(found).await;
+    }
+
+    /// Replaces an error about the missing path of a used folder. Its advice to create the path would start the program empty.
+    pub(crate) fn explain(workload: &Workload, error: RuntimeError) -> RuntimeError {
+        let names_missing_path = ["there is no such path", "there is no path", "the path does not exist"];
+        let is_missing = names_missing_path.iter().any(|words| error.message.contains(words));
+        let is_named = |volume: &&Volume| is_missing && error.message.contains(&format!("'{}'", volume.source));
+        let mut used = workload.spec.volumes.iter().filter(|v| v.is_data_folder() && workload.data.used.contains(&v.destination));
+        let named = used.find(is_named);
+        named.map_or(error, |volume| missing(workload, volume))
+    }
+
+    async fn remember(&self, found: Vec<(String, Identity)>) {
+        if found.is_empty() {
+            return;
+        }
+        for (key, identity) in found {
+            let mut known = self.known.lock();
+            known.insert(key, KnownFolder { identity, used_at: now() });
+            if known.len() > MAX_FOLDERS
+                && let Some(oldest) = known.iter().min_by_key(|(_, folder)| folder.used_at).map(|(key, _)| key.clone())
+            {
+                known.remove(&oldest);
+            }
+        }
+        self.known.save().await;
+    }
+}
+
+fn key(spec: &DeploymentSpec, slot: u32, volume: &Volume) -> String {
+    format!("{}/{}/{slot} {}", spec.namespace, spec.name, volume.source)
+}
+
+fn describe(volume: &Volume) -> String {
+    format!("the folder '{}' at '{}'", volume.source, volume.destination)
+}
+
+fn missing(workload: &Workload, volume: &Volume) -> RuntimeError {
+    workload.missing_data(&describe(volume), "its disk is not mounted, because the folder does not exist")
+}
+
+fn unreadable(workload: &Workload, volume: &Volume, error: &io::Error) -> RuntimeError {
+    if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) {
+        return missing(workload, volume);
+    }
+    let message =
+        format!("cannot read {} on node '{}': {error}; check the mounts of the node", describe(volume), workload.data.node);
+    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+}
+
+fn read(path: &Path) -> io::Result<Folder> {
+    let metadata = fs::metadata(path)?;
+    let file_system = rustix::fs::statvfs(path)?.f_fsid;
+    // A new ext4 file system contains `lost+found`. A file, and a folder that the agent may not list, count as not empty.
+    let is_empty =
+        fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(|e| e.file_name() == "lost+found")));
+    Ok(Folder { identity: Identity { file_system, inode: metadata.ino(), created: metadata.created().ok() }, is_empty })
+}
