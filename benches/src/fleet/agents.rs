@@ -70,6 +70,7 @@ impl Fleet {
                 api_listen: None,
                 labels: BTreeMap::new(),
                 with_agent: false,
+                replace: None,
             };
             let stop = stop.clone();
             async move {
@@ -99,6 +100,7 @@ impl Fleet {
         std::fs::create_dir_all(&host.data_dir)?;
         let runtime = FakeRuntime::new(RuntimeKind::Process);
         let config = AgentConfig {
+            disk: ring_agent::DiskRules::default(),
             data_dir: host.data_dir,
             node: host.node,
             control_addresses: host.control_addresses,

@@ -7,8 +7,12 @@ use std::time::Duration;
 
 use ring_proto::Wire;
 use ring_proto::agent::v1::control_message::Message;
-use ring_proto::agent::v1::question::{About, DeleteVolume, HealthHistory, HostHistory, Ingress, Metrics, Stats, Tunnels};
-use ring_proto::agent::v1::{Answer, HostUsage, InstanceStats, NodeMetrics, ProbeResult, Question, StreamEnd, answer};
+use ring_proto::agent::v1::question::{
+    About, DeleteVolume, Disks, HealthHistory, HostHistory, Ingress, Metrics, PruneImages, Stats, Tunnels,
+};
+use ring_proto::agent::v1::{
+    Answer, Disk, HostUsage, InstanceStats, NodeMetrics, ProbeResult, PruneProgress, Question, StreamEnd, answer,
+};
 use ring_proto::cluster::v1::AskRequest;
 use ring_state::Volume;
 use ring_types::ingress::IngressStatus;
@@ -182,6 +186,30 @@ impl AgentClient {
     pub async fn host_history(&self, node: NodeId) -> Result<HostUsage, AgentRequestError> {
         match self.ask(node, String::new(), About::HostHistory(HostHistory {})).await {
             Ok(answer::About::HostHistory(values)) => Ok(values),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the size and free space of the disks of a host.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached or its agent is too old.
+    pub async fn disks(&self, node: NodeId) -> Result<Vec<Disk>, AgentRequestError> {
+        match self.ask(node, String::new(), About::Disks(Disks {})).await {
+            Ok(answer::About::Disks(list)) => Ok(list.disks),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Starts or follows a clean-up of unused images, and returns its result so far.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached or its agent is too old.
+    pub async fn prune_images(&self, node: NodeId, request: PruneImages) -> Result<PruneProgress, AgentRequestError> {
+        match self.ask(node, String::new(), About::PruneImages(request)).await {
+            Ok(answer::About::PruneImages(progress)) => Ok(progress),
             Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
         }

@@ -3,6 +3,7 @@
 mod answer;
 mod pull;
 mod reference;
+mod store;
 
 use std::sync::Arc;
 use std::time::Duration;

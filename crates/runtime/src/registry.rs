@@ -5,7 +5,7 @@ mod login;
 
 use ring_types::StartFailure;
 
-use crate::error::{RuntimeError, RuntimeErrorKind};
+use crate::error::{RuntimeError, RuntimeErrorKind, names_full_disk};
 
 pub use login::{HostClient, Login, LoginSecret, PUBLIC_REGISTRY, login};
 
@@ -57,6 +57,11 @@ pub struct PullError {
 impl PullError {
     /// Creates the error for an answer of a registry. `detail` is the message of the registry or its client.
     pub fn new(image: &str, answer: RegistryAnswer, login: Option<&Login>, detail: &str) -> Self {
+        if names_full_disk(detail) {
+            let error =
+                RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), format!("image '{image}': {detail}"));
+            return Self { error, by_registry: false };
+        }
         let message = match answer {
             RegistryAnswer::Denied => format!("{}: {detail}", login_message(image, login)),
             RegistryAnswer::Unavailable => format!("image '{image}': the registry is unavailable: {detail}"),
@@ -78,6 +83,8 @@ impl PullError {
     /// Whether the local image with this name may replace the failed pull. A pulled image may not, because it can be outdated.
     pub fn allows_local_image(&self, origin: ImageOrigin, logged_in: bool) -> bool {
         match origin {
+            // The registry has the image, so the local one is not the requested one.
+            _ if self.error.is_full_disk() => false,
             ImageOrigin::Registry => false,
             ImageOrigin::Host => !self.is_final(logged_in),
             ImageOrigin::Unknown => !logged_in && self.error.kind == RuntimeErrorKind::Start(StartFailure::ImageNotFound),
@@ -86,6 +93,9 @@ impl PullError {
 
     /// The error when the host has an image with this name that may not be used.
     pub fn with_local_image_advice(self) -> RuntimeError {
+        if self.error.is_full_disk() {
+            return self.error;
+        }
         let advice =
             "the local image may be outdated and is not used; set image_pull_policy to IfNotPresent if you want to use it";
         RuntimeError::new(self.error.kind, format!("{}; {advice}", self.error.message))
@@ -160,6 +170,14 @@ mod tests {
         assert_eq!(unavailable.message, "image 'r:1/a': the registry is unavailable: status 503");
         assert_eq!(of(RegistryAnswer::NotFound).kind, RuntimeErrorKind::Start(StartFailure::ImageNotFound));
         assert!(of(RegistryAnswer::Denied).message.contains("requires a login"));
+    }
+
+    #[test]
+    fn a_full_disk_is_no_error_of_the_registry() {
+        let refused = PullError::new("r:1/a", RegistryAnswer::Denied, None, "write /var/tmp/denied: no space left on device");
+        assert_eq!(refused.error.kind, RuntimeErrorKind::Start(StartFailure::FileSystem));
+        assert!(!refused.allows_local_image(ImageOrigin::Host, false));
+        assert_eq!(refused.with_local_image_advice().message, "image 'r:1/a': write /var/tmp/denied: no space left on device");
     }
 
     #[test]

@@ -8,6 +8,7 @@ use ring_types::{Memory, Name, SecurityLevel, Span};
 use serde::{Deserialize, Serialize};
 
 use super::dashboard::DashboardSection;
+use super::images::ImagesSection;
 use super::ingress::IngressSection;
 use super::network::NetworkSection;
 use super::telemetry::{TelemetrySection, error_message};
@@ -80,6 +81,8 @@ pub struct ServerSection {
     pub members: MembersSection,
     /// The agent on this host.
     pub agent: AgentSection,
+    /// The clean-up of images on this host.
+    pub images: ImagesSection,
     /// The cluster network on this host.
     pub network: NetworkSection,
     /// The ingress on this host.
@@ -142,6 +145,8 @@ pub struct AgentSection {
     pub drain_on_stop: Option<Span>,
     /// Ids of the GPUs that the node offers. None: the agent detects NVIDIA GPUs.
     pub gpus: Option<Vec<String>>,
+    /// Free disk space below which the node reports disk pressure.
+    pub min_free_disk: Option<Memory>,
 }
 
 /// `[server.upgrade]`

@@ -5,6 +5,7 @@ mod dashboard;
 pub(crate) mod edit;
 mod engine_sockets;
 mod file;
+mod images;
 mod ingress;
 mod key_location;
 mod local_api;
@@ -26,6 +27,7 @@ pub use file::{
     GuestNetworkSection, LimitsSection, MembersSection, ProcessSection, RuntimeSection, SchedulerSection, SecuritySection,
     ServerSection, TlsMode, TlsSection, UpgradeSection, WebhooksSection,
 };
+pub use images::ImagesSection;
 pub use ingress::{DEV_NODE_VARIABLE, IngressSection};
 pub(crate) use key_location::KeyLocation;
 pub use network::NetworkSection;

@@ -379,7 +379,7 @@ const KEYS: &[Key] = &[
 ];
 
 fn keys() -> impl Iterator<Item = &'static Key> {
-    KEYS.iter().chain(super::telemetry::KEYS.into_iter().flatten())
+    KEYS.iter().chain(super::images::KEYS).chain(super::telemetry::KEYS.into_iter().flatten())
 }
 
 /// Returns whether the configuration has a value at this path. The path of a context contains `NAME`.

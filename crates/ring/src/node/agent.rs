@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ring_agent::{Agent, AgentConfig, AgentError, AgentTiming, Gpus, HostRules};
+use ring_agent::{Agent, AgentConfig, AgentError, AgentTiming, DiskRules, Gpus, HostRules};
 use ring_cli::output::print_note;
 use ring_cli::{AgentStart, ClusterJoin, NodeSettings};
 use ring_server::JoinRole;
@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::network::HostNetwork;
 use super::options::host_paths;
-use super::{ingress, runtimes, signals};
+use super::{ingress, leftovers, runtimes, signals};
 
 /// Pause before a restart after an internal error. The agent then continues from its ledger.
 const RESTART: Duration = Duration::from_secs(1);
@@ -37,23 +37,37 @@ pub(super) async fn join(settings: &NodeSettings, args: ClusterJoin) -> anyhow::
     if args.no_agent || args.plain_http || args.api_listen.is_some() {
         bail!("--no-agent, --api-listen and --plain-http need --role control");
     }
-    let options = options(settings, args, JoinRole::Agent)?;
-    let record = join_cluster(&options).await?;
-    print_joined(&options, &record);
+    enrol(settings, args, JoinRole::Agent).await?;
     start(settings, &AgentStart::default(), true).await
 }
 
+/// Joins the cluster, and reports what a former node has left on this host.
+pub(super) async fn enrol(settings: &NodeSettings, args: ClusterJoin, role: JoinRole) -> anyhow::Result<()> {
+    let options = options(settings, args, role)?;
+    if let Some(problem) = leftovers::unsupervised_processes(&options.data_dir).filter(|_| options.replace.is_some()) {
+        bail!(problem);
+    }
+    let joined = join_cluster(&options).await?;
+    print_joined(&options, &joined.record);
+    leftovers::report(settings, &joined.former_nodes).await;
+    Ok(())
+}
+
 /// Prints the name of a host that has joined. It differs from the requested name if another host has that name.
-pub(super) fn print_joined(options: &JoinOptions, record: &HostRecord) {
+fn print_joined(options: &JoinOptions, record: &HostRecord) {
     let what = if options.role == JoinRole::Control { "control node" } else { "agent" };
     let (requested, name) = (options.name.clone().unwrap_or_else(host_name), &record.name);
-    let conflict_note = if requested == *name { String::new() } else { format!(": another host has the name '{requested}'") };
-    print_note(&format!("This host joined the cluster as {what} '{name}'{conflict_note}."));
+    let note = match options.replace {
+        Some(_) => ", and continues with the data and instances of this node".to_owned(),
+        None if requested == *name => String::new(),
+        None => format!(": another host has the name '{requested}'"),
+    };
+    print_note(&format!("This host joined the cluster as {what} '{name}'{note}."));
     tracing::info!(cluster = %record.cluster, "joined the cluster as {what} '{name}'");
 }
 
 /// The join request of this host.
-pub(super) fn options(settings: &NodeSettings, args: ClusterJoin, role: JoinRole) -> anyhow::Result<JoinOptions> {
+fn options(settings: &NodeSettings, args: ClusterJoin, role: JoinRole) -> anyhow::Result<JoinOptions> {
     let token = match &args.token_file {
         Some(path) => join_token(path)?,
         None => args.token,
@@ -68,6 +82,7 @@ pub(super) fn options(settings: &NodeSettings, args: ClusterJoin, role: JoinRole
         api_listen: args.api_listen,
         labels: args.labels.into_iter().collect(),
         with_agent: !args.no_agent,
+        replace: args.replace,
     })
 }
 
@@ -102,6 +117,7 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
             capacity: None,
             drain_on_stop: settings.config.server.agent.drain_on_stop.map(Span::duration),
             rules: rules.clone(),
+            disk: disk_rules(settings),
             timing: AgentTiming::default(),
         };
         let ended = tokio::select! {
@@ -145,6 +161,16 @@ fn rules(settings: &NodeSettings) -> anyhow::Result<HostRules> {
         gpus,
         disabled_runtimes: off.into_iter().collect(),
     })
+}
+
+fn disk_rules(settings: &NodeSettings) -> DiskRules {
+    let (server, defaults) = (&settings.config.server, DiskRules::default());
+    DiskRules {
+        clean_up: server.images.clean_up.unwrap_or(defaults.clean_up),
+        keep_unused: server.images.keep_unused.unwrap_or(defaults.keep_unused),
+        clean_above: server.images.clean_above,
+        min_free: server.agent.min_free_disk,
+    }
 }
 
 /// Runs the agent in the process of a control node. If the cluster removes the node, the control node keeps running.

@@ -98,6 +98,7 @@ fn workload() -> Workload {
         image_digest: None,
         network: None,
         volume_ids: BTreeMap::new(),
+        data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
     }
 }

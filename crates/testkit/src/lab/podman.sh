@@ -13,6 +13,9 @@ default_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]
 network_backend = "netavark"
 network_config_dir = "$dir/networks"
 END
+# Docker accepts a registry without TLS on loopback, and Podman needs this setting for it.
+export CONTAINERS_REGISTRIES_CONF="$dir/registries.conf"
+printf '[[registry]]\nlocation = "127.0.0.1:5000"\ninsecure = true\n' >"$CONTAINERS_REGISTRIES_CONF"
 podman="podman --root $dir/root --runroot $dir/run --storage-driver vfs --cgroup-manager cgroupfs --events-backend file"
 $podman import --quiet --change 'ENV PATH=/bin' "$("$3" --tarball)" "docker.io/$4"
 exec $podman system service --time=0 "unix://$dir/podman.sock"
