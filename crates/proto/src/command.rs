@@ -43,7 +43,7 @@ oneof! {
         values {
             Bootstrap, UpdateUser, CreateToken, CreateJoinToken, EnrolNode, EnrolMember, UpdateNode, CreateVolume,
             Audited, BeginGeneration, ConfirmCa, Hook, Rebalance, Reseal, RestartDeployment, RollbackDeployment, RotateCa, RotateDataKey, RotateToken, StepCa,
-            RerunFailed, RunSchedule, Ingress, LoseRuntime,
+            RerunFailed, RunSchedule, Ingress, LoseRuntime, Host,
         }
         records {
             Apply { namespaces, configs, deployments, force, rollout_deadline },

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use ring_state::{AuditedCommand, Command, Migration};
-use ring_types::ingress::IpNet;
+use ring_state::{AuditedCommand, Command, Migration, Registration};
+use ring_types::ingress::{IpNet, PortSet};
 use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
     ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, ContainerOptions, Cpu, DeploymentId, Epoch, EventFilter, ExitStatus,
@@ -203,7 +203,7 @@ macro_rules! boxed {
     )*};
 }
 
-boxed! { ContainerOptions ExitStatus Health Migration NodeNetwork }
+boxed! { ContainerOptions ExitStatus Health Migration NodeNetwork Registration }
 
 /// Types that are one number, text or byte string: `Type as Form: |value| to form, |form, at| from form`.
 macro_rules! scalars {
@@ -252,6 +252,7 @@ scalars! {
     Ipv4Addr as u32: |v| v.to_bits(), |v, _| Ok(Self::from_bits(v));
     Ipv4Net as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     IpNet as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
+    PortSet as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     SocketAddr as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     EventFilter as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     ClusterId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);

@@ -9,6 +9,7 @@ mod macros;
 
 mod command;
 mod field;
+mod host;
 mod ingress;
 mod network;
 mod node;

@@ -12,7 +12,7 @@ use ring_types::{Condition, DeploymentStatus};
 message! {
     ClusterMeta => ClusterMeta {
         cluster, created_at, next_member, ca_certificate, ca_key_sealed, generation, first_member, network_enabled, address_plan,
-        acme_account; ingress
+        acme_account; ingress; remains
     }
     Clock => Clock { now, next_event }
     Namespace => Namespace { name, security, network, created_at, version }
@@ -43,7 +43,7 @@ message! {
     Migration => Move { to, order, until, begun }
     Node => Node {
         id, name, info, labels, status, held, schedulable, drain, epoch, boot, member, joined_at, status_since, version,
-        silent_since, block, ingress, outages, failed_starts,
+        silent_since, block, ingress, outages, failed_starts; host
     }
     RuntimeOutage => RuntimeOutage { runtime, since, lost }
     FailedStarts => FailedStarts { count, message, at }
@@ -55,7 +55,7 @@ message! {
     }
     Account => Account { id, username, password_hash, role, created_at, updated_at, version }
     ApiToken => ApiToken { id, user, name, hash, scopes, namespaces, created_at, expires_at, last_used_at, version }
-    JoinToken => JoinToken { id, hash, role, uses_left, expires_at, revoked, created_at, version }
+    JoinToken => JoinToken { id, hash, role, replaces, uses_left, expires_at, revoked, created_at, version }
     Member => Member { id, name, address, api_address, state, joined_at, version }
     Event => Event { id, deployment, at, level, kind, message, instance, node }
     PastRequest => PastRequest { id, revision, reply }

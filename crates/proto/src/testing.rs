@@ -76,6 +76,7 @@ sample! {
     std::net::SocketAddr: |s| s.one_of(&["192.0.2.1:3032", "[2001:db8::1]:1"]).parse().unwrap();
     ring_types::network::Ipv4Net: |s| Self::new_assert(s.bytes::<4>().into(), s.below(33) as u8);
     ring_types::ingress::IpNet: |s| s.one_of(&["192.0.2.0/24", "2001:db8::/32"]).parse().unwrap();
+    ring_types::ingress::PortSet: |s| s.one_of(&["none", "25,1024-65535"]).parse().unwrap();
     Timestamp: |s| Self(s.number() as i64);
     Span: |s| Self(s.number());
     Cpu: |s| Self(s.number());

@@ -10,6 +10,7 @@ mod authority;
 mod cluster;
 mod deployments;
 mod failed_starts;
+mod hosts;
 mod incarnation;
 mod ingress;
 mod instances;
@@ -31,12 +32,12 @@ mod webhooks;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, InstanceId, NodeId, RequestId, Revision, Timestamp};
+use ring_types::{DeploymentId, InstanceId, Name, NodeId, RequestId, Revision, Timestamp};
 
 use crate::command_properties::Rejection;
 use crate::{
-    AppliedEntry, ApplyConfig, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance, PastRequest, Refusal,
-    Reply, Row, RowChange, RowKey, State, limits,
+    AppliedEntry, ApplyConfig, ApplyDeployment, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance,
+    PastRequest, Refusal, Reply, Row, RowChange, RowKey, State, limits,
 };
 
 use deployments::ApplyOptions;
@@ -106,8 +107,7 @@ impl<'a> Tx<'a> {
         match command {
             Command::Bootstrap(bootstrap) => self.bootstrap(bootstrap),
             Command::Apply { namespaces, configs, deployments, force, rollout_deadline } => {
-                let options = ApplyOptions::new(*force, *rollout_deadline);
-                self.with_route_check(|tx| tx.apply_manifest(namespaces, configs, deployments, options))
+                self.apply_with_routes(namespaces, configs, deployments, ApplyOptions::new(*force, *rollout_deadline))
             }
             Command::RestartDeployment(replacement) => self.restart_deployment(replacement),
             Command::RollbackDeployment(replacement) => self.with_route_check(|tx| tx.rollback_deployment(replacement)),
@@ -129,14 +129,12 @@ impl<'a> Tx<'a> {
             }
             Command::DeleteSecret { id, force } => self.delete_secret(*id, *force),
             Command::PutConfig { id, namespace, name, data, binary, labels, create } => {
-                let (namespace, name) = (namespace.clone(), name.clone());
-                let config =
-                    ApplyConfig { id: *id, namespace, name, data: data.clone(), binary: binary.clone(), labels: labels.clone() };
-                self.put_config(&config, *create)
+                let (namespace, name, data, binary) = (namespace.clone(), name.clone(), data.clone(), binary.clone());
+                self.put_config(&ApplyConfig { id: *id, namespace, name, data, binary, labels: labels.clone() }, *create)
             }
             Command::DeleteConfig { id, force } => self.delete_config(*id, *force),
-            Command::CreateVolume(request) => self.create_volume(request),
-            Command::DeleteVolume { id, force } => self.delete_volume(*id, *force),
+            Command::CreateVolume(request) => self.create_or_continue_volume(request),
+            Command::DeleteVolume { id, force } => self.delete_volume_record(*id, *force),
             Command::CreateUser { id, username, password_hash, role } => self.create_user(*id, username, password_hash, *role),
             Command::UpdateUser(update) => self.update_user(update),
             Command::DeleteUser { id } => self.delete_user(*id),
@@ -151,14 +149,15 @@ impl<'a> Tx<'a> {
             Command::UpdateMember { id, address, api_address } => self.update_member(*id, address, api_address),
             Command::ActivateMember { id } => self.activate_member(*id),
             Command::RemoveMember { id } => self.remove_member(*id),
-            Command::RegisterNode { node, boot, info } => self.register_node(*node, *boot, info),
+            Command::RegisterNode { node, boot, info } => self.register_unchecked(*node, *boot, info),
+            Command::Host(command) => self.apply_host_command(command),
             Command::SetNodeStatus { changes } => self.set_node_status(changes),
             Command::LoseRuntime(request) => self.lose_runtime(request),
             Command::UpdateNode(update) => self.update_node(update),
             Command::Rebalance(request) => self.rebalance(request),
             Command::RaiseLevel { level } => self.raise_level(*level),
             Command::RemoveNode { node } => self.remove_node(*node),
-            Command::Claim { node, epoch, instances } => self.claim(*node, *epoch, instances),
+            Command::Claim { node, epoch, instances } => self.claim_unless_started(*node, *epoch, instances),
             Command::Report { node, epoch, reports } => self.report(*node, *epoch, reports),
             Command::Audited(audited) => self.run(&audited.command),
             Command::RecordAudit { records } => self.record_audit(records),
@@ -173,6 +172,16 @@ impl<'a> Tx<'a> {
             Command::Hook(command) => self.apply_webhook_command(command),
             Command::Plan { actions } => self.plan(actions),
         }
+    }
+
+    fn apply_with_routes(
+        &mut self,
+        namespaces: &[Name],
+        configs: &[ApplyConfig],
+        deployments: &[ApplyDeployment],
+        options: ApplyOptions,
+    ) -> CommandResult {
+        self.with_route_check(|tx| tx.apply_manifest(namespaces, configs, deployments, options))
     }
 
     fn record_audit(&mut self, records: &[AuditRecord]) -> CommandResult {

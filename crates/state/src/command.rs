@@ -10,9 +10,9 @@ use ring_types::{
 };
 
 use crate::{
-    Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, IngressCommand, InstanceReport,
-    JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, Rebalance, RegistryPassword, Rekey,
-    ReplaceDeployment, Role, RunSchedule, TokenRotation, TokenUse, UserUpdate,
+    Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, HostCommand, IngressCommand,
+    InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, Rebalance,
+    RegistryPassword, Rekey, ReplaceDeployment, Role, RunSchedule, TokenRotation, TokenUse, UserUpdate,
 };
 
 /// A log entry: a command with the time of the leader.
@@ -251,6 +251,8 @@ pub enum Command {
         /// Resources, runtimes and labels of the node.
         info: NodeInfo,
     },
+    /// Registers or replaces the host of a node. Requires cluster version 5.
+    Host(HostCommand),
     /// Records which nodes are reachable, as the leader observed them.
     SetNodeStatus {
         /// The changed nodes.

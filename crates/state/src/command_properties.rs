@@ -5,9 +5,14 @@ use std::slice::from_ref;
 
 use ring_types::{ConfigId, DeploymentId, MemberId, Name, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId};
 
+use self::Access::{Revoked, Unchanged};
+use self::AuditedObjects::{self as Objects, Deployments, Global, Named, Namespace};
+use self::Rejection::{Anytime, BeforeChange};
 use crate::cluster_version::{self as version, ANY, RequiredVersion};
 use crate::webhook::origin;
-use crate::{ApplyConfig, ApplyDeployment, Command, HookCommand, IngressCommand, MigrationRequest, RunSchedule};
+use crate::{ApplyConfig, ApplyDeployment, Command, HookCommand, HostCommand, IngressCommand, MigrationRequest, RunSchedule};
+
+const REPLACEMENT: RequiredVersion = (version::DATA_SAFETY, "replacing a node");
 
 /// The properties of a command that its application does not show.
 pub(crate) struct Properties<'c> {
@@ -64,14 +69,11 @@ pub(crate) enum AuditedObjects<'c> {
 impl Command {
     /// Whether the command may remove permissions of a user, a token or a host.
     pub fn revokes_access(&self) -> bool {
-        self.properties().access == Access::Revoked
+        self.properties().access == Revoked
     }
 
     /// The properties of the command, or of the inner one if it is audited.
     pub(crate) fn properties(&self) -> Properties<'_> {
-        use Access::{Revoked, Unchanged};
-        use AuditedObjects as Objects;
-        use Rejection::{Anytime, BeforeChange};
         let (version, access, rejection, objects) = match self {
             Self::Audited(audited) => return audited.command.properties(),
             Self::Bootstrap(_) | Self::RaiseLevel { .. } | Self::RecordAudit { .. } => (ANY, Unchanged, Anytime, Objects::None),
@@ -80,44 +82,42 @@ impl Command {
                 (version::of_manifest(configs, deployments), Unchanged, Anytime, objects)
             }
             Self::RestartDeployment(request) | Self::RollbackDeployment(request) => {
-                (ANY, Unchanged, Anytime, Objects::Deployments(from_ref(&request.id)))
+                (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id)))
             }
-            Self::ScaleDeployment { id, .. } => (version::SCALE, Unchanged, Anytime, Objects::Deployments(from_ref(id))),
+            Self::ScaleDeployment { id, .. } => (version::SCALE, Unchanged, Anytime, Deployments(from_ref(id))),
             Self::StopDeployment { id } | Self::StartDeployment { id, .. } => {
-                (version::STOP, Unchanged, Anytime, Objects::Deployments(from_ref(id)))
+                (version::STOP, Unchanged, Anytime, Deployments(from_ref(id)))
             }
             Self::LoseRuntime(_) => (version::OUTAGE, Unchanged, BeforeChange, Objects::None),
-            Self::RerunFailed(request) => (version::PARALLEL, Unchanged, Anytime, Objects::Deployments(from_ref(&request.id))),
+            Self::RerunFailed(request) => (version::PARALLEL, Unchanged, Anytime, Deployments(from_ref(&request.id))),
             Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => {
-                (version::SCHEDULE, Unchanged, Anytime, Objects::Deployments(from_ref(id)))
+                (version::SCHEDULE, Unchanged, Anytime, Deployments(from_ref(id)))
             }
-            Self::DeleteDeployments { ids } => (ANY, Unchanged, Anytime, Objects::Deployments(ids)),
-            Self::Prune { namespace, .. } => (ANY, Unchanged, Anytime, Objects::Namespace(namespace)),
-            Self::CreateNamespace { name } | Self::DeleteNamespace { name } => {
-                (ANY, Unchanged, Anytime, Objects::Namespace(name))
-            }
-            Self::SetNamespaceSecurity { name, .. } => (version::SECURITY, Unchanged, Anytime, Objects::Namespace(name)),
-            Self::SetNamespaceNetwork { name, .. } => (version::NETWORK, Unchanged, Anytime, Objects::Namespace(name)),
+            Self::DeleteDeployments { ids } => (ANY, Unchanged, Anytime, Deployments(ids)),
+            Self::Prune { namespace, .. } => (ANY, Unchanged, Anytime, Namespace(namespace)),
+            Self::CreateNamespace { name } | Self::DeleteNamespace { name } => (ANY, Unchanged, Anytime, Namespace(name)),
+            Self::SetNamespaceSecurity { name, .. } => (version::SECURITY, Unchanged, Anytime, Namespace(name)),
+            Self::SetNamespaceNetwork { name, .. } => (version::NETWORK, Unchanged, Anytime, Namespace(name)),
             Self::ConfigureNetwork { .. } => (version::NETWORK, Unchanged, Anytime, Objects::None),
-            Self::PutSecret { id, namespace, name, .. } => {
-                (ANY, Unchanged, BeforeChange, Objects::Named("secret", namespace, name, id))
-            }
+            Self::PutSecret { id, namespace, name, .. } => (ANY, Unchanged, BeforeChange, Named("secret", namespace, name, id)),
             Self::DeleteSecret { id, .. } => (ANY, Unchanged, Anytime, Objects::Secret(*id)),
             Self::PutConfig { id, namespace, name, binary, .. } => {
-                (version::of_config(binary), Unchanged, BeforeChange, Objects::Named("config", namespace, name, id))
+                (version::of_config(binary), Unchanged, BeforeChange, Named("config", namespace, name, id))
             }
             Self::DeleteConfig { id, .. } => (ANY, Unchanged, Anytime, Objects::Config(*id)),
-            Self::CreateVolume(new) => (ANY, Unchanged, Anytime, Objects::Named("volume", &new.namespace, &new.name, &new.id)),
+            Self::CreateVolume(new) => (ANY, Unchanged, Anytime, Named("volume", &new.namespace, &new.name, &new.id)),
             Self::DeleteVolume { id, .. } => (ANY, Unchanged, Anytime, Objects::Volume(*id)),
-            Self::CreateUser { id, username, .. } => (ANY, Unchanged, Anytime, Objects::Global("user", username.as_str(), id)),
+            Self::CreateUser { id, username, .. } => (ANY, Unchanged, Anytime, Global("user", username.as_str(), id)),
             Self::UpdateUser(update) => (version::of_user_update(update), Revoked, Anytime, Objects::User(update.id)),
             Self::DeleteUser { id } => (ANY, Revoked, Anytime, Objects::User(*id)),
-            Self::CreateToken(new) => (ANY, Unchanged, Anytime, Objects::Global("token", &new.name, &new.id)),
+            Self::CreateToken(new) => (ANY, Unchanged, Anytime, Global("token", &new.name, &new.id)),
             Self::RevokeTokens { ids } => (ANY, Revoked, Anytime, Objects::Tokens(ids)),
             Self::RotateToken(rotation) => (ANY, Revoked, Anytime, Objects::Tokens(from_ref(&rotation.id))),
             Self::NoteTokenUse { .. } => (ANY, Unchanged, BeforeChange, Objects::None),
-            Self::CreateJoinToken(new) => (ANY, Unchanged, Anytime, Objects::Global("join-token", "", &new.id)),
-            Self::RevokeJoinToken { id } => (ANY, Unchanged, Anytime, Objects::Global("join-token", "", id)),
+            Self::CreateJoinToken(new) => {
+                (new.replaces.map_or(ANY, |_| REPLACEMENT), Unchanged, Anytime, Global("join-token", "", &new.id))
+            }
+            Self::RevokeJoinToken { id } => (ANY, Unchanged, Anytime, Global("join-token", "", id)),
             // The reply names the admitted host.
             Self::EnrolNode(_) | Self::EnrolMember(_) => (ANY, Unchanged, Anytime, Objects::None),
             Self::UpdateMember { id, .. } | Self::ActivateMember { id } => (ANY, Unchanged, Anytime, Objects::Member(*id)),
@@ -129,14 +129,15 @@ impl Command {
             Self::Rebalance(request) => (ANY, Unchanged, Anytime, Objects::Migrations(&request.moves)),
             Self::Claim { .. } => (ANY, Unchanged, BeforeChange, Objects::None),
             Self::Report { epoch, reports, .. } => (version::of_report(*epoch, reports), Unchanged, BeforeChange, Objects::None),
-            Self::RotateDataKey(new) => (ANY, Unchanged, Anytime, Objects::Global("data-key", "", &new.id)),
+            Self::RotateDataKey(new) => (ANY, Unchanged, Anytime, Global("data-key", "", &new.id)),
             Self::Reseal(request) => (version::of_rekey(request), Unchanged, Anytime, Objects::None),
             Self::SettleDataKey { .. } => (ANY, Unchanged, Anytime, Objects::None),
             Self::RotateCa(_) => (ANY, Unchanged, Anytime, Objects::Authority("new")),
             Self::StepCa(step) if step.force => (ANY, Unchanged, Anytime, Objects::Authority("forced")),
             Self::StepCa(_) | Self::ConfirmCa(_) => (ANY, Unchanged, Anytime, Objects::None),
-            Self::BeginGeneration(new) => (ANY, Unchanged, Anytime, Objects::Global("generation", "", &new.generation)),
+            Self::BeginGeneration(new) => (ANY, Unchanged, Anytime, Global("generation", "", &new.generation)),
             Self::Ingress(command) => return command.properties(),
+            Self::Host(command) => return command.properties(),
             Self::Hook(command) => return command.properties(),
             Self::Plan { actions } => (version::of_plan(actions), Unchanged, Anytime, Objects::None),
         };
@@ -147,29 +148,40 @@ impl Command {
 impl HookCommand {
     fn properties(&self) -> Properties<'_> {
         let (rejection, objects) = match self {
-            Self::Create(new) => (Rejection::Anytime, AuditedObjects::Global("webhook", origin(&new.url), &new.id)),
+            Self::Create(new) => (Anytime, Global("webhook", origin(&new.url), &new.id)),
             Self::Delete { webhook } | Self::Test { webhook } | Self::Redeliver { webhook, .. } => {
-                (Rejection::Anytime, AuditedObjects::Webhook(*webhook))
+                (Anytime, Objects::Webhook(*webhook))
             }
-            Self::Settle { .. } | Self::NoteLeader { .. } => (Rejection::BeforeChange, AuditedObjects::None),
+            Self::Settle { .. } | Self::NoteLeader { .. } => (BeforeChange, Objects::None),
         };
-        Properties { version: ANY, access: Access::Unchanged, rejection, objects }
+        Properties { version: ANY, access: Unchanged, rejection, objects }
+    }
+}
+
+impl HostCommand {
+    fn properties(&self) -> Properties<'_> {
+        let version = (version::DATA_SAFETY, "the host of a node");
+        let (version, access, objects) = match self {
+            Self::Register(_) | Self::NoteCopy { .. } => (version, Unchanged, Objects::None),
+            // The reply names the node.
+            Self::Replace(_) => (REPLACEMENT, Revoked, Objects::None),
+            Self::DeleteEmptyVolume { id, .. } => (version, Unchanged, Objects::Volume(*id)),
+        };
+        Properties { version, access, rejection: Anytime, objects }
     }
 }
 
 impl IngressCommand {
     fn properties(&self) -> Properties<'_> {
         let objects = match self {
-            Self::SetRole { node, .. } => AuditedObjects::Node(*node),
-            Self::Configure(_) | Self::CreateAccount(_) => AuditedObjects::None,
-            Self::PutCertificate(new) => AuditedObjects::Global("certificate", &new.host, &""),
-            Self::DeleteCertificate { host, .. } | Self::RenewCertificate { host } => {
-                AuditedObjects::Global("certificate", host, &"")
-            }
+            Self::SetRole { node, .. } => Objects::Node(*node),
+            Self::Configure(_) | Self::CreateAccount(_) => Objects::None,
+            Self::PutCertificate(new) => Global("certificate", &new.host, &""),
+            Self::DeleteCertificate { host, .. } | Self::RenewCertificate { host } => Global("certificate", host, &""),
         };
         // A node without the role must not receive further private keys.
-        let access = if matches!(self, Self::SetRole { enabled: false, .. }) { Access::Revoked } else { Access::Unchanged };
-        Properties { version: self.required_version(), access, rejection: Rejection::Anytime, objects }
+        let access = if matches!(self, Self::SetRole { enabled: false, .. }) { Revoked } else { Unchanged };
+        Properties { version: self.required_version(), access, rejection: Anytime, objects }
     }
 }
 

@@ -23,6 +23,7 @@ mod event;
 mod failed_starts;
 mod finished;
 mod gpus;
+mod host;
 mod incarnation;
 mod index;
 mod ingress;
@@ -36,6 +37,7 @@ mod outage;
 mod parallel;
 mod placement;
 mod refusal;
+mod remains;
 mod reply;
 mod report;
 mod rollout;
@@ -60,6 +62,7 @@ pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember,
 pub use dependencies::dependency_cycle;
 pub use event::{Event, EventKind, EventLevel};
 pub use failed_starts::{FailedStart, FailedStarts};
+pub use host::{AgentRun, HostCommand, HostFingerprint, KeyDigest, NodeHost, Registration, RejectedCopy, ReplaceNode};
 pub use incarnation::{MEMBER_ID_STEP, NewIncarnation};
 pub use ingress::{
     AcmeAccount, Certificate, CertificateFailure, CertificateOrder, IngressCommand, IngressSnapshot, IssuedCertificate,
@@ -78,6 +81,7 @@ pub use outage::{LostRuntime, RuntimeOutage};
 pub use parallel::IndexProgress;
 pub use placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
 pub use refusal::{Refusal, RefusalCode};
+pub use remains::{DeletedVolume, Remains, RemovedNode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
 pub use report::InstanceReport;
 pub use rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, may_run, parent_replicas};
@@ -123,6 +127,10 @@ pub mod limits {
     pub const ROUTES: usize = 10_000;
     /// TCP routes of a cluster.
     pub const TCP_ROUTES: usize = 256;
+    /// Removed nodes, and deleted volumes with data, that the state remembers. The oldest is deleted first.
+    pub const REMAINS: usize = 256;
+    /// Earlier runs that an agent stores and reports. The oldest is deleted first.
+    pub const EARLIER_RUNS: usize = 32;
     /// Webhooks of a cluster.
     pub const WEBHOOKS: usize = 50;
     /// Pending deliveries of one webhook. Above this number, the oldest are dropped and counted.

@@ -14,8 +14,8 @@ use ring_types::{
 
 use crate::ingress::routed_ports;
 use crate::{
-    AcmeAccount, FailedStart, FailedStarts, Migration, PlacementFailure, PreviousVersion, RegistryPassword, Reply, Rollout, Run,
-    RuntimeOutage, Scale, ScheduleProgress,
+    AcmeAccount, FailedStart, FailedStarts, Migration, NodeHost, PlacementFailure, PreviousVersion, RegistryPassword, Remains,
+    Reply, Rollout, Run, RuntimeOutage, Scale, ScheduleProgress,
 };
 
 /// Properties of the whole cluster. There is one row.
@@ -43,6 +43,8 @@ pub struct ClusterMeta {
     pub ingress: IngressSettings,
     /// The ACME account. Requires cluster version 4.
     pub acme_account: Option<AcmeAccount>,
+    /// Removed nodes and deleted volumes. Requires cluster version 5.
+    pub remains: Remains,
 }
 
 /// Values that change with every log entry. They have a separate row because it is written so often.
@@ -290,6 +292,8 @@ pub struct Node {
     pub outages: Vec<RuntimeOutage>,
     /// Starts that failed here since the last successful one, and succeeded on other nodes. Requires cluster version 5.
     pub failed_starts: Option<FailedStarts>,
+    /// The host that runs the agent. Requires cluster version 5.
+    pub host: NodeHost,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }
@@ -344,6 +348,8 @@ pub struct JoinToken {
     pub hash: [u8; 32],
     /// The kind of host that the token admits.
     pub role: JoinRole,
+    /// The token admits a host only as this existing or removed node. Requires cluster version 5.
+    pub replaces: Option<NodeId>,
     /// Number of hosts that the token can still admit.
     pub uses_left: u32,
     /// Expiry time.

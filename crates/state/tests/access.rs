@@ -141,7 +141,17 @@ fn join_token(role: JoinRole) -> Command {
     let (id, hash) = (JOIN, [0; 32]);
     let (expires_at, created_at) = (Timestamp(50_000), Timestamp(0));
     let version = Revision(0);
-    Command::CreateJoinToken(JoinToken { id, hash, role, uses_left: 9, expires_at, revoked: false, created_at, version })
+    Command::CreateJoinToken(JoinToken {
+        id,
+        hash,
+        role,
+        replaces: None,
+        uses_left: 9,
+        expires_at,
+        revoked: false,
+        created_at,
+        version,
+    })
 }
 
 /// An agent on a host with the name "app", alone or with a control node.

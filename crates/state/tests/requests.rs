@@ -73,6 +73,7 @@ fn token(role: JoinRole, uses_left: u32) -> JoinToken {
         role,
         uses_left,
         expires_at: Timestamp(50_000),
+        replaces: None,
         revoked: false,
         created_at: Timestamp(0),
         version: Revision(0),

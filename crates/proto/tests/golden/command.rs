@@ -319,6 +319,7 @@ fn nodes() -> Vec<Command> {
             labels: map(&[("zone", "eu")]),
         }),
         Command::RegisterNode { node: NODE, boot: REQUEST, info: info() },
+        Command::Host(crate::host::registration()),
         Command::SetNodeStatus { changes: changes.collect() },
         Command::UpdateNode(NodeUpdate {
             node: NODE,

@@ -8,6 +8,7 @@
 
 mod command;
 mod data;
+mod host;
 mod ingress;
 mod jobs;
 mod names;
@@ -111,6 +112,16 @@ fn ingress_data_keeps_its_bytes() {
     }
     check_wire("reseal_ingress", &ingress::resealed());
     for (example, row) in ingress::rows() {
+        check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
+    }
+}
+
+#[test]
+fn hosts_keep_their_bytes() {
+    for command in host::commands() {
+        check_wire(&names::host(&command), &ring_state::Command::Host(command));
+    }
+    for (example, row) in host::rows() {
         check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
     }
 }
@@ -232,6 +243,7 @@ fn examples_cover_all_kinds_and_files() {
         command::examples().iter().map(names::command).collect::<Vec<_>>(),
         command::actions().iter().chain(&command::newer_actions()).map(names::action).collect(),
         webhook::commands().iter().map(names::hook).collect(),
+        host::commands().iter().map(names::host).collect(),
         ingress::commands().iter().map(names::ingress).collect(),
         reply::examples().iter().map(names::reply).collect(),
         [object::examples(), object::rotations()].concat().iter().map(names::row).collect(),
@@ -282,6 +294,7 @@ fn examples_cover_all_kinds_and_files() {
     .chain(data::rows().map(|(example, _)| example))
     .chain(network::rows().map(|(example, _)| example))
     .chain(ingress::rows().map(|(example, _)| example))
+    .chain(host::rows().map(|(example, _)| example))
     .chain(jobs::rows().map(|(example, _)| example))
     .chain(object::exits().map(|(example, _)| example))
     .chain(webhook::others().map(|(example, _)| example));

@@ -1,6 +1,6 @@
 //! Names of the examples. The matches are exhaustive: each new variant needs a name here, and each name needs an example.
 
-use ring_state::{Action, Command, HookCommand, IngressCommand, Reply, Row};
+use ring_state::{Action, Command, HookCommand, HostCommand, IngressCommand, Reply, Row};
 
 macro_rules! names {
     ($($function:ident($type:ident) { $($variant:ident),* $(,)? })*) => {
@@ -23,9 +23,10 @@ names! {
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
         RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
-        StopDeployment, StartDeployment, LoseRuntime,
+        StopDeployment, StartDeployment, LoseRuntime, Host,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
+    host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume }
     ingress(IngressCommand) { SetRole, Configure, CreateAccount, PutCertificate, DeleteCertificate, RenewCertificate }
     action(Action) {
         CreateInstance, SetGoal, LoseInstance, ForgetInstance, SetStatus, NotePlacement, ForgiveRestarts, ForgetDeployment,

@@ -39,6 +39,7 @@ pub(crate) fn meta() -> ClusterMeta {
         address_plan: None,
         ingress: Default::default(),
         acme_account: None,
+        remains: ring_state::Remains::default(),
     }
 }
 
@@ -343,6 +344,7 @@ pub(crate) fn node() -> Node {
         ingress: false,
         outages: Vec::new(),
         failed_starts: None,
+        host: ring_state::NodeHost::default(),
     }
 }
 
@@ -442,6 +444,7 @@ pub(crate) fn join_token() -> JoinToken {
         id: JOIN_TOKEN,
         hash: [0xcd; 32],
         role: JoinRole::Control,
+        replaces: None,
         uses_left: 2,
         expires_at: LATER,
         revoked: true,

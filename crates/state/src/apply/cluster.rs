@@ -11,7 +11,7 @@ use super::{CommandResult, Tx};
 use crate::cluster_version::{NETWORK, RECORDS_LAST_CONTACT};
 use crate::{
     Bootstrap, ClusterMeta, ClusterVersionRow, Drain, EnrolMember, EnrolNode, JoinRole, JoinToken, Member, MemberState, Node,
-    NodeChange, NodeUpdate, Refusal, RefusalCode, Reply, Role, Row, RowKey,
+    NodeChange, NodeHost, NodeUpdate, Refusal, RefusalCode, Remains, Reply, Role, Row, RowKey,
 };
 
 /// From this version on, a control node and a node have the same name only if they are one host.
@@ -34,6 +34,7 @@ impl Tx<'_> {
             address_plan: None,
             ingress: IngressSettings::default(),
             acme_account: None,
+            remains: Remains::default(),
         };
         self.put(Row::Meta(Arc::new(meta)));
         if !request.data_key_sealed.is_empty() {
@@ -86,7 +87,7 @@ impl Tx<'_> {
     }
 
     /// Uses a join token once.
-    fn use_join_token(&mut self, id: JoinTokenId, role: JoinRole) -> Result<(), Refusal> {
+    pub(super) fn use_join_token(&mut self, id: JoinTokenId, role: JoinRole) -> Result<(), Refusal> {
         let refuse = |message: String| Refusal::new(RefusalCode::Forbidden, message);
         let Some(token) = self.state.join_token(id) else {
             return Err(refuse("the join token is not known to this cluster; make one with `ring cluster token create`".into()));
@@ -142,6 +143,7 @@ impl Tx<'_> {
             ingress: false,
             outages: Vec::new(),
             failed_starts: None,
+            host: NodeHost::default(),
             version: self.revision,
         };
         self.emit_node_status(&node, None, Some(node.status));
@@ -154,9 +156,10 @@ impl Tx<'_> {
         let meta = self.meta()?;
         let id = meta.next_member;
         self.put(Row::Meta(Arc::new(ClusterMeta { next_member: id.next(), ..ClusterMeta::clone(&meta) })));
+        let replaced = self.state.join_token(request.token).and_then(|token| token.replaces);
         let name = free_name(&request.name, |name| {
             let member = self.state.members().any(|m| m.name == *name && m.state != MemberState::Removed);
-            member || self.is_other_node_name(name)
+            member || self.is_other_node_name(name, replaced)
         });
         let member = Member {
             id,
@@ -177,10 +180,11 @@ impl Tx<'_> {
         self.state.cluster_version() >= UNIQUE_HOST_NAMES && self.state.members().any(other)
     }
 
-    /// Whether a node has this name. The node of a removed control node does not count, because that host may join again.
-    fn is_other_node_name(&self, name: &Name) -> bool {
+    /// Whether a node other than `own` has this name. The node of a removed control node does not count, because that host may
+    /// join again.
+    fn is_other_node_name(&self, name: &Name, own: Option<NodeId>) -> bool {
         let was_removed = |id| self.state.member(id).is_none_or(|m| m.state == MemberState::Removed);
-        let other = |n: &Arc<Node>| n.name == *name && !n.member.is_some_and(was_removed);
+        let other = |n: &Arc<Node>| n.name == *name && Some(n.id) != own && !n.member.is_some_and(was_removed);
         self.state.cluster_version() >= UNIQUE_HOST_NAMES && self.state.nodes().any(other)
     }
 
@@ -308,6 +312,7 @@ impl Tx<'_> {
         }
         self.emit_node_status(&node, Some(node.status), None);
         self.forget_homes_on(id);
+        self.remember_node(&node);
         self.delete(RowKey::Node(id));
         Ok(Reply::Done)
     }

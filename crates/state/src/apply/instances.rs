@@ -14,6 +14,9 @@ use crate::{ClaimOutcome, Deployment, EventKind, EventLevel, Instance, InstanceR
 /// From this version on, all instances of a deployment use the first reported image digest.
 const IMAGES_ARE_PINNED: ClusterVersion = ClusterVersion(4);
 
+/// The start of a job and its stop can have the times of different leaders. The margin covers the difference of their clocks.
+const LEADER_CLOCK_MARGIN: ring_types::Span = ring_types::Span::seconds(2);
+
 impl State {
     /// The image digest for all instances of a deployment.
     ///
@@ -76,7 +79,8 @@ impl Tx<'_> {
         }
         self.record_health(&mut after, report);
         if let Some(exit) = report.exit.as_ref().filter(|_| may_set_exit(before)) {
-            after.exit = Some(Box::new(ExitStatus { node: before.node, ..exit.clone() }));
+            let outcome = self.credible_outcome(before, &exit.outcome);
+            after.exit = Some(Box::new(ExitStatus { node: before.node, outcome, ..exit.clone() }));
             if report.cut_off {
                 after.stop_cause = after.stop_cause.or(Some(StopCause::Disconnected));
                 // The agent reports this only for a process that it has stopped.
@@ -109,14 +113,15 @@ impl Tx<'_> {
     /// The value of [`Instance::stop_requested_at`] for a stop that is requested now.
     pub(super) fn stop_time(&self, instance: &Instance) -> Option<Timestamp> {
         let interrupts = self.state.protects_data() && instance.uses_resources() && !self.is_worker(instance);
-        instance.stop_requested_at.or(interrupts.then_some(self.at))
+        instance.stop_requested_at.or(interrupts.then_some(self.at - LEADER_CLOCK_MARGIN))
     }
 
     /// A lost node learns only at its return about the stops that were requested meanwhile. Jobs that ended before have done so
     /// by themselves.
     pub(super) fn deliver_stops(&mut self, node: &Node) {
-        let is_undelivered =
-            |i: &&Arc<Instance>| i.uses_resources() && i.stop_requested_at.is_some_and(|at| at >= node.status_since);
+        let is_undelivered = |i: &&Arc<Instance>| {
+            i.uses_resources() && i.stop_requested_at.is_some_and(|at| at + LEADER_CLOCK_MARGIN >= node.status_since)
+        };
         let instances = self.state.instances_on(node.id).filter(|_| node.status == NodeStatus::Lost);
         for instance in instances.filter(is_undelivered).cloned().collect::<Vec<_>>() {
             self.put_instance(Instance { stop_requested_at: Some(self.at), ..Instance::clone(&instance) });

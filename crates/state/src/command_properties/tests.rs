@@ -9,8 +9,6 @@ use ring_types::{
 };
 use uuid::Uuid;
 
-use super::Access::{Revoked, Unchanged};
-use super::Rejection::{Anytime, BeforeChange};
 use super::*;
 use crate::{
     Action, ApiToken, AuditContext, AuditObject, AuditedCommand, Bootstrap, CaConfirm, CaPhase, CaStep, CreateVolume,
@@ -153,6 +151,7 @@ fn access() -> Vec<Case> {
         id: join_token,
         hash: [0; 32],
         role: JoinRole::Agent,
+        replaces: None,
         uses_left: 1,
         expires_at: Timestamp(9),
         revoked: false,
@@ -183,7 +182,9 @@ fn hosts() -> Vec<Case> {
     let info = NodeInfo { level: ClusterVersion(3), ..NodeInfo::default() };
     let moves = vec![MigrationRequest { instance: InstanceId(ID), to: node }];
     let drain = NodeUpdate { until_return: true, ..NodeUpdate::new(node) };
+    let replace = crate::ReplaceNode { token: None, node, name: name("n1"), key: [0; 32], member: None, labels: BTreeMap::new() };
     vec![
+        (Command::Host(crate::HostCommand::Replace(replace)), 5, Revoked, Anytime, "node n1 admitted"),
         (enrol_node(), 1, Unchanged, Anytime, "node n1 admitted"),
         (Command::EnrolMember(enrol_member), 1, Unchanged, Anytime, ""),
         (Command::UpdateMember { id: MEMBER, address, api_address }, 1, Unchanged, Anytime, "member c1"),
@@ -299,6 +300,7 @@ variants!(
         StopDeployment,
         StartDeployment,
         LoseRuntime,
+        Host,
         SuspendSchedule,
         ConfigureNetwork,
         SetNamespaceNetwork,

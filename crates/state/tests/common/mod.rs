@@ -45,6 +45,7 @@ pub fn join_token() -> JoinToken {
         role: JoinRole::Control,
         uses_left: 9,
         expires_at: Timestamp(1_000_000),
+        replaces: None,
         revoked: false,
         created_at: Timestamp(0),
         version: Revision(0),

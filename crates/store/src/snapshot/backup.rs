@@ -250,6 +250,7 @@ mod tests {
             network_enabled: false,
             ingress: Default::default(),
             acme_account: None,
+            remains: ring_state::Remains::default(),
         };
         let namespace = |n: u32| {
             let name = format!("ns{n}").parse().unwrap();

@@ -1,0 +1,26 @@
+//! Conversion of the host of a node and its commands.
+
+use ring_state::{
+    AgentRun, DeletedVolume, HostCommand, HostFingerprint, NodeHost, Registration, RejectedCopy, Remains, RemovedNode,
+    ReplaceNode,
+};
+
+message! {
+    HostFingerprint => HostFingerprint { machine, boot, directory }
+    NodeHost => NodeHost { key, fingerprint, ledger_since, copy }
+    RejectedCopy => RejectedCopy { address, at }
+    AgentRun => AgentRun { id, closed }
+    Registration => Registration { node, run, info, key, fingerprint, earlier_runs }
+    ReplaceNode => ReplaceNode { token, node, name, key, member, labels }
+    Remains => Remains { nodes, volumes }
+    RemovedNode => RemovedNode { id, name, labels }
+    DeletedVolume => DeletedVolume { id, namespace, name, node }
+}
+
+oneof! {
+    HostCommand => HostCommand in host_command {
+        values { Register, Replace }
+        records { NoteCopy { node, address }, DeleteEmptyVolume { id, force } }
+        tuples {}
+    }
+}

@@ -1,0 +1,189 @@
+//! Commands for the host of a node: registrations, replacements and rejected copies.
+
+use std::sync::Arc;
+
+use ring_types::{
+    Epoch, ExitOutcome, Generation, Goal, InstanceId, InstanceState, Kind, NodeId, NodeInfo, RequestId, UnknownExit, VolumeId,
+};
+
+use super::{CommandResult, Tx};
+use crate::host::LedgerState;
+use crate::{
+    ClusterMeta, CreateVolume, DATA_SAFETY, DeletedVolume, EnrolNode, HostCommand, Instance, JoinRole, Node, NodeHost, Refusal,
+    RefusalCode, Registration, RejectedCopy, Remains, RemovedNode, ReplaceNode, Reply, Row, Volume, limits,
+};
+
+impl Tx<'_> {
+    pub(super) fn apply_host_command(&mut self, command: &HostCommand) -> CommandResult {
+        match command {
+            HostCommand::Register(request) => self.register_host(request),
+            HostCommand::Replace(request) => self.replace_node(request),
+            HostCommand::NoteCopy { node, address } => {
+                let copy = RejectedCopy { address: address.clone(), at: self.at };
+                self.edit_node(*node, |node| node.host.copy = Some(copy))
+            }
+            HostCommand::DeleteEmptyVolume { id, force } => self.delete_volume(*id, *force),
+        }
+    }
+
+    /// Changes the node information of the registered run. The command proves nothing about a host, so it admits another run only
+    /// while the state knows no host.
+    pub(super) fn register_unchecked(&mut self, id: NodeId, run: RequestId, info: &NodeInfo) -> CommandResult {
+        let node = self.node(id)?;
+        if node.boot != run && (node.host.key.is_some() || node.host.fingerprint.is_some()) {
+            return Err(Refusal::new(RefusalCode::Stale, format!("the registration of node '{}' names no host", node.name)));
+        }
+        self.register_node(id, run, info)
+    }
+
+    fn register_host(&mut self, request: &Registration) -> CommandResult {
+        let node = self.node(request.node)?;
+        if node.admit(request)? == LedgerState::Uncertain {
+            self.distrust_ledger(node.id)?;
+        }
+        let machines = node.host.fingerprint.zip(request.fingerprint);
+        let has_moved = machines.is_some_and(|(before, now)| before.machine != now.machine);
+        self.edit_node(node.id, |node| {
+            node.host.fingerprint = request.fingerprint;
+            // This host was reported as a copy while it waited.
+            node.host.copy.take_if(|_| has_moved);
+        })?;
+        self.register_node(node.id, request.run, &request.info)
+    }
+
+    fn replace_node(&mut self, request: &ReplaceNode) -> CommandResult {
+        let id = request.node;
+        self.state.check_replacement(id, request.member)?;
+        if let Some(token) = request.token {
+            self.use_join_token(token, JoinRole::Agent)?;
+            if self.state.join_token(token).is_none_or(|token| token.replaces != Some(id)) {
+                return Err(Refusal::new(RefusalCode::Forbidden, format!("the join token does not allow to replace node {id}")));
+            }
+        }
+        if self.state.node(id).is_none() {
+            self.recreate_node(request)?;
+        }
+        // The new epoch ends the session of the former host, and the key prevents its next one.
+        self.edit_node(id, |node| {
+            (node.epoch, node.boot, node.member) = (node.epoch.next(), RequestId::NONE, request.member);
+            node.labels.extend(request.labels.clone());
+            node.host = NodeHost { key: Some(request.key), ..NodeHost::default() };
+        })?;
+        self.distrust_ledger(id)?;
+        Ok(Reply::Node(id, self.node(id)?.name.clone()))
+    }
+
+    /// Creates a removed node again. Its instances ended with the removal, but their processes may still run on the host.
+    fn recreate_node(&mut self, request: &ReplaceNode) -> Result<(), Refusal> {
+        let id = request.node;
+        let removed = self.state.removed_nodes().iter().find(|node| node.id == id).cloned();
+        let (name, labels) =
+            removed.map_or_else(|| (request.name.clone(), request.labels.clone()), |node| (node.name, node.labels));
+        self.enrol_node(&EnrolNode { token: None, node: id, name, member: request.member, labels })?;
+        self.edit_remains(|remains| remains.nodes.retain(|node| node.id != id));
+        let instances: Vec<_> = self.state.instances_on(id).cloned().collect();
+        // Epochs of the node must not start again below the claims of its instances.
+        let epoch = instances.iter().filter_map(|instance| instance.claim).max().unwrap_or(Epoch(0));
+        self.edit_node(id, |node| node.epoch = epoch)?;
+        for instance in instances.iter().filter(|instance| instance.goal == Goal::Run) {
+            let generation = Generation(instance.generation.0 + 1);
+            self.put_instance(Instance { goal: Goal::Stop, generation, ..Instance::clone(instance) });
+        }
+        Ok(())
+    }
+
+    /// Records that the next run of the agent may not know which of the claimed jobs have started.
+    ///
+    /// An agent does not believe its ledger for an instance in the state `Starting`. It adopts the process or the exit status
+    /// that its runtime has, and otherwise reports an unknown exit status.
+    fn distrust_ledger(&mut self, id: NodeId) -> Result<(), Refusal> {
+        self.edit_node(id, |node| node.host.ledger_since = node.epoch.next())?;
+        let is_claimed = |instance: &&Arc<Instance>| matches!(instance.state, InstanceState::Claimed | InstanceState::Preparing);
+        let claimed = self.state.instances_on(id).filter(is_claimed).filter(|instance| self.may_have_started(instance));
+        for instance in claimed.cloned().collect::<Vec<_>>() {
+            self.put_instance(Instance { state: InstanceState::Starting, ..Instance::clone(&instance) });
+        }
+        Ok(())
+    }
+
+    /// Whether this is a job that a run of the agent with another ledger has claimed. An instance on hold never started.
+    fn may_have_started(&self, instance: &Instance) -> bool {
+        let since = self.state.node(instance.node).map_or(Epoch(0), |node| node.host.ledger_since);
+        let is_job = || self.state.deployment(instance.deployment).is_some_and(|found| found.spec.kind == Kind::Job);
+        instance.claim.is_some_and(|claim| claim < since) && !instance.hold && is_job()
+    }
+
+    /// Claims instances, except jobs that may have started. The agent asks only for instances of which it finds no process and
+    /// no exit status, so these jobs end here.
+    pub(super) fn claim_unless_started(&mut self, node: NodeId, epoch: Epoch, instances: &[InstanceId]) -> CommandResult {
+        let is_current = self.state.node(node).is_some_and(|node| node.epoch == epoch);
+        let requested = instances.iter().filter_map(|id| self.state.instance(*id));
+        let waiting =
+            requested.filter(|instance| is_current && instance.node == node && instance.state == InstanceState::Starting);
+        for instance in waiting.filter(|instance| self.may_have_started(instance)).cloned().collect::<Vec<_>>() {
+            // The new generation sends the end to the agent.
+            let changed = Instance { generation: Generation(instance.generation.0 + 1), ..Instance::clone(&instance) };
+            self.mark_lost(&Arc::new(changed), UnknownExit::LedgerLost);
+        }
+        self.claim(node, epoch, instances)
+    }
+
+    /// The outcome that counts. "Not started" from an uncertain ledger would let the planner run the job again.
+    pub(super) fn credible_outcome(&self, instance: &Instance, reported: &ExitOutcome) -> ExitOutcome {
+        match reported {
+            ExitOutcome::NotStarted { .. } if self.may_have_started(instance) => ExitOutcome::Unknown(UnknownExit::LedgerLost),
+            other => other.clone(),
+        }
+    }
+
+    pub(super) fn remember_node(&mut self, node: &Node) {
+        let removed = RemovedNode { id: node.id, name: node.name.clone(), labels: node.labels.clone() };
+        self.edit_remains(|remains| push_bounded(&mut remains.nodes, removed));
+    }
+
+    /// Deletes the record of a volume, and remembers the id under which its data stays.
+    pub(super) fn delete_volume_record(&mut self, id: VolumeId, force: bool) -> CommandResult {
+        let volume = self.state.volume(id).filter(|volume| volume.stored_by_id && volume.used).cloned();
+        let reply = self.delete_volume(id, force)?;
+        if let Some(volume) = volume
+            && let Some(node) = volume.node
+        {
+            let deleted = DeletedVolume { id, namespace: volume.namespace.clone(), name: volume.name.clone(), node };
+            self.edit_remains(|remains| push_bounded(&mut remains.volumes, deleted));
+        }
+        Ok(reply)
+    }
+
+    /// Creates a volume. A request with a node asks for existing data, so it continues a deleted volume of the same name.
+    pub(super) fn create_or_continue_volume(&mut self, request: &CreateVolume) -> CommandResult {
+        let deleted = request.node.and_then(|node| self.state.deleted_volume_on(node, &request.namespace, &request.name));
+        let Some(id) = deleted.map(|volume| volume.id) else { return self.create_volume(request) };
+        let reply = self.create_volume(&CreateVolume { id, ..request.clone() })?;
+        if let Some(created) = self.state.volume(id).cloned() {
+            // If the data is gone after all, `used` blocks the start.
+            self.put_volume(Volume { stored_by_id: true, used: true, ..Volume::clone(&created) });
+        }
+        self.edit_remains(|remains| remains.volumes.retain(|volume| volume.id != id));
+        Ok(reply)
+    }
+
+    fn edit_remains(&mut self, edit: impl FnOnce(&mut Remains)) {
+        if let Some(meta) = self.state.meta().filter(|_| self.state.cluster_version() >= DATA_SAFETY) {
+            let mut meta = ClusterMeta::clone(meta);
+            edit(&mut meta.remains);
+            self.put(Row::Meta(Arc::new(meta)));
+        }
+    }
+
+    fn edit_node(&mut self, id: NodeId, edit: impl FnOnce(&mut Node)) -> CommandResult {
+        let mut node = Node { version: self.revision, ..Node::clone(&*self.node(id)?) };
+        edit(&mut node);
+        self.put(Row::Node(Arc::new(node)));
+        Ok(Reply::Done)
+    }
+}
+
+fn push_bounded<T>(list: &mut Vec<T>, item: T) {
+    list.push(item);
+    list.drain(..list.len().saturating_sub(limits::REMAINS));
+}
