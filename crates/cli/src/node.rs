@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
+use ring_types::network::AddressPlan;
 use serde::Serialize;
 
 use crate::config::{ConfigFile, Paths};
@@ -103,6 +105,9 @@ pub struct ServerStart {
     /// Do not run an agent on this host
     #[arg(long)]
     pub no_agent: bool,
+    /// Confirm that the data directory comes from another host, which will never start again
+    #[arg(long)]
+    pub moved: bool,
     /// File with the password of the user 'admin', for the first start [env: RING_ADMIN_PASSWORD_FILE]
     #[arg(long, value_name = "FILE")]
     pub admin_password_file: Option<PathBuf>,
@@ -140,6 +145,9 @@ pub struct ClusterInit {
     /// Do not run an agent on this host
     #[arg(long)]
     pub no_agent: bool,
+    /// Private IPv4 network for the addresses of instances, from /8 to /18 [default: 10.56.0.0/13, unless the first node uses it]
+    #[arg(long, value_name = "CIDR")]
+    pub network_range: Option<AddressPlan>,
     /// File with the password of the user 'admin' [env: RING_ADMIN_PASSWORD_FILE]
     #[arg(long, value_name = "FILE")]
     pub admin_password_file: Option<PathBuf>,
@@ -197,6 +205,10 @@ pub struct ClusterJoin {
     /// Label of this node; can be repeated
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = key_value)]
     pub labels: Vec<(String, String)>,
+    /// Continue as this existing or removed node, with its name, data and instances. Needs a token from `ring cluster token
+    /// create --replace NODE`
+    #[arg(long, value_name = "NODE", conflicts_with = "no_agent", value_parser = NonEmptyStringValueParser::new())]
+    pub replace: Option<String>,
     /// Control nodes only: do not run an agent on this host
     #[arg(long)]
     pub no_agent: bool,
@@ -245,6 +257,10 @@ pub struct SnapshotRestore {
     /// Label of this node; can be repeated
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = key_value)]
     pub labels: Vec<(String, String)>,
+    /// Continue as this node of the snapshot, with its name, data and instances [default: the former control node with the name
+    /// of this host, or the only host of the snapshot]
+    #[arg(long, value_name = "NODE", conflicts_with = "no_agent")]
+    pub replace: Option<String>,
     /// Do not run an agent on this host
     #[arg(long)]
     pub no_agent: bool,

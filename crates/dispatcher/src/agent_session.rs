@@ -10,12 +10,13 @@ use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::{
     AgentMessage, Authorities, ControlMessage, ControlNodes, Heartbeat, HeartbeatReply, Hello, Welcome, agent_message,
 };
-use ring_state::{Command, RefusalCode, Reply, RowKey, State};
-use ring_types::{ClusterVersion, Epoch, NodeId, NodeInfo, RequestId};
+use ring_state::{RowKey, State};
+use ring_types::{ClusterIncarnation, ClusterVersion, Epoch, NodeId, NodeInfo, RequestId};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tonic::Streaming;
 
+use super::admission::{Applicant, Caller};
 use super::assignments::AssignmentSet;
 use super::change_notifier::{ChangeSet, Subscription, Topic};
 use super::claim_window::{Ticket, TicketRequest};
@@ -42,17 +43,19 @@ pub(super) enum SessionEnd {
     Goodbye {
         /// The reason for the agent.
         reason: String,
-        /// The node was removed, so the agent must not connect again.
+        /// The node was removed or replaced, so the agent must not connect again.
         fatal: bool,
     },
+    /// The data directory of the agent is a copy, and the original runs.
+    Copy(String),
 }
 
 impl SessionEnd {
-    fn goodbye(reason: impl Into<String>) -> Self {
+    pub(super) fn goodbye(reason: impl Into<String>) -> Self {
         Self::Goodbye { reason: reason.into(), fatal: false }
     }
 
-    fn removed() -> Self {
+    pub(super) fn removed() -> Self {
         Self::Goodbye { reason: "this node was removed from the cluster".to_owned(), fatal: true }
     }
 }
@@ -61,15 +64,14 @@ impl SessionEnd {
 pub(super) struct AgentSession {
     context: Arc<SessionContext>,
     node: NodeId,
-    /// The address from which the agent has connected.
-    source: IpAddr,
+    caller: Caller,
     out: AgentSender,
 }
 
 /// The state of a session after the registration.
 struct Registration {
     epoch: Epoch,
-    boot: RequestId,
+    applicant: Applicant,
     /// The newest cluster version that the agent supports.
     level: ClusterVersion,
     guard: SessionGuard,
@@ -86,8 +88,8 @@ struct SentState {
 }
 
 impl AgentSession {
-    pub(super) fn new(context: Arc<SessionContext>, node: NodeId, source: IpAddr, out: AgentSender) -> Self {
-        Self { context, node, source, out }
+    pub(super) fn new(context: Arc<SessionContext>, caller: Caller, out: AgentSender) -> Self {
+        Self { context, node: caller.node, caller, out }
     }
 
     pub(super) async fn run(self, incoming: Streaming<AgentMessage>) -> SessionEnd {
@@ -96,10 +98,11 @@ impl AgentSession {
 
     async fn run_session(&self, mut incoming: Streaming<AgentMessage>) -> Result<SessionEnd, SessionEnd> {
         let hello = self.hello(&mut incoming).await?;
-        let boot: RequestId = hello.boot_id.parse().map_err(|_| SessionEnd::goodbye("the hello has no valid boot id"))?;
-        let info = parse_info(hello.info, self.source)?;
+        let applicant = Applicant::read(self.caller, &hello)?;
+        let info = parse_info(hello.info, self.caller.source)?;
         let (level, reads_views) = (info.level, info.network.is_some());
-        let (epoch, revision) = self.register(boot, info).await?;
+        let version = self.context.store.local_state().cluster_version();
+        let (epoch, revision) = applicant.register(&self.context, version, downgrade_node_info(version, info)).await?;
         let stopping = || SessionEnd::goodbye("this control node is stopping");
         claims::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
         self.context.heartbeats.record(self.node, epoch, Vec::new());
@@ -107,7 +110,8 @@ impl AgentSession {
         let sent = self.send_initial_state(epoch).await?;
         tracing::info!(node = %self.node, epoch = epoch.0, "the agent's session is open");
         let mut workers = JoinSet::new();
-        let registered = self.spawn_workers((epoch, boot, level), &mut workers);
+        let registered = self.spawn_workers((epoch, applicant, level), &mut workers);
+        self.record_agent(&self.context.store.local_state(), &registered)?;
         if reads_views {
             workers.spawn(network::send_views(self.context.clone(), self.node, self.out.clone()));
         }
@@ -143,18 +147,6 @@ impl AgentSession {
         }
     }
 
-    async fn register(&self, boot: RequestId, info: NodeInfo) -> Result<(Epoch, ring_types::Revision), SessionEnd> {
-        let info = downgrade_node_info(self.context.store.local_state().cluster_version(), info);
-        let command = Command::RegisterNode { node: self.node, boot, info };
-        let done = self.context.store.propose(RequestId::NONE, command).await.map_err(|e| SessionEnd::goodbye(e.to_string()))?;
-        match done.reply {
-            Reply::Epoch(epoch) => Ok((epoch, done.revision)),
-            Reply::Refused(refusal) if refusal.code == RefusalCode::NotFound => Err(SessionEnd::removed()),
-            Reply::Refused(refusal) => Err(SessionEnd::goodbye(refusal.message)),
-            other => Err(SessionEnd::goodbye(format!("unexpected reply {other:?}"))),
-        }
-    }
-
     fn welcome(&self, state: &State, epoch: Epoch) -> Welcome {
         Welcome {
             epoch: epoch.0,
@@ -163,12 +155,18 @@ impl AgentSession {
             generation: state.incarnation().0,
             level: state.cluster_version().0,
             node_name: state.node(self.node).map(|n| n.name.to_string()).unwrap_or_default(),
+            may_have_leftovers: state.incarnation() != ClusterIncarnation::FIRST
+                || state.node(self.node).is_some_and(|node| node.host.ledger_since > Epoch(0)),
         }
     }
 
     /// Starts tasks that commit claims, reports and changes of the host, each in the order of arrival. All end with the
     /// session.
-    fn spawn_workers(&self, (epoch, boot, level): (Epoch, RequestId, ClusterVersion), workers: &mut JoinSet<()>) -> Registration {
+    fn spawn_workers(
+        &self,
+        (epoch, applicant, level): (Epoch, Applicant, ClusterVersion),
+        workers: &mut JoinSet<()>,
+    ) -> Registration {
         let claims = self.spawn_replier(workers, |context, node, (request, ticket)| async move {
             let reply = claims::claim(&context, node, &request).await;
             drop(ticket);
@@ -181,18 +179,18 @@ impl AgentSession {
             Message::Leave(drain_on_stop::handle(&context, node, &request).await)
         });
         let (infos, mut info_queue) = mpsc::channel(MAX_PENDING);
-        let (store, node) = (self.context.store.clone(), self.node);
+        let (store, node, registered) = (self.context.store.clone(), self.node, applicant.clone());
         workers.spawn(async move {
             while let Some(info) = info_queue.recv().await {
                 let info = downgrade_node_info(store.local_state().cluster_version(), info);
-                let command = Command::RegisterNode { node, boot, info };
+                let command = registered.update(&store.local_state(), info);
                 if let Err(error) = store.propose(RequestId::NONE, command).await {
                     tracing::warn!(%node, "could not record a change of the host: {error}");
                 }
             }
         });
         let guard = self.context.sessions.register(node, self.out.clone());
-        Registration { epoch, boot, level, guard, claims, reports, infos, leaves }
+        Registration { epoch, applicant, level, guard, claims, reports, infos, leaves }
     }
 
     /// Starts a task that answers requests of one kind in the order of arrival.
@@ -228,7 +226,7 @@ impl AgentSession {
         let (isolated, stopping) = (context.heartbeats.wait_leader_lost(), context.stop.cancelled());
         tokio::pin!(isolated, stopping);
         let (mut ticket_request, mut ticket) = (TicketRequest::default(), None);
-        tracing::debug!(node = %self.node, boot = %registered.boot, "registered");
+        tracing::debug!(node = %self.node, boot = %registered.applicant.run, "registered");
         loop {
             tokio::select! {
                 message = incoming.message() => match message {
@@ -282,11 +280,17 @@ impl AgentSession {
         }
     }
 
-    /// Sends the new cluster version to the agent. Records the version of the agent if the cluster supports that now.
+    /// Sends the new cluster version to the agent.
     async fn announce_version(&self, state: &State, registered: &Registration) -> Result<(), SessionEnd> {
         self.send(Message::Welcome(self.welcome(state, registered.epoch))).await?;
+        self.record_agent(state, registered)
+    }
+
+    /// Records the version and the host of the agent, if the cluster version did not support them at the registration.
+    fn record_agent(&self, state: &State, registered: &Registration) -> Result<(), SessionEnd> {
         let Some(node) = state.node(self.node) else { return Ok(()) };
-        if state.cluster_version() == ClusterVersion::FIRST || node.info.level >= registered.level {
+        let has_level = state.cluster_version() == ClusterVersion::FIRST || node.info.level >= registered.level;
+        if has_level && !registered.applicant.is_unrecorded(state) {
             return Ok(());
         }
         enqueue(&registered.infos, NodeInfo { level: registered.level, ..node.info.clone() })
@@ -334,7 +338,7 @@ impl AgentSession {
             Some(Incoming::Claim(request)) => enqueue(&registered.claims, (request, ticket.take())),
             Some(Incoming::Report(request)) => enqueue(&registered.reports, request),
             Some(Incoming::Leave(request)) => enqueue(&registered.leaves, request),
-            Some(Incoming::Info(update)) => enqueue(&registered.infos, parse_info(update.info, self.source)?),
+            Some(Incoming::Info(update)) => enqueue(&registered.infos, parse_info(update.info, self.caller.source)?),
             Some(Incoming::LogOutput(output)) => {
                 registered.guard.session.deliver(output.stream, SessionItem::Lines(output.lines));
                 Ok(())
@@ -394,6 +398,8 @@ fn parse_info(info: Option<ring_proto::state::v1::NodeInfo>, source: IpAddr) -> 
 
 #[cfg(test)]
 mod tests {
+    use ring_state::Command;
+
     use super::*;
     use crate::fixtures::NODE;
 

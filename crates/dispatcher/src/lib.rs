@@ -5,6 +5,7 @@
 // The futures of agent sessions have deeply nested types.
 #![recursion_limit = "256"]
 
+mod admission;
 mod agent_request;
 mod agent_session;
 mod assignments;
@@ -31,6 +32,7 @@ mod service;
 mod session_locator;
 mod session_registry;
 
+pub use admission::note_copy;
 pub use agent_request::{AgentClient, AgentRequestError};
 pub use change_notifier::{ChangeNotifier, ChangeSet, Subscription, Topic};
 pub use claim_window::ClaimWindow;

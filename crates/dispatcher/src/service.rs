@@ -12,8 +12,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::admission::Caller;
 use super::agent_session::{AgentSession, SessionEnd};
-use super::{ChangeNotifier, ClaimWindow, ForeignReports, HeartbeatForwarder, PeerAuthorizer, SecurityPolicy, SessionRegistry};
+use super::{
+    AgentClient, ChangeNotifier, ClaimWindow, ForeignReports, HeartbeatForwarder, PeerAuthorizer, SecurityPolicy, SessionRegistry,
+};
 
 /// Highest number of messages that wait to be sent to one agent.
 const MAX_OUTGOING: usize = 256;
@@ -34,6 +37,8 @@ pub struct SessionContext {
     pub heartbeats: HeartbeatForwarder,
     /// The open agent sessions.
     pub sessions: SessionRegistry,
+    /// Asks the registered agent of a node whether it is alive.
+    pub agents: AgentClient,
     /// Authorises agents.
     pub peer_auth: PeerAuthorizer,
     /// Cancelled when the control node stops.
@@ -65,19 +70,19 @@ impl AgentService for AgentApi {
             return Err(Status::unavailable("this control node has no contact with a leader: use another control node"));
         }
         let (out, receiver) = mpsc::channel(MAX_OUTGOING);
-        let source = PeerAuthorizer::peer(&request)?.address.ip();
-        let session = AgentSession::new(self.context.clone(), node, source, out.clone());
+        let peer = PeerAuthorizer::peer(&request)?;
+        let key = peer.key.ok_or_else(|| Status::internal("the certificate has no key"))?;
+        let session = AgentSession::new(self.context.clone(), Caller { node, key, source: peer.address.ip() }, out.clone());
         let incoming = request.into_inner();
         tokio::spawn(async move {
-            match session.run(incoming).await {
-                SessionEnd::Closed => tracing::info!(%node, "the agent's session ended"),
-                SessionEnd::Goodbye { reason, fatal } => {
-                    tracing::info!(%node, "ended the agent's session: {reason}");
-                    let message = Some(Message::Goodbye(Goodbye { reason, fatal }));
-                    // A disconnected agent sees only the closed stream.
-                    let _ = out.try_send(Ok(ControlMessage { message }));
-                }
-            }
+            let goodbye = match session.run(incoming).await {
+                SessionEnd::Closed => return tracing::info!(%node, "the agent's session ended"),
+                SessionEnd::Goodbye { reason, fatal } => Goodbye { reason, fatal, is_copy: false },
+                SessionEnd::Copy(reason) => Goodbye { reason, fatal: true, is_copy: true },
+            };
+            tracing::info!(%node, "ended the agent's session: {}", goodbye.reason);
+            // A disconnected agent sees only the closed stream.
+            let _ = out.try_send(Ok(ControlMessage { message: Some(Message::Goodbye(goodbye)) }));
         });
         Ok(Response::new(ReceiverStream::new(receiver)))
     }

@@ -17,6 +17,8 @@ use super::{HostKey, PkiError, SecretKey};
 
 /// Highest number of stored addresses of control nodes.
 const MAX_ADDRESSES: usize = 16;
+/// The file with the private key of the host.
+pub(super) const KEY: &str = "host.key";
 
 /// The identity of this host. A join writes this record last, so its existence means that the join is complete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,7 +94,7 @@ impl HostFiles {
         created.map_err(|source| PkiError::File { action: "create", path: dir, source })
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.data_dir.join("identity").join(name)
     }
 
@@ -161,7 +163,7 @@ impl HostFiles {
     /// # Errors
     /// When the file cannot be read or written.
     pub fn key(&self) -> Result<HostKey, PkiError> {
-        let path = self.path("host.key");
+        let path = self.path(KEY);
         if let Some(pem) = read(&path)? {
             return HostKey::from_pem(&pem);
         }
@@ -225,12 +227,12 @@ fn read(path: &Path) -> Result<Option<String>, PkiError> {
     }
 }
 
-fn read_json<T: DeserializeOwned>(path: &Path, what: &'static str) -> Result<Option<T>, PkiError> {
+pub(super) fn read_json<T: DeserializeOwned>(path: &Path, what: &'static str) -> Result<Option<T>, PkiError> {
     let text = read(path)?;
     text.map(|text| serde_json::from_str(&text).map_err(|e| PkiError::malformed(what, e))).transpose()
 }
 
-fn write_json<T: Serialize>(path: &Path, value: &T) -> Result<(), PkiError> {
+pub(super) fn write_json<T: Serialize>(path: &Path, value: &T) -> Result<(), PkiError> {
     let text = serde_json::to_vec_pretty(value).map_err(|e| PkiError::malformed("a record", e))?;
     write(path, &text)
 }

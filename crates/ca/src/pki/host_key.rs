@@ -1,7 +1,10 @@
 //! The private key of a host. The host generates it and never sends it.
 
-use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256};
-use rustls_pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+use rcgen::{CertificateParams, CertificateSigningRequestParams, KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData};
+use ring_state::KeyDigest;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use sha2::{Digest, Sha256};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::PkiError;
 
@@ -41,10 +44,34 @@ impl HostKey {
         params.serialize_request(&self.0).and_then(|request| request.pem()).map_err(PkiError::Generate)
     }
 
+    /// Returns the digest by which the cluster recognises this key.
+    pub fn digest(&self) -> KeyDigest {
+        Sha256::digest(self.0.der_bytes()).into()
+    }
+
     /// Returns the key for a TLS configuration.
     pub fn der(&self) -> PrivateKeyDer<'static> {
         PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(self.0.serialize_der()))
     }
+}
+
+/// Returns the digest of the key in a certificate.
+///
+/// # Errors
+/// When the certificate is invalid.
+pub fn certified_key(certificate: &CertificateDer<'_>) -> Result<KeyDigest, PkiError> {
+    let (_, parsed) = X509Certificate::from_der(certificate).map_err(|e| PkiError::malformed("a certificate", e))?;
+    Ok(Sha256::digest(&parsed.public_key().subject_public_key.data).into())
+}
+
+/// Returns the digest of the key in a certificate request.
+///
+/// # Errors
+/// When the request or its signature is invalid.
+pub fn requested_key(csr_pem: &str) -> Result<KeyDigest, PkiError> {
+    let request =
+        CertificateSigningRequestParams::from_pem(csr_pem).map_err(|e| PkiError::malformed("the certificate request", e))?;
+    Ok(Sha256::digest(request.public_key.der_bytes()).into())
 }
 
 impl std::fmt::Debug for HostKey {

@@ -89,6 +89,7 @@ impl JoinTokenText {
             role: self.role,
             uses_left: uses.unwrap_or(u32::MAX),
             expires_at: clock::now() + lifetime.unwrap_or(LIFETIME),
+            replaces: None,
             revoked: false,
             created_at: Timestamp(0),
             version: Revision(0),

@@ -7,6 +7,7 @@ mod authority;
 mod certificate_issuer;
 mod error;
 mod files;
+mod host_fingerprint;
 mod host_key;
 mod host_name;
 mod identity;
@@ -21,7 +22,8 @@ pub use authority::{Authority, CertificateRequest, DEFAULT_LIFETIME, ServerReque
 pub use certificate_issuer::{CertificateIssuer, IssueError};
 pub use error::PkiError;
 pub use files::{HostFiles, HostRecord, MemberRecord, PendingJoin};
-pub use host_key::HostKey;
+pub use host_fingerprint::LastStart;
+pub use host_key::{HostKey, certified_key, requested_key};
 pub use host_name::host_name;
 pub use identity::{Identity, Validity};
 pub use join_token::{JoinTokenError, JoinTokenText};

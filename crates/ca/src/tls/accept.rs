@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use ring_state::KeyDigest;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
@@ -17,7 +18,7 @@ use tonic::transport::server::Connected;
 
 use super::HostTls;
 use super::explain::explain;
-use crate::pki::{Fingerprint, Identity};
+use crate::pki::{Fingerprint, Identity, certified_key};
 
 /// Highest number of simultaneous handshakes. More connections wait in the queue of the kernel.
 const MAX_HANDSHAKES: usize = 256;
@@ -36,6 +37,8 @@ pub struct Peer {
     pub identity: Option<Identity>,
     /// The authority that signed its certificate.
     pub issuer: Option<Fingerprint>,
+    /// The key in its certificate.
+    pub key: Option<KeyDigest>,
 }
 
 /// An accepted TLS connection.
@@ -135,7 +138,8 @@ async fn handshake(mut tcp: TcpStream, address: SocketAddr, tls: &Arc<HostTls>) 
     if presented.is_some() && issuer.is_none() {
         return Err(io::Error::other("the authority of its certificate is no longer trusted"));
     }
-    Ok(Some(PeerStream { stream, peer: Peer { address, identity, issuer }, tls: tls.clone() }))
+    let key = presented.map(certified_key).transpose().map_err(io::Error::other)?;
+    Ok(Some(PeerStream { stream, peer: Peer { address, identity, issuer, key }, tls: tls.clone() }))
 }
 
 async fn answer_plaintext(tcp: &mut TcpStream) -> io::Result<()> {

@@ -51,8 +51,8 @@ pub(crate) struct Create {
     /// Exported path of the file server, for driver nfs
     #[arg(long, value_name = "SERVER:/PATH")]
     source: Option<String>,
-    /// Node that already has the data of a local volume under NAMESPACE and NAME. If omitted, the volume is empty, and the first
-    /// instance that mounts it determines its node
+    /// Node that already has the data of a local volume under NAMESPACE and NAME, or from a deleted volume of this name. If
+    /// omitted, the volume is empty, and the first instance that mounts it determines its node
     #[arg(long, add = names(NamesOf::Nodes))]
     node: Option<String>,
     /// Label of the volume; can be repeated
@@ -90,6 +90,9 @@ pub(crate) async fn run(context: &Context, command: VolumeCommand) -> Result<Rep
             let labels = labels.into_iter().collect();
             let request = CreateVolume { namespace, name, driver, source, labels, node };
             let created = client.create_volume(&request).await?.object;
+            if let Some(source) = existing_data(&created) {
+                print_note(&source);
+            }
             Ok(Reply::line(format!("volume {} created (id {})", created.full_name(), created.id)))
         }
         VolumeCommand::Delete(args) => {
@@ -109,6 +112,20 @@ pub(crate) async fn run(context: &Context, command: VolumeCommand) -> Result<Rep
             .await
         }
     }
+}
+
+/// Describes where a volume that was created for a node finds its data.
+fn existing_data(volume: &Volume) -> Option<String> {
+    let node = volume.node.as_deref()?;
+    Some(if volume.stored_by_id {
+        format!(
+            "it continues with the data of the deleted volume of this name; for an empty volume on {node}, choose another name"
+        )
+    } else {
+        format!(
+            "it uses the data that {node} stores under its namespace and name, not under an id; without such data, it starts empty"
+        )
+    })
 }
 
 /// Describes the data that a deleted volume leaves behind.

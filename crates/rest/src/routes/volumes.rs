@@ -6,7 +6,7 @@ use ring_api::model::{self, CreateVolume, ObjectReply, RevisionReply};
 use ring_api::query;
 use ring_ca::ids;
 use ring_dispatcher::AgentRequestError;
-use ring_state::{Command, State, Volume};
+use ring_state::{Command, DATA_SAFETY, HostCommand, State, Volume};
 use ring_types::{NodeId, Rule, Violation, VolumeDriver, VolumeId, is_export};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -41,7 +41,8 @@ async fn get_volume(caller: Caller, view: StateView, Id(id): Id<VolumeId>) -> Re
     Ok(Json(view::volume(&view.state, found)))
 }
 
-/// Creates a named volume. The first instance that mounts it creates its data.
+/// Creates a named volume. The first instance that mounts it creates its data. With `node`, a deleted volume of the same name
+/// continues with its id and the data that it left there.
 #[utoipa::path(post, path = "/volumes", tag = "volumes", request_body = CreateVolume,
     responses((status = 200, body = model::Volume), (status = 409, body = ring_api::problem::Problem),
         (status = 422, body = ring_api::problem::Problem)))]
@@ -65,9 +66,10 @@ async fn create_volume(
     let node = body.node.as_deref().map(|requested| node(&view.state, requested)).transpose()?;
     let id = VolumeId(ids::derive(request.0, "volume"));
     let (driver, source, labels) = (body.driver, body.source, body.labels);
-    let requested = ring_state::CreateVolume { id, namespace, name, driver, source, labels, node };
+    let requested =
+        ring_state::CreateVolume { id, namespace: namespace.clone(), name: name.clone(), driver, source, labels, node };
     let (done, state) = app.commit_and_read(&request, Command::CreateVolume(requested)).await?;
-    let volume = state.volume(id).ok_or_else(|| ApiError::not_found(ErrorCode::VolumeNotFound, id))?;
+    let volume = state.volume_named(&namespace, &name).ok_or_else(|| ApiError::not_found(ErrorCode::VolumeNotFound, id))?;
     Ok(Json(ObjectReply { object: view::volume(&state, volume), revision: done.revision.0 }))
 }
 
@@ -115,12 +117,16 @@ async fn delete_volume(
     Query(query): Query,
 ) -> Result<Json<RevisionReply>> {
     namespaced::check_delete(view.state.volume(id), &caller, id)?;
-    let command = Command::DeleteVolume { id, force: query::flag(&query, "force")? };
+    let force = query::flag(&query, "force")?;
+    let mut command = Command::DeleteVolume { id, force };
     if query::flag(&query, "delete_data")? {
         let current = StateView::current(&app).await?.state;
         // A repeated request can find no volume, because the first attempt deleted it with its data.
         if let Some(volume) = current.volume(id) {
             delete_data(&app, &current, volume).await?;
+        }
+        if current.cluster_version() >= DATA_SAFETY {
+            command = Command::Host(HostCommand::DeleteEmptyVolume { id, force });
         }
     }
     let done = app.commit(&request, command).await?;

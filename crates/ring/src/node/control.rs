@@ -7,9 +7,7 @@ use anyhow::{Context, bail};
 use ring_cli::output::print_note;
 use ring_cli::{ClusterInit, ClusterJoin, NodeSettings, ServerStart};
 use ring_server::JoinRole;
-use ring_server::node::{
-    AgentHost, ApiNotice, ControlNode, InitOptions, StartOptions, init as init_cluster, join as join_cluster,
-};
+use ring_server::node::{AgentHost, ApiNotice, ControlNode, InitOptions, StartOptions, init as init_cluster};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -36,6 +34,7 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
             advertise: args.advertise,
             control_nodes: args.control_nodes.iter().map(ToString::to_string).collect(),
             api_listen: args.api_listen,
+            moved: args.moved,
             settings: with_plain_http(node_settings(settings)?, args.plain_http)?,
         };
         let node = ControlNode::start(options).await?;
@@ -64,6 +63,12 @@ pub(super) async fn init(settings: &NodeSettings, args: ClusterInit) -> anyhow::
     let stop = signals::shutdown_token()?;
     let mut options = init_options(settings, args.advertise, args.admin_password_file.as_deref(), args.plain_http)?;
     options.api_listen = args.api_listen;
+    if let Some(plan) = args.network_range
+        && matches!(args.advertise.ip(), IpAddr::V4(address) if plan.range.contains(&address))
+    {
+        bail!("--network-range: {} contains the address {} of this host; choose another range", plan.range, args.advertise.ip());
+    }
+    options.address_plan = args.network_range;
     options.name = args.name;
     options.labels = args.labels.into_iter().collect();
     options.with_agent = !args.no_agent;
@@ -76,14 +81,13 @@ pub(super) async fn init(settings: &NodeSettings, args: ClusterInit) -> anyhow::
 pub(super) async fn join(settings: &NodeSettings, args: ClusterJoin) -> anyhow::Result<()> {
     let stop = signals::shutdown_token()?;
     let node_settings = with_plain_http(node_settings(settings)?, args.plain_http)?;
-    let options = agent::options(settings, args, JoinRole::Control)?;
-    let record = join_cluster(&options).await?;
-    agent::print_joined(&options, &record);
+    agent::enrol(settings, args, JoinRole::Control).await?;
     let options = StartOptions {
         data_dir: settings.paths.data_dir.clone(),
         advertise: None,
         control_nodes: Vec::new(),
         api_listen: None,
+        moved: false,
         settings: node_settings,
     };
     let node = ControlNode::start(options).await?;
@@ -104,6 +108,7 @@ fn init_options(
         api_listen: None,
         labels: std::collections::BTreeMap::new(),
         with_agent: true,
+        address_plan: None,
         admin_password: admin_password(password)?,
         prepared_key: prepared_key(settings).context("cannot read the secret key")?,
         settings: with_plain_http(node_settings(settings)?, plain_http)?,

@@ -5,6 +5,7 @@ mod control;
 mod first_start;
 mod given;
 mod ingress;
+mod leftovers;
 mod logging;
 mod micro_vms;
 mod network;
@@ -27,7 +28,8 @@ use ring_server::node::NodeError;
 pub(super) use micro_vms::Drivers;
 
 /// The next step after the cluster has removed this host.
-const REJOIN_HINT: &str = "to use this host again, join it with a new token and an empty data directory: ring cluster join";
+const REJOIN_HINT: &str = "to use this host again, join it with a new token: one from `ring cluster token create --replace NODE` \
+                           keeps the node and its data; a new node needs an empty data directory";
 
 /// Hidden subcommand that starts the shim of a process instance.
 pub(super) const SHIM: &str = "__shim";
@@ -87,9 +89,9 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
     }
 }
 
-/// Returns whether the node stopped because the cluster has removed it.
+/// Returns whether the node stopped because the cluster has removed it, or because it is a copy.
 fn was_removed(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref(), Some(NodeError::Removed { .. }))
+    matches!(error.downcast_ref(), Some(NodeError::Removed { .. } | NodeError::Copy { .. }))
         || matches!(error.downcast_ref(), Some(AgentError::NodeRemoved(_)))
 }
 

@@ -9,8 +9,11 @@ use ring_server::node::{
     BackupSummary, NodeError, Recovery, RecoveryPlan, RestoreOptions, RestoreResult, inspect_backup, restore as restore_cluster,
 };
 
+use super::leftovers::unsupervised_processes;
 use super::options::{prepared_key, settings as node_settings};
 use super::reset::with_source;
+
+const REJOIN_CONTROL_NODES: &str = "They can join again with their data: ring cluster token create --role control --replace NODE";
 
 /// An error message and the next step.
 type Failure = (String, Option<&'static str>);
@@ -28,7 +31,7 @@ fn failure(error: &NodeError) -> Failure {
         NodeError::SnapshotKey => Some("write the secret key of the original cluster to RING_SECRET_KEY or the file secret-key"),
         NodeError::NoSecretKey(_) => Some("write the secret key of the cluster to this file or to RING_SECRET_KEY"),
         NodeError::AlreadyJoined { .. } | NodeError::IncompleteCluster(_) => {
-            Some("use an empty data directory, or a host that does not belong to a cluster")
+            Some("use an empty data directory; to keep the volumes in this one, remove only its folders `identity` and `store`")
         }
         NodeError::NotJoined(_) | NodeError::NotControl(_) => {
             Some("run this command on the host of a control node, with the same --data-dir")
@@ -63,13 +66,18 @@ fn report(summary: &BackupSummary) -> SnapshotReport {
 /// Creates a cluster on this host from a snapshot.
 pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCode {
     exit_code(restore_snapshot(settings, args).map(|restored| {
-        let RestoreResult { summary, generation, member } = restored;
+        let RestoreResult { summary, generation, member, continues_node } = restored;
         print_note(&format!(
             "Restored cluster {} as of {} (log index {}). It continues with generation {generation}, and this host is control \
              node {} at {}.",
             summary.cluster, summary.created_at, summary.index, member.id, member.address
         ));
-        print_note("The cluster rejects control nodes of earlier generations. To use them again, empty their data directories and join them.");
+        if continues_node {
+            print_note(&format!("This host continues as node '{}', with its data and instances.", member.name));
+        } else if !args.no_agent {
+            print_note("This host is a new node. To get the data of a node of the snapshot, restore again with --replace NODE.");
+        }
+        print_note(&format!("The cluster rejects control nodes of earlier generations. {REJOIN_CONTROL_NODES}"));
         print_note("Next step: ring server start");
     }))
 }
@@ -77,6 +85,9 @@ pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCo
 fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<RestoreResult, Failure> {
     let plain = |error: anyhow::Error| (format!("{error:#}"), None);
     let node = node_settings(settings).map_err(plain)?;
+    if let Some(problem) = unsupervised_processes(&settings.paths.data_dir).filter(|_| !args.no_agent) {
+        return Err((problem, None));
+    }
     let options = RestoreOptions {
         file: args.file.clone(),
         data_dir: settings.paths.data_dir.clone(),
@@ -85,6 +96,8 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<R
         api_listen: args.api_listen,
         labels: args.labels.iter().cloned().collect(),
         with_agent: !args.no_agent,
+        replace: args.replace.clone(),
+        hold_version: node.controllers.hold_version,
         secret_key: node.secret_key,
         prepared_key: prepared_key(settings).map_err(plain)?,
         certificate_lifetime: node.certificate_lifetime,
@@ -118,7 +131,7 @@ fn recover_cluster(settings: &NodeSettings, args: &ClusterRecover) -> Result<(),
     print_note(&format!(
         "The cluster continues with generation {generation}, and this is its only control node. Next step: ring server start"
     ));
-    print_note("Then join further control nodes. Those of the earlier generation need an empty data directory first.");
+    print_note(&format!("The cluster rejects the other control nodes. {REJOIN_CONTROL_NODES}"));
     Ok(())
 }
 
@@ -128,8 +141,7 @@ fn plan_lines(plan: &RecoveryPlan) -> Vec<String> {
         format!("Cluster {}, generation {}.", plan.cluster, plan.generation),
         format!("Control node {id} ({name}) becomes its only control node."),
         format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at),
-        "The cluster permanently rejects these control nodes. They stop, and must join again with an empty data directory:"
-            .to_owned(),
+        "The cluster permanently rejects these control nodes. They stop, and must join again:".to_owned(),
     ];
     lines.extend(plan.lost_members.iter().map(|(id, name, address)| format!("  control node {id} ({name}) at {address}")));
     lines

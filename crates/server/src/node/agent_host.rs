@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use ring_agent::{ConnectError, ControlConnector};
 use ring_ca::pki::{ExpectedMember, Fingerprint, HostFiles, HostRecord};
 use ring_ca::tls::{Dialer, HostTls, run_renewal};
+use ring_state::HostFingerprint;
 use ring_types::NodeId;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -61,6 +62,13 @@ impl ControlConnector for AgentDialer {
             tracing::warn!("could not store the address {address} of a control node: {error}");
         }
         Ok(channel)
+    }
+
+    fn fingerprint(&self) -> Option<HostFingerprint> {
+        self.files
+            .fingerprint()
+            .inspect_err(|error| tracing::warn!("cannot determine the fingerprint of this host: {error}"))
+            .ok()
     }
 
     fn update_authorities(&self, fingerprints: &[String], confirm: bool) {

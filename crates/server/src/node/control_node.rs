@@ -172,6 +172,7 @@ impl ControlNodeBuilder {
             security: self.settings.security.clone(),
             heartbeats: components.heartbeats.clone(),
             sessions: components.sessions.clone(),
+            agents: AgentClient::new(components.sessions.clone(), components.peers.clone()),
             peer_auth: guard.clone(),
             stop: components.stop.clone(),
             foreign_reports: components.foreign_reports.clone(),
@@ -442,6 +443,11 @@ impl ControlNode {
     /// The data directory.
     pub fn data_dir(&self) -> &Path {
         &self.data_dir
+    }
+
+    /// Runs `task` until it completes or the control node stops.
+    pub(super) fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(run_until_stopped(task, self.stop.clone(), name));
     }
 
     /// Runs until `shutdown` resolves, then stops all components. Workloads keep running.

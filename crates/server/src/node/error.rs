@@ -21,6 +21,35 @@ pub enum NodeError {
         /// The name of the host in that cluster.
         name: String,
     },
+    /// A replacement would overwrite the identity of another node.
+    #[error("{} belongs to '{name}', not to '{wanted}': delete its folder `identity` to give up '{name}', or use another --data-dir", dir.display())]
+    OtherNode {
+        /// The data directory.
+        dir: PathBuf,
+        /// The name of the host in its cluster.
+        name: String,
+        /// The node to replace.
+        wanted: String,
+    },
+    /// An agent or a control node uses the data directory.
+    #[error("{} is in use: stop ring on this host first", .0.display())]
+    InUse(PathBuf),
+    /// The data directory is a copy of the one of a control node. A restart would not help.
+    #[error("this data directory is a copy of control node '{name}', and does not start: {why}")]
+    Copy {
+        /// The name of the control node.
+        name: String,
+        /// The evidence.
+        why: String,
+    },
+    /// The snapshot does not have the node to replace.
+    #[error("--replace: the snapshot has no node '{name}'; its nodes are: {known}")]
+    UnknownNode {
+        /// The requested name or id.
+        name: String,
+        /// The names of all nodes.
+        known: String,
+    },
     /// The data directory belongs to no cluster.
     #[error("{} belongs to no cluster yet: join one with `ring cluster join`", .0.display())]
     NotJoined(PathBuf),

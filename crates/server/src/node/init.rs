@@ -13,11 +13,13 @@ use ring_dispatcher::control_addresses;
 use ring_rest::hash_password;
 use ring_state::{Bootstrap, Command, JoinRole, Reply};
 use ring_store::{Store, StoreConfig};
-use ring_types::{ClusterId, ClusterIncarnation, KeyId, MemberId, Name, NodeId, UserId};
+use ring_types::network::AddressPlan;
+use ring_types::{ClusterId, ClusterIncarnation, KeyId, MemberId, Name, NodeId, RequestId, UserId};
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
 use super::control_node::{ControlNodeBuilder, Ports};
+use super::copy_check::record_start;
 use super::host::{Settings, api_address, api_listen, cluster_listen, resolve_name, store_dir};
 use super::{ControlNode, NodeError};
 use crate::services::EnrolError;
@@ -37,6 +39,8 @@ pub struct InitOptions {
     pub labels: BTreeMap<String, String>,
     /// True if this host is also a node.
     pub with_agent: bool,
+    /// The addresses of the cluster network. By default, the first node with a tunnel selects them.
+    pub address_plan: Option<AddressPlan>,
     /// The password of the first user. The default is a random password.
     pub admin_password: Option<Zeroizing<String>>,
     /// A secret key for the new cluster, if the environment and the data directory have none.
@@ -84,6 +88,9 @@ pub async fn init(options: InitOptions) -> Result<(ControlNode, BootstrapInfo), 
     let mut config = store_config(&options.data_dir, &record);
     (config.timing, config.compaction) = (options.settings.timing, options.settings.compaction);
     let store = Store::create(config, builder.connector(), Command::Bootstrap(bootstrap)).await?;
+    if let Some(plan) = options.address_plan {
+        commit(&store, ids::random_request_id(), Command::ConfigureNetwork { enabled: true, plan: Some(plan) }).await?;
+    }
     if let Some(node) = record.node {
         builder.host_enroller(&store).enrol_member_node(FIRST_MEMBER, node, &name, &options.labels).await?;
     }
@@ -94,6 +101,7 @@ pub async fn init(options: InitOptions) -> Result<(ControlNode, BootstrapInfo), 
         join_agent: create_join_token(&store, &issuer, JoinRole::Agent).await?,
     };
     files.write_record(&record)?;
+    record_start(&files);
     let node = builder.start(store, ports)?;
     Ok((node, first))
 }
@@ -185,10 +193,14 @@ async fn create_join_token(store: &Store, issuer: &CertificateIssuer, role: Join
     let state = store.local_state();
     let request = ids::random_request_id();
     let text = issuer.create_join_token(&state, role, request).map_err(EnrolError::from)?;
-    let command = Command::CreateJoinToken(text.record(None, None));
+    commit(store, request, Command::CreateJoinToken(text.record(None, None))).await?;
+    Ok(text.join_command(&control_addresses(&state)))
+}
+
+async fn commit(store: &Store, request: RequestId, command: Command) -> Result<(), NodeError> {
     let done = store.propose(request, command).await.map_err(|e| NodeError::UnexpectedReply(e.to_string()))?;
     match done.reply {
         Reply::Refused(refusal) => Err(NodeError::UnexpectedReply(refusal.message)),
-        _ => Ok(text.join_command(&control_addresses(&state))),
+        _ => Ok(()),
     }
 }

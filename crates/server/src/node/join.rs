@@ -17,6 +17,7 @@ use uuid::Uuid;
 use super::NodeError;
 use super::control_node::Ports;
 use super::host::{api_address, api_listen, cluster_listen, resolve_name, route_address};
+use super::replacement::{Replacement, set_foreign_ledger_aside};
 
 /// Longest wait for the answer of one control node. It includes an election.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -42,19 +43,64 @@ pub struct JoinOptions {
     pub labels: BTreeMap<String, String>,
     /// True if a control node is also a node.
     pub with_agent: bool,
+    /// The name or id of the node that this host continues. The token has to allow this.
+    pub replace: Option<String>,
+}
+
+/// The result of a join.
+#[derive(Clone, Debug)]
+pub struct JoinResult {
+    /// The identity of this host.
+    pub record: HostRecord,
+    /// Nodes that the host of a new node may have been.
+    pub former_nodes: Vec<FormerNode>,
+}
+
+/// A removed node, or a silent one with the name of the joining host.
+#[derive(Clone, Debug)]
+pub struct FormerNode {
+    /// The id of the node.
+    pub id: NodeId,
+    /// Its last name.
+    pub name: String,
+    /// The node had the name of the joining host, and the cluster refers to data on it.
+    pub has_data_of_this_name: bool,
 }
 
 /// Joins a cluster and writes all data that later starts need into the data directory.
 ///
 /// # Errors
 /// [`NodeError`] when the token does not fit the role or no control node answers.
-pub async fn join(options: &JoinOptions) -> Result<HostRecord, NodeError> {
+pub async fn join(options: &JoinOptions) -> Result<JoinResult, NodeError> {
     let token: JoinTokenText = options.token.parse()?;
     token.check_role(options.role)?;
+    if let Some(node) = &options.replace {
+        return replace(options, &token, node).await;
+    }
     let files = HostFiles::new(&options.data_dir);
     if let Some(record) = files.record()? {
         return Err(NodeError::AlreadyJoined { dir: options.data_dir.clone(), name: record.name });
     }
+    let joined = enrol(options, &token, &files).await?;
+    joined.record.node.map_or(Ok(()), |node| set_foreign_ledger_aside(&options.data_dir, node))?;
+    Ok(joined)
+}
+
+/// Continues as an existing or removed node, with a new key.
+async fn replace(options: &JoinOptions, token: &JoinTokenText, node: &str) -> Result<JoinResult, NodeError> {
+    HostFiles::new(&options.data_dir).create_dirs()?;
+    let replacement = Replacement::begin(&options.data_dir, node)?;
+    let staged = replacement.staged();
+    let record = match staged.record()? {
+        Some(accepted) => accepted,
+        None => enrol(options, token, &staged).await?.record,
+    };
+    replacement.install(record.node)?;
+    Ok(JoinResult { record, former_nodes: Vec::new() })
+}
+
+/// Requests an identity and writes it into `files`.
+async fn enrol(options: &JoinOptions, token: &JoinTokenText, files: &HostFiles) -> Result<JoinResult, NodeError> {
     files.create_dirs()?;
     let addresses: Vec<_> = options.addresses.iter().map(|a| with_port(a)).collect();
     let towards = addresses.first().ok_or_else(|| NodeError::Unreachable("no address given".to_owned()))?;
@@ -67,10 +113,13 @@ pub async fn join(options: &JoinOptions) -> Result<HostRecord, NodeError> {
         // Checks the ports before the join uses up the token.
         drop(Ports::bind(cluster_listen(advertise), api_listen(options.api_listen, advertise)).await?);
     }
-    let pending = load_pending(&files, &token)?;
-    let request = request(options, &token, &pending, &files, advertise)?;
-    let reply = send_request(&addresses, &token, &request).await?;
-    save_identity(options, &files, &pending, reply, advertise)
+    let pending = load_pending(files, token)?;
+    let request = request(options, token, &pending, files, advertise)?;
+    let mut reply = send_request(&addresses, token, &request).await?;
+    let former_nodes = std::mem::take(&mut reply.former_nodes).into_iter().filter_map(|node| {
+        Some(FormerNode { id: node.id.parse().ok()?, name: node.name, has_data_of_this_name: node.has_data_of_this_name })
+    });
+    Ok(JoinResult { record: save_identity(options, files, &pending, reply, advertise)?, former_nodes: former_nodes.collect() })
 }
 
 /// Adds the default port 3031 to an IP address or host name without a port.
@@ -116,6 +165,7 @@ fn request(
         with_agent: control && options.with_agent,
         request_id: pending.request.to_string(),
         level: SUPPORTED_VERSION.0,
+        replace: options.replace.clone().unwrap_or_default(),
     })
 }
 
@@ -154,7 +204,11 @@ fn save_identity(
 ) -> Result<HostRecord, NodeError> {
     let cluster: ClusterId = reply.cluster_id.parse().map_err(|_| NodeError::UnexpectedReply("no cluster id".to_owned()))?;
     let named = Identity::from_certificate(&certificate_from_pem(&reply.certificate_pem)?)?;
-    if named.cluster != cluster || named.node.is_some_and(|node| node != pending.node) {
+    let is_new_node = named.node == Some(pending.node);
+    if options.replace.is_some() && is_new_node {
+        return Err(NodeError::UnexpectedReply("its release does not support --replace, and has added a new node".to_owned()));
+    }
+    if named.cluster != cluster || (named.node.is_some() && options.replace.is_none() && !is_new_node) {
         return Err(NodeError::UnexpectedReply("the certificate belongs to another host".to_owned()));
     }
     let api_listen = api_listen(options.api_listen, advertise);

@@ -5,6 +5,7 @@
 
 mod agent_host;
 mod control_node;
+mod copy_check;
 mod dashboard;
 mod error;
 mod heartbeat_sink;
@@ -19,6 +20,7 @@ mod recovery;
 mod rekeyer;
 mod removal_watch;
 mod renewal;
+mod replacement;
 mod restore;
 mod rotation;
 mod start;
@@ -29,7 +31,7 @@ pub use control_node::ControlNode;
 pub use error::NodeError;
 pub use host::Settings;
 pub use init::{BootstrapInfo, InitOptions, init};
-pub use join::{JoinOptions, join};
+pub use join::{FormerNode, JoinOptions, JoinResult, join};
 pub use password_reset::reset_password;
 pub use recovery::{Recovery, RecoveryPlan};
 pub use restore::{RestoreOptions, RestoreResult, restore};

@@ -9,6 +9,7 @@ use ring_store::{OfflineStore, wall_clock};
 use ring_types::{ClusterId, ClusterIncarnation, MemberId, Name, Timestamp};
 
 use super::NodeError;
+use super::copy_check::{node_replacement, record_start};
 use super::host::store_dir;
 use super::restore::new_incarnation;
 
@@ -91,7 +92,12 @@ impl Recovery {
         let name = Name::new(&member.name).map_err(|reason| NodeError::Name { name: member.name.clone(), why: reason })?;
         let generation = store.state.incarnation().after(rand::random());
         let entry = new_incarnation("ring cluster recover", "cluster.recover", generation, member.id, &name, &member);
-        store.reinitialize(&member.name, &member.address, vec![entry], wall_clock())?;
+        // A recovery from a copy of the directory makes this host the original, also for its node.
+        let machine = files.fingerprint()?.machine;
+        let has_moved = files.last_start()?.is_some_and(|last| last.machine != machine);
+        let replacement = node_replacement(&store.state, &files, &record)?.filter(|_| has_moved);
+        store.reinitialize(&member.name, &member.address, std::iter::once(entry).chain(replacement).collect(), wall_clock())?;
+        record_start(&files);
         let control_addresses = vec![member.address.clone()];
         files.write_record(&HostRecord { generation, control_addresses, ..record })?;
         Ok(generation)

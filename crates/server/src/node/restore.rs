@@ -1,4 +1,4 @@
-//! Restores a cluster from a snapshot on a new host.
+//! Restores a cluster from a snapshot on a new or wiped host.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ring_ca::pki::{Authority, CertificateRequest, HostFiles, HostRecord, Identity, MemberRecord, PkiError, SecretKey};
-use ring_state::{AuditContext, AuditedCommand, Command, EnrolNode, NewIncarnation};
+use ring_state::{
+    AuditContext, AuditedCommand, Command, DATA_SAFETY, EnrolNode, HostCommand, KeyDigest, NewIncarnation, ReplaceNode, State,
+};
 use ring_store::{Backup, BackupSummary, Store, read_backup, restore_backup, wall_clock};
 use ring_types::{ClusterIncarnation, MemberId, Name, NodeId};
 use uuid::Uuid;
@@ -14,6 +16,7 @@ use uuid::Uuid;
 use super::NodeError;
 use super::host::{api_address, api_listen, resolve_name, store_dir};
 use super::init::store_config;
+use super::replacement::set_foreign_ledger_aside;
 
 /// Settings for the host of a restored cluster.
 #[derive(Clone, Debug)]
@@ -32,6 +35,10 @@ pub struct RestoreOptions {
     pub labels: BTreeMap<String, String>,
     /// True if this host is also a node.
     pub with_agent: bool,
+    /// The name or id of the node that this host continues. The default is the node of the control node with this host's name.
+    pub replace: Option<String>,
+    /// The cluster version must not rise.
+    pub hold_version: bool,
     /// The secret key from the environment. It has priority over the file in the data directory.
     pub secret_key: Option<SecretKey>,
     /// The secret key if the environment and the data directory have none.
@@ -49,6 +56,8 @@ pub struct RestoreResult {
     pub generation: ClusterIncarnation,
     /// The control node on this host.
     pub member: MemberRecord,
+    /// True if the host continues as a node of the snapshot. It has the name of the control node.
+    pub continues_node: bool,
 }
 
 /// Creates a cluster with this host as the only control node from a snapshot. All checks happen before the first write. The
@@ -65,11 +74,13 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     if Store::owner(&store_dir(&options.data_dir))?.is_some() {
         return Err(NodeError::IncompleteCluster(options.data_dir.clone()));
     }
-    let name = resolve_name(options.name.as_deref())?;
+    let requested = resolve_name(options.name.as_deref())?;
     let backup = read_backup(&options.file)?;
+    let former = former_node(options, &backup.state, &requested)?;
+    let name = former.and_then(|id| backup.state.last_node_name(id)).cloned().unwrap_or(requested);
     let (secret, from_file) = secret(options, &files)?;
     let authority = authority(&backup, &secret)?;
-    let record = record(options, &backup, &name);
+    let record = record(options, &backup, &name, former);
     let member = record.member.clone().ok_or_else(|| NodeError::UnexpectedReply("no member".to_owned()))?;
     files.create_dirs()?;
     let request = CertificateRequest {
@@ -82,11 +93,34 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     if from_file {
         files.write_secret_key(&secret)?;
     }
-    let commands = first_commands(&record, &member, &name);
+    let begin = new_incarnation("ring cluster snapshot restore", "cluster.restore", record.generation, member.id, &name, &member);
+    let mut commands = vec![begin];
+    if let Some(node) = record.node {
+        let enrol = EnrolNode { token: None, node, name, member: Some(member.id), labels: record.labels.clone() };
+        let can_replace = backup.state.cluster_version() >= DATA_SAFETY || !options.hold_version;
+        // Below the version for replacements, the certificate alone makes this host the node.
+        let key = former.filter(|_| can_replace).map(|_| files.key()).transpose()?;
+        commands.extend(admission(enrol, key.map(|key| key.digest())));
+        set_foreign_ledger_aside(&options.data_dir, node)?;
+    }
     let (summary, generation) = (backup.summary.clone(), record.generation);
     restore_backup(&store_config(&options.data_dir, &record), backup, commands, wall_clock())?;
     files.write_record(&record)?;
-    Ok(RestoreResult { summary, generation, member })
+    Ok(RestoreResult { summary, generation, member, continues_node: former.is_some() })
+}
+
+/// Returns the node of the snapshot that this host continues.
+///
+/// Without `--replace`, only the node of a control node is chosen. Other nodes survive the loss of the control nodes, so an equal
+/// name can belong to a running host.
+fn former_node(options: &RestoreOptions, state: &State, name: &Name) -> Result<Option<NodeId>, NodeError> {
+    if let Some(wanted) = &options.replace {
+        let known = state.nodes().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
+        return state.find_replaceable_node(wanted).map(Some).ok_or(NodeError::UnknownNode { name: wanted.clone(), known });
+    }
+    let is_only_host = options.name.is_none() && state.node_count() == 1 && ring_dispatcher::current_members(state).count() == 1;
+    let own = state.nodes().find(|node| node.member.is_some() && (node.name == *name || is_only_host));
+    Ok(own.filter(|_| options.with_agent).map(|node| node.id))
 }
 
 /// Returns the secret key, and whether to write it into the data directory.
@@ -108,7 +142,7 @@ fn authority(backup: &Backup, secret: &SecretKey) -> Result<Authority, NodeError
     })
 }
 
-fn record(options: &RestoreOptions, backup: &Backup, name: &Name) -> HostRecord {
+fn record(options: &RestoreOptions, backup: &Backup, name: &Name, former: Option<NodeId>) -> HostRecord {
     let api_listen = api_listen(options.api_listen, options.advertise);
     let member = MemberRecord {
         id: backup.state.next_incarnation_member(),
@@ -121,21 +155,20 @@ fn record(options: &RestoreOptions, backup: &Backup, name: &Name) -> HostRecord 
         cluster: backup.summary.cluster,
         generation: backup.summary.generation.after(rand::random()),
         name: name.to_string(),
-        node: options.with_agent.then(|| NodeId(Uuid::new_v4())),
+        node: options.with_agent.then(|| former.unwrap_or_else(|| NodeId(Uuid::new_v4()))),
         member: Some(member),
         control_addresses: vec![options.advertise.to_string()],
         labels: options.labels.clone(),
     }
 }
 
-/// Returns the first commands of the new cluster incarnation. They create the incarnation and admit the node on this host.
-fn first_commands(record: &HostRecord, member: &MemberRecord, name: &Name) -> Vec<Command> {
-    let begin = new_incarnation("ring cluster snapshot restore", "cluster.restore", record.generation, member.id, name, member);
-    let enrol = record.node.map(|node| {
-        let labels = record.labels.clone();
-        Command::EnrolNode(EnrolNode { token: None, node, name: name.clone(), member: Some(member.id), labels })
-    });
-    std::iter::once(begin).chain(enrol).collect()
+/// Returns the commands that admit the node on this host. With a key, the host replaces a node of the snapshot.
+fn admission(enrol: EnrolNode, key: Option<KeyDigest>) -> Vec<Command> {
+    let Some(key) = key else { return vec![Command::EnrolNode(enrol)] };
+    let EnrolNode { token, node, name, member, labels } = enrol;
+    let replace = HostCommand::Replace(ReplaceNode { token, node, name, key, member, labels });
+    // This host is the only control node, so all control nodes support the version.
+    vec![Command::RaiseLevel { level: DATA_SAFETY }, Command::Host(replace)]
 }
 
 /// Returns the command for a new cluster incarnation, with its audit log entry.

@@ -2,12 +2,14 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use ring_ca::pki::{HostFiles, HostRecord, MemberRecord};
-use ring_ca::tls::HostTls;
+use ring_ca::tls::{Dialer, HostTls};
 use ring_store::Store;
 
 use super::control_node::{ControlNodeBuilder, Ports};
+use super::copy_check::{CopyCheck, Place, move_node, record_start};
 use super::host::{Settings, api_address, cluster_listen, secret_key};
 use super::init::store_config;
 use super::{ControlNode, NodeError};
@@ -23,6 +25,8 @@ pub struct StartOptions {
     pub control_nodes: Vec<String>,
     /// The listener address of the REST API. The default is the previous address.
     pub api_listen: Option<SocketAddr>,
+    /// The operator confirms that the host from which the data directory comes never starts again.
+    pub moved: bool,
     /// Settings for all parts of the control node.
     pub settings: Settings,
 }
@@ -39,12 +43,17 @@ impl ControlNode {
     /// Starts the control node of a data directory.
     ///
     /// # Errors
-    /// [`NodeError`] when the host is not a control node, a port is in use, or the store cannot be opened.
+    /// [`NodeError`] when the host is not a control node, its data directory is a copy, a port is in use, or the store cannot
+    /// be opened.
     pub async fn start(options: StartOptions) -> Result<Self, NodeError> {
         options.settings.api.check().map_err(NodeError::ApiCertificate)?;
         let files = HostFiles::new(&options.data_dir);
         let mut record = files.record()?.ok_or_else(|| NodeError::NotJoined(options.data_dir.clone()))?;
+        let previous = record.clone();
         let member = update_member(&mut record, &options)?;
+        let dialer = Dialer::new(Arc::new(HostTls::load(&files)?));
+        let former = previous.member.as_ref().unwrap_or(&member);
+        let place = CopyCheck { files: &files, record: &previous, member: former, options: &options, dialer }.run().await?;
         files.write_record(&record)?;
         if !options.control_nodes.is_empty() {
             record.control_addresses.clone_from(&options.control_nodes);
@@ -57,7 +66,12 @@ impl ControlNode {
         let mut config = store_config(&options.data_dir, &record);
         (config.timing, config.compaction) = (options.settings.timing, options.settings.compaction);
         let store = Store::open(config, builder.connector()).await?;
-        builder.start(store, ports)
+        let mut node = builder.start(store.clone(), ports)?;
+        match place {
+            Place::SameMachine => record_start(&files),
+            Place::OtherMachine => node.spawn("the move of the node", move_node(store, files, record)),
+        }
+        Ok(node)
     }
 }
 

@@ -86,7 +86,7 @@ pub(super) struct Applicant {
 
 impl Applicant {
     /// Adds the audit log entry to a command. The entry names the join token, because the host has no other identity yet.
-    fn audited(&self, served_by: &str, action: &str, command: Command) -> Command {
+    pub(super) fn audited(&self, served_by: &str, action: &str, command: Command) -> Command {
         let address = self.from.to_canonical().to_string();
         let note = AuditContext { address, ..AuditContext::for_system(action, format!("join token {}", self.token), served_by) };
         Command::Audited(Box::new(AuditedCommand { note, command: Box::new(command) }))
@@ -165,7 +165,7 @@ impl HostEnroller {
         }
     }
 
-    async fn propose(&self, request: RequestId, command: Command) -> Result<Reply, EnrolError> {
+    pub(super) async fn propose(&self, request: RequestId, command: Command) -> Result<Reply, EnrolError> {
         match self.store.propose(request, command).await?.reply {
             Reply::Refused(refusal) => Err(match refusal.code {
                 RefusalCode::Forbidden => EnrolError::Token(refusal.message),
@@ -179,7 +179,7 @@ impl HostEnroller {
 
 pub(super) type Labels = std::collections::BTreeMap<String, String>;
 
-fn unexpected(reply: &Reply) -> EnrolError {
+pub(super) fn unexpected(reply: &Reply) -> EnrolError {
     EnrolError::Unavailable(format!("unexpected reply from the cluster: {reply:?}"))
 }
 

@@ -10,6 +10,7 @@ use ring_types::{ClusterId, ClusterVersion, Name};
 use tonic::{Request, Response, Status};
 
 use super::host_enroller::{Applicant, EnrolError, HostEnroller, parse_ip};
+use super::replacement::{Replacement, former_nodes};
 
 /// The service that admits hosts with a join token.
 #[derive(Clone)]
@@ -25,25 +26,42 @@ impl JoinApi {
     }
 
     async fn admit(&self, join: &JoinRequest, from: std::net::IpAddr) -> Result<JoinReply, EnrolError> {
-        let applicant = applicant(join, from)?;
+        let mut applicant = applicant(join, from)?;
         self.enroller.check_secret(applicant.token, &join.token_secret).await?;
+        let replacement = self.enroller.prepare_replacement(join, &mut applicant).await?;
         let mut reply = match join.role() {
-            JoinRole::Agent => self.admit_agent(join, &applicant).await?,
-            JoinRole::Control => self.admit_member(join, &applicant).await?,
+            JoinRole::Agent => self.admit_agent(join, &applicant, replacement).await?,
+            JoinRole::Control => self.admit_member(join, &applicant, replacement).await?,
             JoinRole::Unspecified => return Err(EnrolError::Invalid("the join request has no role".to_owned())),
         };
         let state = self.enroller.state().await?;
         self.certify(join, from, &state, &mut reply)?;
+        if replacement.is_none() && !reply.node_id.is_empty() {
+            reply.former_nodes = former_nodes(&state, &applicant);
+        }
         Ok(reply)
     }
 
-    async fn admit_agent(&self, join: &JoinRequest, applicant: &Applicant) -> Result<JoinReply, EnrolError> {
+    async fn admit_agent(
+        &self,
+        join: &JoinRequest,
+        applicant: &Applicant,
+        replacement: Option<Replacement>,
+    ) -> Result<JoinReply, EnrolError> {
         let labels = join.labels.clone().into_iter().collect();
-        let name = self.enroller.enrol_agent(applicant, &labels).await?;
+        let name = match replacement {
+            Some(replacement) => self.enroller.replace_node(applicant, replacement, None, labels).await?,
+            None => self.enroller.enrol_agent(applicant, &labels).await?,
+        };
         Ok(JoinReply { node_id: applicant.node.to_string(), node_name: name.to_string(), ..JoinReply::default() })
     }
 
-    async fn admit_member(&self, join: &JoinRequest, applicant: &Applicant) -> Result<JoinReply, EnrolError> {
+    async fn admit_member(
+        &self,
+        join: &JoinRequest,
+        applicant: &Applicant,
+        replacement: Option<Replacement>,
+    ) -> Result<JoinReply, EnrolError> {
         let (level, supported) = (self.enroller.state().await?.cluster_version(), ClusterVersion::of(join.level));
         if supported < level {
             return Err(EnrolError::Invalid(format!(
@@ -62,7 +80,10 @@ impl JoinApi {
         };
         if join.with_agent {
             let labels = join.labels.clone().into_iter().collect();
-            let node_name = self.enroller.enrol_member_node(member, applicant.node, &name, &labels).await?;
+            let node_name = match replacement {
+                Some(replacement) => self.enroller.replace_node(applicant, replacement, Some(member), labels).await?,
+                None => self.enroller.enrol_member_node(member, applicant.node, &name, &labels).await?,
+            };
             reply.node_id = applicant.node.to_string();
             reply.node_name = node_name.to_string();
         }

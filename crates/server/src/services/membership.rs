@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use ring_ca::pki::{CertificateIssuer, TrustStore};
-use ring_dispatcher::PeerAuthorizer;
+use ring_dispatcher::{PeerAuthorizer, note_copy};
 use ring_proto::cluster::v1::cluster_service_server::ClusterService;
-use ring_proto::cluster::v1::{ConfirmReply, ConfirmRequest, PromoteProgress, PromoteRequest, RenewReply, RenewRequest};
-use ring_state::{CaConfirm, CaPhase, Command, Reply};
+use ring_proto::cluster::v1::{
+    ConfirmReply, ConfirmRequest, PromoteProgress, PromoteRequest, RenewReply, RenewRequest, StandingReply, StandingRequest,
+};
+use ring_state::{CaConfirm, CaPhase, Command, Reply, State};
 use ring_store::{MemberError, Store};
 use ring_types::{MemberId, RequestId};
 use tokio::sync::mpsc;
@@ -85,6 +87,16 @@ impl ClusterApi {
     }
 }
 
+/// Rejects the former host of a replaced node. A control node keeps its role when another host takes its node.
+fn check_key<T>(state: &State, request: &Request<T>) -> Result<(), Status> {
+    let peer = PeerAuthorizer::peer(request)?;
+    let node = peer.identity.filter(|identity| identity.member.is_none()).and_then(|identity| state.node(identity.node?));
+    match node.zip(peer.key) {
+        Some((node, key)) if !node.accepts_key(&key) => Err(Status::permission_denied("another host has replaced this node")),
+        _ => Ok(()),
+    }
+}
+
 fn member_status(error: &MemberError) -> Status {
     match error {
         MemberError::NotMember(_) | MemberError::Invalid(_) | MemberError::LosesQuorum(_) | MemberError::Behind { .. } => {
@@ -103,6 +115,7 @@ impl ClusterService for ClusterApi {
         if identity.member.is_none() && identity.node.is_some_and(|id| state.node(id).is_none()) {
             return Err(Status::permission_denied("this node was removed from the cluster"));
         }
+        check_key(&state, &request)?;
         let own = identity.member.and_then(|id| state.member(id)).and_then(|m| parse_ip(&m.address));
         let addresses = vec![own.unwrap_or(from)];
         let signed = self.certificate_issuer.sign(&state, &request.get_ref().csr_pem, identity, addresses);
@@ -115,6 +128,7 @@ impl ClusterService for ClusterApi {
         let identity = self.peer_auth.authorize_host(&request)?;
         let issuer = PeerAuthorizer::peer(&request)?.issuer;
         let state = self.store.read().await.map_err(|e| Status::unavailable(e.to_string()))?;
+        check_key(&state, &request)?;
         // A control node confirms the rotation itself, so its node does not count here.
         let (Some(rotation), Some(node), None) = (state.ca_rotation(), identity.node, identity.member) else {
             return Ok(Response::new(ConfirmReply {}));
@@ -131,6 +145,19 @@ impl ClusterService for ClusterApi {
         let confirm = CaConfirm { rotation: rotation.id, phase: rotation.phase, members: Vec::new(), nodes: vec![node] };
         self.propose(Command::ConfirmCa(confirm)).await?;
         Ok(Response::new(ConfirmReply {}))
+    }
+
+    async fn standing(&self, request: Request<StandingRequest>) -> Result<Response<StandingReply>, Status> {
+        let caller = self.peer_auth.authorize_member(&request)?;
+        let peer = PeerAuthorizer::peer(&request)?;
+        if let Some(node) = peer.identity.and_then(|identity| identity.node).filter(|_| request.get_ref().is_copy) {
+            note_copy(&self.store, node, peer.address.ip()).await;
+        }
+        let address = self.store.local_state().member(caller).map(|member| member.address.clone()).unwrap_or_default();
+        let status = self.store.status();
+        let matched = status.peers.iter().find(|peer| peer.id == caller && peer.id != status.id).and_then(|peer| peer.matched);
+        // A later leader can remove entries that are not committed.
+        Ok(Response::new(StandingReply { address, acknowledged: matched.unwrap_or_default().min(status.committed) }))
     }
 
     type PromoteStream = ReceiverStream<Result<PromoteProgress, Status>>;

@@ -3,6 +3,7 @@
 mod host_enroller;
 mod join;
 mod membership;
+mod replacement;
 
 pub use host_enroller::EnrolError;
 pub(crate) use host_enroller::HostEnroller;

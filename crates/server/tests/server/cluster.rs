@@ -160,7 +160,7 @@ async fn a_join_whose_reply_was_lost_admits_once() {
     let token = token["token"].as_str().unwrap();
     let dir = tempfile::tempdir().unwrap();
     let options = join_options(dir.path(), token, JoinRole::Agent, "a", &[first.cluster]);
-    let once = join(&options).await.unwrap();
+    let once = join(&options).await.unwrap().record;
     // Simulates a crash of the host before it stored its successful join. Only the file from before the request remains.
     std::fs::remove_file(dir.path().join("identity/host.json")).unwrap();
     let pending = json!({ "request": once.node, "node": once.node, "token": "another token" });

@@ -60,7 +60,7 @@ impl CompromisedAgent {
     async fn join(control: &TestControlNode) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let options = join_options(dir.path(), &control.token(JoinRole::Agent), JoinRole::Agent, "evil", &[control.cluster]);
-        let node = join(&options).await.unwrap().node.unwrap();
+        let node = join(&options).await.unwrap().record.node.unwrap();
         let tls = Arc::new(HostTls::load(&HostFiles::new(dir.path())).unwrap());
         let identity = tls.identity().unwrap();
         Self { _dir: dir, dialer: Dialer::new(tls), identity, node, address: control.cluster.to_string() }
@@ -78,7 +78,7 @@ impl CompromisedAgent {
         let runtimes = vec![RuntimeReport { kind: RuntimeKind::Process, version: String::new(), problem: None }];
         let info = NodeInfo { runtimes, ..NodeInfo::default() };
         let boot_id = Uuid::new_v4().to_string();
-        Said::Hello(Hello { node_id: node.to_string(), boot_id, info: Some(info.to_wire()) })
+        Said::Hello(Hello { node_id: node.to_string(), boot_id, info: Some(info.to_wire()), ..Hello::default() })
     }
 
     /// Opens a session and registers the node.

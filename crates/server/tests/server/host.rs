@@ -50,6 +50,7 @@ impl Host {
         let host = AgentHost::load(self.dir.path(), &[], self.stop.clone()).unwrap();
         std::fs::create_dir_all(&host.data_dir).unwrap();
         let config = AgentConfig {
+            disk: ring_agent::DiskRules::default(),
             data_dir: host.data_dir,
             node: host.node,
             control_addresses,

@@ -18,6 +18,7 @@ mod job_guide;
 mod limits;
 mod metrics;
 mod network;
+mod node_problems;
 mod overview;
 mod plans;
 mod rest;

@@ -122,5 +122,10 @@ async fn a_plan_names_what_ties_a_deployment_to_its_nodes_and_what_it_discards()
         warning.contains("each update discards its data") && warning.ends_with(r#"volumes: ["web-data:/data"]"#),
         "{warning}"
     );
+
+    let idle = |replicas: u32| worker("a:1", json!({ "name": "idle", "replicas": replicas, "volumes": ["/srv/idle:/data"] }));
+    admin.post("/deployments", &idle(0)).await.expect(200);
+    let planned = plan(&idle(1)).await;
+    assert!(planned["warnings"][0].as_str().unwrap().contains("knows no node with the host folder /srv/idle"), "{planned}");
     control.stop().await;
 }

@@ -57,6 +57,7 @@ impl TestControlNode {
             api_listen: Some(api),
             labels: BTreeMap::new(),
             with_agent: false,
+            address_plan: None,
             admin_password: Some(PASSWORD.to_owned().into()),
             prepared_key: None,
             settings,
@@ -147,6 +148,7 @@ pub(crate) fn join_options(dir: &Path, token: &str, role: JoinRole, name: &str, 
         api_listen: None,
         labels: BTreeMap::new(),
         with_agent: false,
+        replace: None,
     }
 }
 
@@ -156,6 +158,7 @@ pub(crate) fn start_options(dir: &Path) -> StartOptions {
         advertise: None,
         control_nodes: Vec::new(),
         api_listen: None,
+        moved: false,
         settings: Settings::default(),
     }
 }
