@@ -8,6 +8,7 @@ mod conntrack;
 mod forwarding;
 mod hairpin;
 mod iptables;
+mod overlap;
 mod program;
 mod rules;
 mod table;
@@ -22,6 +23,7 @@ use ring_types::network::{Endpoint, LocalNetwork, NetworkView};
 
 pub(crate) use cgroups::{process_cgroup, supports_processes};
 use forwarding::Forwarding;
+pub(crate) use overlap::find_overlap;
 use rules::Backends;
 use table::Table;
 

@@ -26,7 +26,8 @@ pub(crate) fn remote_peers(view: &NetworkView) -> impl Iterator<Item = &Peer> {
 pub(crate) fn wanted(view: &NetworkView, mtu: u16) -> BTreeSet<Route> {
     let peers =
         remote_peers(view).map(|peer| Route { destination: peer.block, local: false, mtu: Some(path_mtu(peer, mtu).into()) });
-    let services = view.local.map(|local| Route { destination: local.plan.service_range(), local: false, mtu: None });
+    // A route for all virtual IPs would hide the hosts of other networks that have addresses there.
+    let services = view.virtual_ips().map(|address| Route { destination: address.into(), local: false, mtu: None });
     let processes =
         view.subnets.values().filter(|subnet| subnet.runtime == RuntimeKind::Process && view.is_local(subnet.prefix.network()));
     peers.chain(services).chain(processes.map(|subnet| Route { destination: subnet.prefix, local: true, mtu: None })).collect()

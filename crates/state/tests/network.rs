@@ -7,9 +7,11 @@ use std::collections::BTreeSet;
 
 use common::{World, deployment_id, instance_id, name, node_id, worker};
 use proptest::prelude::*;
-use ring_state::{Action, Command, NetworkSnapshot, Reply, State};
+use ring_state::{Action, ClusterVersionRow, Command, NetworkSnapshot, Reply, Row, SUPPORTED_VERSION, State};
 use ring_types::network::{AddressPlan, NetworkView, NodeNetwork, NodeTunnel, subnet_of};
-use ring_types::{DeploymentSpec, ExitOutcome, Goal, InstanceState, NetworkMode, NodeInfo, RuntimeKind, Span, StopCause};
+use ring_types::{
+    ClusterVersion, DeploymentSpec, ExitOutcome, Goal, InstanceState, NetworkMode, NodeInfo, RuntimeKind, Span, StopCause,
+};
 
 fn join(world: &mut World, n: u128, key: u8, host_network: &str) {
     let node = world.node(n);
@@ -57,17 +59,30 @@ fn ready(world: &World, node: u128) -> Vec<String> {
 #[test]
 fn only_nodes_without_a_conflict_become_peers() {
     let mut world = World::new();
-    join(&mut world, 1, 1, "10.160.0.0/20");
-    join(&mut world, 2, 2, "10.50.0.0/24");
+    join(&mut world, 1, 1, "10.56.0.0/20");
+    join(&mut world, 2, 2, "10.26.0.0/24");
     join(&mut world, 3, 1, "192.168.0.0/24");
     join(&mut world, 4, 4, "192.168.0.0/24");
     let problem = |n| world.state.network_problem(world.state.node(node_id(n)).unwrap()).unwrap();
-    assert!(problem(2).starts_with("the range 10.48.0.0/12 overlaps 10.50.0.0/24"));
+    assert!(problem(2).starts_with("the range 10.24.0.0/13 overlaps 10.26.0.0/24"));
     assert!(problem(3).starts_with("node 'n1' has the same tunnel key"));
     let blocks = |world: &World| view(&world.state, 1).peers.values().map(|peer| peer.block.to_string()).collect::<Vec<_>>();
-    assert_eq!(blocks(&world), ["10.48.0.0/21", "10.48.8.0/21"]);
+    assert_eq!(blocks(&world), ["10.24.0.0/21", "10.24.8.0/21"]);
     world.run(Command::RemoveNode { node: node_id(4) });
-    assert_eq!(blocks(&world), ["10.48.0.0/21"]);
+    assert_eq!(blocks(&world), ["10.24.0.0/21"]);
+}
+
+#[test]
+fn an_older_cluster_selects_the_earlier_range_and_keeps_it() {
+    let mut world = World::new();
+    let version_4 = |row| if let Row::Level(_) = row { Row::Level(ClusterVersionRow { level: ClusterVersion(4) }) } else { row };
+    world.state = State::from_rows(world.state.revision(), world.state.rows().map(version_4)).unwrap();
+    join(&mut world, 1, 1, "192.168.0.0/24");
+    world.run(Command::RaiseLevel { level: SUPPORTED_VERSION });
+    world.run(Command::ConfigureNetwork { enabled: true, plan: None });
+    join(&mut world, 2, 2, "192.168.0.0/24");
+    assert_eq!(world.state.cluster_version(), SUPPORTED_VERSION);
+    assert_eq!(view(&world.state, 2).local.unwrap().block.to_string(), "10.160.8.0/21");
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn a_running_namespace_joins_and_leaves_the_network() {
     for host in ["a1", "a2"] {
         wait::eventually(IN_TIME, &format!("{host} to remove the network"), || {
             let state = net.lab.host(host).exec("sh", ["-ec", "ip link; ip route; nft list tables"])?.ok()?;
-            let is_left = |line: &str| line.contains("ring0") || line.contains("10.160.") || line.ends_with(" ring");
+            let is_left = |line: &str| line.contains("ring0") || line.contains("10.56.") || line.ends_with(" ring");
             ensure!(!state.lines().any(is_left), "{state}");
             Ok(Some(()))
         })

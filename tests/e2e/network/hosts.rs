@@ -12,19 +12,19 @@ use super::{HOSTS, assert_connected, wait_check_passes};
 
 const FIREWALL_COMMAND: &str = "ufw allow 3032/udp";
 
-fn shell(net: &NetworkLab, host: &str, script: &str) {
+pub(super) fn shell(net: &NetworkLab, host: &str, script: &str) {
     net.lab.host(host).exec("sh", ["-ec", script]).unwrap().ok().unwrap();
 }
 
 #[test]
 fn hosts_with_different_mtus_ports_and_routes_need_no_configuration() {
     let Some(mut net) = NetworkLab::start(Lab::builder("mtu").docker_hosts(HOSTS).hosts(["a4"])).unwrap() else { return };
-    shell(&net, "a1", "ip route add 10.160.5.0/24 dev eth0");
+    shell(&net, "a1", "ip route add 10.56.5.0/24 dev eth0");
     let _occupied = net.lab.host("a2").inside(|| UdpSocket::bind("0.0.0.0:3032").unwrap()).join().unwrap().unwrap();
     shell(&net, "a3", "ip link set eth0 mtu 1280");
     net.join(&["a1"]).unwrap();
     net.join(&["a2", "a3"]).unwrap();
-    assert_eq!(net.cluster.get_any("/network").unwrap()["range"], "10.48.0.0/12", "a1 uses a part of the first default range");
+    assert_eq!(net.cluster.get_any("/network").unwrap()["range"], "10.24.0.0/13", "a1 uses a part of the first default range");
     for (host, port, link) in [("a1", 3032, 1500), ("a2", 3033, 1500), ("a3", 3032, 1280)] {
         let fits = |node: &Value| node["mtu"].as_u64().is_some_and(|mtu| (link - 100..=link - 60).contains(&mtu));
         net.wait_node(host, "the port and the MTU", |node| node["port"] == port && fits(node)).unwrap();
@@ -43,12 +43,12 @@ fn hosts_with_different_mtus_ports_and_routes_need_no_configuration() {
     wait_check_passes(&net);
 
     // A later node cannot change the range. It reports the overlap and runs instances without an address.
-    shell(&net, "a4", "ip route add 10.50.0.0/24 dev eth0");
+    shell(&net, "a4", "ip route add 10.26.0.0/24 dev eth0");
     net.start_agents(&["a4"]).unwrap();
-    let node = net.wait_node("a4", "the overlap", |node| node["problem"].to_string().contains("10.50.0.0/24")).unwrap();
+    let node = net.wait_node("a4", "the overlap", |node| node["problem"].to_string().contains("10.26.0.0/24")).unwrap();
     assert!(node["block"].is_null(), "{node}");
     let status = net.cluster.cli().run(["network", "status"]).unwrap();
-    assert!(format!("{}{}", status.stdout, status.stderr).contains("10.50.0.0/24"), "{status:?}");
+    assert!(format!("{}{}", status.stdout, status.stderr).contains("10.26.0.0/24"), "{status:?}");
     let id = net.cluster.apply_one(on(job("plain", Runtime::Process, "! printenv RING_INSTANCE_ADDRESS"), "a4")).unwrap();
     assert_eq!(net.cluster.wait_final(&id).unwrap()["status"], "completed");
 }

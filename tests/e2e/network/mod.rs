@@ -5,6 +5,7 @@ mod enabling;
 mod hosts;
 mod isolation;
 mod names;
+mod overlap;
 
 use ring_testkit::network::NetworkLab;
 use ring_testkit::wait;

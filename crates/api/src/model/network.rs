@@ -92,7 +92,7 @@ pub struct MissingAddresses {
 pub struct ConfigureNetwork {
     /// Give addresses to new instances.
     pub enabled: bool,
-    /// A private IPv4 network from /8 to /18, such as `10.160.0.0/12`.
+    /// A private IPv4 network from /8 to /18, such as `10.56.0.0/13`.
     pub range: Option<String>,
     /// Prefix length of the block of each node, from 16 to 24.
     pub node_prefix: Option<u16>,

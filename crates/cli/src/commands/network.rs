@@ -42,7 +42,7 @@ pub(crate) struct Scope {
 pub(crate) struct Enable {
     #[command(flatten)]
     scope: Scope,
-    /// Private IPv4 network for all addresses of the cluster, such as 10.160.0.0/12
+    /// Private IPv4 network for all addresses of the cluster, such as 10.56.0.0/13
     #[arg(long)]
     range: Option<String>,
     /// Prefix length of the block of each node, from 16 to 24

@@ -41,7 +41,7 @@ fn add_service(view: &mut NetworkView, namespace: &str, service: &str, virtual_i
 }
 
 fn view() -> NetworkView {
-    let plan = AddressPlan { range: AddressPlan::DEFAULT_RANGES[0], node_prefix: 21 };
+    let plan = AddressPlan { range: AddressPlan::EARLIER_RANGES[0], node_prefix: 21 };
     let mut view = NetworkView { local: Some(LocalNetwork { plan, block: plan.blocks().next().unwrap() }), ..Default::default() };
     add_service(&mut view, "prod", "api", VIP, "other");
     add_service(&mut view, "prod", "idle", "10.175.0.2", "other");
@@ -130,11 +130,15 @@ fn similar_names_do_not_hide_each_other() {
 }
 
 #[test]
-fn addresses_of_the_range_have_local_names() {
+fn assigned_addresses_have_local_names() {
     check(&view(), PROD, "34.8.160.10.in-addr.arpa", NoError, &[&format!("{REMOTE_ID}.api.prod.ring.internal.")]);
     check(&view(), TEST, "34.8.160.10.in-addr.arpa", NXDomain, &[]);
-    check(&view(), PROD, "9.9.161.10.in-addr.arpa", NXDomain, &[]);
-    assert_eq!(local_reply(&view(), PROD, &query("1.2.0.192.in-addr.arpa", RecordType::PTR), Transport::Udp), None);
+    for unused in ["9.9.160.10.in-addr.arpa", "9.9.175.10.in-addr.arpa"] {
+        check(&view(), PROD, unused, NXDomain, &[]);
+    }
+    for foreign in ["5.0.164.10.in-addr.arpa", "1.2.0.192.in-addr.arpa"] {
+        assert_eq!(local_reply(&view(), PROD, &query(foreign, RecordType::PTR), Transport::Udp), None);
+    }
 }
 
 #[test]

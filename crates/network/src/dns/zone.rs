@@ -1,6 +1,6 @@
 //! The names of a view, and their meaning for each client.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
 
 use ring_types::network::{DOMAIN, Endpoint, Ipv4Net, LocalNetwork, NetworkView, Service, node_address, subnet_of};
@@ -81,6 +81,8 @@ type Index = HashMap<String, Vec<usize>>;
 #[derive(Default)]
 pub(super) struct Zone {
     local: Option<LocalNetwork>,
+    /// The blocks of all known nodes.
+    blocks: BTreeSet<Ipv4Net>,
     /// The namespace of each subnet of this node.
     subnets: HashMap<Ipv4Net, Name>,
     entries: Vec<Entry>,
@@ -94,7 +96,7 @@ pub(super) struct Zone {
 
 impl Zone {
     pub(super) fn new(view: &NetworkView) -> Self {
-        let mut zone = Self { local: view.local, ..Self::default() };
+        let mut zone = Self { local: view.local, blocks: view.assigned_blocks(), ..Self::default() };
         for subnet in view.subnets.values().filter(|subnet| view.is_local(subnet.prefix.network())) {
             zone.subnets.insert(subnet.prefix, subnet.namespace.clone());
         }
@@ -189,7 +191,8 @@ impl Zone {
     fn reverse(&self, client: Client<'_>, reversed: &str) -> Lookup {
         let Ok(reversed) = reversed.parse::<Ipv4Addr>() else { return Lookup::External };
         let address = Ipv4Addr::from_bits(reversed.to_bits().swap_bytes());
-        if !self.local.is_some_and(|local| local.plan.range.contains(&address)) {
+        let mut own = self.blocks.iter().copied().chain(self.local.map(|local| local.plan.service_range()));
+        if !own.any(|network| network.contains(&address)) {
             return Lookup::External;
         }
         match self.owners.get(&address) {

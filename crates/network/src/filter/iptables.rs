@@ -25,10 +25,12 @@ const RAW: Chain = Chain { table: "raw", name: "RING-NETWORK", callers: &["PRERO
 pub(super) struct Exceptions {
     forward: Vec<String>,
     input: Vec<String>,
+    raw: Vec<String>,
 }
 
 impl Exceptions {
-    /// The firewall of the host still decides whether local instances reach other services of the host.
+    /// The firewall of the host still decides whether local instances reach other services of the host. It also decides
+    /// about foreign addresses in the range, so the rules name the tunnel instead of the range.
     pub(super) fn new(local: LocalNetwork, process_subnets: Vec<Ipv4Net>) -> Self {
         let (range, block, node) = (local.plan.range, local.block, node_address(local.block));
         let mut input =
@@ -37,7 +39,8 @@ impl Exceptions {
             ["udp", "tcp"].map(|protocol| format!("-s {block} -d {node}/32 -p {protocol} -m {protocol} --dport {LISTEN_PORT}")),
         );
         input.extend(process_subnets.into_iter().map(|subnet| format!("-s {block} -d {subnet}")));
-        Self { forward: vec![format!("-s {range} -d {range}")], input }
+        let raw = vec![format!("-d {block} -i {INTERFACE}"), format!("-s {block} -d {block}")];
+        Self { forward: [raw.clone(), vec![format!("-s {block} -o {INTERFACE}")]].concat(), input, raw }
     }
 
     /// Writes only the differences. A host without iptables needs no exceptions.
@@ -49,7 +52,7 @@ impl Exceptions {
         commit(FORWARD.table, [FORWARD.changes(&listing, &self.forward), INPUT.changes(&listing, &self.input)].concat()).await?;
         // Some kernels lack this table.
         let Ok(listing) = list(RAW.table).await else { return Ok(()) };
-        commit(RAW.table, RAW.changes(&listing, &self.forward)).await
+        commit(RAW.table, RAW.changes(&listing, &self.raw)).await
     }
 }
 
@@ -131,8 +134,8 @@ mod tests {
     #[test]
     fn the_exception_precedes_the_rule_of_docker_28_against_direct_traffic() {
         let docker = "-A PREROUTING -d 10.160.0.34/32 ! -i br-0123456789ab -j DROP";
-        let changes = RAW.changes(docker, &["-s 10.160.0.0/12 -d 10.160.0.0/12".to_owned()]);
-        let accept = "-A RING-NETWORK -s 10.160.0.0/12 -d 10.160.0.0/12 -j ACCEPT";
+        let changes = RAW.changes(docker, &["-d 10.160.0.0/21 -i ring0".to_owned()]);
+        let accept = "-A RING-NETWORK -d 10.160.0.0/21 -i ring0 -j ACCEPT";
         assert_eq!(changes, [":RING-NETWORK - [0:0]", accept, "-I PREROUTING -j RING-NETWORK"]);
     }
 

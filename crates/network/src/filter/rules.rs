@@ -69,6 +69,8 @@ pub(super) fn build(view: &NetworkView, local: LocalNetwork, backends: &Backends
     add_ingress(&mut table, view);
     table.add_rule("sender", "goto refuse".to_owned());
     table.add_rule("receiver", "drop".to_owned());
+    table.add_set("blocks", "ipv4_addr", view.assigned_blocks().iter().map(Ipv4Net::network));
+    table.add_set("service_addresses", "ipv4_addr", view.virtual_ips());
     table.add_set("process_subnets", "ipv4_addr", process_subnets(view).iter().map(Ipv4Net::network));
     table.add_set(
         "process_marks",
@@ -81,6 +83,10 @@ pub(super) fn build(view: &NetworkView, local: LocalNetwork, backends: &Backends
 
 fn hooks(local: LocalNetwork) -> String {
     include_str!("hooks.nft")
+        .replace("$to_foreign", "ip daddr & $net_mask != @blocks ip daddr != @service_addresses")
+        .replace("$from_foreign", "ip saddr & $net_mask != @blocks ip saddr != @service_addresses")
+        .replace("$published", "ct status dnat ct original ip daddr != $block ct original ip daddr != $services")
+        .replace("$net_mask", &local.block.netmask().to_string())
         .replace("$tunnel", &format!("\"{INTERFACE}\""))
         .replace("$node", &node_address(local.block).to_string())
         .replace("$dns_port", &LISTEN_PORT.to_string())

@@ -7,7 +7,7 @@ use super::*;
 
 /// Each namespace has one service with one endpoint. Only `billing` runs on another node.
 fn view(allow_from: &[&str]) -> NetworkView {
-    let plan = AddressPlan { range: AddressPlan::DEFAULT_RANGES[0], node_prefix: AddressPlan::NODE_PREFIX };
+    let plan = AddressPlan { range: AddressPlan::EARLIER_RANGES[0], node_prefix: AddressPlan::NODE_PREFIX };
     let mut view =
         NetworkView { local: Some(LocalNetwork { plan, block: plan.blocks().next().unwrap() }), ..NetworkView::default() };
     for (namespace, address, virtual_ip) in [("shop", "10.160.0.34", "10.175.0.1"), ("billing", "10.160.8.34", "10.175.0.2")] {
@@ -82,4 +82,12 @@ fn ingress_nodes_reach_only_routed_ports_of_local_endpoints() {
     view.peers.insert(node, Peer { node, name, block: "10.160.8.0/21".parse().unwrap(), tunnel, ingress: true });
     let expected = "add element ip ring ingress_nodes { 10.160.8.1 }\nadd element ip ring routed_ports { 10.160.0.34 . 8080 }\n";
     assert_eq!(table_of(&view).changes_since(&old).unwrap(), expected);
+}
+
+#[test]
+fn only_the_blocks_of_known_nodes_and_their_virtual_ips_are_assigned() {
+    let table = table_of(&view(&[]));
+    let elements = |set: &str| table.sets[set].elements.iter().map(String::as_str).collect::<Vec<_>>();
+    assert_eq!(elements("blocks"), ["10.160.0.0", "10.160.8.0"]);
+    assert_eq!(elements("service_addresses"), ["10.175.0.1", "10.175.0.2"]);
 }

@@ -237,8 +237,11 @@ impl State {
 
     async fn status(&self, tested: Option<Instant>) -> TunnelStatus {
         let port = self.offer.tunnel.as_ref().map_or(0, |tunnel| tunnel.port);
-        let problem = self.offer.problem.as_ref().or(self.failure.as_ref().map(|(error, _)| error)).cloned();
+        let mut problem = self.offer.problem.as_ref().or(self.failure.as_ref().map(|(error, _)| error)).cloned();
         let Some(plane) = &self.plane else { return TunnelStatus { port, problem, ..TunnelStatus::default() } };
+        if problem.is_none() && tested.is_some() {
+            problem = filter::find_overlap(&self.view).await;
+        }
         TunnelStatus { device: plane.kind().as_str().to_owned(), port, problem, peers: plane.status(tested).await }
     }
 }

@@ -8,7 +8,7 @@ use ring_types::{DeploymentSpec, NodeInfo, Revision, RuntimeKind};
 
 use crate::{AT, name, object, spec};
 
-const PLAN: AddressPlan = AddressPlan { range: AddressPlan::DEFAULT_RANGES[0], node_prefix: 22 };
+const PLAN: AddressPlan = AddressPlan { range: AddressPlan::EARLIER_RANGES[0], node_prefix: 22 };
 
 pub(crate) fn commands() -> Vec<Command> {
     vec![
@@ -22,7 +22,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 5] {
         problem: Some("nft is missing".into()),
         tunnel: Some(NodeTunnel { public_key: [7; 32], port: 3032, endpoints: vec![([192, 0, 2, 1], 3033).into()], mtu: 1420 }),
         runtimes: vec![RuntimeKind::Docker, RuntimeKind::Process],
-        host_networks: vec![AddressPlan::DEFAULT_RANGES[1]],
+        host_networks: vec![AddressPlan::EARLIER_RANGES[1]],
     };
     let info = NodeInfo { network: Some(Box::new(network)), ..object::info() };
     let spec = Arc::new(DeploymentSpec { allow_from: vec!["staging".into()], ..spec::plain() });

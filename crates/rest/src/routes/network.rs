@@ -54,12 +54,12 @@ fn requested_plan(state: &State, body: &ConfigureNetwork) -> Result<Option<Addre
     };
     let current = state.address_plan();
     let range = match &body.range {
-        Some(text) => text.parse::<Ipv4Net>().map_err(|_| invalid("range: write an IPv4 network such as 10.160.0.0/12"))?,
+        Some(text) => text.parse::<Ipv4Net>().map_err(|_| invalid("range: write an IPv4 network such as 10.56.0.0/13"))?,
         None => current.map_or_else(|| default_range(state), |plan| plan.range),
     };
     let node_prefix = body.node_prefix.or(current.map(|plan| plan.node_prefix)).unwrap_or(AddressPlan::NODE_PREFIX);
     let plan = AddressPlan { range, node_prefix };
-    plan.check().map_err(|message| invalid(&message))?;
+    plan.check(AddressPlan::DEFAULT_RANGES[0]).map_err(|message| invalid(&message))?;
     Ok(Some(plan))
 }
 
@@ -96,6 +96,7 @@ async fn get_node_tunnels(
 ) -> Result<Json<Tunnels>> {
     let test = query::flag(&query, "test")?;
     let node = view.state.node(id).ok_or_else(|| ApiError::not_found(ErrorCode::NodeNotFound, id))?;
+    let overlap = view.state.address_plan().zip(node.info.network.as_ref()).and_then(|(plan, host)| host.overlap(plan.range));
     let node = view::network_node(&view.state, node);
     if !node.has_tunnel() {
         let problem = node.problem.unwrap_or_else(|| "the node has no tunnel; see: ring network status".to_owned());
@@ -105,6 +106,10 @@ async fn get_node_tunnels(
         Ok(status) => Tunnels::new(&node.name, status),
         Err(error) => Tunnels { problem: Some(format!("{error}; check that its agent runs")), ..Tunnels::default() },
     };
+    // The host can get a route into the range after it has got its block.
+    if overlap.is_some() {
+        tunnels.problem = tunnels.problem.or(node.problem);
+    }
     if tunnels.device.is_none() && view.state.network_enabled() {
         tunnels.problem.get_or_insert_with(|| "the tunnel has not started; try again, or read the log of the agent".to_owned());
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ring_cli::output::{print_data, print_note};
 use ring_server::node::{AgentHost, BootstrapInfo, ControlNode};
+use ring_types::network::AddressPlan;
 use ring_types::{NodeId, NodeStatus};
 use tokio_util::sync::CancellationToken;
 
@@ -34,7 +35,8 @@ impl FirstStart {
         agent: Option<&AgentHost>,
         stop: CancellationToken,
     ) -> impl Future<Output = ()> + Send + use<> {
-        let ready = wait_ready(node, agent.map(|agent| agent.node));
+        let (store, agent) = (node.store().clone(), agent.map(|agent| agent.node));
+        let ready = wait_ready(node, agent);
         let notice = node.api_notice().clone();
         async move {
             tokio::select! {
@@ -43,11 +45,14 @@ impl FirstStart {
                 () = stop.cancelled() => {}
             }
             warn_exposed(&notice);
-            self.print();
+            let state = store.local_state();
+            let registered = agent.and_then(|id| state.node(id)).filter(|node| node.info.network.is_some());
+            let problem = registered.and_then(|node| state.network_problem(node));
+            self.print(&network_note(state.address_plan(), problem));
         }
     }
 
-    fn print(&self) {
+    fn print(&self, network: &str) {
         // Other threads must not log between these lines.
         let _log = std::io::stderr().lock();
         // An empty line separates the information from the log.
@@ -62,6 +67,7 @@ impl FirstStart {
         if self.is_single_host {
             print_note("This cluster has one host. For several hosts, create it with:\n  ring cluster init --advertise IP");
         } else {
+            print_note(network);
             self.print_join_commands();
         }
         print_note("");
@@ -76,6 +82,19 @@ impl FirstStart {
             }
         }
     }
+}
+
+/// Names the range while a change is still easy. Only the administrator knows the networks behind the gateway.
+fn network_note(plan: Option<AddressPlan>, problem: Option<String>) -> String {
+    let range = plan.map_or_else(
+        || format!("will use the range {}, unless its first node does", AddressPlan::DEFAULT_RANGES[0]),
+        |plan| format!("uses the range {}", plan.range),
+    );
+    let problem = problem.map(|problem| format!("\n  This node is not in the network: {problem}")).unwrap_or_default();
+    format!(
+        "The cluster network {range}.\n  If one of your networks overlaps it, run before you deploy: ring network enable --range \
+         RANGE{problem}"
+    )
 }
 
 /// Waits until the agent of this node has registered. Without an agent, there is nothing to wait for.

@@ -71,12 +71,14 @@ impl Tx<'_> {
     fn default_plan(&self) -> Option<AddressPlan> {
         let hosts = || self.state.nodes().filter_map(|node| node.info.network.as_deref());
         hosts().find(|host| host.tunnel.is_some())?;
-        let range = AddressPlan::DEFAULT_RANGES.into_iter().find(|range| hosts().all(|host| host.overlap(*range).is_none()))?;
+        let ranges = AddressPlan::default_ranges(self.state.cluster_version());
+        let range = ranges.into_iter().find(|range| hosts().all(|host| host.overlap(*range).is_none()))?;
         Some(AddressPlan { range, node_prefix: AddressPlan::NODE_PREFIX })
     }
 
     fn check_new_plan(&self, plan: AddressPlan) -> Result<(), Refusal> {
-        plan.check().map_err(|message| Refusal::new(RefusalCode::Invalid, format!("cluster network: {message}")))?;
+        let [example, ..] = AddressPlan::default_ranges(self.state.cluster_version());
+        plan.check(example).map_err(|message| Refusal::new(RefusalCode::Invalid, format!("cluster network: {message}")))?;
         if self.state.network.has_endpoints() {
             return Err(Refusal::conflict(
                 "cluster network: range: instances use the current range; run `ring network disable`, restart them, and try again",

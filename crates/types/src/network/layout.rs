@@ -3,11 +3,12 @@
 //! The state machine allocates addresses with these functions. A change of their results needs a cluster version.
 
 use std::net::Ipv4Addr;
+use std::str::FromStr;
 
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
-use crate::RuntimeKind;
+use crate::{ClusterVersion, RuntimeKind};
 
 /// The prefix length of a subnet. A subnet belongs to one namespace and one runtime on one node.
 pub const SUBNET_PREFIX: u8 = 27;
@@ -33,19 +34,29 @@ impl AddressPlan {
     /// The default of [`Self::node_prefix`].
     pub const NODE_PREFIX: u16 = 21;
     /// A cluster without a configured range takes the first of these that its hosts do not use.
-    pub const DEFAULT_RANGES: [Ipv4Net; 3] = [network(10, 160, 12), network(10, 48, 12), network(10, 224, 12)];
+    ///
+    /// A host cannot see the networks behind its gateway. So the ranges avoid the defaults of clouds, container engines,
+    /// Kubernetes and VPN servers. Each /12 in 10.0.0.0/8 contains such a default.
+    pub const DEFAULT_RANGES: [Ipv4Net; 3] = [network(10, 56, 13), network(10, 24, 13), network(10, 72, 13)];
+    /// The default ranges below cluster version 5. Control nodes of those releases select from them.
+    pub const EARLIER_RANGES: [Ipv4Net; 3] = [network(10, 160, 12), network(10, 48, 12), network(10, 224, 12)];
 
-    /// Checks the plan.
+    /// The ranges from which a cluster with this version selects.
+    pub fn default_ranges(version: ClusterVersion) -> [Ipv4Net; 3] {
+        if version < ClusterVersion(5) { Self::EARLIER_RANGES } else { Self::DEFAULT_RANGES }
+    }
+
+    /// Checks the plan. `example` is the range that a message recommends.
     ///
     /// # Errors
     /// A message with the field and the allowed values.
-    pub fn check(self) -> Result<(), String> {
+    pub fn check(self, example: Ipv4Net) -> Result<(), String> {
         let Self { range, node_prefix } = self;
         if range != range.trunc() {
             return Err(format!("range: {range} is not the start of a network; use {}", range.trunc()));
         }
         if range.prefix_len() > 18 || !PRIVATE.iter().any(|private| private.contains(&range)) {
-            return Err(format!("range: {range} is not a private network from /8 to /18; use one such as 10.160.0.0/12"));
+            return Err(format!("range: {range} is not a private network from /8 to /18; use one such as {example}"));
         }
         let shortest = u16::from(range.prefix_len() + 2).max(16);
         if !(shortest..=24).contains(&node_prefix) {
@@ -63,6 +74,18 @@ impl AddressPlan {
     pub fn blocks(self) -> impl Iterator<Item = Ipv4Net> {
         let end = self.service_range().network();
         self.range.subnets(self.node_prefix as u8).into_iter().flatten().take_while(move |block| block.broadcast() < end)
+    }
+}
+
+/// Parses and checks a range. The blocks get the default size.
+impl FromStr for AddressPlan {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let example = Self::DEFAULT_RANGES[0];
+        let range = text.parse().map_err(|_| format!("write an IPv4 network such as {example}"))?;
+        let plan = Self { range, node_prefix: Self::NODE_PREFIX };
+        plan.check(example).map(|()| plan).map_err(|message| message.trim_start_matches("range: ").to_owned())
     }
 }
 
@@ -108,13 +131,25 @@ mod tests {
     #[test]
     fn the_default_plan_has_the_documented_sizes() {
         let plan = AddressPlan { range: AddressPlan::DEFAULT_RANGES[0], node_prefix: AddressPlan::NODE_PREFIX };
-        assert_eq!((plan.check(), plan.blocks().count()), (Ok(()), 480));
-        assert_eq!(plan.service_range().to_string(), "10.175.0.0/16");
+        assert_eq!(("10.56.0.0/13".parse(), plan.blocks().count()), (Ok(plan), 240));
+        assert_eq!(plan.service_range().to_string(), "10.63.128.0/17");
         let subnets: Vec<_> = subnets_of(plan.blocks().next().unwrap()).collect();
-        assert_eq!((subnets.len(), subnets[0].to_string().as_str()), (63, "10.160.0.32/27"));
+        assert_eq!((subnets.len(), subnets[0].to_string().as_str()), (63, "10.56.0.32/27"));
         for (runtime, count, gateway) in [(RuntimeKind::Docker, 26, 33), (RuntimeKind::CloudHypervisor, 8, 61)] {
             let addresses: Vec<_> = instance_addresses(subnets[0], runtime).collect();
             assert_eq!((addresses.len(), gateway_of(addresses[count - 1], runtime).octets()[3]), (count, gateway));
+        }
+    }
+
+    #[test]
+    fn the_default_ranges_avoid_the_defaults_of_other_products() {
+        let clouds = "10.0.0.0/12 10.16.0.0/13 10.46.0.0/15 10.48.0.0/15 10.104.0.0/13 10.112.0.0/12 10.128.0.0/9 172.16.0.0/12";
+        let containers = "10.32.0.0/12 10.85.0.0/16 10.87.0.0/16 10.88.0.0/13 10.96.0.0/12 192.168.0.0/16";
+        let vpns = "10.8.0.0/24 10.64.0.0/13 100.64.0.0/10";
+        for used in [clouds, containers, vpns].join(" ").split(' ').map(|text| text.parse::<Ipv4Net>().unwrap()) {
+            for range in AddressPlan::DEFAULT_RANGES {
+                assert!(!range.contains(&used) && !used.contains(&range), "{range} overlaps {used}");
+            }
         }
     }
 
@@ -125,11 +160,12 @@ mod tests {
 
     #[test]
     fn an_invalid_plan_names_its_field() {
+        let example = AddressPlan::DEFAULT_RANGES[0];
         for range in ["10.160.0.1/12", "192.0.0.0/16", "10.0.0.0/7", "10.0.0.0/24"] {
-            assert!(plan(range, 21).check().unwrap_err().starts_with("range: "), "{range}");
+            assert!(plan(range, 21).check(example).unwrap_err().starts_with("range: "), "{range}");
         }
         for node_prefix in [0, 17, 25, 277] {
-            assert!(plan("10.1.0.0/16", node_prefix).check().unwrap_err().ends_with("use 18 to 24"));
+            assert!(plan("10.1.0.0/16", node_prefix).check(example).unwrap_err().ends_with("use 18 to 24"));
         }
     }
 }

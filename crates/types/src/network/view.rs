@@ -1,6 +1,6 @@
 //! The network view of a node: all peers, and the subnets, services and endpoints that its namespaces need.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
@@ -167,6 +167,20 @@ impl NetworkView {
             .chain(self.services.values().cloned().map(NetworkEntry::Service))
             .chain(self.endpoints.values().cloned().map(NetworkEntry::Endpoint));
         NetworkUpdate { complete: true, local: self.local, entries: entries.collect(), removed: Vec::new() }
+    }
+
+    /// The blocks of all known nodes. Other addresses of the range can belong to hosts outside the cluster.
+    pub fn assigned_blocks(&self) -> BTreeSet<Ipv4Net> {
+        let Some(local) = self.local else { return BTreeSet::new() };
+        // A node that has lost its tunnel is no peer, but its instances keep their addresses.
+        let used = self.subnets.keys().map(Ipv4Net::network).chain(self.endpoints.keys().copied());
+        let used = used.map(|address| Ipv4Net::new_assert(address, local.block.prefix_len()).trunc());
+        self.peers.values().map(|peer| peer.block).chain([local.block]).chain(used).collect()
+    }
+
+    /// The virtual IPs that instances of this node may use.
+    pub fn virtual_ips(&self) -> impl Iterator<Item = Ipv4Addr> {
+        self.services.values().filter_map(|service| service.virtual_ip)
     }
 
     /// Whether an address is in the block of this node.
