@@ -14,8 +14,8 @@ use super::audit::RejectedRequest;
 use crate::rejection_metrics::Limit;
 
 /// Marks a reply whose rejection was committed in the log. Other rejections come from a possibly outdated copy of the state.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct RejectedByLog;
+#[derive(Clone, Debug)]
+pub(super) struct RejectedByLog(pub(super) Box<Problem>);
 
 /// An error reply.
 #[derive(Clone, Debug)]
@@ -140,7 +140,7 @@ impl IntoResponse for ApiError {
             response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         if self.rejected_by_log {
-            response.extensions_mut().insert(RejectedByLog);
+            response.extensions_mut().insert(RejectedByLog(self.problem.clone()));
         }
         if let Some(limit) = self.limit {
             response.extensions_mut().insert(limit);

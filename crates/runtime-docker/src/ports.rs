@@ -4,10 +4,11 @@ use std::fs;
 
 use bollard::models::{ContainerInspectResponse, ContainerSummary, PortSummaryTypeEnum};
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
-use ring_types::{InstanceId, StartFailure};
+use ring_types::{DeploymentId, InstanceId, StartFailure};
 use tokio::task::spawn_blocking;
 
 use crate::containers::Containers;
+use crate::labels;
 
 /// A port of the host that a container publishes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +24,7 @@ pub(crate) async fn explain_conflict(containers: &Containers, instance: Instance
     let Some(port) = published(&container).into_iter().find(|port| occupied && mentions_port(&refused.message, port.port)) else {
         return refused;
     };
-    let user = match container_at(containers, &port, container.id.as_deref()).await {
+    let user = match container_at(containers, &port, &container).await {
         Some(container) => Some(container),
         None if containers.is_local() => process_at(port.clone()).await,
         None => None,
@@ -56,10 +57,17 @@ fn mentions_port(message: &str, port: u16) -> bool {
 }
 
 /// Another container of the engine that publishes the port.
-async fn container_at(containers: &Containers, port: &PublishedPort, own: Option<&str>) -> Option<String> {
+async fn container_at(containers: &Containers, port: &PublishedPort, own: &ContainerInspectResponse) -> Option<String> {
     let all = containers.list(std::collections::HashMap::new()).await.ok()?;
-    let user = all.into_iter().find(|other| other.id.as_deref() != own && publishes(other, port))?;
-    let name = user.names?.into_iter().next()?;
+    let user = all.into_iter().find(|other| other.id != own.id && publishes(other, port))?;
+    container_text(&user, own.config.as_ref().and_then(|config| labels::deployment(config.labels.as_ref()?)))
+}
+
+/// The name of a container of ring contains its namespace and deployment, which the reader of the message may not be allowed to
+/// know. So the container of another deployment appears with its id.
+fn container_text(container: &ContainerSummary, own: Option<DeploymentId>) -> Option<String> {
+    let is_foreign = container.labels.as_ref().and_then(labels::deployment).is_some_and(|deployment| Some(deployment) != own);
+    let name = if is_foreign { container.id.as_ref()?.get(..12)? } else { container.names.as_ref()?.first()?.as_str() };
     Some(format!("container '{}'", name.trim_start_matches('/')))
 }
 
@@ -111,6 +119,20 @@ mod tests {
     use std::net::{TcpListener, UdpSocket};
 
     use super::*;
+
+    #[test]
+    fn the_container_of_another_deployment_has_no_name() {
+        let [own, other] = [1, 2].map(|n| format!("00000000-0000-0000-0000-00000000000{n}"));
+        for (label, expected) in [(Some(&own), "shop_web_1"), (None, "shop_web_1"), (Some(&other), "0123456789ab")] {
+            let container = ContainerSummary {
+                id: Some("0123456789abcdef".to_owned()),
+                names: Some(vec!["/shop_web_1".to_owned()]),
+                labels: label.map(|id| [(labels::DEPLOYMENT.to_owned(), id.clone())].into()),
+                ..ContainerSummary::default()
+            };
+            assert_eq!(container_text(&container, own.parse().ok()), Some(format!("container '{expected}'")));
+        }
+    }
 
     #[test]
     fn the_port_of_a_refusal_is_found() {

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use ring_api::errors::ErrorCode;
 
 use super::table::{AccessRule, access_rule, methods};
-use super::{Caller, Verb, hash_of};
+use super::{Caller, Verb, hash_of, hide_foreign_names};
 use crate::App;
 use crate::audit::{RejectedRequest, RequestInfo};
 use crate::body::BufferedBody;
@@ -28,7 +28,8 @@ pub(crate) async fn authorize(State(app): State<App>, mut request: Request, next
     };
     let request_info = RequestInfo::new(request.extensions(), request.method(), request.uri());
     let reading = request.method() == Method::GET;
-    let response = match admitted {
+    let caller = request.extensions().get::<Caller>().filter(|caller| !caller.token.namespaces.is_empty()).cloned();
+    let mut response = match admitted {
         Err(error) => error.into_response(),
         Ok(None) => next.run(request).await,
         Ok(Some((_, view))) if reading => {
@@ -44,7 +45,18 @@ pub(crate) async fn authorize(State(app): State<App>, mut request: Request, next
     if let Some(refused) = response.extensions().get::<RejectedRequest>().cloned() {
         app.audit.add(request_info.rejection_record(&app.name, refused));
     }
+    if let Some(caller) = caller {
+        adapt_rejection(&caller, &mut response);
+    }
     response
+}
+
+/// A rejection of the state machine can name the owner of a route or port. Each handler can return one, so no handler filters it.
+fn adapt_rejection(caller: &Caller, response: &mut Response) {
+    let Some(RejectedByLog(mut problem)) = response.extensions().get().cloned() else { return };
+    problem.detail = hide_foreign_names(caller, &problem.detail);
+    response.headers_mut().remove(header::CONTENT_LENGTH);
+    *response.body_mut() = serde_json::to_vec(&problem).unwrap_or_default().into();
 }
 
 /// Handles a change. The local copy of the state can be outdated. So after an early rejection, the request is handled again with

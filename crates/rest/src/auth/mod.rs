@@ -2,6 +2,7 @@
 
 mod authorize;
 mod caller;
+mod foreign_names;
 mod last_used;
 mod login_limit;
 mod password;
@@ -11,6 +12,7 @@ mod token;
 
 pub(super) use authorize::{authorize, bearer};
 pub(super) use caller::Caller;
+pub(super) use foreign_names::hide_foreign_names;
 pub use last_used::LastUsedRecorder;
 pub(super) use login_limit::LoginLimiter;
 pub(super) use password::Passwords;

@@ -36,7 +36,7 @@ async fn get_namespace_audit(
 ) -> Result<Json<Vec<model::AuditEntry>>> {
     caller.require_namespace(&name)?;
     let in_namespace = |entry: &AuditEntry| entry.record.namespace.as_ref() == Some(&name);
-    let found = newest(&view.state, &AuditQuery::parse(&query)?, in_namespace);
+    let found = newest(&view.state, &caller, &AuditQuery::parse(&query)?, in_namespace);
     // The audit log can contain records of a deleted namespace.
     if found.is_empty() && view.state.namespace(&name).is_none() {
         return Err(ApiError::not_found(ErrorCode::NamespaceNotFound, &name));
@@ -54,15 +54,15 @@ async fn get_cluster_audit(caller: Caller, view: StateView, Query(query): Query)
         Some(namespace) => caller.may_access_namespace(namespace),
         None => caller.token.namespaces.is_empty(),
     };
-    Ok(Json(newest(&view.state, &AuditQuery::parse(&query)?, is_visible)))
+    Ok(Json(newest(&view.state, &caller, &AuditQuery::parse(&query)?, is_visible)))
 }
 
 /// The newest matching records, oldest first.
-fn newest(state: &State, query: &AuditQuery, of: impl Fn(&AuditEntry) -> bool) -> Vec<model::AuditEntry> {
+fn newest(state: &State, caller: &Caller, query: &AuditQuery, of: impl Fn(&AuditEntry) -> bool) -> Vec<model::AuditEntry> {
     let recent = state.audit().rev().take_while(|entry| query.since.is_none_or(|since| entry.at >= since));
     let selected = recent.filter(|entry| of(entry) && matches_query(entry, query));
     let limit = query.limit.unwrap_or(DEFAULT) as usize;
-    let mut found: Vec<_> = selected.take(limit).map(|entry| view::audit(entry)).collect();
+    let mut found: Vec<_> = selected.take(limit).map(|entry| view::audit(entry, caller)).collect();
     found.reverse();
     found
 }

@@ -3,8 +3,10 @@
 use ring_api::model::{self, AuditOutcome};
 use ring_state::{AuditEntry, AuditObject};
 
-/// An audit record.
-pub(crate) fn audit(entry: &AuditEntry) -> model::AuditEntry {
+use crate::auth::{Caller, hide_foreign_names};
+
+/// An audit record, as the caller may read it.
+pub(crate) fn audit(entry: &AuditEntry, caller: &Caller) -> model::AuditEntry {
     let (record, note) = (&entry.record, &entry.record.note);
     let refused = record.refused.as_ref();
     model::AuditEntry {
@@ -21,7 +23,7 @@ pub(crate) fn audit(entry: &AuditEntry) -> model::AuditEntry {
         more: record.more,
         outcome: if refused.is_some() { AuditOutcome::Refused } else { AuditOutcome::Allowed },
         code: refused.map(|refused| refused.code.clone()),
-        message: refused.map(|refused| refused.message.clone()),
+        message: refused.map(|refused| hide_foreign_names(caller, &refused.message)),
         count: record.count,
         revision: entry.revision.0,
     }

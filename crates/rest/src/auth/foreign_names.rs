@@ -1,0 +1,58 @@
+//! Removes the names of objects in other namespaces from the texts of the state machine.
+//!
+//! The state machine stores one text for all readers, and all control nodes must compute the same one. So only a reply can adapt
+//! it to its caller.
+
+use ring_types::Name;
+
+use super::Caller;
+
+/// The words that precede `'NAMESPACE/NAME'` in these texts. A route has the same form, but is not secret.
+const KINDS: [&str; 6] = ["deployment", "job", "worker", "secret", "config", "volume"];
+
+/// Replaces each `KIND 'NAMESPACE/NAME'` whose namespace the caller may not access.
+pub(crate) fn hide_foreign_names(caller: &Caller, text: &str) -> String {
+    hide(text, |namespace| caller.may_access_namespace(namespace))
+}
+
+fn hide(text: &str, is_visible: impl Fn(&Name) -> bool) -> String {
+    let (mut shown, mut rest) = (String::new(), text);
+    while let Some((before, quoted)) = rest.split_once(" '") {
+        let kind = KINDS.into_iter().find(|kind| before.ends_with(kind));
+        let foreign = quoted.split_once('\'').filter(|(object, _)| {
+            object.split_once('/').is_some_and(|(namespace, _)| Name::new(namespace).is_ok_and(|name| !is_visible(&name)))
+        });
+        if let Some((kind, (_, after))) = kind.zip(foreign) {
+            let start = &before[..before.len() - kind.len()];
+            match start.strip_suffix("the namespace of ") {
+                Some(start) => shown.extend([start, "another namespace"]),
+                None => shown.extend([start, "a ", kind, " of another namespace"]),
+            }
+            rest = after;
+        } else {
+            shown.extend([before, " '"]);
+            rest = quoted;
+        }
+    }
+    shown + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_objects_of_other_namespaces_lose_their_names() {
+        for (stored, shown) in [
+            (
+                "deployment 'own/web': route 'a.test/it's' belongs to deployment 'a/web'; change it",
+                "deployment 'own/web': route 'a.test/it's' belongs to a deployment of another namespace; change it",
+            ),
+            ("host 'a.test' belongs to the namespace of deployment 'a/web'", "host 'a.test' belongs to another namespace"),
+            ("secret 'a/pem' of job 'b/x'", "a secret of another namespace of a job of another namespace"),
+            ("deployment 'web' and deployment '", "deployment 'web' and deployment '"),
+        ] {
+            assert_eq!(hide(stored, |namespace| namespace.as_str() == "own"), shown);
+        }
+    }
+}
