@@ -8,6 +8,8 @@ use tokio::net::UnixListener;
 pub(crate) const LOG: &str = "ingress.log";
 /// The id of the newest process, for people. The agent creates the file. Its deletion stops all processes, also starting ones.
 pub(crate) const PID: &str = "pid";
+/// The ports on which other programs have listened. The file stays after the node has lost its role.
+pub(crate) const FOREIGN_PORTS: &str = "foreign-ports";
 const SOCKET: &str = "socket.";
 
 /// The numbers of all sockets, with the newest first.

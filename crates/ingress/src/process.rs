@@ -1,6 +1,7 @@
 //! The start, the main loop and the end of an ingress process.
 
 mod access_log;
+mod foreign_ports;
 mod handover;
 mod listeners;
 mod privileges;
@@ -23,11 +24,13 @@ use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use crate::directory::{self, PID};
+use crate::directory::{self, FOREIGN_PORTS, PID};
 use crate::lock;
 use crate::protocol::{STOP_DRAIN, WATCHDOG};
 use crate::settings::Identity;
 use access_log::AccessLog;
+use foreign_ports::ForeignPorts;
+use listeners::Listeners;
 use state::State;
 
 const ROUND: Duration = Duration::from_millis(250);
@@ -80,6 +83,8 @@ fn run(path: &Path, identity: String) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let files = runtime.block_on(Files::open(path, &network_dir))?;
     let logs = settings.access_log.then(|| privileges::own_directory(&path.join("logs"))).transpose()?;
+    let record = File::options().read(true).write(true).create(true).truncate(false).open(path.join(FOREIGN_PORTS))?;
+    let foreign = ForeignPorts::read(record)?;
     privileges::restrict().map_err(|error| io::Error::other(format!("cannot drop privileges: {error}")))?;
     let proxy = Proxy::start(ProxyConfig {
         threads: settings.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, NonZero::get)),
@@ -87,7 +92,7 @@ fn run(path: &Path, identity: String) -> io::Result<()> {
         access_log: logs.map(|dir| Box::new(AccessLog::new(dir)) as Box<dyn Write + Send>),
         limits: Limits { max_connections, ..Limits::default() },
     })?;
-    let state = Arc::new(Mutex::new(State::new(proxy, settings, identity)));
+    let state = Arc::new(Mutex::new(State::new(proxy, Listeners::new(settings, foreign), identity)));
     let result = runtime.block_on(serve(&state, files));
     // The proxy must end outside the runtime.
     drop(runtime);

@@ -10,6 +10,7 @@ message! {
     Route => Route { host, path, port, protocol, listen, tls, https_redirect, redirect, strip_path, proxy_protocol, timeout }
     IngressSettings => IngressSettings {
         acme_directory, acme_email, acme_ca, acme_eab_key_id, acme_eab_secret, skip_dns_check, trusted_proxies, proxy_protocol,
+        trusted_headers, tcp_ports, takeover_ports,
     }
     AcmeAccount => AcmeAccount { thumbprint, key, sealed }
     Certificate => Certificate { host, issued, order, failure, due, key, sealed, version }
@@ -17,7 +18,7 @@ message! {
     CertificateOrder => CertificateOrder { url, directory, created_at }
     CertificateFailure => CertificateFailure { message, next_step, at, failed_orders }
     IngressUpdate => IngressUpdate { complete, options, entries, removed }
-    IngressOptions => IngressOptions { acme_thumbprint, trusted_proxies, proxy_protocol }
+    IngressOptions => IngressOptions { acme_thumbprint, trusted_proxies, proxy_protocol, trusted_headers, takeover_ports }
     ServedRoute => ServedRoute { route, namespace, deployment, backends }
     Backend => Backend { instance, address, protocol, proxy_protocol }
     ServedCertificate => ServedCertificate { host, pem }

@@ -21,6 +21,23 @@ pub(crate) fn describes_client(name: &str) -> bool {
     name == "forwarded" || plain.clone().eq(*b"x-real-ip") || plain.take(11).eq(*b"x-forwarded")
 }
 
+/// The sender of a request.
+#[derive(Clone, Copy)]
+pub(crate) enum Sender<'a> {
+    Client,
+    /// A trusted proxy, with the additional fields that it sets.
+    Proxy(&'a [String]),
+}
+
+impl Sender<'_> {
+    /// Whether the sender may set a field that describes the client. A proxy passes on all fields that it does not set itself, so
+    /// the client would choose their values.
+    pub(crate) fn may_set(self, name: &str) -> bool {
+        let Self::Proxy(additional) = self else { return false };
+        matches!(name, "x-forwarded-for" | "x-forwarded-proto" | "x-forwarded-port") || additional.iter().any(|one| one == name)
+    }
+}
+
 /// The ends of a client connection, with their header values.
 pub(crate) struct Peer {
     pub(crate) source: SocketAddr,
@@ -62,11 +79,16 @@ pub(crate) fn was_https(headers: &HeaderMap) -> bool {
 pub(crate) fn origin(headers: &HeaderMap, table: &Table) -> Option<HeaderValue> {
     let mut origin = None;
     for token in headers::tokens(headers, &FOR).rev() {
-        let Some(address) = str::from_utf8(token).ok().and_then(|text| text.parse::<IpAddr>().ok()) else { break };
-        origin = Some(token);
+        let Some(address) = str::from_utf8(token).ok().and_then(parse_address) else { break };
+        origin = Some(address);
         if !table.trusts(address) {
             break;
         }
     }
-    HeaderValue::from_bytes(origin?).ok()
+    origin?.to_string().try_into().ok()
+}
+
+/// Some load balancers add the port of the client.
+fn parse_address(text: &str) -> Option<IpAddr> {
+    text.parse().ok().or_else(|| Some(text.parse::<SocketAddr>().ok()?.ip()))
 }

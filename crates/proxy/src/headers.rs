@@ -8,7 +8,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
 
 use crate::answer::Failure;
-use crate::forwarded;
+use crate::forwarded::{self, Sender};
 use crate::limits::MAX_HEADER_FIELDS;
 
 /// The removed fields of a request that the proxy passes on.
@@ -85,10 +85,10 @@ fn is_hop_by_hop(name: &str) -> bool {
 }
 
 /// The proxy answers `Expect` itself. CGI programs read `Proxy` as their setting `HTTP_PROXY`, and `_` as `-`.
-fn is_withheld(name: &str, trusted: bool) -> bool {
+fn is_withheld(name: &str, sender: Sender<'_>) -> bool {
     is_hop_by_hop(name)
         || matches!(name, "expect" | "proxy" | "content_length" | "transfer_encoding")
-        || (forwarded::describes_client(name) && (!trusted || name.contains('_')))
+        || (forwarded::describes_client(name) && !sender.may_set(name))
 }
 
 /// Removes the selected fields, and those that `Connection` lists.
@@ -107,7 +107,7 @@ fn has_other_coding(headers: &HeaderMap) -> bool {
     tokens(headers, &TRANSFER_ENCODING).enumerate().any(|(index, coding)| index > 0 || !coding.eq_ignore_ascii_case(b"chunked"))
 }
 
-pub(crate) fn clean_request(head: &mut Parts, has_body: bool, trusted: bool) -> Result<Wishes, Failure> {
+pub(crate) fn clean_request(head: &mut Parts, has_body: bool, sender: Sender<'_>) -> Result<Wishes, Failure> {
     let headers = &mut head.headers;
     if head.version == Version::HTTP_2 {
         join(headers, &COOKIE, b"; ");
@@ -118,7 +118,7 @@ pub(crate) fn clean_request(head: &mut Parts, has_body: bool, trusted: bool) -> 
     if head.method == Method::CONNECT || !head.uri.path().starts_with('/') || is_repeated(headers, &CONTENT_LENGTH) {
         return Err(Failure::BadRequest);
     }
-    if !headers.keys().any(|name| is_withheld(name.as_str(), trusted)) {
+    if !headers.keys().any(|name| is_withheld(name.as_str(), sender)) {
         return Ok(Wishes::default());
     }
     if has_other_coding(headers) {
@@ -127,13 +127,13 @@ pub(crate) fn clean_request(head: &mut Parts, has_body: bool, trusted: bool) -> 
     let can_upgrade = head.version == Version::HTTP_11 && head.method == Method::GET && !has_body;
     let websocket = can_upgrade && has_token(headers, &UPGRADE, "websocket") && has_token(headers, &CONNECTION, "upgrade");
     let trailers = has_token(headers, &TE, "trailers");
-    remove(headers, |name| is_withheld(name, trusted));
+    remove(headers, |name| is_withheld(name, sender));
     Ok(Wishes { websocket, trailers })
 }
 
 /// Some servers merge the trailers of a request into its header.
 pub(crate) fn clean_trailers(trailers: &mut HeaderMap) {
-    remove(trailers, |name| is_withheld(name, false) || matches!(name, "host" | "content-length"));
+    remove(trailers, |name| is_withheld(name, Sender::Client) || matches!(name, "host" | "content-length"));
 }
 
 pub(crate) fn clean_response(headers: &mut HeaderMap) -> Result<(), Failure> {

@@ -17,6 +17,7 @@ use crate::answer::{self, Failure};
 use crate::body::{ResponseBody, Source};
 use crate::exchange::{Active, Exchange};
 use crate::forward::forward;
+use crate::forwarded::Sender;
 use crate::headers::{self, Wishes};
 use crate::link::Link;
 use crate::table::Target;
@@ -78,7 +79,8 @@ fn decide(exchange: &Exchange, head: &mut Parts, has_body: bool) -> Result<Decis
     if exchange.client.worker.log.is_some() {
         exchange.logged.get_or_init(|| LoggedRequest::new(head, authority.clone(), origin.clone()));
     }
-    let wishes = headers::clean_request(head, has_body, trusted)?;
+    let sender = if trusted { Sender::Proxy(&table.options.trusted_headers) } else { Sender::Client };
+    let wishes = headers::clean_request(head, has_body, sender)?;
     let authority = authority.ok_or(Failure::BadHost)?;
     let host = headers::host_name(&authority).ok_or(Failure::BadHost)?;
     let paths = table.host(&host).ok_or(Failure::NoRoute)?;

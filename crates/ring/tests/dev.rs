@@ -7,6 +7,7 @@ mod ingress;
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::sync::Mutex;
 
 const JOB: &str = r#"
 deployments:
@@ -18,11 +19,15 @@ deployments:
     command: ["sh", "-c", "echo hello from the background"]
 "#;
 
+/// Two nodes that start at the same time would both select the default ports.
+static STARTING: Mutex<()> = Mutex::new(());
+
 /// A user with an empty home directory. The node stops at the end of the test.
 struct User(tempfile::TempDir);
 
 impl User {
     fn ring(&self, arguments: &[&str]) -> Output {
+        let _starting = (arguments == ["dev"]).then(|| STARTING.lock());
         let mut command = Command::new(env!("CARGO_BIN_EXE_ring"));
         command.args(arguments).env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.0.path());
         command.env("RING_DATA_DIR", self.0.path().join("data")).stdin(Stdio::null()).output().unwrap()

@@ -7,6 +7,7 @@ mod conflicts;
 mod declared;
 mod index;
 mod list;
+mod ports;
 mod view;
 
 use std::sync::Arc;
@@ -88,6 +89,7 @@ impl State {
         self.certificates_changed_since(earlier)
             || !self.routes.served.ptr_eq(&earlier.routes.served)
             || !self.routes.targets.ptr_eq(&earlier.routes.targets)
+            || !self.published.ptr_eq(&earlier.published)
             || !self.secrets.ptr_eq(&earlier.secrets)
     }
 }

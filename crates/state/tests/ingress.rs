@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used)]
 
 mod common;
+#[path = "ingress/ports.rs"]
+mod ports;
 
 use std::sync::Arc;
 
@@ -39,6 +41,8 @@ fn cluster() -> World {
         world.run(Command::RegisterNode { node, boot: known.boot, info });
     }
     assert_eq!(role(&mut world, 1, true), Reply::Done);
+    let all_ports = IngressSettings { tcp_ports: "1-65535".parse().ok(), ..IngressSettings::default() };
+    assert_eq!(ingress(&mut world, IngressCommand::Configure(all_ports)), Reply::Done);
     world
 }
 

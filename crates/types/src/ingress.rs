@@ -1,6 +1,7 @@
 //! Ingress: routes of deployments, settings of the cluster, and the view and status of an ingress node.
 
 mod labels;
+mod port_set;
 mod route;
 mod settings_rules;
 mod status;
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub use ipnet::IpNet;
 pub use labels::{LabelProblem, label_routes};
+pub use port_set::PortSet;
 pub use route::{Route, RouteKey, RouteProtocol, RouteTls};
 pub use status::{IngressStatus, LATENCY_BUCKETS, RouteMetrics};
 pub use syntax::{normal_host, normal_path};
@@ -42,11 +44,22 @@ pub struct IngressSettings {
     pub trusted_proxies: Vec<IpNet>,
     /// Connections from `trusted_proxies` start with a header of the PROXY protocol.
     pub proxy_protocol: bool,
+    /// Headers that trusted proxies set in addition to `X-Forwarded-For`, `-Proto` and `-Port`, in lower case.
+    pub trusted_headers: Vec<String>,
+    /// The ports that new TCP routes may use. None selects [`PortSet::unprivileged`].
+    pub tcp_ports: Option<PortSet>,
+    /// The ports of TCP routes that an ingress node may take after another program has used them.
+    pub takeover_ports: Option<PortSet>,
 }
 
 impl IngressSettings {
     /// The URL of the ACME directory.
     pub fn directory(&self) -> &str {
         self.acme_directory.as_deref().unwrap_or(DEFAULT_ACME_DIRECTORY)
+    }
+
+    /// The ports that new TCP routes may use.
+    pub fn allowed_ports(&self) -> PortSet {
+        self.tcp_ports.clone().unwrap_or_else(PortSet::unprivileged)
     }
 }

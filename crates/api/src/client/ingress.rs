@@ -7,7 +7,8 @@ use super::endpoints::{encode_segment, with_namespace};
 use super::send::Request;
 use super::{Client, ClientError};
 use crate::model::{
-    Certificate, ConfigureIngress, Ingress, IngressSettings, ListedRoute, Node, ObjectReply, RevisionReply, SetIngressRole,
+    Certificate, ConfigureIngress, FullIngress, FullIngressSettings, Ingress, IngressChanges, IngressSettings, ListedRoute, Node,
+    ObjectReply, RevisionReply, SetIngressRole,
 };
 
 impl Client {
@@ -18,6 +19,16 @@ impl Client {
 
     /// Changes the given ingress settings.
     pub async fn configure_ingress(&self, body: &ConfigureIngress) -> Result<ObjectReply<IngressSettings>, ClientError> {
+        self.call(Request::new(Method::PUT, "/ingress").json(body)?).await
+    }
+
+    /// Like [`Self::ingress`], with the rules for headers and ports.
+    pub async fn full_ingress(&self) -> Result<FullIngress, ClientError> {
+        self.call(Request::new(Method::GET, "/ingress")).await
+    }
+
+    /// Like [`Self::configure_ingress`], with the rules for headers and ports.
+    pub async fn change_ingress(&self, body: &IngressChanges) -> Result<ObjectReply<FullIngressSettings>, ClientError> {
         self.call(Request::new(Method::PUT, "/ingress").json(body)?).await
     }
 

@@ -36,6 +36,46 @@ pub struct IngressSettings {
     pub proxy_protocol: bool,
 }
 
+/// The ingress of the cluster, with all settings.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = Ingress)]
+#[non_exhaustive]
+pub struct FullIngress {
+    /// The settings of all ingress nodes.
+    pub settings: FullIngressSettings,
+    /// The nodes with the ingress role, sorted by name.
+    pub nodes: Vec<IngressNode>,
+}
+
+impl FullIngress {
+    /// Combines settings and nodes.
+    pub const fn new(settings: FullIngressSettings, nodes: Vec<IngressNode>) -> Self {
+        Self { settings, nodes }
+    }
+}
+
+/// The ingress settings, including the rules for headers and ports.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FullIngressSettings {
+    /// The settings for certificates and load balancers.
+    #[serde(flatten)]
+    pub base: IngressSettings,
+    /// Headers that trusted proxies set in addition to `X-Forwarded-For`, `-Proto` and `-Port`.
+    #[serde(default)]
+    pub trusted_headers: Vec<String>,
+    /// The ports that new TCP routes may use, such as `25,5000-5999` or `none`. Null while the cluster checks no ports.
+    pub tcp_ports: Option<String>,
+    /// The ports of TCP routes that an ingress node may take after another program has used them.
+    pub takeover_ports: Option<String>,
+}
+
+impl From<IngressSettings> for FullIngressSettings {
+    fn from(base: IngressSettings) -> Self {
+        Self { base, trusted_headers: Vec::new(), tcp_ports: None, takeover_ports: None }
+    }
+}
+
 /// The current state of a node with the ingress role.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IngressNode {
@@ -57,7 +97,7 @@ pub struct IngressNode {
     pub problems: Vec<String>,
 }
 
-/// Body of `PUT /ingress`. Absent fields keep their values. An empty text or list restores the default.
+/// The part of [`IngressChanges`] for certificates and load balancers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigureIngress {
@@ -77,6 +117,40 @@ pub struct ConfigureIngress {
     pub trusted_proxies: Option<Vec<String>>,
     /// Connections from trusted proxies start with a header of the PROXY protocol.
     pub proxy_protocol: Option<bool>,
+}
+
+/// Body of `PUT /ingress`. Absent fields keep their values. An empty text or list restores the default.
+// The fields of `ConfigureIngress` are repeated, because a schema that rejects unknown fields cannot be extended.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = ConfigureIngress)]
+#[non_exhaustive]
+pub struct IngressChanges {
+    /// Directory URL of the ACME service. The default is Let's Encrypt.
+    pub acme_directory: Option<String>,
+    /// Contact address of the ACME account.
+    pub acme_email: Option<String>,
+    /// Additional root certificates for the connection to the ACME service, as PEM.
+    pub acme_ca: Option<String>,
+    /// Key id for external account binding.
+    pub acme_eab_key_id: Option<String>,
+    /// The secret with the base64url key for external account binding, as `NAMESPACE/NAME`.
+    pub acme_eab_secret: Option<String>,
+    /// Before an order, test that the name leads to an ingress node.
+    pub dns_check: Option<bool>,
+    /// Addresses or networks of the load balancers that may name the address of a client.
+    pub trusted_proxies: Option<Vec<String>>,
+    /// Connections from trusted proxies start with a header of the PROXY protocol.
+    pub proxy_protocol: Option<bool>,
+    /// Headers that trusted proxies set in addition to `X-Forwarded-For`, `-Proto` and `-Port`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trusted_headers: Option<Vec<String>>,
+    /// The ports that new TCP routes may use, such as `25,5000-5999` or `none`. The default is `1024-65535`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tcp_ports: Option<String>,
+    /// The ports of TCP routes that an ingress node may take after another program has used them. The default is `none`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub takeover_ports: Option<String>,
 }
 
 /// Body of `PUT /nodes/{id}/ingress`.

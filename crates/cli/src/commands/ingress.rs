@@ -25,7 +25,7 @@ pub(crate) enum IngressCommand {
     Enable(role::Nodes),
     /// Stop serving routes on nodes; remove their DNS records first
     Disable(role::Nodes),
-    /// Change the ACME service or the trusted load balancers
+    /// Change the ACME service, the trusted load balancers or the ports for routes
     ///
     /// Only the given settings change. An empty text restores the default.
     Configure(configure::Configure),
@@ -34,11 +34,14 @@ pub(crate) enum IngressCommand {
 pub(crate) async fn run(client: Client, command: IngressCommand) -> Result<Reply, CliError> {
     let reply = match command {
         IngressCommand::Status(output) => {
-            let ingress = client.ingress().await?;
+            let ingress = client.full_ingress().await?;
             let notes = match ingress.nodes.as_slice() {
                 _ if output.format.is_for_programs() => Vec::new(),
                 [] => vec![NO_INGRESS_NODE.to_owned()],
-                nodes => nodes.iter().flat_map(problems).collect(),
+                nodes => {
+                    let kept = configure::kept_routes(&client, &ingress.settings).await;
+                    nodes.iter().flat_map(problems).chain(kept).collect()
+                }
             };
             notes.into_iter().fold(Reply::view(ingress, output.format), Reply::note)
         }

@@ -1,6 +1,6 @@
 //! Tables of ingress nodes, routes and certificates.
 
-use ring_api::model::{Certificate, Ingress, IngressNode, IngressSettings, ListedRoute};
+use ring_api::model::{Certificate, FullIngress, FullIngressSettings, IngressNode, ListedRoute};
 use ring_types::Timestamp;
 
 use crate::error::CliError;
@@ -8,17 +8,17 @@ use crate::format::Format;
 use crate::output::{Cell, ListView, ObjectView, Row, TerminalInfo, View};
 use crate::time::{format_age, format_time, now};
 
-impl View for IngressSettings {
+impl View for FullIngressSettings {
     fn render(&self, format: Format, screen: TerminalInfo) -> Result<String, CliError> {
         let mut shown = self.clone();
         if !format.is_for_programs() {
-            shown.acme_ca = shown.acme_ca.map(|_| "set; -o yaml shows the certificates".to_owned());
+            shown.base.acme_ca = shown.base.acme_ca.map(|_| "set; -o yaml shows the certificates".to_owned());
         }
         ObjectView(shown).render(format, screen)
     }
 }
 
-impl View for Ingress {
+impl View for FullIngress {
     fn render(&self, format: Format, screen: TerminalInfo) -> Result<String, CliError> {
         if format.is_for_programs() {
             return ObjectView(self).render(format, screen);

@@ -15,7 +15,7 @@ fn cluster(problem: Option<&'static str>) -> Stub {
         let node = json!({ "id": ID, "name": "a", "status": "ready", "schedulable": true,
             "capacity": NodeCapacity::default(), "revision": 1 });
         let settings = json!({ "acme_directory": "https://ca.test/dir", "dns_check": true, "trusted_proxies": [],
-            "proxy_protocol": false, "revision": 1 });
+            "proxy_protocol": false, "tcp_ports": "5000-5999", "revision": 1 });
         let body = match request.path.split('?').next().unwrap() {
             "/ingress" if request.method == "PUT" => settings,
             "/ingress" => {
@@ -26,6 +26,8 @@ fn cluster(problem: Option<&'static str>) -> Stub {
                     "listening": listening, "connections": 0, "problems": problem.as_slice() }] })
             }
             "/nodes" => json!([node]),
+            "/routes" if problem.is_some() => json!([{ "route": "tcp:22", "listen": 22, "namespace": "shop", "deployment": "git",
+                "deployment_id": ID, "source": "manifest", "ready": 1 }]),
             "/routes" => json!([]),
             "/certificates" => json!([{ "host": "shop.test", "namespace": "shop", "source": "acme", "status": "expired",
                 "names": ["shop.test", "www.shop.test"], "not_after": "2020-03-15T12:00:00Z", "retry_at": "2020-03-16T12:00:00Z",
@@ -71,6 +73,16 @@ fn configure_sends_only_the_given_settings() {
     let mut sent: Value = serde_json::from_str(&stub.seen()[0].body).unwrap();
     sent.as_object_mut().unwrap().retain(|_, value| !value.is_null());
     assert_eq!(sent, json!({ "acme_ca": "", "trusted_proxies": [], "dns_check": false }));
+}
+
+#[test]
+fn routes_outside_the_allowed_ports_are_named() {
+    let stub = cluster(Some("port 22 is in use"));
+    for line in ["ingress configure --tcp-ports 5000-5999 --trusted-headers Forwarded,X-Real-IP", "ingress status"] {
+        assert_shows(&run(&stub, line), &["5000-5999", "shop/git keeps its route on port 22"]);
+    }
+    let sent: Value = serde_json::from_str(&stub.seen()[0].body).unwrap();
+    assert_eq!((&sent["tcp_ports"], &sent["trusted_headers"]), (&json!("5000-5999"), &json!(["Forwarded", "X-Real-IP"])));
 }
 
 #[test]

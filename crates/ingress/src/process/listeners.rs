@@ -10,6 +10,7 @@ use ring_types::ingress::{IngressView, RouteKey};
 use rustix::io::Errno;
 use socket2::{Domain, Socket, Type};
 
+use super::foreign_ports::ForeignPorts;
 use crate::settings::Settings;
 
 /// The kernel reduces this to `net.core.somaxconn`.
@@ -20,12 +21,13 @@ pub(super) struct Listeners {
     settings: Settings,
     /// Copies of the descriptors of the proxy, for a successor.
     open: BTreeMap<(ListenerKind, SocketAddr), Arc<TcpListener>>,
-    pub(super) problems: BTreeSet<String>,
+    foreign: ForeignPorts,
+    pub(super) problems: BTreeMap<ListenerKind, String>,
 }
 
 impl Listeners {
-    pub(super) fn new(settings: Settings) -> Self {
-        Self { settings, open: BTreeMap::new(), problems: BTreeSet::new() }
+    pub(super) fn new(settings: Settings, foreign: ForeignPorts) -> Self {
+        Self { settings, open: BTreeMap::new(), foreign, problems: BTreeMap::new() }
     }
 
     pub(super) fn sockets(&self) -> Vec<Arc<TcpListener>> {
@@ -68,25 +70,69 @@ impl Listeners {
         for ((kind, _), _) in self.open.extract_if(.., |key, _| !wanted.contains(key)) {
             proxy.close(kind);
         }
-        let mut problems = BTreeSet::new();
-        for key @ (kind, address) in wanted {
-            if !self.open.contains_key(&key)
-                && let Err(error) = self.bind(kind, address).and_then(|socket| self.add(proxy, key, socket))
-            {
-                let is_missing = matches!(Errno::from_io_error(&error), Some(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL));
-                let is_optional = self.settings.address.is_none() && address.is_ipv6();
-                if !(is_missing && is_optional) {
-                    problems.insert(problem(kind, address.port(), &error));
+        self.foreign.release(view.options.as_ref().map_or(&[], |options| &options.takeover_ports));
+        let missing: Vec<_> = wanted.into_iter().filter(|key| !self.open.contains_key(key)).collect();
+        let before = std::mem::take(&mut self.problems);
+        for keys in missing.chunk_by(|a, b| a.0 == b.0) {
+            let (kind, port) = (keys[0].0, keys[0].1.port());
+            if let Err(problem) = self.open_port(proxy, keys) {
+                if before.get(&kind) != Some(&problem) {
+                    tracing::warn!("{problem}");
                 }
+                self.problems.insert(kind, problem);
+            } else if before.contains_key(&kind) {
+                tracing::warn!("port {port} has become available, and now belongs to the ingress");
             }
         }
-        for problem in problems.difference(&self.problems) {
-            tracing::warn!("{problem}");
+    }
+
+    /// Opens the missing addresses of one port.
+    fn open_port(&mut self, proxy: &Proxy, keys: &[(ListenerKind, SocketAddr)]) -> Result<(), String> {
+        let (kind, port) = (keys[0].0, keys[0].1.port());
+        let is_route = matches!(kind, ListenerKind::Tcp(_));
+        if is_route && self.foreign.contains(port) {
+            return Err(left_to_other_program(port));
         }
-        self.problems = problems;
+        let (mut sockets, mut failure) = (Vec::new(), None);
+        for &key @ (_, address) in keys {
+            match self.bind(kind, address) {
+                Ok(socket) => sockets.push((key, socket)),
+                // A route with the other address family would get the clients that prefer this family.
+                Err(error) if is_route && error.kind() == ErrorKind::AddrInUse => {
+                    drop(sockets);
+                    return Err(self.leave_port(proxy, port, &error));
+                }
+                Err(error) if self.is_optional(address, &error) => {}
+                Err(error) => failure = Some(error),
+            }
+        }
+        for (key, socket) in sockets {
+            failure = self.add(proxy, key, socket).err().or(failure);
+        }
+        failure.map_or(Ok(()), |error| Err(problem(kind, port, &error)))
+    }
+
+    /// Handles a route whose port is in use, and returns the problem.
+    fn leave_port(&mut self, proxy: &Proxy, port: u16, error: &io::Error) -> String {
+        let kind = ListenerKind::Tcp(port);
+        self.foreign.inspect(port);
+        if !self.foreign.contains(port) {
+            return problem(kind, port, error);
+        }
+        // A predecessor can have passed on a socket of the other address family.
+        self.open.retain(|key, _| key.0 != kind);
+        proxy.close(kind);
+        left_to_other_program(port)
+    }
+
+    /// A host without IPv6 has no problem, unless the settings name an IPv6 address.
+    fn is_optional(&self, address: SocketAddr, error: &io::Error) -> bool {
+        let is_missing = matches!(Errno::from_io_error(error), Some(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL));
+        is_missing && self.settings.address.is_none() && address.is_ipv6()
     }
 
     fn add(&mut self, proxy: &Proxy, key: (ListenerKind, SocketAddr), socket: TcpListener) -> io::Result<()> {
+        self.foreign.add_own(key.1, &socket)?;
         proxy.listen(key.0, socket.try_clone()?)?;
         self.open.insert(key, Arc::new(socket));
         Ok(())
@@ -108,6 +154,13 @@ impl Listeners {
     }
 }
 
+fn left_to_other_program(port: u16) -> String {
+    format!(
+        "port {port} belongs to another program, so its route stays closed: change `listen` of the route, or stop that program \
+         and run `ring ingress configure --takeover-ports {port}`"
+    )
+}
+
 fn problem(kind: ListenerKind, port: u16, error: &io::Error) -> String {
     let field = match kind {
         ListenerKind::Http => "server.ingress.http_port",
@@ -116,7 +169,8 @@ fn problem(kind: ListenerKind, port: u16, error: &io::Error) -> String {
     };
     match error.kind() {
         ErrorKind::AddrInUse => {
-            format!("port {port} is in use: stop the program that `ss -ltnp sport = :{port}` shows, or change {field}")
+            let step = format!("stop the program that `ss -ltnp sport = :{port}` shows, or change {field}");
+            format!("port {port} is in use, and the ingress takes it as soon as it is free: {step}")
         }
         ErrorKind::PermissionDenied => {
             format!("port {port} is not permitted: start the agent as root, or set {field} above 1023")

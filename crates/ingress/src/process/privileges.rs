@@ -28,6 +28,11 @@ fn max_connections(descriptors: u64) -> usize {
     Limits::default().max_connections.min((descriptors / DESCRIPTORS_PER_CONNECTION) as usize)
 }
 
+/// Whether only ingress processes have this user id.
+pub(super) const fn is_ingress_user(user: u32) -> bool {
+    user == ID
+}
+
 /// Creates a directory for the unprivileged user. Root must never open its files, because they can be links.
 pub(super) fn own_directory(path: &Path) -> io::Result<Directory> {
     let dir = Directory::create(path)?;

@@ -13,7 +13,6 @@ use super::ROUND;
 use super::handover::Predecessor;
 use super::listeners::Listeners;
 use crate::protocol::Hello;
-use crate::settings::Settings;
 
 pub(super) struct State {
     proxy: Proxy,
@@ -30,13 +29,13 @@ pub(super) struct State {
 }
 
 impl State {
-    pub(super) fn new(proxy: Proxy, settings: Settings, identity: String) -> Self {
+    pub(super) fn new(proxy: Proxy, listeners: Listeners, identity: String) -> Self {
         Self {
             proxy,
             identity,
             view: IngressView::default(),
             source: 0,
-            listeners: Listeners::new(settings),
+            listeners,
             predecessors: Vec::new(),
             unreachable: Vec::new(),
             drain: None,
@@ -100,7 +99,7 @@ impl State {
 
     pub(super) fn status(&self) -> IngressStatus {
         let mut status = self.proxy.status();
-        status.problems.extend(self.listeners.problems.iter().cloned());
+        status.problems.extend(self.listeners.problems.values().cloned());
         status
     }
 

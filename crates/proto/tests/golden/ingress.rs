@@ -24,6 +24,7 @@ fn settings() -> IngressSettings {
         skip_dns_check: true,
         trusted_proxies: vec!["192.0.2.0/24".parse().unwrap(), "2001:db8::/32".parse().unwrap()],
         proxy_protocol: true,
+        ..IngressSettings::default()
     }
 }
 
@@ -71,7 +72,7 @@ pub(crate) fn resealed() -> Command {
     Command::Reseal(Rekey { key: KeyId(3), values: values.map(|value| RekeyedValue { value, sealed: vec![0, 255, 5] }).into() })
 }
 
-pub(crate) fn rows() -> [(&'static str, Row); 4] {
+pub(crate) fn rows() -> [(&'static str, Row); 5] {
     let base = || Route { host: HOST.into(), port: 8080, timeout: Span(30_000), ..Route::default() };
     let routes = vec![
         Route { path: "/api".into(), protocol: RouteProtocol::H2c, strip_path: true, https_redirect: false, ..base() },
@@ -80,7 +81,14 @@ pub(crate) fn rows() -> [(&'static str, Row); 4] {
     ];
     let spec = Arc::new(DeploymentSpec { routes, ..spec::plain() });
     let routed_since = [(HOST.to_owned(), AT), (format!("{HOST}/"), LATER)].into();
+    let access = IngressSettings {
+        trusted_headers: vec!["x-forwarded-host".into()],
+        tcp_ports: "25,5000-5999".parse().ok(),
+        takeover_ports: "none".parse().ok(),
+        ..IngressSettings::default()
+    };
     [
+        ("meta_ingress_access", Row::Meta(Arc::new(ClusterMeta { ingress: access, ..object::meta() }))),
         (
             "meta_ingress",
             Row::Meta(Arc::new(ClusterMeta { ingress: settings(), acme_account: Some(account()), ..object::meta() })),

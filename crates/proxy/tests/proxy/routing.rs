@@ -127,6 +127,28 @@ async fn only_a_trusted_proxy_names_the_client_and_prevents_the_redirect() {
 }
 
 #[tokio::test]
+async fn a_trusted_proxy_passes_on_only_the_named_fields() {
+    let names = ["x-real-ip", "x-forwarded-host", "x-forwarded-prefix", "forwarded", "x-forwarded-user", "x-forwarded.for"];
+    let fields = names.join(": chosen\r\n");
+    let request = format!("GET / HTTP/1.1\r\nhost: a.test\r\nx-forwarded-for: 192.0.2.2:4711\r\n{fields}: chosen\r\n\r\n");
+    for (proxies, named, expected) in [
+        ("127.0.0.0/8", &names[..0], ["192.0.2.2", "a.test"]),
+        ("127.0.0.0/8", &names[1..2], ["192.0.2.2", "chosen"]),
+        ("127.0.0.0/8", &names[..2], ["chosen", "chosen"]),
+        ("192.0.2.0/24", &names[..2], ["127.0.0.1", "a.test"]),
+    ] {
+        let (mut lab, instance) = Lab::simple();
+        lab.options.trusted_proxies = vec![proxies.parse().unwrap()];
+        lab.options.trusted_headers = named.iter().map(ToString::to_string).collect();
+        lab.serve(root(), &[instance.address]);
+        let _client = lab.send(request.as_str()).await;
+        let (_, seen) = instance.answer(OK).await;
+        assert_eq!([seen.field("x-real-ip"), seen.field("x-forwarded-host")], expected, "{named:?}");
+        assert_eq!(seen.head.matches("chosen").count(), expected.concat().matches("chosen").count(), "{seen:?}");
+    }
+}
+
+#[tokio::test]
 async fn only_a_trusted_proxy_sends_a_proxy_header() {
     let (mut lab, instance) = Lab::simple();
     let v1 = b"PROXY TCP4 192.0.2.1 192.0.2.2 9 80\r\n".as_slice();

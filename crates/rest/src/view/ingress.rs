@@ -1,13 +1,15 @@
 //! Ingress settings, ingress nodes and routes in the form of the API.
 
 use ring_api::model;
-use ring_state::ListedRoute;
-use ring_types::ingress::{IngressSettings, IngressStatus, RouteTls};
+use ring_state::{DATA_SAFETY, ListedRoute, State};
+use ring_types::ingress::{IngressStatus, RouteTls};
 
 use crate::ingress_reports::IngressReport;
 
-pub(crate) fn ingress_settings(settings: IngressSettings) -> model::IngressSettings {
-    model::IngressSettings {
+pub(crate) fn ingress_settings(state: &State) -> model::FullIngressSettings {
+    let settings = state.ingress_settings();
+    let tcp_ports = (state.cluster_version() >= DATA_SAFETY).then(|| settings.allowed_ports().to_string());
+    let mut full = model::FullIngressSettings::from(model::IngressSettings {
         acme_directory: settings.directory().to_owned(),
         acme_email: settings.acme_email,
         acme_ca: settings.acme_ca,
@@ -16,7 +18,11 @@ pub(crate) fn ingress_settings(settings: IngressSettings) -> model::IngressSetti
         dns_check: !settings.skip_dns_check,
         trusted_proxies: settings.trusted_proxies.iter().map(ToString::to_string).collect(),
         proxy_protocol: settings.proxy_protocol,
-    }
+    });
+    full.trusted_headers = settings.trusted_headers;
+    full.tcp_ports = tcp_ports;
+    full.takeover_ports = settings.takeover_ports.as_ref().map(ToString::to_string);
+    full
 }
 
 pub(crate) fn ingress_node(IngressReport { node, status }: IngressReport) -> model::IngressNode {

@@ -149,3 +149,32 @@ fn the_ingress_follows_its_role_and_survives_upgrades_and_crashes() {
         until("the process ends", || !is_running(pid));
     }
 }
+
+#[test]
+fn a_route_takes_the_port_of_another_program_only_with_permission() {
+    let user = User(tempfile::tempdir().unwrap());
+    let sockets = [(); 5].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let [port, busy, http, https, later] = sockets.each_ref().map(|socket| socket.local_addr().unwrap().port());
+    let [backend, service, free @ ..] = sockets;
+    drop(free);
+    std::thread::spawn(move || answer(backend));
+    user.start_node(http, https, 1);
+    user.ok(&["ingress", "enable", field(&user.ok(&["node", "list", "-o", "json"]), "id")]);
+    user.publish("raw", &format!("protocol: tcp, listen: {busy}, port: {port}"));
+    let is_reported = || user.ok(&["ingress", "status", "-o", "json"]).contains(&format!("--takeover-ports {busy}"));
+    until("the status names the port", is_reported);
+    assert!(user.ok(&["route", "list", "-o", "json"]).contains(&format!("has not opened port {busy}")));
+    assert!(TcpStream::connect(("::1", busy)).is_err(), "the route must not get the IPv6 clients of the service");
+
+    // The service and the ingress process restart at the same time. Another route proves that the new process opens ports.
+    drop(service);
+    kill(user.ingress_pid());
+    user.publish("later", &format!("protocol: tcp, listen: {later}, port: {port}"));
+    until("the other route works", || served(later, "").is_some());
+    until("the new process names the port", is_reported);
+    drop(TcpListener::bind(("127.0.0.1", busy)).expect("the service gets its port again"));
+
+    user.ok(&["ingress", "configure", "--takeover-ports", &busy.to_string()]);
+    until("the route works", || served(busy, "").is_some());
+    user.ok(&["dev", "stop"]);
+}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use reqwest::Method;
-use ring_api::model::CertificateStatus;
+use ring_api::model::{CertificateStatus, ConfigureIngress};
 use ring_types::ingress::{IngressStatus, IngressUpdate, RouteMetrics};
 use serde_json::{Value, json};
 
@@ -93,6 +93,68 @@ async fn routes_and_certificates_belong_to_their_namespace() {
     assert!(pending.next_step.unwrap().contains("ring ingress enable"));
     shop.post("/certificates/blog.test/renew", &json!({})).await.expect(404);
     shop.post("/certificates/Shop.test./renew", &json!({})).await.expect(409);
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_administrator_changes_the_rules_for_ports_and_headers() {
+    let (control, admin) = start().await;
+    let ssh = json!({ "protocol": "tcp", "listen": 22, "port": 22 });
+    for route in [ssh.clone(), json!({ "protocol": "tcp", "listen": control.cluster.port(), "port": 22 })] {
+        publish(&admin, "shop", route).await.expect(409);
+    }
+    for (field, value) in [("tcp_ports", json!("9-8")), ("takeover_ports", json!("x")), ("trusted_headers", json!(["cookie"]))] {
+        assert_eq!(configure(&admin, json!({ field: value })).await.expect(422)["violations"][0]["property_path"], field);
+    }
+    let rules = json!({ "tcp_ports": "5000-5999, 22", "trusted_headers": ["X-Forwarded-Host"] });
+    configure(&shop_token(&admin, "cluster:write").await, rules.clone()).await.expect(403);
+    configure(&admin, rules).await.expect(200);
+    // A client that does not know these settings keeps them.
+    admin.client().configure_ingress(&ConfigureIngress::default()).await.unwrap();
+    let settings = admin.client().full_ingress().await.unwrap().settings;
+    assert_eq!(
+        (settings.tcp_ports.unwrap().as_str(), settings.trusted_headers.concat().as_str()),
+        ("22,5000-5999", "x-forwarded-host")
+    );
+    publish(&admin, "shop", ssh).await.expect(200);
+    assert_eq!(configure(&admin, json!({ "tcp_ports": "" })).await.expect(200)["tcp_ports"], "1024-65535");
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_conflict_names_its_owner_only_to_callers_who_may_read_it() {
+    let (control, admin) = start().await;
+    let worker = |namespace: &str, name: &str, fields: &Value| {
+        let mut worker = json!({ "name": name, "namespace": namespace, "runtime": "docker", "image": "web" });
+        worker.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        json!({ "deployments": { "one": worker } })
+    };
+    let (host, tcp) =
+        (json!({ "host": "a.test", "port": 80 }), |port: u16| json!({ "protocol": "tcp", "listen": port, "port": 1 }));
+    let ports = |port: u16| json!([{ "published": port, "target": 1 }]);
+    let owned = json!({ "routes": [host, tcp(5000)], "ports": ports(5001) });
+    admin.post("/deployments", &worker("merger", "payroll", &owned)).await.expect(200);
+    let labels = json!({ "labels": { "sozune.enable": "true", "sozune.http.a.host": "a.test" } });
+    admin.post("/deployments", &worker("shop", "labelled", &labels)).await.expect(200);
+    let shop = shop_token(&admin, "admin").await;
+    let compare = |limited: Value, complete: Value| {
+        let (limited, complete) = (limited.to_string(), complete.to_string());
+        assert!(
+            limited.contains("another namespace") && !limited.contains("merger") && !limited.contains("payroll"),
+            "{limited}"
+        );
+        assert!(complete.contains("deployment 'merger/payroll'"), "{complete}");
+    };
+    let routes = [host, tcp(5000), tcp(5001)].map(|route| json!({ "routes": [route] }));
+    for fields in routes.into_iter().chain([json!({ "ports": ports(5000) })]) {
+        let body = worker("shop", "web", &fields);
+        for path in ["/deployments", "/deployments?dry_run=true"] {
+            compare(shop.post(path, &body).await.expect(409), admin.post(path, &body).await.expect(409));
+        }
+    }
+    for path in ["/routes?namespace[]=shop", "/namespaces/shop/audit", "/cluster/audit"] {
+        compare(shop.get(path).await.expect(200), admin.get(path).await.expect(200));
+    }
     control.stop().await;
 }
 

@@ -35,12 +35,13 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    /// Runs a command that changes versions of deployments, and rejects it if its routes are not available.
+    /// Runs a command that changes versions of deployments, and rejects it if its routes or ports are not available.
     pub(super) fn with_route_check(&mut self, command: impl FnOnce(&mut Self) -> CommandResult) -> CommandResult {
-        let before = self.state.routes.clone();
+        let before = self.state.clone();
         let reply = command(self)?;
         if let Reply::Deployments(outcomes) = &reply {
-            self.state.check_routes(&before, outcomes)?;
+            self.state.check_routes(&before.routes, outcomes)?;
+            self.state.check_ports(&before, outcomes)?;
         }
         Ok(reply)
     }

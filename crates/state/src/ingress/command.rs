@@ -4,6 +4,7 @@ use ring_types::ingress::IngressSettings;
 use ring_types::{NodeId, Revision};
 
 use super::{AcmeAccount, Certificate};
+use crate::DATA_SAFETY;
 use crate::cluster_version::{INGRESS, RequiredVersion};
 
 /// A change of roles, settings or certificates. Requires cluster version 4.
@@ -39,6 +40,10 @@ pub enum IngressCommand {
 impl IngressCommand {
     pub(crate) fn required_version(&self) -> RequiredVersion {
         match self {
+            Self::Configure(settings) if settings.tcp_ports.is_some() || settings.takeover_ports.is_some() => {
+                (DATA_SAFETY, "a setting for the ports of routes")
+            }
+            Self::Configure(settings) if !settings.trusted_headers.is_empty() => (DATA_SAFETY, "a list of trusted headers"),
             Self::SetRole { .. }
             | Self::Configure(_)
             | Self::CreateAccount(_)

@@ -27,6 +27,8 @@ impl State {
             acme_thumbprint: meta.acme_account.as_ref().map(|account| account.thumbprint.clone()),
             trusted_proxies: meta.ingress.trusted_proxies.clone(),
             proxy_protocol: meta.ingress.proxy_protocol,
+            trusted_headers: meta.ingress.trusted_headers.clone(),
+            takeover_ports: self.takeover_ports(node.id),
         };
         IngressSnapshot { node: Some(*node), options: Some(options), index: self.routes.clone() }
     }

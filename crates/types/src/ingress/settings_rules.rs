@@ -8,6 +8,8 @@ const MAX_EMAIL: usize = 254;
 const MAX_CA: usize = 64 * 1024;
 const MAX_KEY_ID: usize = 1024;
 const MAX_PROXIES: usize = 256;
+const MAX_HEADERS: usize = 32;
+const MAX_HEADER: usize = 64;
 
 impl IngressSettings {
     /// Checks the settings of a request.
@@ -38,6 +40,10 @@ impl IngressSettings {
             ("trusted_proxies", "the list has more than 256 entries: combine them into larger networks")
         } else if self.proxy_protocol && self.trusted_proxies.is_empty() {
             ("proxy_protocol", "only trusted proxies may use the PROXY protocol: set trusted_proxies to your load balancers")
+        } else if self.trusted_headers.len() > MAX_HEADERS {
+            ("trusted_headers", "the list has more than 32 entries: name only the headers that your load balancer sets")
+        } else if !self.trusted_headers.iter().all(|name| describes_client(name)) {
+            ("trusted_headers", "write Forwarded, X-Real-IP or names such as X-Forwarded-Host; all other headers pass anyway")
         } else {
             return Ok(());
         };
@@ -47,6 +53,11 @@ impl IngressSettings {
 
 fn is_word(text: &str, max: usize) -> bool {
     (1..=max).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+fn describes_client(name: &str) -> bool {
+    let is_plain = name.len() <= MAX_HEADER && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    is_plain && (matches!(name, "forwarded" | "x-real-ip") || name.starts_with("x-forwarded"))
 }
 
 fn is_email(text: &str) -> bool {
@@ -74,6 +85,7 @@ mod tests {
     fn valid_settings_pass() {
         for changes in [
             json!({}),
+            json!({ "trusted_headers": ["forwarded", "x-real-ip", "x-forwarded-host"] }),
             json!({ "acme_directory": "https://[::1]:14000/dir", "acme_email": "a+b@example.com" }),
             json!({ "acme_eab_key_id": "k", "acme_eab_secret": "ops/eab" }),
             json!({ "proxy_protocol": true, "trusted_proxies": ["192.0.2.0/24"] }),
@@ -96,6 +108,9 @@ mod tests {
             ("acme_eab_secret", json!("eab")),
             ("trusted_proxies", json!(vec!["192.0.2.0/24"; 257])),
             ("proxy_protocol", json!(true)),
+            ("trusted_headers", json!(["cookie"])),
+            ("trusted_headers", json!(["x-forwarded_host"])),
+            ("trusted_headers", json!(vec!["forwarded"; 33])),
         ] {
             assert_eq!(invalid_field(&json!({ field: value })), Some(field));
         }

@@ -59,6 +59,12 @@ pub struct IngressOptions {
     pub trusted_proxies: Vec<IpNet>,
     /// See [`super::IngressSettings::proxy_protocol`].
     pub proxy_protocol: bool,
+    /// See [`super::IngressSettings::trusted_headers`].
+    #[serde(default)]
+    pub trusted_headers: Vec<String>,
+    /// The ports of TCP routes that the node takes as soon as their current user closes them.
+    #[serde(default)]
+    pub takeover_ports: Vec<u16>,
 }
 
 /// One entry of a view.
