@@ -6,8 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use ring_testkit::process::Process;
-use ring_testkit::work::{IN_TIME, Runtime, job};
+use ring_testkit::work::{IN_TIME, Runtime, job, manifest, worker};
 use ring_testkit::{Cluster, wait};
+use serde_json::json;
 
 /// The number of portions. The runtime keeps about 20 MiB of output, so the job waits until each portion has arrived.
 const PORTIONS: u64 = 12;
@@ -141,4 +142,43 @@ fn a_notice_reports_deleted_older_output() {
     assert!(first > 1 && lines.eq(first + 1..=40_000), "all lines after line {first} must exist");
     let last = cluster.cli().run(["deployment", "logs", "much", "--tail", "10000"]).unwrap();
     assert_eq!((last.stdout.lines().count(), last.stderr.as_str()), (10_000, ""));
+}
+
+#[test]
+fn a_warning_reports_output_that_was_deleted_on_the_node() {
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let mut parallel = job("parallel", Runtime::Process, "echo result");
+    parallel["completions"] = 2.into();
+    for spec in [job("single", Runtime::Process, "echo result"), parallel] {
+        let id = cluster.apply_one(spec).unwrap();
+        let ended = cluster.wait_status(&id, "completed").unwrap();
+        for instance in ended["instances"].as_array().unwrap() {
+            let dir = cluster.agent(0).data_dir().join("agent/process").join(instance["id"].as_str().unwrap());
+            fs::remove_dir_all(dir).unwrap();
+        }
+        for options in [&[][..], &["--follow"], &["--tail", "1"]] {
+            let logs = cluster.cli().run([&["logs", &id][..], options].concat()).unwrap();
+            assert_eq!((logs.code, logs.stdout.as_str()), (Some(0), ""), "{options:?}: {}", logs.stderr);
+            assert!(logs.stderr.starts_with("warning: ") && logs.stderr.contains("deleted on the node"), "{}", logs.stderr);
+        }
+        assert_eq!(cluster.get_from(0, &format!("/deployments/{id}/logs")).unwrap().status, 200);
+    }
+}
+
+#[test]
+fn apply_returns_after_the_first_crash_with_the_output() {
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let crashing = worker("db", Runtime::Process, "echo no password >&2; exit 3");
+    let mut dependent = worker("web", Runtime::Process, "sleep 1000");
+    dependent["depends_on"] = json!([{ "deployment": "db", "condition": "running" }]);
+    let file = dir.path().join("shop.json");
+    fs::write(&file, manifest([crashing, dependent]).to_string()).unwrap();
+    let applied = cluster.cli().run(["apply", file.to_str().unwrap()]).unwrap();
+    assert!(applied.success(), "{}", applied.stderr);
+    for text in
+        ["warning: deployment 'test/db' has crashed: exit code 3", "\n  no password\n", "warning: deployment 'test/web' pending"]
+    {
+        assert!(applied.stderr.contains(text), "{text}: {}", applied.stderr);
+    }
 }

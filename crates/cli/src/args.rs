@@ -83,6 +83,10 @@ pub(crate) enum Command {
     Exec(deployment::exec::Exec),
     /// Run a program as a job, print its output, and return its exit code
     Run(run::Run),
+    /// Stop workers or cancel jobs, and keep their data and output
+    Stop(deployment::stop::Stop),
+    /// Start stopped workers, or slots that wait for their data
+    Start(deployment::start::Start),
     /// Stop and delete deployments
     Rm(deployment::delete::Delete),
     /// Change the number of instances of workers
@@ -129,7 +133,7 @@ pub(crate) enum Command {
     Logout(login::LogoutArgs),
     /// List contexts and select the current one
     Context(context::ContextArgs),
-    /// Manage deployments: list, inspect, restart, logs, exec, events, wait
+    /// Manage deployments: list, inspect, stop, start, restart, logs, exec, events, wait
     #[command(subcommand)]
     Deployment(deployment::DeploymentCommand),
     /// Manage scheduled jobs: list, runs, run, suspend, resume

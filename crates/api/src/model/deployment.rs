@@ -42,6 +42,26 @@ pub struct ScaleDeployment {
     pub replicas: u32,
 }
 
+/// Request to start a stopped worker, or slots that wait for their data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct StartDeployment {
+    /// Slots that wait for their data start without it. The request fails if no slot waits.
+    #[serde(default)]
+    pub empty: bool,
+    /// With `empty`: only this slot, from 0. The default is all waiting slots.
+    #[serde(default)]
+    pub slot: Option<u32>,
+}
+
+impl StartDeployment {
+    /// Starts one or all waiting slots without their data.
+    pub const fn without_data(slot: Option<u32>) -> Self {
+        Self { empty: true, slot }
+    }
+}
+
 /// A deployment: its specification and its state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Deployment {
@@ -219,6 +239,11 @@ impl Deployment {
     /// True for a job with a valid schedule, also a suspended one. Its status stays `pending`.
     pub fn is_scheduled(&self) -> bool {
         self.options.schedule.is_some() && self.status == DeploymentStatus::Pending
+    }
+
+    /// True for a worker that a user has stopped. Its last instances may still be ending.
+    pub fn is_stopped(&self) -> bool {
+        self.kind == Kind::Worker && self.reason.as_deref() == Some("stopped")
     }
 
     /// True for a job that waits for its concurrency group, or for an earlier run of its schedule.

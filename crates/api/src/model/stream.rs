@@ -68,6 +68,16 @@ pub struct LogGap {
     pub reason: String,
 }
 
+impl LogGap {
+    /// Beginning of the reason for output that no longer exists.
+    pub const DELETED: &str = "the output was deleted on the node";
+
+    /// True if the output no longer exists, so that a later request cannot return it.
+    pub fn is_deleted(&self) -> bool {
+        self.reason.starts_with(Self::DELETED)
+    }
+}
+
 /// The instances whose output is missing from a reply. The header `Ring-Logs-Incomplete` contains them as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LogGaps {

@@ -67,8 +67,8 @@ impl Cell {
                 CellStyle::Good
             }
             "pending" | "creating" | "joining" | "deleted" | "unreachable" | "learner" | "draining" | "assigned" | "claimed"
-            | "preparing" | "starting" | "not ready" | "queued" => CellStyle::Pending,
-            "no" | "voter" | "drained" | "exit 0" | "suspended" => CellStyle::Plain,
+            | "preparing" | "starting" | "not ready" | "queued" | "stopping" => CellStyle::Pending,
+            "no" | "voter" | "drained" | "exit 0" | "suspended" | "stopped" => CellStyle::Plain,
             _ => CellStyle::Bad,
         };
         Self { style, ..Self::from(text) }

@@ -19,12 +19,14 @@ impl View for DeploymentView {
     }
 }
 
-/// The status for people. Scheduled and queued jobs are `pending` in the API.
+/// The status for people. Stopped workers, and scheduled and queued jobs are `pending` in the API.
 pub(crate) fn status_word(deployment: &Deployment) -> &'static str {
     match deployment.reason.as_deref() {
         Some("suspended") if deployment.is_scheduled() => "suspended",
         _ if deployment.is_scheduled() => "scheduled",
         _ if deployment.is_queued() => "queued",
+        _ if deployment.is_stopped() && deployment.replicas > 0 => "stopping",
+        _ if deployment.is_stopped() => "stopped",
         _ => deployment.status.as_str(),
     }
 }
@@ -180,6 +182,10 @@ mod tests {
         assert_eq!(shown(&worker()).0, "2/3", "a server that does not report readiness");
         let zero = Deployment { replicas: 0, ready_replicas: Some(0), desired_replicas: 0, ..worker() };
         assert_eq!(shown(&zero), ("0/0".into(), "scaled to zero".into()));
+        let stopped =
+            Deployment { status: DeploymentStatus::Pending, reason: Some("stopped".into()), desired_replicas: 3, ..zero };
+        assert_eq!(shown(&stopped), ("0/3".into(), "stopped".into()));
+        assert_eq!(shown(&Deployment { replicas: 1, ..stopped }).1, "stopping");
     }
 
     #[test]

@@ -19,7 +19,7 @@ use ring_api::query::LogQuery;
 use ring_dispatcher::LogError;
 use ring_proto::agent::v1::LogLine;
 use ring_state::{AuditObject, Deployment, Instance, State};
-use ring_types::{DeploymentId, InstanceId, Timestamp};
+use ring_types::{DeploymentId, Goal, InstanceId, InstanceState, Timestamp};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -49,7 +49,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 ///
 /// The header `Ring-Logs-Incomplete` contains the instances whose output is unavailable, as JSON:
 /// `{"gaps": [LogGap], "more": N}`. The list has at most 100 instances, and `more` counts the others. A stream sends an event
-/// `incomplete` with a `LogGap` for each instance. If no output is available, the status is 503.
+/// `incomplete` with a `LogGap` for each instance. If no output is available, the status is 503, unless all of it was deleted on
+/// its nodes.
 ///
 /// The output of a parallel job is ordered by index, and `index` selects one. With `follow=true`, the stream reads 16 indexes at
 /// a time. The output of a further index starts from its first line when one of them has ended.
@@ -95,7 +96,7 @@ async fn get_deployment_logs(
     }
     let authorization = StreamAuthorization::new(&app, &caller, Verb::Read)?;
     let (history, gaps) = history::History::begin(&app, &view.state, id, &query, seen.as_ref()).await;
-    if history.instances() == 0 && !gaps.is_empty() {
+    if history.instances() == 0 && reply::any_unreachable(&gaps) {
         return Err(reply::unreachable(&gaps));
     }
     Ok(sse::respond(history::HistoryEvents::new(history, gaps, seen), authorization, app.stop.clone()))
@@ -125,17 +126,35 @@ pub(super) fn matches_instance(instance: &Instance, named: &str) -> bool {
 struct LogOrigin {
     instance: InstanceId,
     node: String,
+    /// Whether the node has the runtime of the instance. Without it, the agent finds no output, although it may exist.
+    has_runtime: bool,
+}
+
+/// Whether the node should have output of an instance: its process has started, and ring does not remove it.
+fn expects_output(state: &State, instance: InstanceId) -> bool {
+    state
+        .instance(instance)
+        .is_some_and(|i| i.started_at.is_some() && i.goal != Goal::Remove && i.state != InstanceState::Removed)
 }
 
 impl LogOrigin {
     fn new(state: &State, instance: &Instance) -> Self {
-        let node = state.node(instance.node).map_or_else(|| instance.node.to_string(), |node| node.name.to_string());
-        Self { instance: instance.id, node }
+        let (node, deployment) = (state.node(instance.node), state.deployment(instance.deployment));
+        let has_runtime = node.zip(deployment).is_none_or(|(node, deployment)| {
+            node.info.runtimes.iter().any(|report| report.kind == deployment.spec.runtime && report.problem.is_none())
+        });
+        let node = node.map_or_else(|| instance.node.to_string(), |node| node.name.to_string());
+        Self { instance: instance.id, node, has_runtime }
     }
 
     /// Describes that the output of the instance is unavailable.
     fn gap(&self, error: &LogError) -> model::LogGap {
-        model::LogGap { instance: self.instance, node: self.node.clone(), reason: error.to_string() }
+        let reason = match error {
+            LogError::NotFound if self.has_runtime => format!("{}, for example by docker system prune", model::LogGap::DELETED),
+            LogError::NotFound => "the runtime of the instance is not available on the node".to_owned(),
+            LogError::NotConnected | LogError::Interrupted(_) => error.to_string(),
+        };
+        model::LogGap { instance: self.instance, node: self.node.clone(), reason }
     }
 
     fn line(&self, line: LogLine) -> model::LogLine {
@@ -163,7 +182,7 @@ mod tests {
 
     #[test]
     fn lines_have_text_and_exact_bytes_for_binary_output() {
-        let origin = LogOrigin { instance: InstanceId(uuid::Uuid::from_u128(1)), node: "a1".to_owned() };
+        let origin = LogOrigin { instance: InstanceId(uuid::Uuid::from_u128(1)), node: "a1".to_owned(), has_runtime: true };
         let line = |bytes: &[u8]| origin.line(LogLine { line: bytes.to_vec(), ..LogLine::default() });
         assert_eq!((line(b"ok").line.as_str(), line(b"ok").bytes), ("ok", None));
         let strange = line(&[b'a', 0xff, 0xe4]);

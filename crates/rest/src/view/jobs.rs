@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_api::model;
 use ring_state::{Deployment, IndexProgress, Instance, Run, State};
-use ring_types::{DeploymentStatus, IndexStatus};
+use ring_types::{DeploymentStatus, IndexStatus, Kind};
 
 use super::deployment::{exit, node_name, text};
 
@@ -20,11 +20,12 @@ pub(super) fn embedded_instances<'s>(state: &'s State, job: &'s Deployment) -> V
     indexes.take(MAX_EMBEDDED).filter_map(|index| state.deciding_instance(job, index)).collect()
 }
 
-/// The reason for the status. For a scheduled job, it is known before the planner records it.
+/// The reason for the status. For a scheduled job and a stopped worker, it is known before the planner records it.
 pub(super) fn reason(deployment: &Deployment) -> &str {
     match deployment.schedule.filter(|_| deployment.status == DeploymentStatus::Pending) {
         Some(progress) if progress.suspended => "suspended",
         Some(_) => "scheduled",
+        None if deployment.stopped && deployment.spec.kind == Kind::Worker && !deployment.deleting => "stopped",
         None => &deployment.reason,
     }
 }

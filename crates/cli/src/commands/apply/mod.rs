@@ -10,7 +10,6 @@ mod routes;
 mod unchanged;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use clap::Args;
 use ring_api::client::Client;
@@ -24,7 +23,7 @@ use unchanged::DeploymentGroups;
 
 use super::plan::{PlanView, outcome_summary, warnings};
 use super::schedule::next_run_line;
-use super::wait::{JobOutput, Until, Wait, WaitTarget, explain, is_successful, summary};
+use super::wait::{JobOutput, START_TIMEOUT, Until, Wait, WaitTarget, start_warnings, summary};
 use crate::context::Context;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, ListFormat};
@@ -69,9 +68,6 @@ pub(crate) struct ApplyArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     timeout: Option<Span>,
 }
-
-/// Maximum waiting time for a start without `--timeout`.
-const START_TIMEOUT: Duration = Duration::from_mins(5);
 
 pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, CliError> {
     let format = args.output.map(Format::from);
@@ -207,7 +203,7 @@ fn outdated_warning(outdated: &Outdated) -> String {
     format!("{name} still uses the previous content of config {configs}; restart it with: ring deployment restart {name}")
 }
 
-/// Waits until each deployment has started or needs an action of the user. Problems are only warnings, because the manifest is
+/// Waits until each deployment has started, has crashed or needs an action of the user. Problems are only warnings, because the manifest is
 /// applied.
 async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<Span>) -> Result<WaitEnd, CliError> {
     let timeout = limit.map_or(START_TIMEOUT, Span::duration);
@@ -226,10 +222,7 @@ async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<S
         }
         Some(error) => return Ok((states, Err(error))),
     }
-    let mut warning_lines = Vec::new();
-    for deployment in started.iter().filter(|deployment| !is_successful(deployment.status) && !deployment.is_scheduled()) {
-        warning_lines.push(explain(client, deployment, true).await.warning());
-    }
+    let warning_lines = start_warnings(client, &started).await;
     if !groups.stopped.is_empty() {
         for text in &warning_lines {
             print_warning(text);

@@ -84,7 +84,7 @@ fn gap_message(gap: &LogGap) -> String {
 /// Followed instances without available output.
 #[derive(Default)]
 struct Gaps {
-    open: BTreeMap<InstanceId, String>,
+    open: BTreeMap<InstanceId, LogGap>,
     /// Whether any line has arrived.
     any: bool,
 }
@@ -93,8 +93,8 @@ impl Gaps {
     /// Returns a message for an instance without output. Further control nodes can report the same gap, so each message appears
     /// once until the instance has output again.
     fn record_gap(&mut self, gap: &LogGap) -> Option<String> {
-        let text = gap_message(gap);
-        self.open.insert(gap.instance, text.clone()).is_none().then_some(text)
+        let earlier = self.open.insert(gap.instance, gap.clone());
+        earlier.is_none_or(|earlier| earlier.is_deleted() != gap.is_deleted()).then(|| gap_message(gap))
     }
 
     fn record_line(&mut self, of: InstanceId) {
@@ -102,11 +102,11 @@ impl Gaps {
         self.open.remove(&of);
     }
 
-    /// Returns the result of the command. It is an error if no instance had any output.
+    /// Returns the result of the command. It is an error if no instance had any output, and a later attempt may find some.
     fn finish(self) -> Result<Reply, CliError> {
-        match self.open.into_values().next() {
-            Some(message) if !self.any => Err(CliError::Failed {
-                message,
+        match self.open.into_values().find(|gap| !gap.is_deleted()) {
+            Some(gap) if !self.any => Err(CliError::Failed {
+                message: gap_message(&gap),
                 details: Vec::new(),
                 hint: Some("show the status of the nodes with: ring node list".to_owned()),
             }),

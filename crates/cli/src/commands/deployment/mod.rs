@@ -15,6 +15,8 @@ pub(crate) mod rerun;
 mod restart;
 mod rollback;
 pub(crate) mod scale;
+pub(crate) mod start;
+pub(crate) mod stop;
 mod wait_for;
 
 use clap::{Args, Subcommand};
@@ -54,6 +56,10 @@ pub(crate) enum DeploymentCommand {
     HealthChecks(health_checks::HealthChecks),
     /// List the indexes of a parallel job with their results
     Indexes(indexes::Indexes),
+    /// Stop workers or cancel jobs, and keep their data and output
+    Stop(stop::Stop),
+    /// Start stopped workers, or slots that wait for their data
+    Start(start::Start),
     /// Restart a worker, one instance at a time where possible
     Restart(replacement::ReplacementArgs),
     /// Run a finished job again, with the same specification
@@ -104,6 +110,8 @@ pub(crate) async fn run(context: &Context, command: DeploymentCommand) -> Result
         DeploymentCommand::Metrics(args) => metrics::run(&client, args).await,
         DeploymentCommand::HealthChecks(args) => health_checks::run(&client, args).await,
         DeploymentCommand::Indexes(args) => indexes::run(&client, args).await,
+        DeploymentCommand::Stop(args) => stop::run(&client, args).await,
+        DeploymentCommand::Start(args) => start::run(&client, args).await,
         DeploymentCommand::Restart(args) => restart::run(&client, args).await,
         DeploymentCommand::Rerun(args) => rerun::run(&client, args).await,
         DeploymentCommand::Rollback(args) => rollback::run(&client, args).await,

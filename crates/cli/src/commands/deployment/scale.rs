@@ -30,6 +30,7 @@ pub(crate) async fn run(client: &Client, args: Scale) -> Result<Reply, CliError>
         let full_name = worker.full_name();
         check_scalable(&worker)?;
         lines.push(match worker.desired_replicas {
+            _ if worker.is_stopped() => format!("deployment {full_name} is no longer stopped, and is scaled to {replicas}"),
             1 if replicas == 1 => format!("deployment {full_name} has 1 replica already"),
             same if same == replicas => format!("deployment {full_name} has {replicas} replicas already"),
             before => format!("deployment {full_name} scaled from {before} to {replicas}"),

@@ -5,7 +5,7 @@ use ring_api::model::Deployment;
 use ring_api::query::DeploymentQuery;
 use ring_types::{DependencyCondition, DeploymentStatus, Kind};
 
-use super::goal::needs_new_command;
+use super::goal::{has_start_problem, needs_new_command};
 
 /// Returns whether a direct or indirect dependency has failed and needs a new command.
 pub(super) async fn has_failed_dependency(client: &Client, deployment: &Deployment) -> Result<bool, ClientError> {
@@ -27,6 +27,16 @@ pub(super) async fn has_failed_dependency(client: &Client, deployment: &Deployme
         }
     }
     Ok(false)
+}
+
+/// Returns whether a deployment waits for one of `others` that has a problem with its start.
+pub(super) fn waits_for_problem(deployment: &Deployment, others: &[Deployment]) -> bool {
+    let is_dependency = |other: &&Deployment| {
+        other.namespace == deployment.namespace && deployment.depends_on.iter().any(|one| one.deployment == other.name)
+    };
+    // The planner reports a dependency that has failed for good, with better advice.
+    let is_unreported = |other: &Deployment| has_start_problem(other) && (other.is_stopped() || !needs_new_command(other));
+    deployment.reason.as_deref() == Some("dependency_waiting") && others.iter().filter(is_dependency).any(is_unreported)
 }
 
 /// Returns whether the planner reports a failed dependency.

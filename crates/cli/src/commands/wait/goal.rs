@@ -2,13 +2,13 @@
 //!
 //! A deployment has failed if ring does not retry it without a new command. As long as ring retries, the wait continues.
 
-use ring_api::model::Deployment;
-use ring_types::{Condition, DeploymentStatus, Kind};
+use ring_api::model::{Deployment, ExitStatus};
+use ring_types::{Condition, DeploymentStatus, Kind, StopCause};
 
 /// The goal of a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Until {
-    /// The deployment has started, or needs an action of the user to start.
+    /// The deployment has started or crashed, or needs an action of the user to start.
     Started,
     /// A job has completed. All replicas of a worker are ready, and no update is in progress.
     Done,
@@ -35,6 +35,7 @@ pub(crate) const fn is_successful(status: DeploymentStatus) -> bool {
 /// Returns whether ring does not start the deployment again without a new command.
 pub(crate) fn needs_new_command(deployment: &Deployment) -> bool {
     match deployment.status {
+        _ if deployment.is_stopped() => true,
         DeploymentStatus::Failed | DeploymentStatus::Deleted => true,
         // With this condition, ring restarts the deployment after a pause.
         DeploymentStatus::CrashLoopBackOff => !deployment.conditions.contains(&Condition::BackingOff),
@@ -61,6 +62,10 @@ pub(super) fn check_goal(until: Until, deployment: &Deployment) -> GoalState {
         Until::Started | Until::Done if deployment.is_scheduled() => GoalState::Reached,
         Until::Done if deployment.options.schedule.is_some() => GoalState::Failed,
         Until::Status(requested) if deployment.is_scheduled() && !matches!(requested, Pending | Deleted) => GoalState::Failed,
+        // Until the planner has seen a stop, the status is still the previous one.
+        Until::Status(requested) if deployment.is_stopped() && !matches!(requested, Pending | Deleted) => GoalState::Failed,
+        Until::Status(_) if deployment.is_stopped() && until != Until::Status(status) => GoalState::Pending,
+        Until::Started if deployment.is_stopped() || last_crash(deployment).is_some() => GoalState::Reached,
         Until::Started if status == Pending && needs_user_action(deployment) => GoalState::Reached,
         Until::Started if matches!(status, Pending | Creating) => GoalState::Pending,
         Until::Started => GoalState::Reached,
@@ -74,6 +79,27 @@ pub(super) fn check_goal(until: Until, deployment: &Deployment) -> GoalState {
         Until::Status(_) if status == Completed || status == Deleted || needs_new_command(deployment) => GoalState::Failed,
         Until::Status(_) => GoalState::Pending,
     }
+}
+
+/// The last crash of a worker that ring is restarting. Restarts have no limit by default, so the status does not become final.
+pub(super) fn last_crash(deployment: &Deployment) -> Option<&ExitStatus> {
+    let is_restarting = match deployment.status {
+        DeploymentStatus::Creating => true,
+        DeploymentStatus::Running => deployment.conditions.contains(&Condition::BackingOff),
+        _ => false,
+    };
+    // The instances are sorted, newest first. A later stop makes the crashes before it irrelevant.
+    let ended = deployment.instances.iter().find(|instance| instance.exit_status.is_some())?;
+    let exit = ended.exit_status.as_ref().filter(|exit| exit.code.is_some() || exit.signal.is_some());
+    exit.filter(|_| {
+        deployment.kind == Kind::Worker && is_restarting && matches!(ended.stop_cause, None | Some(StopCause::Unhealthy))
+    })
+}
+
+/// Returns whether the start of a deployment needs a warning.
+pub(super) fn has_start_problem(deployment: &Deployment) -> bool {
+    let runs = is_successful(deployment.status) && !deployment.is_stopped() && last_crash(deployment).is_none();
+    !runs && !deployment.is_scheduled()
 }
 
 /// Returns whether the deployment needs an action of the user, such as a free port, a node label or another deployment.
@@ -211,6 +237,36 @@ mod tests {
         let blocked = Deployment { placement_blocked: true, ..at(worker(), S::Pending, "not_placed") };
         assert_eq!(check_goal(Until::Started, &blocked), GoalState::Reached, "its port is taken");
         assert_eq!(check_goal(Until::Done, &blocked), GoalState::Pending, "it starts when the port is free");
+    }
+
+    #[test]
+    fn apply_returns_after_a_crash_but_not_after_a_stop_by_ring() {
+        let mut worker = at(worker(), DeploymentStatus::Creating, "");
+        assert_eq!(check_goal(Until::Started, &worker), GoalState::Pending);
+        worker.instances[1].exit_status = job().exit_status;
+        for (cause, verdict) in [
+            (None, GoalState::Reached),
+            (Some(StopCause::Unhealthy), GoalState::Reached),
+            (Some(StopCause::ScaledDown), GoalState::Pending),
+        ] {
+            worker.instances[1].stop_cause = cause;
+            assert_eq!(check_goal(Until::Started, &worker), verdict, "{cause:?}");
+            assert_eq!(check_goal(Until::Done, &worker), GoalState::Pending, "ring restarts it");
+        }
+    }
+
+    #[test]
+    fn a_stopped_worker_does_not_become_ready() {
+        use DeploymentStatus as S;
+        for status in [S::Running, S::Pending] {
+            let stopped = at(worker(), status, "stopped");
+            assert_eq!(check_goal(Until::Done, &stopped), GoalState::Failed);
+            assert_eq!(check_goal(Until::Status(S::Running), &stopped), GoalState::Failed);
+            assert_eq!(check_goal(Until::Status(S::Deleted), &stopped), GoalState::Pending);
+            assert_eq!(check_goal(Until::Started, &stopped), GoalState::Reached);
+            assert!(has_start_problem(&stopped));
+        }
+        assert_eq!(check_goal(Until::Status(S::Pending), &at(worker(), S::Pending, "stopped")), GoalState::Reached);
     }
 
     #[test]

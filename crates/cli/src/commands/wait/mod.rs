@@ -17,11 +17,11 @@ use ring_api::model::Deployment;
 use ring_types::{DeploymentId, DeploymentStatus, Kind};
 use tokio::time::{Instant, timeout};
 
-pub(crate) use goal::{Until, is_successful, needs_new_command};
+pub(crate) use goal::{Until, needs_new_command};
 pub(crate) use job_output::JobOutput;
-pub(crate) use text::{exit_summary, explain, summary};
+pub(crate) use text::{exit_summary, explain, start_warnings, summary};
 
-use goal::{GoalState, check_goal};
+use goal::{GoalState, check_goal, has_start_problem};
 use report::WaitResult;
 use stall::StallDetector;
 use watcher::DeploymentWatcher;
@@ -36,6 +36,9 @@ pub(super) const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// Maximum time without an available control node.
 pub(super) const MAX_OUTAGE: Duration = Duration::from_mins(2);
+
+/// Maximum waiting time for a start without `--timeout`.
+pub(super) const START_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Id and full name of a deployment to wait for.
 pub(crate) type WaitTarget = (DeploymentId, String);
@@ -149,6 +152,9 @@ impl Wait<'_> {
                 state.record_result(deployment, goal_state == GoalState::Reached, self.until);
             }
         }
+        if self.until == Until::Started {
+            state.record_blocked_dependents(&found);
+        }
         let removed: Vec<_> = state.open.iter().filter(|(id, _)| !found.iter().any(|one| one.id == *id)).cloned().collect();
         let is_fine = matches!(self.until, Until::Started | Until::Status(DeploymentStatus::Deleted));
         for one in removed {
@@ -208,13 +214,23 @@ impl WaitState {
     fn record_result(&mut self, deployment: &Deployment, well: bool, until: Until) {
         self.open.retain(|(id, _)| *id != deployment.id);
         // Without --wait, a start is reported on a terminal only; a failed start is always explained.
-        let should_print =
-            if until == Until::Started { self.display.is_visible() && is_successful(deployment.status) } else { self.total > 1 };
+        let is_running = !has_start_problem(deployment) && !deployment.is_scheduled();
+        let should_print = if until == Until::Started { self.display.is_visible() && is_running } else { self.total > 1 };
         if should_print {
             self.display.print_result(&format!("deployment {} {}", deployment.full_name(), summary(deployment)), well);
         }
         let list = if well { &mut self.ended.reached } else { &mut self.ended.failed };
         list.push(deployment.clone());
+    }
+
+    /// Ends the wait for the direct and indirect dependents of deployments that cannot start.
+    fn record_blocked_dependents(&mut self, found: &[Deployment]) {
+        let is_blocked = |state: &Self, one: &Deployment| {
+            state.open.iter().any(|(id, _)| *id == one.id) && dependencies::waits_for_problem(one, &state.ended.reached)
+        };
+        while let Some(blocked) = found.iter().find(|one| is_blocked(self, one)) {
+            self.record_result(blocked, true, Until::Started);
+        }
     }
 
     fn record_deletion(&mut self, one: &WaitTarget, is_fine: bool) {

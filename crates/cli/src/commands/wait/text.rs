@@ -1,11 +1,11 @@
 //! Describes deployments in sentences and table rows.
 
 use ring_api::client::Client;
-use ring_api::model::{Deployment, HealthCheckStatus};
+use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus};
 use ring_api::query::{HealthCheckQuery, LogQuery};
 use ring_types::{DeploymentStatus, Kind};
 
-use super::goal::{is_successful, needs_user_action};
+use super::goal::{has_start_problem, is_successful, last_crash, needs_user_action};
 use super::indexes;
 use crate::commands::schedule::start_hint;
 use crate::error::CliError;
@@ -27,8 +27,13 @@ pub(crate) struct Explanation {
 }
 
 impl Explanation {
+    /// Replaces the next step.
+    pub(crate) fn with_hint(self, hint: String) -> Self {
+        Self { hint, ..self }
+    }
+
     /// Formats the explanation as a single warning.
-    pub(crate) fn warning(&self) -> String {
+    fn warning(&self) -> String {
         let lines: Vec<_> = self.lines.iter().map(|line| format!("\n  {line}")).collect();
         format!("{}{}\nhint: {}", self.message, lines.concat(), self.hint)
     }
@@ -44,7 +49,8 @@ impl From<Explanation> for CliError {
 
 /// Explains the status of a deployment. With `logs`, it includes the last lines of output.
 pub(crate) async fn explain(client: &Client, deployment: &Deployment, logs: bool) -> Explanation {
-    let message = format!("deployment '{}' {}", deployment.full_name(), summary(deployment));
+    let state = last_crash(deployment).map_or_else(|| summary(deployment), |exit| crash_summary(deployment, exit));
+    let message = format!("deployment '{}' {state}", deployment.full_name());
     let failed = indexes::failed(client, deployment).await;
     // A parallel job shows only the output of its first failed index.
     let index = failed.first().copied();
@@ -54,6 +60,22 @@ pub(crate) async fn explain(client: &Client, deployment: &Deployment, logs: bool
         Vec::new()
     };
     Explanation { message, failed_indexes: index.map(|_| indexes::ranges(&failed)), lines, hint: hint(deployment) }
+}
+
+/// A warning with the last output for each deployment that has not started well.
+pub(crate) async fn start_warnings(client: &Client, deployments: &[Deployment]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for deployment in deployments.iter().filter(|deployment| has_start_problem(deployment)) {
+        warnings.push(explain(client, deployment, true).await.warning());
+    }
+    warnings
+}
+
+/// `has crashed: exit code 1 after 20ms on host-1; ring restarts it`
+fn crash_summary(deployment: &Deployment, exit: &ExitStatus) -> String {
+    // The exit status of an instance that a health check has stopped does not show the cause.
+    let check = deployment.message.as_deref().filter(|_| deployment.reason.as_deref() == Some("unhealthy"));
+    format!("has crashed: {}; {}", describe_exit(exit), check.unwrap_or("ring restarts it"))
 }
 
 /// Missing logs are not an error: the deployment may not have started, or its node may be lost.
@@ -114,7 +136,7 @@ pub(super) fn state_summary(deployment: &Deployment) -> String {
 
 /// The status of a deployment and its reason: `failed: exit code 7 after 3.2s on host-1`.
 pub(crate) fn summary(deployment: &Deployment) -> String {
-    if deployment.is_scheduled() {
+    if deployment.is_scheduled() || deployment.is_stopped() {
         return format!("is {}", status_word(deployment));
     }
     let facts = exit_summary(deployment);
@@ -134,6 +156,10 @@ pub(crate) fn exit_summary(deployment: &Deployment) -> String {
     if let Some(counts) = deployment.indexes {
         return format!("{}/{} indexes completed", counts.completed, counts.total());
     }
+    describe_exit(exit)
+}
+
+fn describe_exit(exit: &ExitStatus) -> String {
     let mut parts = Vec::new();
     match (exit.signal, exit.code) {
         (Some(signal), _) if exit.oom_killed => parts.push(format!("out of memory, ended by signal {signal}")),
@@ -161,6 +187,14 @@ fn hint(deployment: &Deployment) -> String {
     let name = deployment.full_name();
     match deployment.status {
         _ if deployment.is_scheduled() => start_hint(deployment),
+        _ if deployment.is_stopped() => format!("start it with: ring start {name}"),
+        _ if last_crash(deployment).is_some() => format!("show the complete output with: ring logs {name}"),
+        DeploymentStatus::Failed if deployment.reason.as_deref() == Some("cancelled") => {
+            format!("run it again with: ring deployment rerun {name}")
+        }
+        DeploymentStatus::Pending if deployment.reason.as_deref() == Some("dependency_waiting") => {
+            format!("it starts automatically after its dependencies; wait for it with: ring deployment wait {name}")
+        }
         DeploymentStatus::ConfigError if deployment.options.schedule.is_some() => {
             "change the field schedule, then run: ring apply FILE".to_owned()
         }

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use super::cursor::{Cursor, Cursors, DuplicateFilter};
 use super::merge::LogMerger;
-use super::{LogOrigin, matches_instance};
+use super::{LogOrigin, expects_output, matches_instance};
 use crate::App;
 use crate::routes::sse::{EventSource, StreamItem};
 
@@ -222,6 +222,11 @@ impl InstanceReader {
         while let Some((state, instance)) = self.wait_started(id).await {
             let before = self.cursor;
             match self.read(&state, &instance).await {
+                Err(LogError::NotFound) if expects_output(&self.app.store.local_state(), id) => {
+                    // A send fails only if the client has disconnected.
+                    let _ = self.to.send(LogEvent::Gap(LogOrigin::new(&state, &instance).gap(&LogError::NotFound))).await;
+                    return;
+                }
                 Ok(()) | Err(LogError::NotFound) => return,
                 Err(_) if self.to.is_closed() => return,
                 Err(error) => {

@@ -14,7 +14,7 @@ use ring_types::{DeploymentId, InstanceState, NodeId};
 
 use super::cursor::{Cursor, Cursors, DuplicateFilter};
 use super::partial_line::PartialLine;
-use super::{LogOrigin, matches_instance};
+use super::{LogOrigin, expects_output, matches_instance};
 use crate::App;
 use crate::routes::sse::{EventSource, StreamItem};
 
@@ -107,7 +107,8 @@ impl InstanceOutput {
                     self.next = line;
                     return Ok(());
                 }
-                Err(LogError::NotFound) => return Ok(()),
+                Err(LogError::NotFound) if !expects_output(&app.store.local_state(), self.origin.instance) => return Ok(()),
+                Err(LogError::NotFound) => return Err(LogError::NotFound),
                 Err(error) if self.cursor == Cursor::default() || attempts == ATTEMPTS => return Err(error),
                 Err(_) => {
                     attempts += 1;

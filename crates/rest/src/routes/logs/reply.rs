@@ -33,7 +33,7 @@ pub(super) async fn reply(app: &App, state: &State, id: DeploymentId, query: &Lo
     let tail = query.tail.unwrap_or(u32::MAX).min(MAX_LINES as u32 + 1);
     let query = LogQuery { tail: Some(tail), ..query.clone() };
     let (mut history, mut gaps) = History::begin(app, state, id, &query, None).await;
-    if history.instances() == 0 && !gaps.is_empty() {
+    if history.instances() == 0 && any_unreachable(&gaps) {
         return Err(unreachable(&gaps));
     }
     let mut newest = NewestLines::new(MAX_LINES.min(tail as usize * history.instances()));
@@ -56,7 +56,7 @@ pub(super) async fn reply_of_indexes(app: &App, id: DeploymentId, indexes: Range
             IndexEvent::Stop => return Err(ApiError::new(ErrorCode::ServerStopping, "this control node is stopping")),
         }
     }
-    if newest.lines.is_empty() && !gaps.is_empty() { Err(unreachable(&gaps)) } else { Ok(respond(newest, gaps)) }
+    if newest.lines.is_empty() && any_unreachable(&gaps) { Err(unreachable(&gaps)) } else { Ok(respond(newest, gaps)) }
 }
 
 fn respond(newest: NewestLines, gaps: Vec<model::LogGap>) -> Response {
@@ -100,6 +100,11 @@ fn incomplete(mut gaps: Vec<model::LogGap>) -> Option<HeaderValue> {
     let more = gaps.len().saturating_sub(MAX_GAPS) as u32;
     gaps.truncate(MAX_GAPS);
     HeaderValue::from_bytes(&serde_json::to_vec(&model::LogGaps { gaps, more }).ok()?).ok()
+}
+
+/// Whether a later request may return more output.
+pub(super) fn any_unreachable(gaps: &[model::LogGap]) -> bool {
+    gaps.iter().any(|gap| !gap.is_deleted())
 }
 
 /// The error if no output is available, with one reason for each node.

@@ -83,7 +83,8 @@ impl IndexReader {
             failures = if self.position == before { failures + 1 } else { 1 };
             let retries = !matches!(error, LogError::NotFound) && self.may_retry(instance, failures);
             if !retries || failures == MAX_FAILURES {
-                let gap = model::LogGap { reason: format!("{error} (index {})", instance.slot), ..origin.gap(&error) };
+                let mut gap = origin.gap(&error);
+                gap.reason = format!("{} (index {})", gap.reason, instance.slot);
                 let _ = self.to.send(IndexEvent::Gap(gap)).await;
             }
             if !retries {

@@ -1,0 +1,70 @@
+//! `POST /deployments/{id}/stop` and `/start`: stop a deployment without deleting it, and start it again.
+
+use axum::extract::State as Shared;
+use ring_api::model::{self, ApplyReply};
+use ring_state::Command;
+use ring_types::{DeploymentId, Rule, Violation};
+use utoipa_axum::router::UtoipaMethodRouter;
+use utoipa_axum::routes;
+
+use super::deployments::{check_access, find};
+use super::restart_rollback::commit_deployments;
+use crate::App;
+use crate::auth::Caller;
+use crate::body::{Body, Id, Json};
+use crate::commit::RequestContext;
+use crate::error::{ApiError, Result};
+
+/// The routes of this file, grouped by path.
+pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
+    vec![routes!(stop_deployment), routes!(start_deployment)]
+}
+
+/// Stops all instances of a worker, or cancels a job. The deployment keeps its specification, data and output.
+///
+/// The reply comes before the instances have ended. Its outcome is `scaled`, or `unchanged` if there was nothing to stop. A
+/// stopped worker has the status `pending` with the reason `stopped`. A cancelled job fails with the reason `cancelled`.
+#[utoipa::path(post, path = "/deployments/{id}/stop", tag = "deployments",
+    params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
+    responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
+        (status = 409, body = ring_api::problem::Problem)))]
+async fn stop_deployment(
+    Shared(app): Shared<App>,
+    caller: Caller,
+    request: RequestContext,
+    Id(id): Id<DeploymentId>,
+) -> Result<Json<ApplyReply>> {
+    check_access(&app, &caller, id).await?;
+    commit_deployments(&app, &request, Command::StopDeployment { id }).await
+}
+
+/// Starts a stopped worker. With `empty`, slots of a worker or job that wait for their data start without it.
+///
+/// The outcome is `scaled`, or `unchanged` if there was nothing to start.
+#[utoipa::path(post, path = "/deployments/{id}/start", tag = "deployments", request_body = model::StartDeployment,
+    params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
+    responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
+        (status = 409, body = ring_api::problem::Problem)))]
+async fn start_deployment(
+    Shared(app): Shared<App>,
+    caller: Caller,
+    request: RequestContext,
+    Id(id): Id<DeploymentId>,
+    Body(body): Body<model::StartDeployment>,
+) -> Result<Json<ApplyReply>> {
+    let state = app.store.read().await?;
+    let deployment = find(&state, &caller, id)?;
+    let mut violations = Vec::new();
+    if body.slot.is_some() && !body.empty {
+        let message = "slot selects a slot that starts without its data: set empty to true, or omit slot";
+        violations.push(Violation::new("empty", "start.empty", Rule::Required, message));
+    }
+    // The security level of the namespace may have become stricter since the stop.
+    if deployment.stopped && state.past_request(request.0).is_none() {
+        violations.extend(app.security.violations(&state, &deployment.spec));
+    }
+    if !violations.is_empty() {
+        return Err(ApiError::invalid(violations));
+    }
+    commit_deployments(&app, &request, Command::StartDeployment { id, empty: body.empty, slot: body.slot }).await
+}
