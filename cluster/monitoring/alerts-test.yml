@@ -87,6 +87,32 @@ tests:
         exp_samples:
           - { labels: '{alertname="RingLeaderContactLost"}', value: 1 }
           - { labels: '{alertname="RingNodeNotReady"}', value: 1 }
+  - name: each problem of a node has one alert, and a large disk with 5 % free has none
+    interval: 1m
+    input_series:
+      - series: ring_leader_contact_age_milliseconds{job="ring",instance="c1"}
+        values: 5+0x20
+      - series: ring_node_problems{job="ring",instance="c1",node="a1",kind="runtime_down"}
+        values: 1+0x20
+      - series: ring_node_problems{job="ring",instance="c1",node="a2",kind="disk_pressure"}
+        values: 1+0x20
+      - series: ring_node_problems{job="ring",instance="c1",node="a2",kind="failed_starts"}
+        values: 1+0x20
+      - series: ring_node_disk_free_bytes{job="ring",instance="c1",node="a1",path="/var/lib/docker"}
+        values: 200000000000+0x20
+      - series: ring_node_disk_total_bytes{job="ring",instance="c1",node="a1",path="/var/lib/docker"}
+        values: 4000000000000+0x20
+      - series: ring_node_disk_free_bytes{job="ring",instance="c1",node="a2",path="/var/lib/docker"}
+        values: 900000000+0x20
+      - series: ring_node_disk_total_bytes{job="ring",instance="c1",node="a2",path="/var/lib/docker"}
+        values: 20000000000+0x20
+    promql_expr_test:
+      - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RingNodeRuntimeDown",node="a1"}', value: 1 }
+          - { labels: '{alertname="RingNodeProblem",node="a2"}', value: 2 }
+          - { labels: '{alertname="RingNodeDiskLow",node="a2"}', value: 1 }
   - name: a lost quorum is reported
     interval: 1m
     input_series:

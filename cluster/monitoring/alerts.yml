@@ -56,6 +56,38 @@ groups:
           summary: Node {{ $labels.node }} is not ready.
           next_step: Run `ring node inspect {{ $labels.node }}`, and check that its agent runs.
 
+      - alert: RingNodeRuntimeDown
+        expr: >-
+          max by (job, node) (ring_node_problems{kind="runtime_down"}
+          and on (job, instance) ring_leader_contact_age_milliseconds < 10000) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A runtime of node {{ $labels.node }} does not answer.
+          next_step: Run `ring node inspect {{ $labels.node }}`, and start or repair the runtime on the host.
+
+      - alert: RingNodeProblem
+        expr: >-
+          max by (job, node, kind) (ring_node_problems{kind!="runtime_down"}
+          and on (job, instance) ring_leader_contact_age_milliseconds < 10000) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ $labels.node }} has a problem ({{ $labels.kind }}).
+          next_step: Run `ring node inspect {{ $labels.node }}`. It shows the cause and the next step.
+
+      - alert: RingNodeDiskLow
+        expr: >-
+          min by (job, node, path) (ring_node_disk_free_bytes / clamp_max(ring_node_disk_total_bytes, 100 * 1024 ^ 3)) < 0.1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.path }} on node {{ $labels.node }} has less than 10% and 10 GiB free.
+          next_step: Run `ring node prune {{ $labels.node }} --all --dry-run`, or free other space on the host.
+
       - alert: RingNodeMetricsMissing
         expr: >-
           max by (job, node) (ring_node_metrics_up) == 0 and max by (job, node) (ring_node_ready

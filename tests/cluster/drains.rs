@@ -151,3 +151,43 @@ fn a_second_signal_skips_the_drain_wait() {
     let ended = cluster.wait_status(&job, "failed").unwrap();
     assert_eq!((&ended["exit_status"]["code"], gate.starts("j")), (&json!(3), 1));
 }
+
+#[test]
+fn drain_and_remove_name_the_data_and_the_other_role_of_a_host() {
+    let cluster = Cluster::single_host().unwrap();
+    let mut db = worker("db", Runtime::Process, SERVER_SCRIPT);
+    db["volumes"] = json!([{ "type": "volume", "source": "data", "destination": "/data" }]);
+    let id = cluster.apply_one(db).unwrap();
+    cluster.wait_status(&id, "running").unwrap();
+    let name = running_nodes(&cluster, &id).remove(0);
+    let run = |arguments: &[&str], code, texts: &[&str]| {
+        let ran = cluster.cli().run(["node", arguments[0], &name].iter().chain(&arguments[1..])).unwrap();
+        assert_eq!(ran.code, Some(code), "{arguments:?}: {}", ran.stderr);
+        for text in texts {
+            assert!(ran.stderr.contains(text), "{arguments:?} lacks '{text}': {}", ran.stderr);
+        }
+    };
+    let (volume, empty_start) = ("volume test/data of db", "ring start db -n test --empty");
+
+    run(&["drain", "--detach"], 0, &["cannot move", volume, "stop at the deadline", "wait for this node", empty_start]);
+    run(&["remove"], 5, &["was not removed", volume, "--abandon-data", "ring cluster remove"]);
+    assert_eq!(running_nodes(&cluster, &id), [name.as_str()]);
+    run(&["drain", "--now"], 0, &["They stop now", &format!("{volume} stays on node")]);
+    run(&["remove", "--abandon-data"], 0, &[volume, empty_start, "is still control node", "ring cluster remove"]);
+    assert_eq!(cluster.cli().json(["nodes", "-o", "json"]).unwrap(), json!([]));
+}
+
+#[test]
+fn disk_pressure_appears_in_all_views_of_a_node() {
+    // No disk has this much free space.
+    let options = Options::default().config("[server.agent]\nmin_free_disk = \"1000000Ti\"\n");
+    let cluster = Cluster::loopback_with(1, 1, &options).unwrap();
+    wait::until(IN_TIME, "disk pressure", || node(&cluster, "a1")["problems"][0]["kind"] == "disk_pressure").unwrap();
+    let sentence = "node a1 has a nearly full disk";
+    let listed = cluster.cli().run(["nodes"]).unwrap();
+    assert!(listed.stdout.contains("disk_pressure"), "{}", listed.stdout);
+    assert!(listed.stderr.contains(sentence) && listed.stderr.contains("ring node prune a1"), "{}", listed.stderr);
+    wait::until(IN_TIME, "the free space", || cluster.cli().ok(["nodes"]).unwrap().contains("Free disk")).unwrap();
+    assert!(cluster.cli().ok(["status"]).unwrap().contains(sentence));
+    assert_eq!(cluster.cli().json(["status", "-o", "json"]).unwrap()["node_problems"]["a1"][0]["kind"], "disk_pressure");
+}

@@ -98,7 +98,7 @@ tables! {
         "path", "absolute path", "`/`", "Prefix of whole segments. The longest one wins. No percent-encoding, patterns or dot segments.", route.path;
         "port", "1 to 65535", "required, except with `redirect`", "Port of the instances. It needs no entry in `ports`.", route.port;
         "protocol", "`http`, `h2c`, `grpc`, `tcp`", "`http`", "Protocol of the instances. `h2c` and `grpc` both mean HTTP/2 without TLS.", route.protocol;
-        "listen", "1 to 65535", "required for `tcp`", "Port of the ingress nodes. Not 80, 443 or 3029 to 3031.", route.listen;
+        "listen", "1 to 65535", "required for `tcp`", "Port of the ingress nodes; by default from 1024. Not 80, 443 or 3029 to 3031.", route.listen;
         "tls", "boolean", "`true`", "The host gets a certificate. Without `certificate`, ring orders it from the ACME service.", route.tls;
         "certificate", "name", "none", "Secret with the chain and the private key as PEM.", route.certificate;
         "https_redirect", "boolean", "`true`", "Requests without TLS get a redirect to HTTPS. Not with `tls: false`.", route.https_redirect;
@@ -118,7 +118,7 @@ tables! {
         "driver", "`local`, `nfs`", "`local`", "Only for `volume`. With `local`, the instances run on the node with the data. With `nfs`, they can run on any node.", mount.driver;
         "permission", "`rw`, `ro`", "`rw`", "`config` and `secret` are always read-only.", mount.permission;
         "on_change", "`ignore`, `rollout`", "`ignore`", "Only for `config`. `rollout` restarts the deployment when the config changes.", mount.on_change, mount::on_change;
-        "shared", "`true`, `false`", "`false`", "Only for `bind`. All nodes share this folder, and several versions may write to it. Otherwise a slot with a writable folder stays on its node, and an update stops its old instance first.", mount.shared;
+        "shared", "boolean", "`false`", "Only for `bind`. All nodes share this folder, and several versions may write to it. Otherwise a slot with a writable folder stays on its node, and an update stops its old instance first.", mount.shared;
     }
     RESOURCES(resources: Resources) "Resources" "CPU and memory of an instance. The planner reserves the requests on the node, or the limits if there are no requests." {
         "limits", "[amounts](#amounts)", "none", "Maximum usage. The runtime enforces it.", resources.limits;

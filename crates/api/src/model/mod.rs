@@ -7,6 +7,7 @@ mod audit;
 mod certificate;
 mod cluster;
 mod deployment;
+mod disk;
 mod exit;
 mod health_check;
 mod index;
@@ -15,6 +16,7 @@ mod instance;
 mod metrics;
 mod namespace;
 mod network;
+mod node_details;
 mod objects;
 mod options;
 mod overview;
@@ -35,17 +37,22 @@ pub use cluster::{
     AuthorityPhase, AuthorityRotation, ClusterStatus, CreateJoinToken, Drain, DrainRequest, JoinRole, JoinToken, Member,
     MemberRole, Node, NodeCounts, NodeGpus, NodePatch, TransferLeader,
 };
-pub use deployment::{Deployment, Network, RolloutPhase, ScaleDeployment};
+pub use deployment::{Deployment, Network, RolloutPhase, ScaleDeployment, StartDeployment};
+pub use disk::{NodeDisk, PruneImages, PrunedImage, PrunedImages};
 pub use exit::ExitStatus;
 pub use health_check::{HealthCheckResult, HealthCheckStatus};
 pub use index::{IndexCounts, JobIndex};
-pub use ingress::{ConfigureIngress, Ingress, IngressNode, IngressSettings, ListedRoute, SetIngressRole};
+pub use ingress::{
+    ConfigureIngress, FullIngress, FullIngressSettings, Ingress, IngressChanges, IngressNode, IngressSettings, ListedRoute,
+    SetIngressRole,
+};
 pub use instance::{FailingCheck, Instance};
 pub use metrics::{DeploymentMetrics, InstanceMetrics, NodeUsage, NodeUsageSample, Usage};
 pub use namespace::{CreateNamespace, Namespace, NamespaceSecurity, Prune, PruneReply};
 pub use network::{
     ConfigureNetwork, MissingAddresses, NetworkNamespace, NetworkNode, NetworkStatus, SetNamespaceNetwork, TunnelPeer, Tunnels,
 };
+pub use node_details::{NodeData, NodeDetails, NodeProblem, OverviewEvent};
 pub use objects::{Config, Contents, CreateConfig, CreateSecret, KeyRotation, PutConfig, PutSecret, Secret};
 pub use options::DeploymentOptions;
 pub use overview::{OverviewRow, OverviewUpdate};

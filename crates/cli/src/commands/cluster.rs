@@ -1,21 +1,29 @@
 //! `ring cluster`: the cluster and its control nodes.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::{ClusterStatus, CreateJoinToken, JoinRole, Member, MemberRole};
+use ring_api::model::{ClusterStatus, CreateJoinToken, JoinRole, Member, MemberRole, NodeDetails, NodeProblem};
 use ring_types::{MemberId, Span};
+use serde::Serialize;
 
 use super::audit::AuditArgs;
 use super::authority::{self, CaCommand};
+use super::node::problem_lines;
 use super::snapshot::{self, SnapshotCommand};
 use super::watch::show_list;
-use crate::context::Context;
+use crate::context::{Context, single_attempt};
 use crate::error::CliError;
 use crate::format::{Format, ListArgs, OutputArgs};
 use crate::node::{ClusterInit, ClusterJoin, ClusterRecover, JoinAs};
 use crate::output::{ListView, ObjectView, Reply, TerminalInfo, View};
 use crate::resolve::resolve;
 use crate::time::{format_time, parse_duration};
+
+/// Timeout for the nodes in the status.
+const NODES_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `ring cluster`
 #[derive(Debug, Subcommand)]
@@ -47,8 +55,8 @@ pub(crate) enum ClusterCommand {
     /// Recover from permanent quorum loss with this control node alone
     ///
     /// Stop this control node first. The command shows what will be lost, and asks for confirmation. The cluster then gets a new
-    /// generation, with this host as its only control node. It rejects the other control nodes. To join again, they need an empty
-    /// data directory. Use the surviving control node with the newest log entry, which `--dry-run` shows.
+    /// generation, with this host as its only control node. It rejects the other control nodes, which have to join
+    /// again. Use the surviving control node with the newest log entry, which `--dry-run` shows.
     Recover(ClusterRecover),
     /// Manage the certificate authority, which signs the certificates of all hosts
     #[command(subcommand)]
@@ -91,6 +99,9 @@ pub(crate) struct Create {
     /// Number of hosts that the token admits [default: unlimited]
     #[arg(long)]
     uses: Option<u32>,
+    /// Admit one host as this existing or removed node, with its name, data, instances and their secrets
+    #[arg(long, value_name = "NODE", conflicts_with = "uses")]
+    replace: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -140,7 +151,19 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
 }
 
 pub(super) async fn status(client: &Client, output: OutputArgs) -> Result<Reply, CliError> {
-    Ok(Reply::view(StatusView(client.cluster().await?), output.format))
+    let status = client.cluster().await?;
+    // The status also has to appear without a quorum, and for users who may not read nodes.
+    let nodes = if status.quorum {
+        client.clone().with_patience(single_attempt(NODES_TIMEOUT)).nodes_with_details().await
+    } else {
+        Ok(Vec::new())
+    };
+    let unread = nodes
+        .as_ref()
+        .err()
+        .filter(|error| error.retryable())
+        .map(|error| format!("cannot read the problems of the nodes: {error}"));
+    Ok(Reply::view(StatusView { status, nodes: nodes.unwrap_or_default() }, output.format).warn(unread))
 }
 
 async fn find(client: &Client, reference: &str) -> Result<Member, CliError> {
@@ -177,7 +200,10 @@ async fn token(client: &Client, command: TokenCommand) -> Result<Reply, CliError
                 JoinAs::Control => JoinRole::Control,
             };
             let request = CreateJoinToken { role, expires_in: Some(args.expires), uses: args.uses };
-            let created = client.create_join_token(&request).await?.object;
+            let created = match &args.replace {
+                Some(node) => replacement_token(client, node, &request).await?,
+                None => client.create_join_token(&request).await?.object,
+            };
             let until = created.expires_at.map(|time| format!(", valid until {}", format_time(time))).unwrap_or_default();
             let reply = Reply::line(created.token.unwrap_or_default())
                 .note(format!("join token created (id {}, role {}{until}); it is not shown again", created.id, created.role));
@@ -198,6 +224,21 @@ async fn token(client: &Client, command: TokenCommand) -> Result<Reply, CliError
     }
 }
 
+/// Creates a token for the replacement of a node. An older control node ignores the node and creates a token for new ones.
+async fn replacement_token(
+    client: &Client,
+    node: &str,
+    request: &CreateJoinToken,
+) -> Result<ring_api::model::JoinToken, CliError> {
+    let created = client.create_replacement_token(node, request).await?.object;
+    if created.join_command.as_ref().is_some_and(|command| command.contains(" --replace ")) {
+        return Ok(created);
+    }
+    client.revoke_join_token(created.id).await?;
+    let hint = Some("install this release on every control node".to_owned());
+    Err(CliError::Failed { message: "--replace: the control node does not support it".to_owned(), details: Vec::new(), hint })
+}
+
 /// The command that installs this release on a new host and joins the cluster. Only programs of a release know its address.
 fn install_command(join_command: &str) -> Option<String> {
     let (url, arguments) = (option_env!("RING_INSTALL_URL")?, join_command.strip_prefix("ring cluster ")?);
@@ -216,17 +257,31 @@ fn describe_level(status: &ClusterStatus) -> String {
 /// The view of `ring cluster status`, for tests.
 #[cfg(test)]
 pub(crate) fn status_view(status: ClusterStatus) -> impl View {
-    StatusView(status)
+    StatusView { status, nodes: Vec::new() }
 }
 
 /// The cluster status: properties, followed by a table of the control nodes.
-struct StatusView(ClusterStatus);
+struct StatusView {
+    status: ClusterStatus,
+    nodes: Vec<NodeDetails>,
+}
+
+/// The status in JSON and YAML.
+#[derive(Serialize)]
+struct StatusObject<'a> {
+    #[serde(flatten)]
+    status: &'a ClusterStatus,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    node_problems: BTreeMap<&'a str, &'a [NodeProblem]>,
+}
 
 impl View for StatusView {
     fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
-        let status = &self.0;
+        let status = &self.status;
         if matches!(format, Format::Json | Format::Yaml) {
-            return ObjectView(status).render(format, terminal);
+            let affected = self.nodes.iter().filter(|details| !details.problems.is_empty());
+            let node_problems = affected.map(|details| (details.node.name.as_str(), details.problems.as_slice())).collect();
+            return ObjectView(StatusObject { status, node_problems }).render(format, terminal);
         }
         let name = |id: MemberId| status.members.iter().find(|m| m.id == id).map_or("?", |m| m.name.as_str());
         let leader = status.leader.map_or_else(|| "none".to_owned(), |id| format!("{} ({id})", name(id)));
@@ -250,6 +305,7 @@ impl View for StatusView {
         lines.extend(rotation);
         lines.extend(level.map(|level| format!("{:<12}  {level}", "level")));
         lines.extend(voter_warning(&status.members).map(|advice| format!("{:<12}  {advice}", "votes")));
+        lines.extend(self.nodes.iter().flat_map(problem_lines).map(|line| format!("{:<12}  {line}", "problem")));
         lines.push(String::new());
         lines.push(ListView(status.members.clone()).render(format, terminal)?);
         Ok(lines.join("\n"))

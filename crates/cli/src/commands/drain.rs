@@ -1,15 +1,18 @@
 //! `ring node drain`: moves all instances off a node.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use ring_api::client::Client;
-use ring_api::model::{DrainRequest, Node, NodePatch};
-use ring_types::Span;
+use ring_api::model::{DrainRequest, Node, NodeData, NodeDetails, NodePatch};
+use ring_types::{NodeStatus, Span};
 
+use super::node::problem_lines;
 use super::poll::poll;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
-use crate::output::{Reply, print_note};
-use crate::time::format_duration;
+use crate::output::{Reply, print_note, print_warning};
+use crate::time::{format_duration, format_time};
 
 /// `ring node drain`
 #[derive(Debug, Args)]
@@ -36,7 +39,11 @@ pub(crate) async fn run(client: &Client, args: Drain) -> Result<Reply, CliError>
     let node = super::node::find(client, &args.node).await?;
     let deadline = if args.now { Span::ZERO } else { args.deadline };
     let patch = NodePatch { drain: Some(DrainRequest { deadline: Some(deadline) }), ..NodePatch::default() };
-    let node = client.patch_node(node.id, &patch).await?.object;
+    let details = client.patch_node_details(node.id, &patch).await?.object;
+    for line in obstacles(&details, deadline) {
+        print_warning(&line);
+    }
+    let node = details.node;
     if args.detach {
         return Ok(Reply::line(format!("draining node {}: {}", node.name, remaining_instances(&node))));
     }
@@ -44,22 +51,22 @@ pub(crate) async fn run(client: &Client, args: Drain) -> Result<Reply, CliError>
     let mut last = String::new();
     let done = poll(
         args.timeout,
-        async || client.node(id).await,
-        |node, display| {
-            let Some(drain) = node.drain else {
+        async || client.node_details(id).await,
+        |details, display| {
+            let Some(drain) = details.node.drain else {
                 let message = format!("the drain of node '{name}' was cancelled");
                 return Err(CliError::Failed { message, details: Vec::new(), hint: None });
             };
             if drain.is_over() {
-                return Ok(Some(()));
+                return Ok(Some(details));
             }
-            last = remaining_instances(&node);
+            last = remaining_instances(&details.node);
             display.add_row(format!("{name}  {last}"));
             Ok(None)
         },
     );
     match done.await {
-        Ok(Some(())) => Ok(Reply::line(format!("node {name} drained"))),
+        Ok(Some(details)) => Ok(Reply::line(format!("node {name} drained")).warn(remains(&details))),
         Ok(None) => {
             let after = args.timeout.map(format_duration).unwrap_or_default();
             Err(CliError::TimedOut(format!("node {name} is not drained after {after}: {last}")))
@@ -70,6 +77,49 @@ pub(crate) async fn run(client: &Client, args: Drain) -> Result<Reply, CliError>
         }
         Err(error) => Err(error),
     }
+}
+
+/// Explains why instances cannot move or stop, with the next steps.
+fn obstacles(details: &NodeDetails, deadline: Span) -> Vec<String> {
+    let (node, name) = (&details.node, &details.node.name);
+    let mut lines: Vec<_> = problem_lines(details).collect();
+    if node.status == NodeStatus::Unreachable {
+        lines.push(format!(
+            "node {name} is unreachable, so it cannot stop instances; if it does not return, run: ring node lost {name}"
+        ));
+    }
+    let used: Vec<_> = details.data.iter().filter(|data| !data.deployments.is_empty()).collect();
+    if let Some(drain) = node.drain.filter(|_| !used.is_empty()) {
+        let when =
+            if deadline == Span::ZERO { "now".to_owned() } else { format!("at the deadline ({})", format_time(drain.deadline)) };
+        let mut text = vec![format!("some instances cannot move, because their data is only on node {name}:")];
+        text.extend(used.iter().map(|data| format!("  {}", data.description)));
+        text.push(format!("They stop {when}, and then wait for this node. They continue after: ring node uncordon {name}"));
+        text.push("To start them on another node without their data, run after they have stopped:".to_owned());
+        text.extend(empty_start_commands(&details.data).iter().map(|command| format!("  {command}")));
+        lines.push(text.join("\n"));
+    }
+    lines
+}
+
+/// What is still on a node after its drain.
+fn remains(details: &NodeDetails) -> Vec<String> {
+    let node = &details.node;
+    let mut lines: Vec<_> = details.data.iter().map(|data| format!("{} stays on node {}", data.description, node.name)).collect();
+    // The drain does not count lost instances, but they keep their reservation.
+    if node.instances > 0 {
+        lines.push(format!("lost instances can still run on node {}; it stops them when it answers again", node.name));
+    }
+    lines
+}
+
+/// The commands that let the users of this data start without it.
+pub(super) fn empty_start_commands(data: &[NodeData]) -> BTreeSet<String> {
+    let commands = data.iter().flat_map(|data| {
+        let slot = data.slot.map(|slot| format!(" --slot {slot}")).unwrap_or_default();
+        data.deployments.iter().map(move |name| format!("ring start {name} -n {} --empty{slot}", data.namespace))
+    });
+    commands.collect()
 }
 
 /// Describes the remaining instances.

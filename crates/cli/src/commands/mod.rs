@@ -85,6 +85,8 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Logs(args) => deployment::run(context, DeploymentCommand::Logs(args)).await,
         Command::Exec(args) => deployment::run(context, DeploymentCommand::Exec(args)).await,
         Command::Run(args) => run::run(context, args).await,
+        Command::Stop(args) => deployment::run(context, DeploymentCommand::Stop(args)).await,
+        Command::Start(args) => deployment::run(context, DeploymentCommand::Start(args)).await,
         Command::Rm(args) => deployment::run(context, DeploymentCommand::Delete(args)).await,
         Command::Scale(args) => deployment::scale::run(&context.client()?, args).await,
         Command::Status(args) => status(context, args).await,

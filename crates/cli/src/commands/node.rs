@@ -1,23 +1,23 @@
 //! `ring node`: the nodes of the cluster.
 
-use std::time::Duration;
+mod prune;
+mod remove;
+mod show;
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::{Node, NodePatch, Tunnels};
+use ring_api::model::{Node, NodeDetails, NodePatch, NodeProblem};
 use ring_types::NodeStatus;
-use serde::Serialize;
 
+pub(super) use self::show::problem_lines;
 use super::drain::{self, Drain};
-use super::network::check::has_tunnel;
 use super::rebalance::{self, Rebalance};
 use super::token::confirm;
-use super::watch::show_list;
 use crate::completion::{NamesOf, names};
-use crate::context::{Context, single_attempt};
+use crate::context::Context;
 use crate::error::CliError;
 use crate::format::{ListArgs, OutputArgs};
-use crate::output::{ListView, ObjectView, Reply, print_note};
+use crate::output::{ObjectView, Reply};
 use crate::resolve::resolve;
 
 /// `ring node`
@@ -40,10 +40,12 @@ pub(crate) enum NodeCommandArgs {
     Drain(Drain),
     /// Rebalance worker instances across nodes
     Rebalance(Rebalance),
-    /// Declare unreachable nodes lost, and replace their instances now
+    /// Delete unused images that ring has pulled with Docker or Podman
+    Prune(prune::Prune),
+    /// Declare unreachable nodes or silent runtimes lost, and replace their instances now
     Lost(Lost),
     /// Remove a node from the cluster permanently; its instances count as lost
-    Remove(Id),
+    Remove(remove::Remove),
 }
 
 #[derive(Debug, Args)]
@@ -95,18 +97,11 @@ fn parse_label_change(text: &str) -> Result<(String, Option<String>), String> {
 pub(crate) async fn run(context: &Context, command: NodeCommandArgs) -> Result<Reply, CliError> {
     let client = context.client()?;
     match command {
-        NodeCommandArgs::List(args) if args.watch => show_list(args, async || client.nodes().await).await,
-        NodeCommandArgs::List(args) => {
-            let nodes = client.nodes().await?;
-            nodes.iter().filter(|node| node.held).for_each(|node| {
-                print_note(&format!("node {}: {}", node.name, node.message.as_deref().unwrap_or_default()));
-            });
-            Ok(Reply::view(ListView(nodes), args.format()))
-        }
-        NodeCommandArgs::Get(output) => Ok(Reply::view(ObjectView(client.own_node().await?), output.format)),
+        NodeCommandArgs::List(args) => show::list(&client, args).await,
+        NodeCommandArgs::Get(output) => Ok(Reply::view(ObjectView(client.own_node_details().await?), output.format)),
         NodeCommandArgs::Inspect(args) => {
-            let node = client.node(find(&client, &args.node).await?.id).await?;
-            Ok(Reply::view(ObjectView(with_tunnels(client, node).await), args.output.format))
+            let details = client.node_details(find(&client, &args.node).await?.id).await?;
+            Ok(show::inspect(&client, details, args.output.format).await)
         }
         NodeCommandArgs::Label(args) => {
             let patch = NodePatch { labels: args.labels.into_iter().collect(), ..NodePatch::default() };
@@ -119,11 +114,8 @@ pub(crate) async fn run(context: &Context, command: NodeCommandArgs) -> Result<R
         NodeCommandArgs::Lost(args) => lost(&client, args).await,
         NodeCommandArgs::Drain(args) => drain::run(&client, args).await,
         NodeCommandArgs::Rebalance(args) => rebalance::run(&client, args).await,
-        NodeCommandArgs::Remove(args) => {
-            let node = find(&client, &args.node).await?;
-            client.remove_node(node.id).await?;
-            Ok(Reply::line(format!("node {} removed", node.name)))
-        }
+        NodeCommandArgs::Prune(args) => prune::run(&client, args).await,
+        NodeCommandArgs::Remove(args) => remove::run(&client, args).await,
         NodeCommandArgs::Uncordon(args) => {
             let patch = NodePatch { schedulable: Some(true), ..NodePatch::default() };
             patch_node(&client, &args.node, &patch, "uncordoned").await
@@ -131,37 +123,14 @@ pub(crate) async fn run(context: &Context, command: NodeCommandArgs) -> Result<R
     }
 }
 
-/// A node with the current state of its tunnels.
-#[derive(Serialize)]
-struct NodeDetails {
-    #[serde(flatten)]
-    node: Node,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    tunnels: Option<Tunnels>,
-}
-
-/// The timeout is short, because users often inspect a node that does not answer.
-async fn with_tunnels(client: Client, node: Node) -> NodeDetails {
-    if node.status != NodeStatus::Ready || !has_tunnel(&node) {
-        return NodeDetails { node, tunnels: None };
-    }
-    let tunnels = client.with_patience(single_attempt(Duration::from_secs(2))).tunnels(node.id, false).await;
-    let silent = |_| Tunnels { problem: Some(format!("no answer; run: ring network check {}", node.name)), ..Tunnels::default() };
-    NodeDetails { tunnels: Some(tunnels.unwrap_or_else(silent)), node }
-}
-
 /// Checks all nodes and asks for confirmation before it changes any of them.
 async fn lost(client: &Client, args: Lost) -> Result<Reply, CliError> {
-    let known = client.nodes().await?;
+    let details = client.nodes_with_details().await?;
+    let known: Vec<Node> = details.iter().map(|details| details.node.clone()).collect();
     let nodes: Vec<&Node> = args.nodes.iter().map(|reference| resolve(&known, reference)).collect::<Result<_, _>>()?;
-    if let Some(node) = nodes.iter().find(|node| matches!(node.status, NodeStatus::Ready | NodeStatus::Joining)) {
-        let message = format!("node '{}' is not unreachable", node.name);
-        let hint = Some(format!("drain it with: ring node drain {0}, or remove it with: ring node remove {0}", node.name));
-        return Err(CliError::Failed { message, details: Vec::new(), hint });
-    }
-    let names = nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
-    let consequences =
-        "workers there are replaced and jobs fail; an instance that still runs there runs twice until its node reconnects";
+    let subjects: Vec<String> = nodes.iter().map(|node| lost_subject(node, &details)).collect::<Result<_, _>>()?;
+    let names = subjects.join(", ");
+    let consequences = "workers there are replaced and jobs fail; an instance that still runs there runs twice until its node or runtime answers";
     if !args.yes && !confirm(&format!("declare {names} lost? {consequences}."))? {
         return Ok(Reply::line("nothing was changed".to_owned()));
     }
@@ -169,6 +138,22 @@ async fn lost(client: &Client, args: Lost) -> Result<Reply, CliError> {
         client.patch_node(node.id, &NodePatch { lost: true, ..NodePatch::default() }).await?;
     }
     Ok(Reply::line(format!("{names} declared lost")))
+}
+
+/// Names what `ring node lost` gives up: a silent node, or the silent runtimes of a ready node.
+fn lost_subject(node: &Node, details: &[NodeDetails]) -> Result<String, CliError> {
+    if matches!(node.status, NodeStatus::Unreachable | NodeStatus::Lost) {
+        return Ok(node.name.clone());
+    }
+    let problems = details.iter().filter(|details| details.node.id == node.id).flat_map(|details| &details.problems);
+    let outages = problems.filter(|problem| problem.kind == NodeProblem::RUNTIME_DOWN);
+    let runtimes: Vec<_> = outages.filter_map(|problem| problem.runtime.as_deref()).collect();
+    if !runtimes.is_empty() {
+        return Ok(format!("the {} instances of {}", runtimes.join(" and "), node.name));
+    }
+    let message = format!("node '{}' is not unreachable, and none of its runtimes is recorded as down", node.name);
+    let hint = Some(format!("drain it with: ring node drain {0}, or remove it with: ring node remove {0}", node.name));
+    Err(CliError::Failed { message, details: Vec::new(), hint })
 }
 
 pub(super) async fn find(client: &Client, reference: &str) -> Result<Node, CliError> {

@@ -2,7 +2,7 @@
 
 use ring_api::manifest::Node as Tree;
 use ring_api::model::{
-    ClusterStatus, Config, Delivery, DeploymentEvent, HealthCheckResult, JoinToken, Member, Namespace, Node, Secret, Token, User,
+    ClusterStatus, Config, Delivery, DeploymentEvent, HealthCheckResult, JoinToken, Member, Namespace, Secret, Token, User,
     Volume, Webhook,
 };
 use serde::de::DeserializeOwned;
@@ -91,9 +91,13 @@ fn nodes_and_members() {
         "[{{id: {ID}, name: host-1, status: ready, schedulable: true, labels: {{zone: z1}}, capacity: {{cpu: '4', memory: 8Gi}},
            reserved: {{cpu: 500m, memory: 512Mi}}, instances: 2, hostname: h, platform: linux/x86_64, agent_version: 0.1.0,
            address: 10.0.0.1, runtimes: [{{kind: process, version: '1', problem: null}},
-           {{kind: docker, version: '', problem: no socket}}]}}]"
+           {{kind: docker, version: '', problem: no socket}}]}},
+          {{id: {ID}, name: host-2, status: ready, schedulable: true, capacity: {{cpu: '4', memory: 8Gi}},
+           problems: [{{kind: disk_pressure, summary: s, message: m, next_step: next}}],
+           disks: [{{node: host-2, path: /small, total_bytes: 4096, free_bytes: 2048, pressure: false}},
+           {{node: host-2, path: /large, total_bytes: 90000000, free_bytes: 3145728, pressure: true}}]}}]"
     );
-    insta::assert_snapshot!(table_and_wide::<Node>(&nodes));
+    insta::assert_snapshot!(table_and_wide::<crate::rows::NodeRow>(&nodes));
     let members = "[{id: 1, name: control-1, address: '10.0.0.1:3031', api_address: '10.0.0.1:3030', role: voter, leader: true,
                      reachable: true, last_log: 90, lag: 0},
                     {id: 2, name: control-2, address: '10.0.0.2:3031', role: learner, leader: false}]";

@@ -1,7 +1,8 @@
 //! Table rows of nodes, control nodes and join tokens.
 
-use ring_api::model::{JoinToken, Member, Node};
+use ring_api::model::{JoinToken, Member, Node, NodeDetails, NodeDisk};
 use ring_types::NodeStatus;
+use serde::{Deserialize, Serialize};
 
 use super::format_bytes;
 use crate::output::{Cell, Row};
@@ -28,16 +29,34 @@ const fn status(status: NodeStatus) -> &'static str {
     }
 }
 
-impl Row for Node {
+/// The free space of the disk that causes the disk pressure, else of the disk with the least free space.
+fn free_disk(disks: &[NodeDisk]) -> Cell {
+    let Some(disk) = disks.iter().min_by_key(|disk| (!disk.pressure, disk.free_bytes)) else { return "".into() };
+    let text = format_bytes(disk.free_bytes);
+    if disk.pressure { Cell::status(&text) } else { text.into() }
+}
+
+/// A node with the disks that its agent has reported.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct NodeRow {
+    #[serde(flatten)]
+    pub(crate) details: NodeDetails,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) disks: Vec<NodeDisk>,
+}
+
+impl Row for NodeRow {
     const COLUMNS: &'static [(&'static str, bool)] = &[
         ("Id", false),
         ("Name", false),
         ("Status", false),
+        ("Problems", false),
         ("Schedulable", false),
         ("Ingress", false),
         ("Runtimes", false),
         ("Cpu", false),
         ("Memory", false),
+        ("Free disk", false),
         ("Gpus", false),
         ("Instances", false),
         ("Labels", true),
@@ -45,27 +64,31 @@ impl Row for Node {
         ("Platform", true),
         ("Agent", true),
     ];
-    const OPTIONAL: &'static [&'static str] = &["Agent", "Platform", "Address"];
-    const OMIT_EMPTY: &'static [&'static str] = &["Ingress", "Gpus"];
+    const OPTIONAL: &'static [&'static str] = &["Agent", "Platform", "Address", "Runtimes"];
+    const OMIT_EMPTY: &'static [&'static str] = &["Problems", "Ingress", "Free disk", "Gpus"];
 
     fn cells(&self) -> Vec<Cell> {
-        let usable = self.runtimes.iter().filter(|r| r.problem.is_none()).map(|r| r.kind.as_str());
-        let labels = self.labels.iter().map(|(key, value)| format!("{key}={value}"));
+        let node = &self.details.node;
+        let problems: Vec<_> = self.details.problems.iter().map(|problem| problem.kind.as_str()).collect();
+        let usable = node.runtimes.iter().filter(|r| r.problem.is_none()).map(|r| r.kind.as_str());
+        let labels = node.labels.iter().map(|(key, value)| format!("{key}={value}"));
         vec![
-            Cell::id(self.id),
-            self.name.as_str().into(),
-            Cell::status(status(self.status)),
-            schedulable(self),
-            if self.ingress { Cell::good("yes") } else { "".into() },
+            Cell::id(node.id),
+            node.name.as_str().into(),
+            Cell::status(status(node.status)),
+            Cell::status(&problems.join(",")),
+            schedulable(node),
+            if node.ingress { Cell::good("yes") } else { "".into() },
             usable.collect::<Vec<_>>().join(",").into(),
-            format!("{}/{}", self.reserved.cpu, self.capacity.cpu).into(),
-            format!("{}/{}", format_bytes(self.reserved.memory.0), format_bytes(self.capacity.memory.0)).into(),
-            self.gpus.map(|gpus| format!("{}/{}", gpus.reserved, gpus.total)).unwrap_or_default().into(),
-            self.instances.to_string().into(),
+            format!("{}/{}", node.reserved.cpu, node.capacity.cpu).into(),
+            format!("{}/{}", format_bytes(node.reserved.memory.0), format_bytes(node.capacity.memory.0)).into(),
+            free_disk(&self.disks),
+            node.gpus.map(|gpus| format!("{}/{}", gpus.reserved, gpus.total)).unwrap_or_default().into(),
+            node.instances.to_string().into(),
             Cell::keep_start(labels.collect::<Vec<_>>().join(",")),
-            self.address.as_str().into(),
-            self.platform.as_str().into(),
-            self.agent_version.as_str().into(),
+            node.address.as_str().into(),
+            node.platform.as_str().into(),
+            node.agent_version.as_str().into(),
         ]
     }
 }

@@ -62,7 +62,9 @@ pub(super) fn write(table: &mut Table, state: &State, access: &Access, totals: &
         if current.spec.kind == Kind::Worker {
             let ready: u32 = state.deployments_named(&key.namespace, &key.name).map(|d| state.serving_count(d)).sum();
             table.integer(Metric::DeploymentReadyReplicas, &labels, ready);
-            table.integer(Metric::DeploymentDesiredReplicas, &labels, current.desired_replicas());
+            // Alerts compare both numbers, and a stopped worker is no failure.
+            let desired = if current.stopped { 0 } else { current.desired_replicas() };
+            table.integer(Metric::DeploymentDesiredReplicas, &labels, desired);
         } else if current.schedule.is_some() {
             write_schedule(table, &labels, state, current, now);
         }

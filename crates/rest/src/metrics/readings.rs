@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_proto::Wire as _;
-use ring_proto::agent::v1::{HostUsage, InstanceStats, NodeMetrics, TunnelSummary};
+use ring_proto::agent::v1::{Disk, HostUsage, InstanceStats, NodeMetrics, TunnelSummary};
 use ring_state::{Instance, State};
 use ring_types::ingress::IngressStatus;
 use ring_types::{InstanceId, InstanceState, NodeId, Timestamp};
@@ -19,6 +19,7 @@ const MAX_AGE: Duration = Duration::from_mins(3);
 pub(super) struct NodeReading {
     at: Instant,
     pub(super) host: Option<HostUsage>,
+    pub(super) disks: Vec<Disk>,
     pub(super) tunnels: Option<TunnelSummary>,
     pub(super) ingress: Option<IngressStatus>,
     /// The time of the state at the request.
@@ -78,8 +79,8 @@ impl Readings {
         }
         let ingress = answer.ingress.and_then(|status| IngressStatus::from_wire(status).ok());
         let (at, clock) = (Instant::now(), state.clock());
-        self.nodes
-            .insert(node, Arc::new(NodeReading { at, host: answer.host, tunnels: answer.tunnels, ingress, clock, instances }));
+        let NodeMetrics { host, disks, tunnels, .. } = answer;
+        self.nodes.insert(node, Arc::new(NodeReading { at, host, disks, tunnels, ingress, clock, instances }));
     }
 }
 

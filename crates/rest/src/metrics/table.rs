@@ -73,6 +73,7 @@ metrics! {
     ScheduleLastRunFailed = "ring_schedule_last_run_failed", Gauge, DEPLOYMENT, "1 if the newest ended run has failed";
     // Nodes
     NodeReady = "ring_node_ready", Gauge, &["node"], "1 if the node has the status ready";
+    NodeProblems = "ring_node_problems", Gauge, &["node", "kind"], "Problems of the node; absent if there are none";
     NodeMetricsUp = "ring_node_metrics_up", Gauge, &["node"], "1 if the agent answered the last request for metrics";
     NodeCpuUsagePercent = "ring_node_cpu_usage_percent", Gauge, &["node"], "CPU usage of the host; 100 is all processors";
     NodeCpuUsageCores = "ring_node_cpu_usage_cores", Gauge, &["node"], "Processors in use on the host";
@@ -82,6 +83,8 @@ metrics! {
     NodeMemoryTotal = "ring_node_memory_total_bytes", Gauge, &["node"], "Memory of the host";
     NodeMemoryAllocated = "ring_node_memory_allocated_bytes", Gauge, &["node"], "Memory that instances reserve";
     NodeMemoryCapacity = "ring_node_memory_capacity_bytes", Gauge, &["node"], "Memory that instances can reserve";
+    NodeDiskFree = "ring_node_disk_free_bytes", Gauge, &["node", "path"], "Free space of a disk with data of the agent or an engine";
+    NodeDiskTotal = "ring_node_disk_total_bytes", Gauge, &["node", "path"], "Used and free space of that disk";
     TunnelUp = "ring_tunnel_up", Gauge, &["node"], "1 if the node reports a tunnel device without a problem";
     TunnelPeers = "ring_tunnel_peers", Gauge, &["node"], "Peers of the node";
     TunnelPeersDown = "ring_tunnel_peers_down", Gauge, &["node"], "Peers that do not answer probes";

@@ -9,6 +9,7 @@ mod configs;
 mod data_warnings;
 mod dependencies;
 mod deployments;
+mod disks;
 mod events;
 mod exec;
 mod feasibility;
@@ -35,6 +36,7 @@ mod secrets;
 mod session;
 mod snapshot;
 mod sse;
+mod stop_start;
 mod stream_auth;
 mod tokens;
 mod users;
@@ -60,6 +62,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         cluster::routes(),
         configs::routes(),
         deployments::routes(),
+        disks::routes(),
         events::routes(),
         exec::routes(),
         health_checks::routes(),
@@ -82,6 +85,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         secrets::routes(),
         session::routes(),
         snapshot::routes(),
+        stop_start::routes(),
         tokens::routes(),
         users::routes(),
         volumes::routes(),

@@ -2,59 +2,66 @@
 
 use axum::extract::State as Shared;
 use ring_api::errors::ErrorCode;
-use ring_api::model::{self, DrainRequest, NodePatch, ObjectReply, RevisionReply};
+use ring_api::model::{DrainRequest, NodeDetails, NodePatch, ObjectReply, RevisionReply};
+use ring_api::query;
 use ring_state::{Command, NodeUpdate};
 use ring_types::{NodeId, Rule, Span};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use crate::App;
+use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
-use crate::state_view::StateView;
+use crate::state_view::{Query, StateView};
 use crate::view;
 
 /// Longest time for jobs on a drained node if the request contains no deadline.
 const DRAIN_DEADLINE: Span = Span::seconds(3600);
 const MAX_DRAIN_DEADLINE: Span = Span::seconds(30 * 24 * 3600);
+/// Highest number of volumes and slots in an error message.
+const MAX_LISTED_DATA: usize = 20;
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     vec![routes!(list_nodes), routes!(get_own_node), routes!(get_node, update_node, remove_node)]
 }
 
-/// Lists the nodes.
-#[utoipa::path(get, path = "/nodes", tag = "nodes", responses((status = 200, body = Vec<model::Node>)))]
-async fn list_nodes(view: StateView) -> Json<Vec<model::Node>> {
-    let mut nodes: Vec<_> = view.state.nodes().map(|n| view::node(&view.state, n)).collect();
-    nodes.sort_by(|a, b| a.name.cmp(&b.name));
+/// Lists the nodes with their problems.
+#[utoipa::path(get, path = "/nodes", tag = "nodes", responses((status = 200, body = Vec<NodeDetails>)))]
+async fn list_nodes(caller: Caller, view: StateView) -> Json<Vec<NodeDetails>> {
+    let mut nodes: Vec<_> = view.state.nodes().map(|n| view::node_details(&view.state, n, &caller)).collect();
+    nodes.sort_by(|a, b| a.node.name.cmp(&b.node.name));
     Json(nodes)
 }
 
 /// The node on the host of the control node that serves the request.
-#[utoipa::path(get, path = "/node/get", tag = "nodes", responses((status = 200, body = model::Node)))]
-async fn get_own_node(Shared(app): Shared<App>, view: StateView) -> Result<Json<model::Node>> {
+#[utoipa::path(get, path = "/node/get", tag = "nodes", responses((status = 200, body = NodeDetails)))]
+async fn get_own_node(Shared(app): Shared<App>, caller: Caller, view: StateView) -> Result<Json<NodeDetails>> {
     let node = app.node.and_then(|id| view.state.node(id));
     let missing = || ApiError::new(ErrorCode::NodeNotFound, format!("control node '{}' does not run instances", app.name));
-    node.map(|n| Json(view::node(&view.state, n))).ok_or_else(missing)
+    node.map(|n| Json(view::node_with_data(&view.state, n, &caller))).ok_or_else(missing)
 }
 
-/// One node.
-#[utoipa::path(get, path = "/nodes/{id}", tag = "nodes", params(("id" = String, Path)), responses((status = 200, body = model::Node)))]
-async fn get_node(view: StateView, Id(id): Id<NodeId>) -> Result<Json<model::Node>> {
-    view.state.node(id).map(|n| Json(view::node(&view.state, n))).ok_or_else(|| ApiError::not_found(ErrorCode::NodeNotFound, id))
+/// One node with its problems and data.
+#[utoipa::path(get, path = "/nodes/{id}", tag = "nodes", params(("id" = String, Path)), responses((status = 200, body = NodeDetails)))]
+async fn get_node(caller: Caller, view: StateView, Id(id): Id<NodeId>) -> Result<Json<NodeDetails>> {
+    let node = view.state.node(id).ok_or_else(|| ApiError::not_found(ErrorCode::NodeNotFound, id))?;
+    Ok(Json(view::node_with_data(&view.state, node, &caller)))
 }
 
-/// Changes the labels of a node, cordons or drains it, or declares an unreachable node lost.
+/// Changes the labels of a node, cordons or drains it, or declares it lost. On a ready node, `lost` applies to the instances
+/// of the runtimes that do not answer.
 #[utoipa::path(patch, path = "/nodes/{id}", tag = "nodes", params(("id" = String, Path)), request_body = NodePatch,
-    responses((status = 200, body = model::Node)))]
+    responses((status = 200, body = NodeDetails)))]
 async fn update_node(
     Shared(app): Shared<App>,
+    caller: Caller,
     request: RequestContext,
     Id(node): Id<NodeId>,
     Body(patch): Body<NodePatch>,
-) -> Result<Json<ObjectReply<model::Node>>> {
+) -> Result<Json<ObjectReply<NodeDetails>>> {
     // The new labels depend on the current ones, so this needs the current state.
     let state = app.store.read().await?;
     let known = state.node(node).ok_or_else(|| ApiError::not_found(ErrorCode::NodeNotFound, node))?;
@@ -77,7 +84,7 @@ async fn update_node(
     });
     let (done, state) = app.commit_and_read(&request, command).await?;
     let node = state.node(node).ok_or_else(|| ApiError::not_found(ErrorCode::NodeNotFound, node))?;
-    Ok(Json(ObjectReply { object: view::node(&state, node), revision: done.revision.0 }))
+    Ok(Json(ObjectReply { object: view::node_with_data(&state, node, &caller), revision: done.revision.0 }))
 }
 
 fn deadline(drain: DrainRequest) -> Result<Span> {
@@ -89,9 +96,45 @@ fn deadline(drain: DrainRequest) -> Result<Span> {
     Ok(deadline)
 }
 
-/// Removes a node from the cluster permanently. Its instances count as lost.
-#[utoipa::path(delete, path = "/nodes/{id}", tag = "nodes", params(("id" = String, Path)), responses((status = 200, body = RevisionReply)))]
-async fn remove_node(Shared(app): Shared<App>, request: RequestContext, Id(node): Id<NodeId>) -> Result<Json<RevisionReply>> {
+/// Removes a node from the cluster permanently. Its instances count as lost. A node with data needs `abandon_data`.
+#[utoipa::path(delete, path = "/nodes/{id}", tag = "nodes", params(("id" = String, Path), ("abandon_data" = Option<bool>, Query)),
+    responses((status = 200, body = RevisionReply), (status = 409, body = ring_api::problem::Problem)))]
+async fn remove_node(
+    Shared(app): Shared<App>,
+    caller: Caller,
+    request: RequestContext,
+    Id(node): Id<NodeId>,
+    Query(query): Query,
+) -> Result<Json<RevisionReply>> {
+    if !query::flag(&query, "abandon_data")? {
+        // The state machine cannot make this check, because control nodes of older releases have to compute the same result.
+        let state = app.store.read().await?;
+        // A repeated request finds no node, and gets the reply of its first attempt.
+        if let Some(known) = state.node(node) {
+            require_no_data(&view::node_with_data(&state, known, &caller))?;
+        }
+    }
     let done = app.commit(&request, Command::RemoveNode { node }).await?;
     Ok(Json(RevisionReply { revision: done.revision.0 }))
+}
+
+fn require_no_data(details: &NodeDetails) -> Result<()> {
+    if details.data.is_empty() {
+        return Ok(());
+    }
+    let name = &details.node.name;
+    let mut listed: Vec<_> = details.data.iter().take(MAX_LISTED_DATA).map(|data| data.description.clone()).collect();
+    if details.data.len() > listed.len() {
+        listed.push(format!("{} more, see `ring node inspect {name}`", details.data.len() - listed.len()));
+    }
+    let message = format!("node '{name}' was not removed, because it has the only copy of this data: {}", listed.join("; "));
+    let role = details
+        .control_node
+        .as_ref()
+        .map(|member| format!(". The host also stays a control node until: ring cluster remove {member}"));
+    let hint = format!(
+        "move or delete the data first; to continue without it, run: ring node remove {name} --abandon-data (REST: abandon_data=true){}",
+        role.unwrap_or_default()
+    );
+    Err(ApiError::new(ErrorCode::ObjectConflict, message).hint(&hint))
 }

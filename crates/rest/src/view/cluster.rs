@@ -1,9 +1,11 @@
 //! Nodes, control nodes and join tokens in the form of the API.
 
 use ring_api::model;
-use ring_state::{Drain, JoinRole, JoinToken, Member, Node, State};
+use ring_state::{Drain, JoinRole, JoinToken, Member, MemberState, Node, NodeData, State};
 use ring_store::{PeerStatus, StoreStatus};
 use ring_types::{Kind, NodeCapacity, NodeStatus};
+
+use crate::auth::{Caller, Resource, Verb};
 
 /// A member without a reply to the leader for this time counts as unreachable.
 const CONTACT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
@@ -37,6 +39,40 @@ pub(crate) fn node(state: &State, node: &Node) -> model::Node {
     }
 }
 
+/// A node with its problems and its other role.
+pub(crate) fn node_details(state: &State, stored: &Node, caller: &Caller) -> model::NodeDetails {
+    let mut details = model::NodeDetails::from(node(state, stored));
+    details.problems = super::node_problems(stored, reads_all_deployments(caller));
+    let member = stored.member.and_then(|id| state.member(id)).filter(|member| member.state != MemberState::Removed);
+    details.control_node = member.map(|member| member.name.to_string());
+    details
+}
+
+/// [`node_details`] with the data that the caller may see. It reads all volumes, so lists do not use it.
+pub(crate) fn node_with_data(state: &State, node: &Node, caller: &Caller) -> model::NodeDetails {
+    let mut details = node_details(state, node, caller);
+    // An operator who may drain or remove the node has to know what depends on it.
+    if caller.has_permission(Verb::Write, Resource::Nodes) || caller.has_permission(Verb::Read, Resource::Deployments) {
+        details.data = state.data_on(node.id).iter().filter_map(|data| visible_data(data, caller)).collect();
+    }
+    details
+}
+
+pub(super) fn reads_all_deployments(caller: &Caller) -> bool {
+    caller.token.namespaces.is_empty() && caller.has_permission(Verb::Read, Resource::Deployments)
+}
+
+fn visible_data(data: &NodeData, caller: &Caller) -> Option<model::NodeData> {
+    let (namespace, deployments, slot) = match data {
+        NodeData::Volume { namespace, deployments, .. } => (namespace, deployments.as_slice(), None),
+        NodeData::Slot { namespace, deployment, slot, .. } => (namespace, std::slice::from_ref(deployment), Some(*slot)),
+    };
+    let mut shown = model::NodeData::default();
+    (shown.description, shown.namespace, shown.slot) = (data.to_string(), namespace.to_string(), slot);
+    shown.deployments = deployments.iter().map(ToString::to_string).collect();
+    caller.may_access_namespace(namespace).then_some(shown)
+}
+
 /// The next step for an unreachable or lost node.
 fn contact_message(node: &Node) -> Option<String> {
     let message = match (node.status, node.held) {
@@ -53,7 +89,11 @@ fn contact_message(node: &Node) -> Option<String> {
 }
 
 fn drain_of(state: &State, node: &Node, Drain { since, deadline, until_return }: Drain) -> model::Drain {
-    let left = state.instances_on(node.id).filter(|i| i.state.is_live()).filter_map(|i| state.deployment(i.deployment));
+    // The agent cannot report the end of a lost instance, so the drain does not wait for it.
+    let left = state
+        .instances_on(node.id)
+        .filter(|i| i.state.is_live() && !state.is_lost(i))
+        .filter_map(|i| state.deployment(i.deployment));
     let (jobs, workers): (Vec<_>, Vec<_>) = left.partition(|d| d.spec.kind == Kind::Job);
     model::Drain { since, deadline, until_return, workers: workers.len() as u32, jobs: jobs.len() as u32 }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_api::model::{self, OverviewRow, OverviewUpdate};
+use ring_api::model::{self, OverviewEvent, OverviewRow, OverviewUpdate};
 use ring_state::{Deployment, Instance, State};
 use ring_types::{DeploymentId, ExitStatus, InstanceState, Name, NodeId};
 
@@ -12,7 +12,7 @@ use super::jobs;
 use crate::auth::{Caller, Resource, Verb};
 
 /// The update for a caller that has the state `sent`. Returns `None` if no visible object has changed.
-pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> Option<OverviewUpdate> {
+pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> Option<OverviewEvent> {
     let changes = match sent {
         Some(sent) => changes_since(state, sent),
         None => Changes { deployments: state.deployments().map(|one| one.id).collect(), nodes: true },
@@ -29,7 +29,10 @@ pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> 
     let nodes = (changes.nodes && caller.has_permission(Verb::Read, Resource::Nodes)).then(|| all_nodes(state));
     let complete = sent.is_none();
     let is_needed = complete || nodes.is_some() || !deployments.is_empty() || !removed.is_empty();
-    is_needed.then_some(OverviewUpdate { complete, revision: state.revision().0, deployments, removed, nodes })
+    let node_problems = nodes.as_ref().map(|_| all_problems(state, caller)).unwrap_or_default();
+    let mut event = OverviewEvent::from(OverviewUpdate { complete, revision: state.revision().0, deployments, removed, nodes });
+    event.node_problems = node_problems;
+    is_needed.then_some(event)
 }
 
 /// The parts of the overview that are outdated.
@@ -55,8 +58,12 @@ fn changes_since(state: &State, sent: &State) -> Changes {
     }
     for id in state.changed_nodes(sent).map(|node| node.id) {
         nodes = true;
-        // Instances on a lost node do not count as ready.
-        if state.is_lost_or_removed(id) != sent.is_lost_or_removed(id) || node_name(state, id) != node_name(sent, id) {
+        // Instances of a lost node or runtime do not count as ready.
+        let outages_differ = state.node(id).map(|node| &node.outages) != sent.node(id).map(|node| &node.outages);
+        if outages_differ
+            || state.is_lost_or_removed(id) != sent.is_lost_or_removed(id)
+            || node_name(state, id) != node_name(sent, id)
+        {
             deployments.extend(state.instances_on(id).filter(|i| i.state.is_live()).map(|i| i.deployment));
         }
     }
@@ -67,6 +74,12 @@ fn all_nodes(state: &State) -> Vec<model::Node> {
     let mut nodes: Vec<_> = state.nodes().map(|node| super::node(state, node)).collect();
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
     nodes
+}
+
+fn all_problems(state: &State, caller: &Caller) -> BTreeMap<String, Vec<model::NodeProblem>> {
+    let with_causes = super::cluster::reads_all_deployments(caller);
+    let problems = state.nodes().map(|node| (node.name.to_string(), super::node_problems(node, with_causes)));
+    problems.filter(|(_, problems)| !problems.is_empty()).collect()
 }
 
 fn schedule_id(state: &State, namespace: &Name, name: &Name) -> Option<DeploymentId> {

@@ -1,0 +1,64 @@
+//! The faults of a host that the status of its node does not show. The API, the metrics and the dashboard use this one list.
+
+use ring_api::model::NodeProblem;
+use ring_state::{Node, RuntimeOutage};
+use ring_types::NodeStatus;
+
+/// The problems of a node, the most serious first. Without `with_causes`, they contain no messages of deployments.
+pub(crate) fn node_problems(node: &Node, with_causes: bool) -> Vec<NodeProblem> {
+    let mut problems = Vec::new();
+    // The last report of a silent agent is outdated.
+    if node.status == NodeStatus::Ready {
+        problems.extend(node.outages.iter().map(|outage| runtime_down(node, outage)));
+        problems.extend(disk_pressure(node));
+        problems.extend(failed_starts(node, with_causes));
+    }
+    problems.extend(rejected_copy(node));
+    problems
+}
+
+fn rejected_copy(node: &Node) -> Option<NodeProblem> {
+    let copy = node.recent_copy(crate::clock::now())?;
+    let message = format!("the host at {} started with a copy of its data directory, and was rejected", copy.address);
+    let next_step = format!(
+        "empty the data directory of that host and join it with a new token, or let it continue as this node with \
+         `ring cluster token create --replace {}`",
+        node.name
+    );
+    let mut problem = NodeProblem::new("cloned", "has a clone", message, next_step);
+    problem.since = Some(copy.at);
+    Some(problem)
+}
+
+fn runtime_down(node: &Node, outage: &RuntimeOutage) -> NodeProblem {
+    let (name, runtime) = (&node.name, outage.runtime);
+    let report = node.info.runtimes.iter().find(|report| report.kind == runtime);
+    let cause = report.and_then(|report| report.problem.as_deref()).unwrap_or("the agent no longer has this runtime");
+    let repair = format!("start or repair {runtime} on the host");
+    let (effect, next_step) = if outage.lost {
+        ("count as lost", repair)
+    } else {
+        ("count as lost after the grace period", format!("{repair}, or replace its instances now with `ring node lost {name}`"))
+    };
+    let message = format!("{cause}; its instances {effect}");
+    let mut problem = NodeProblem::new(NodeProblem::RUNTIME_DOWN, format!("cannot use {runtime}"), message, next_step);
+    (problem.runtime, problem.since) = (Some(runtime.to_string()), Some(outage.since));
+    problem
+}
+
+fn disk_pressure(node: &Node) -> Option<NodeProblem> {
+    node.info.disk_pressure.then(|| {
+        let message = "it gets only instances whose data is there";
+        let next_step = format!("free space on the host; `ring node prune {} --all --dry-run` lists unused images", node.name);
+        NodeProblem::new("disk_pressure", "has a nearly full disk", message, next_step)
+    })
+}
+
+fn failed_starts(node: &Node, with_causes: bool) -> Option<NodeProblem> {
+    let failed = node.failed_starts.as_ref().filter(|_| node.fails_starts())?;
+    let cause =
+        if with_causes && !failed.message.is_empty() { format!("; the last error: {}", failed.message) } else { String::new() };
+    let message = format!("{} starts failed there and succeeded on other nodes{cause}", failed.count);
+    let next_step = format!("run `ring doctor` on the host, or exclude the node with `ring node cordon {}`", node.name);
+    Some(NodeProblem::new("failed_starts", "fails to start instances", message, next_step))
+}
