@@ -213,3 +213,25 @@ test("tunnels appear after a failed request, with simulated replies", async ({ p
   await shows(page, /Connected.*2 KiB.*open UDP port 51820/);
   await review(page, "tunnels", false);
 });
+
+test("a node shows its problem, its free space and its data", async ({ page }) => {
+  const restart = async (settings: string) => {
+    cluster.settings.set("node-3", settings);
+    await cluster.kill("node-3");
+    await cluster.recover();
+  };
+  const volumes = [{ type: "volume", source: "data", destination: "/data" }];
+  await apply(cluster, { db: { volumes, placement: { nodes: ["node-3"] } } });
+  await settled(cluster, "db", { ready_replicas: 1 });
+  // No disk has this much free space.
+  await restart('[server.agent]\nmin_free_disk = "1000000Ti"\n');
+  await open(page, cluster);
+  await page.getByRole("link", { name: "Node node-3 has a nearly full disk" }).click();
+  for (const text of ["ring node prune node-3", " free of ", "Volume shop/data of db"]) await shows(page, text);
+  await review(page, "node-problem");
+  await go(page, "nodes");
+  await expect(page.getByRole("region", { name: "node-3" })).toContainText(/Degraded.* free of .*nearly full disk/);
+  await review(page, "nodes-problem");
+  await restart("");
+  await expect(page.getByRole("region", { name: "node-3" })).toContainText("Ready");
+});

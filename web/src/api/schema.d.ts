@@ -125,6 +125,9 @@ export interface components {
             acme_email?: string | null;
             dns_check?: boolean | null;
             proxy_protocol?: boolean | null;
+            takeover_ports?: string | null;
+            tcp_ports?: string | null;
+            trusted_headers?: string[] | null;
             trusted_proxies?: string[] | null;
         };
         ConfigureNetwork: {
@@ -317,6 +320,11 @@ export interface components {
             path: string;
             to: Record<string, unknown>;
         };
+        FullIngressSettings: components["schemas"]["IngressSettings"] & {
+            takeover_ports?: string | null;
+            tcp_ports?: string | null;
+            trusted_headers?: string[];
+        };
         Health: {
             node?: string;
             status: string;
@@ -364,7 +372,7 @@ export interface components {
         };
         Ingress: {
             nodes: components["schemas"]["IngressNode"][];
-            settings: components["schemas"]["IngressSettings"];
+            settings: components["schemas"]["FullIngressSettings"];
         };
         IngressNode: {
             address: string;
@@ -573,6 +581,24 @@ export interface components {
             ready: number;
             total: number;
         };
+        NodeData: {
+            deployments: string[];
+            description: string;
+            namespace: string;
+            slot?: number | null;
+        };
+        NodeDetails: components["schemas"]["Node"] & {
+            control_node?: string | null;
+            data?: components["schemas"]["NodeData"][];
+            problems?: components["schemas"]["NodeProblem"][];
+        };
+        NodeDisk: {
+            free_bytes: number;
+            node: string;
+            path: string;
+            pressure: boolean;
+            total_bytes: number;
+        };
         NodeGpus: {
             reserved: number;
             total: number;
@@ -584,6 +610,14 @@ export interface components {
             };
             lost?: boolean;
             schedulable?: boolean | null;
+        };
+        NodeProblem: {
+            kind: string;
+            message: string;
+            next_step: string;
+            runtime?: string | null;
+            since?: string | null;
+            summary: string;
         };
         NodeUsage: {
             cpus: number;
@@ -600,6 +634,11 @@ export interface components {
             configs: string[];
             deployment: string;
             namespace: string;
+        };
+        OverviewEvent: components["schemas"]["OverviewUpdate"] & {
+            node_problems?: {
+                [key: string]: components["schemas"]["NodeProblem"][];
+            };
         };
         OverviewRow: {
             created_at: string;
@@ -679,10 +718,29 @@ export interface components {
         Prune: {
             all?: boolean;
         };
+        PruneImages: {
+            all?: boolean;
+            dry_run?: boolean;
+            follow?: number | null;
+        };
         PruneReply: {
             deleted: string[];
             names?: string[];
             revision: number;
+        };
+        PrunedImage: {
+            last_used?: string | null;
+            name: string;
+            runtime: string;
+            size_bytes: number;
+        };
+        PrunedImages: {
+            count: number;
+            done: boolean;
+            errors: string[];
+            freed_bytes: number;
+            id: number;
+            images: components["schemas"]["PrunedImage"][];
         };
         PutConfig: {
             binary?: {
@@ -776,6 +834,10 @@ export interface components {
         };
         SetNamespaceNetwork: {
             enabled: boolean;
+        };
+        StartDeployment: {
+            empty?: boolean;
+            slot?: number | null;
         };
         StartRun: {
             environment?: {

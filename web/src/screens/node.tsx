@@ -1,6 +1,6 @@
 import { useResource } from "../api/resource";
-import type { NodeUsage } from "../api/types";
-import { bytes, count, number } from "../format";
+import type { Api, Disk, NodeUsage } from "../api/types";
+import { bytes, capital, count, number } from "../format";
 import { nodeHealth } from "../state/health";
 import { live } from "../state/live";
 import { nodeProblems } from "../state/problems";
@@ -10,7 +10,7 @@ import { lazy } from "../ui/lazy";
 import { Table } from "../ui/table";
 import { Facts, Labels, Status, Tags, Time } from "../ui/values";
 import { nameCell, statusCell } from "./deployments";
-import { NodeActions, Reserved, rowsOn } from "./nodes";
+import { DiskSpace, NodeActions, Reserved, rowsOn } from "./nodes";
 
 const Chart = lazy(() => import("../ui/chart"));
 const percent = (value: number) => `${number(value)}%`;
@@ -42,6 +42,8 @@ export function NodePage({ name }: { name: string }) {
   const { nodes, rows } = useStore(live);
   const node = nodes.find((candidate) => candidate.name === name);
   const usage = useResource<NodeUsage>(!!node && `/nodes/${node.id}/usage`, { everyMs: 10_000 });
+  const disks = useResource<Disk[]>(!!node && `/nodes/disks?node=${node.id}`, { everyMs: 10_000 });
+  const data = useResource<Api["NodeDetails"]>(!!node && `/nodes/${node.id}`, { watch: node, pauseMs: 2000 }).data?.data ?? [];
   if (!node)
     return (
       <Page title={name}>
@@ -67,7 +69,7 @@ export function NodePage({ name }: { name: string }) {
       {nodeProblems(node).map(({ tone, text, detail }) => (
         <Notice key={text} tone={tone} title={`The node ${text}`} text={detail} />
       ))}
-      {node.drain && !!node.instances && (
+      {node.drain && node.drain.workers + node.drain.jobs > 0 && (
         <Notice
           tone="busy"
           title="Drain in progress"
@@ -79,7 +81,7 @@ export function NodePage({ name }: { name: string }) {
         </Notice>
       )}
       <Card title="Usage in the last hour">
-        <Loaded from={usage}>{(data) => <Usage usage={data} />}</Loaded>
+        <Loaded from={usage}>{(samples) => <Usage usage={samples} />}</Loaded>
       </Card>
       <div class="columns">
         <Card title="Instances">
@@ -99,6 +101,9 @@ export function NodePage({ name }: { name: string }) {
           <div class="stack">
             <Reserved node={node} kind="cpu" />
             <Reserved node={node} kind="memory" />
+            {disks.data?.map((disk) => (
+              <DiskSpace key={disk.path} disk={disk} label={`Disk of ${disk.path}`} />
+            ))}
           </div>
           <Facts
             values={{
@@ -113,6 +118,20 @@ export function NodePage({ name }: { name: string }) {
           />
         </Card>
       </div>
+      {data.length > 0 && (
+        <Card title="Data that is only on this node">
+          <Table
+            rows={data}
+            id={({ description }) => description}
+            size={10}
+            columns={{
+              Data: ({ description }) => capital(description),
+              "During a drain": ({ deployments }) =>
+                deployments.length ? "Its instances stop at the deadline and wait for the node" : "Stays on the node",
+            }}
+          />
+        </Card>
+      )}
     </Page>
   );
 }

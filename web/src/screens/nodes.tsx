@@ -1,6 +1,6 @@
 import { request } from "../api/client";
 import { useResource } from "../api/resource";
-import type { Api, Node, Row } from "../api/types";
+import type { Api, Disk, Node, Row } from "../api/types";
 import { bytes, capital, cores, count, number, quantity, search } from "../format";
 import { nodeHealth, rowHealth, statusHealth } from "../state/health";
 import { fullName, linkTo, live } from "../state/live";
@@ -49,7 +49,7 @@ export function NodeActions({ node }: { node: Node }) {
         {...common}
         label="Drain"
         danger
-        effect="Workers move to other nodes, and jobs can finish. At the deadline, ring stops the remaining instances."
+        effect="Workers move to other nodes, and jobs can finish. At the deadline, ring stops the remaining instances. Instances with data on this node cannot move: they stop at the deadline and wait for the node."
         done="Drain started"
         run={(form) => patch({ drain: { deadline: String(form.get("deadline")) } })}
       >
@@ -73,7 +73,18 @@ export function Reserved({ node, kind }: { node: Node; kind: "cpu" | "memory" })
   );
 }
 
-function Host({ node, rows }: { node: Node; rows: Row[] }) {
+export function DiskSpace({ disk, label = "Disk" }: { disk: Disk; label?: string }) {
+  return (
+    <div class="meter">
+      <span class="muted">{label}</span>
+      {`${bytes(disk.free_bytes)} free of ${bytes(disk.total_bytes)}`}
+      <Bar value={disk.total_bytes - disk.free_bytes} total={disk.total_bytes} />
+    </div>
+  );
+}
+
+function Host({ node, rows, disks }: { node: Node; rows: Row[]; disks: Disk[] }) {
+  const [fullest] = disks.toSorted((a, b) => Number(b.pressure) - Number(a.pressure) || a.free_bytes - b.free_bytes);
   return (
     <section class="card host" aria-label={node.name}>
       <header>
@@ -87,6 +98,10 @@ function Host({ node, rows }: { node: Node; rows: Row[] }) {
       <div class="stack">
         <Reserved node={node} kind="cpu" />
         <Reserved node={node} kind="memory" />
+        {fullest && <DiskSpace disk={fullest} />}
+        {node.problems.map(({ summary }) => (
+          <strong key={summary}>The node {summary}.</strong>
+        ))}
         <small>
           {count(node.instances ?? 0, "instance")} · ring {node.agent_version}
         </small>
@@ -148,6 +163,7 @@ function ControlNodes() {
 
 export function Nodes() {
   const { nodes, rows } = useStore(live);
+  const disks = useResource<Disk[]>("/nodes/disks", { everyMs: 30_000 }).data ?? [];
   const found = search(
     nodes,
     useParameter("q"),
@@ -166,7 +182,12 @@ export function Nodes() {
             {(page) => (
               <div class="hosts">
                 {page.map((node) => (
-                  <Host key={node.id} node={node} rows={rowsOn(node, rows)} />
+                  <Host
+                    key={node.id}
+                    node={node}
+                    rows={rowsOn(node, rows)}
+                    disks={disks.filter((disk) => disk.node === node.name)}
+                  />
                 ))}
               </div>
             )}

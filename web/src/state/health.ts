@@ -36,6 +36,7 @@ export function rowHealth(row: Row): Health {
   const plain = statusHealth(row.status);
   if (plain.tone === "bad" || row.status === "deleted" || row.status === "completed") return plain;
   if (row.is_schedule) return { tone: "idle", label: row.reason === "suspended" ? "Suspended" : "Scheduled" };
+  if (row.reason === "stopped") return { tone: "idle", label: "Stopped" };
   if (row.unhealthy) return { tone: "warn", label: "Unhealthy" };
   if (BLOCKED.includes(row.reason ?? "")) return { tone: "warn", label: row.ready ? "Degraded" : "Blocked" };
   if (row.kind === "job") return { ...plain, tone: "busy" };
@@ -47,6 +48,8 @@ export function rowHealth(row: Row): Health {
 
 export function nodeHealth(node: Node): Health {
   if (node.status !== "ready") return statusHealth(node.status);
-  if (node.drain) return node.instances ? { tone: "busy", label: "Draining" } : { tone: "idle", label: "Drained" };
+  if (node.problems.length) return { tone: "warn", label: "Degraded" };
+  if (node.drain)
+    return node.drain.workers + node.drain.jobs ? { tone: "busy", label: "Draining" } : { tone: "idle", label: "Drained" };
   return node.schedulable ? statusHealth("ready") : { tone: "idle", label: "Cordoned" };
 }

@@ -29,7 +29,10 @@ export const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
 const rank = (row: Row) => (row.status === "deleted" ? 0 : isFailedUpdate(row) ? 1 : Date.parse(row.created_at));
 
 function merge(old: Live, update: Update): Live {
-  const nodes = update.nodes?.toSorted((a, b) => compare(a.name, b.name)) ?? old.nodes;
+  const problems = new Map(Object.entries(update.node_problems ?? {}));
+  const nodes =
+    update.nodes?.map((node) => ({ ...node, problems: problems.get(node.name) ?? [] })).sort((a, b) => compare(a.name, b.name)) ??
+    old.nodes;
   if (!update.complete && !update.deployments.length && !update.removed.length) return { ...old, nodes };
   const outdated = new Set([...update.removed, ...update.deployments.map((row) => row.id)]);
   const rows = (update.complete ? [] : old.rows.filter((row) => !outdated.has(row.id))).concat(update.deployments);

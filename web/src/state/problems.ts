@@ -64,26 +64,33 @@ export function deploymentProblems({ rows, latest }: Live, now: number): Problem
 
 export function nodeProblems(node: Node): Problem[] {
   const common = { subject: `Node ${node.name}`, link: `#/nodes/${node.name}`, action: "View node" };
-  if (node.status === "unreachable" || node.status === "lost")
-    return [
-      {
-        ...common,
-        tone: "bad",
-        group: `nodes are ${node.status}`,
-        text: `is ${node.status}`,
-        detail: node.message,
-        since: node.status_since,
-      },
-    ];
-  return node.runtimes
-    .filter((runtime) => runtime.problem)
-    .map((runtime) => ({
+  const reported = node.problems.map(
+    ({ kind, summary, message, next_step, since }): Problem => ({
       ...common,
-      tone: "warn",
-      group: "runtimes do not work",
-      text: `cannot use ${runtime.kind}`,
-      detail: runtime.problem,
-    }));
+      tone: kind === "runtime_down" ? "bad" : "warn",
+      group: "faults affect nodes",
+      text: summary,
+      detail: `${message}; ${next_step}`,
+      since,
+    }),
+  );
+  if (node.status === "unreachable" || node.status === "lost") {
+    const [group, text] = [`nodes are ${node.status}`, `is ${node.status}`];
+    return [{ ...common, tone: "bad", group, text, detail: node.message, since: node.status_since }, ...reported];
+  }
+  // A runtime that has never worked on the node is not among the reported problems.
+  const unusable = node.runtimes
+    .filter(({ kind, problem }) => problem && !node.problems.some(({ runtime }) => runtime === kind))
+    .map(
+      ({ kind, problem }): Problem => ({
+        ...common,
+        tone: "warn",
+        group: "runtimes do not work",
+        text: `cannot use ${kind}`,
+        detail: problem,
+      }),
+    );
+  return [...reported, ...unusable];
 }
 
 export function clusterProblems(members: Api["Member"][]): Problem[] {

@@ -20,6 +20,8 @@ export class Cluster {
   readonly password = randomUUID();
   directory = "";
   token = "";
+  /** Additional configuration by node name, for its next start. */
+  readonly settings = new Map<string, string>();
   private readonly network = `127.${randomInt(20, 250)}.${randomInt(250)}`;
   private readonly processes = new Map<string, ChildProcess>();
 
@@ -44,7 +46,10 @@ export class Cluster {
     const home = `${this.directory}/${name}`;
     mkdirSync(home, { recursive: true });
     const runtimes = ["docker", "podman", "cloud_hypervisor"].map((kind) => `[server.runtime.${kind}]\nenabled = false\n`);
-    writeFileSync(`${home}/config.toml`, `${runtimes.join("")}[server.webhooks]\nallow_local = true\n`);
+    writeFileSync(
+      `${home}/config.toml`,
+      `${runtimes.join("")}[server.webhooks]\nallow_local = true\n${this.settings.get(name) ?? ""}`,
+    );
     const log = openSync(`${OUTPUT}/${name}.log`, "w", 0o600);
     const env = {
       PATH: process.env.PATH,
