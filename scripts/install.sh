@@ -25,6 +25,9 @@ die() { printf 'error: %s\n' "$*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null 2>&1; }
 
 env_file=/etc/ring/ring.env
+needrestart_file=/etc/needrestart/conf.d/ring.conf
+# Longest wait for the locks of apt and dpkg, in seconds.
+lock_timeout=900
 work='' staged='' replacing='' joining=''
 
 # Runs at the end, also after an error or a signal.
@@ -51,7 +54,7 @@ check_host() {
     for tool in openssl sha256sum tar gzip; do
         has "$tool" || die "the program $tool is missing: install it, then run this script again"
     done
-    has curl || has wget || die "curl and wget are missing: install one of them, then run this script again"
+    is_local_url || has curl || has wget || die "curl and wget are missing: install one of them, then run this script again"
     case $(getconf GNU_LIBC_VERSION 2>/dev/null) in
         'glibc 2.'[0-9] | 'glibc 2.'[0-2][0-9] | 'glibc 2.3'[0-3]) die "ring needs glibc 2.34 or later, and this host has $(getconf GNU_LIBC_VERSION)" ;;
         'glibc '*) ;;
@@ -59,11 +62,17 @@ check_host() {
     esac
 }
 
+is_local_url() { [ "${url#file://}" != "$url" ]; }
+
 download() {
     if has curl; then
         curl -fsSL --retry 3 --connect-timeout 20 -o "$work/$1" "$url/$1"
+    elif is_local_url; then
+        # wget cannot read local files.
+        folder=${url#file://}
+        cp "${folder#localhost}/$1" "$work/$1"
     else
-        wget -q -O "$work/$1" "$url/$1"
+        wget -q --tries 4 --timeout 20 -O "$work/$1" "$url/$1"
     fi || die "cannot download $url/$1"
 }
 
@@ -83,14 +92,33 @@ download_release() {
 
 package_status() { dpkg-query -W -f '${db:Status-Status}' ring 2>/dev/null || true; }
 
+# Installs the package, and sets `before` to its previous status. Automatic upgrades hold the locks for minutes after the first boot.
+# The option DPkg::Lock::Timeout of apt would not wait for the lock of the downloads.
+run_apt() {
+    deadline=''
+    while :; do
+        before=$(package_status)
+        # Without NEEDRESTART_SUSPEND, Ubuntu restarts all outdated services of the host after the installation.
+        if LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get install -y -q --no-install-recommends \
+            --allow-downgrades --reinstall -o Dpkg::Options::=--force-confold "$work/$file" >"$work/apt.log" 2>&1; then
+            return 0
+        fi
+        grep -q '^E: Could not get lock' "$work/apt.log" || return 1
+        if [ -z "$deadline" ]; then
+            say "Another program uses apt or dpkg. Waiting for it, at most $((lock_timeout / 60)) minutes."
+            deadline=$(($(date +%s) + lock_timeout))
+        fi
+        [ "$(date +%s)" -lt "$deadline" ] || return 1
+        sleep 1
+    done
+}
+
 # apt checks all dependencies before it changes anything.
 install_package() {
     download_release "ring_[^/]*_$debian\.deb"
     # apt reads the file with another user.
     chmod 755 "$work"
-    before=$(package_status)
-    if ! DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends --allow-downgrades --reinstall \
-        -o Dpkg::Options::=--force-confold "$work/$file" >"$work/apt.log" 2>&1; then
+    if ! run_apt; then
         tail -n 20 "$work/apt.log" >&2
         if [ "$before" != installed ] && [ "$(package_status)" != "$before" ]; then
             dpkg --remove --force-remove-reinstreq ring >/dev/null 2>&1 || true
@@ -120,6 +148,9 @@ install_tarball() {
     done <"$work/files"
     replacing=''
     ring=$prefix/bin/ring
+    if [ -d "${needrestart_file%/*}" ] && [ ! -e "$needrestart_file" ]; then
+        cp "$prefix/share/doc/ring/needrestart.conf" "$needrestart_file"
+    fi
     if runs_systemd; then systemctl daemon-reload; fi
 }
 
@@ -164,7 +195,7 @@ read_service_environment() {
 }
 
 check_not_joined() {
-    [ ! -e "$RING_DATA_DIR/identity/host.json" ] || die "this host belongs to a cluster already. To start it, run: systemctl enable --now ring-agent (or ring-server on a control node). To join another cluster, remove $RING_DATA_DIR first"
+    [ ! -e "$RING_DATA_DIR/identity/host.json" ] || die "this host belongs to a cluster already. To start it, run: systemctl enable --now ring-agent (or ring-server on a control node). To join another cluster, first remove identity and store in $RING_DATA_DIR. Its other folders can hold the data of volumes"
 }
 
 # `ring cluster join` keeps running as a node. The service replaces it as soon as the host has joined.

@@ -29,6 +29,7 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
+      - run: scripts/lib/prepare-cgroups
       - run: scripts/test
 
   build:
