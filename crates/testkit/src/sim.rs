@@ -11,14 +11,17 @@
 //! * failing health checks, and processor loads that change the number of instances
 //! * clients that apply, scale, update, roll back and delete deployments with dependencies
 //! * schedules, parallel jobs and concurrency groups, in separate histories with long outages and clock jumps
+//! * databases on hosts with broken engines and disks, and hosts that are cloned, wiped, restored or pruned, in separate histories
 //!
 //! Each step compares the invariants with the real executions on the simulated hosts. At the end there are no more faults, and
 //! the cluster must recover completely.
 
 mod agent;
+mod broken;
 mod check;
 mod clients;
 mod control;
+mod data;
 mod dependencies;
 mod disconnected;
 mod drains;
@@ -27,6 +30,7 @@ mod host;
 mod jobs;
 mod mutate;
 mod network;
+mod readiness;
 mod recovery;
 mod rng;
 mod rollouts;
@@ -34,5 +38,6 @@ mod run;
 mod scaling;
 mod secrets;
 
+pub use broken::{HostHistory, run_broken_hosts};
 pub use jobs::{Delivery, JobHistory, Scenario, run_jobs};
 pub use run::{Mutation, Options, Summary, Violation, run};

@@ -2,19 +2,27 @@
 
 mod act;
 mod hold;
+mod machine;
+mod mounts;
 mod probe;
 mod session;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_agent::{Desired, Phase, Record, RunState};
+use ring_agent::{Desired, Phase, Record, RunState, Step};
 use ring_runtime::Observed;
 use ring_state::InstanceReport;
 use ring_types::{DeploymentId, DeploymentSpec, Epoch, InstanceId, Kind, NodeId, RequestId, Revision};
 
+pub(crate) use machine::Defect;
+use machine::Machine;
+
+use super::data::Mount;
+use super::network::Grant;
+use super::readiness::DeadSince;
 use super::rng::Rng;
-use super::run::{Event, Mutation, Sim};
+use super::run::{Event, Mutation, NODES, Sim};
 
 /// A container.
 #[derive(Clone, Debug)]
@@ -23,6 +31,8 @@ pub(crate) struct Container {
     pub(crate) kind: Kind,
     pub(crate) spec: Arc<DeploymentSpec>,
     pub(crate) observed: Observed,
+    pub(crate) slot: u32,
+    pub(crate) mount: Option<Mount>,
 }
 
 /// The knowledge of an agent process about an instance.
@@ -40,6 +50,11 @@ struct InstanceEntry {
     hold: bool,
     /// The agent has reported that the instance is prepared.
     reported_prepared: bool,
+    grant: Grant,
+    /// The time of the next probe.
+    probe_at: i64,
+    /// The call that waits for a hanging engine.
+    pending_call: Option<Step>,
 }
 
 /// A node with an agent.
@@ -52,6 +67,12 @@ pub(crate) struct Agent {
     /// Containers survive all crashes.
     pub(crate) runtime: BTreeMap<InstanceId, Container>,
     pub(crate) host_boot: String,
+    pub(crate) machine: Machine,
+    pub(crate) dead_since: DeadSince,
+    /// The anonymous volumes that the slots of this node keep. None until this run has a current list.
+    kept_volumes: Option<BTreeSet<String>>,
+    /// The revision of the newest list. Survives a crash of the agent.
+    kept_revision: Revision,
     pub(crate) up: bool,
     pub(crate) cut_off: bool,
     pub(crate) removed: bool,
@@ -75,6 +96,8 @@ pub(crate) struct Agent {
 
 impl Agent {
     pub(crate) fn new(index: usize, rng: &mut Rng) -> Self {
+        let (boot, mut machine) = (RequestId(rng.uuid()), Machine::new(rng.next()));
+        machine.record_run(boot);
         Self {
             node: NodeId(rng.uuid()),
             name: format!("n{index}"),
@@ -82,11 +105,15 @@ impl Agent {
             synced: BTreeMap::new(),
             runtime: BTreeMap::new(),
             host_boot: format!("boot-{index}-0"),
+            machine,
+            dead_since: DeadSince::new(),
+            kept_volumes: None,
+            kept_revision: Revision(0),
             up: true,
             cut_off: false,
             removed: false,
             life: 0,
-            boot: RequestId(rng.uuid()),
+            boot,
             known: BTreeMap::new(),
             reports: BTreeMap::new(),
             session: None,
@@ -107,6 +134,10 @@ impl Agent {
         }
     }
 
+    pub(crate) fn has_session(&self) -> bool {
+        self.welcomed.is_some() && !self.cut_off
+    }
+
     /// Ends the session.
     fn end_session(&mut self) {
         self.session = None;
@@ -122,6 +153,8 @@ impl Sim {
         agent.up = false;
         agent.known.clear();
         agent.reports.clear();
+        agent.dead_since.clear();
+        agent.kept_volumes = None;
         agent.end_session();
         if no_ledger {
             agent.ledger.clear();
@@ -133,19 +166,20 @@ impl Sim {
     /// Crashes the whole host.
     pub(crate) fn host_crashes(&mut self, node: usize) {
         self.agent_crashes(node);
+        self.disturb_all(node);
         self.power_fails(node);
         let agent = &mut self.agents[node];
         agent.ledger = agent.synced.clone();
         agent.host_boot.push('+');
+        agent.machine.reboot();
         self.record_event(|| format!("host {node} goes down"));
     }
 
     /// Deletes the ledger. The runtime keeps its containers.
     pub(crate) fn ledger_is_lost(&mut self, node: usize) {
         self.agent_crashes(node);
+        self.disturb_all(node);
         let agent = &mut self.agents[node];
-        let all = agent.runtime.keys().chain(agent.ledger.keys());
-        self.hosts.disturbed.extend(all.copied());
         agent.ledger.clear();
         agent.synced.clear();
         self.record_event(|| format!("the ledger of agent {node} is lost"));
@@ -160,6 +194,7 @@ impl Sim {
         agent.up_since = now;
         (agent.up, agent.boot, agent.life) = (true, boot, agent.life + 1);
         agent.last_epoch = None;
+        agent.machine.record_run(boot);
         for (instance, record) in &agent.ledger {
             let known =
                 InstanceEntry { recorded: Some(record.generation), revision: Some(record.revision), ..InstanceEntry::default() };
@@ -214,7 +249,12 @@ impl Sim {
                 self.after(back, Event::AgentStarts(node));
                 return Ok(());
             }
+            self.probe(node, instance);
             moved |= self.step(node, instance)?;
+        }
+        self.delete_unkept_volumes(node);
+        if node < NODES {
+            self.check_readiness(node)?;
         }
         self.send_pending(node, false);
         let delay = if moved { self.rng.range(1, 8) } else { self.rng.range(200, 500) };

@@ -18,6 +18,8 @@ pub(crate) struct Checks {
     claimed: BTreeSet<InstanceId>,
     /// Instances that are recorded as never started.
     never_started: BTreeSet<InstanceId>,
+    /// Instances that had to stop before the cluster knew their end.
+    interrupted: BTreeSet<InstanceId>,
     /// Instances whose records were deleted.
     forgotten: BTreeSet<InstanceId>,
     /// The attempt number of each instance.
@@ -96,9 +98,12 @@ impl Sim {
         let others = executed.iter().filter(|id| **id != instance).map(|id| (id, &self.hosts.executions[id]));
         for (id, other) in others {
             let ended = other.outcome.as_ref().ok_or_else(|| format!("job {deployment} runs twice: {id} and {instance}"))?;
-            // A success after the timeout does not count.
+            // A success after the timeout or after a request to stop does not count.
             let late = job.spec.timeout.is_some_and(|timeout| other.running_time() >= timeout.0);
-            let in_vain = *ended != ExitOutcome::Code(0) || late || self.hosts.disturbed.contains(id);
+            let in_vain = *ended != ExitOutcome::Code(0)
+                || late
+                || self.checks.interrupted.contains(id)
+                || self.hosts.disturbed.contains(id);
             ensure(in_vain, || format!("job {deployment} is executed again after {id} succeeded"))?;
         }
         Ok(())
@@ -131,7 +136,9 @@ impl Sim {
                 }
                 RowKey::Volume(id) => {
                     let node = |state: &State| state.volume(*id).and_then(|volume| volume.node);
-                    let stays = node(before).is_none() || node(before) == node(after);
+                    // A volume without data can lose its node. The checks of the data find a volume that has lost it wrongly.
+                    let is_free = after.volume(*id).is_none_or(|volume| !volume.used);
+                    let stays = is_free || node(before).is_none() || node(before) == node(after);
                     ensure(stays, || format!("volume {id} moves to another node"))?;
                 }
                 RowKey::Deployment(id) => {
@@ -154,6 +161,9 @@ impl Sim {
         ensure(!self.checks.forgotten.contains(&id), || format!("the deleted instance {id} exists again"))?;
         if after.claim.is_some() {
             self.checks.claimed.insert(id);
+        }
+        if after.goal > Goal::Run && after.state < InstanceState::Exited {
+            self.checks.interrupted.insert(id);
         }
         if before.is_none() {
             self.checks.attempts.insert(id, after.attempt);
@@ -242,11 +252,15 @@ impl Sim {
         busy.or_else(nodes).or_else(moving).or_else(deployments).or_else(remains)
     }
 
+    /// Describes a deployment and its instances, for error messages.
+    pub(crate) fn describe_deployment(&self, deployment: &Deployment) -> String {
+        let instances = self.control.tip().instances_of(deployment.id);
+        let lines: Vec<_> = instances.map(|i| format!("\n{i:?}\n  on hosts: {}", self.describe(i.id))).collect();
+        format!("{deployment:?}{}", lines.concat())
+    }
+
     fn find_problem(&self, state: &State, deployment: &Deployment) -> Option<String> {
-        let fault = |what: &str| {
-            let instances = state.instances_of(deployment.id).map(|i| format!("\n{i:?}\n  on hosts: {}", self.describe(i.id)));
-            Some(format!("{what}: {deployment:?}{}", instances.collect::<String>()))
-        };
+        let fault = |what: &str| Some(format!("{what}: {}", self.describe_deployment(deployment)));
         if deployment.deleting {
             return fault("a deleted deployment still exists");
         }
@@ -329,7 +343,9 @@ impl Sim {
         let named = state.deployments_named(&deployment.spec.namespace, &deployment.spec.name).filter(failed);
         let held: usize = named.map(|d| state.instances_of(d.id).filter(|i| i.state.is_live()).count()).sum();
         let wanted = super::scaling::expected_replicas(deployment) as usize;
-        let right = count == wanted || (held > 0 && count + held == wanted + 1);
+        // With data, they stay in place of the old instances of their slots.
+        let holds_slots = state.has_slot_data(deployment) && count + held == wanted;
+        let right = count == wanted || holds_slots || (held > 0 && count + held == wanted + 1);
         (!right).then_some("a worker has too few or too many instances")
     }
 

@@ -46,12 +46,16 @@ impl Sim {
             self.secret_changes();
             return;
         }
+        if self.broken.is_enabled && self.rng.chance(6) {
+            self.start_some_slot_empty();
+            return;
+        }
         if deletes {
             let Some(id) = self.rng.pick(&all).copied() else { return };
             self.propose(Origin::Client, request, Command::DeleteDeployments { ids: vec![id] });
             return;
         }
-        if self.rng.chance(12) {
+        if self.rng.chance(if self.broken.is_enabled { 25 } else { 12 }) {
             let Some(id) = self.rng.pick(&all).copied() else { return };
             let successor = DeploymentId(self.rng.uuid());
             let succession = ReplaceDeployment { id, successor, rollout_deadline: Some(DEADLINE) };
@@ -60,7 +64,8 @@ impl Sim {
             self.propose(Origin::Client, request, command(succession));
             return;
         }
-        let Some(spec) = self.some_spec() else { return };
+        let is_database = self.broken.is_enabled && self.rng.chance(50);
+        let Some(spec) = (if is_database { self.some_database() } else { self.some_spec() }) else { return };
         let volumes = spec.named_volumes().map(|(_, name)| (name.to_string(), VolumeId(self.rng.uuid()))).collect();
         let one = ApplyDeployment::new(DeploymentId(self.rng.uuid()), Arc::new(spec));
         let deployments = vec![ApplyDeployment { volumes, ..one }];
@@ -202,21 +207,26 @@ impl Sim {
             1 | 2 => CheckAction::Alert,
             _ => CheckAction::Restart,
         };
-        let check = |readiness, on_failure| HealthCheck {
-            kind: CheckKind::Tcp { port: 80 },
-            interval: Span(500),
-            timeout: Span(500),
-            threshold: 1,
-            on_failure,
-            readiness,
-            min_healthy_time: Span(1000),
-            start_period: Span::ZERO,
-        };
+        let check = |readiness, on_failure| HealthCheck { readiness, on_failure, ..readiness_check() };
         match self.rng.range(0, 4) {
             0 => vec![check(false, action(&mut self.rng))],
             1 => vec![check(true, action(&mut self.rng)), check(false, action(&mut self.rng))],
             _ => vec![check(true, action(&mut self.rng))],
         }
+    }
+}
+
+/// Returns a readiness check whose failures only cause events.
+pub(crate) fn readiness_check() -> HealthCheck {
+    HealthCheck {
+        kind: CheckKind::Tcp { port: 80 },
+        interval: Span(500),
+        timeout: Span(500),
+        threshold: 1,
+        on_failure: CheckAction::Alert,
+        readiness: true,
+        min_healthy_time: Span(1000),
+        start_period: Span::ZERO,
     }
 }
 

@@ -5,14 +5,11 @@ use std::sync::Arc;
 
 use ring_planner::{Heartbeat, IdSource, LeaseOptions, PendingDeployments, PlanTime, affected, check_leases, plan};
 use ring_state::{Command, EnrolNode, Entry, Instance, Reply, RowKey, SUPPORTED_VERSION, State};
-use ring_types::{
-    Cpu, DeploymentId, Epoch, InstanceId, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId, Revision,
-    RuntimeKind, RuntimeReport, Span, Timestamp,
-};
+use ring_types::{DeploymentId, Epoch, InstanceId, Name, NodeId, NodeStatus, RequestId, Revision, Span, Timestamp};
 
-use super::network::{ToAgent, ToControl, assignment, held};
+use super::network::{ToAgent, ToControl, assignment, grant};
 use super::rng::Rng;
-use super::run::{Event, Sim};
+use super::run::{Event, Mutation, Sim};
 
 const MEMBERS: usize = 3;
 const LEASES: LeaseOptions = LeaseOptions { unreachable_after: Span(4000), lost_after: Span(12_000), max_lost_percent: 50 };
@@ -211,6 +208,8 @@ impl Sim {
         let mut keys: Vec<_> = applied.rows.into_iter().map(|row| row.key).collect();
         self.corrupt_state(&mut state, &proposal.command, &mut keys);
         let planned = matches!(proposal.command, Command::Plan { .. });
+        self.track_registration(&proposal.command);
+        self.track_data(&proposal.command, &applied.reply, (&before, &state), &keys);
         self.check_commit(&before, &state, &keys, planned)?;
         let lost = |node: &&Arc<ring_state::Node>| node.status == NodeStatus::Lost;
         self.summary.lost += state.nodes().filter(lost).count().saturating_sub(before.nodes().filter(lost).count()) as u64;
@@ -274,12 +273,12 @@ impl Sim {
                 None => {}
             }
         }
-        let (revision, held) = (new.revision(), held(new, &assignments));
+        let has_news = !assignments.is_empty() || !removed.is_empty() || old.kept_volumes(node) != new.kept_volumes(node);
+        let message = has_news.then(|| self.assignments(new, node, assignments, Some(removed)));
         if let Some(session) = self.control.sessions.get_mut(&id) {
             session.pushed = to;
         }
-        if !assignments.is_empty() || !removed.is_empty() {
-            let message = ToAgent::Assignments { revision, complete: false, assignments, held, removed };
+        if let Some(message) = message {
             self.send_down(session.node, id, message);
         }
     }
@@ -296,10 +295,7 @@ impl Sim {
         }
         let from = self.agents[node].node;
         match message {
-            ToControl::Hello { boot } => {
-                let info = node_info();
-                self.propose(Origin::Session(id), RequestId::NONE, Command::RegisterNode { node: from, boot, info });
-            }
+            ToControl::Register(command) => self.propose(Origin::Session(id), RequestId::NONE, *command),
             ToControl::Heartbeat { sent } => {
                 if let Some(epoch) = session.epoch {
                     let last_heard = Timestamp(self.now + self.control.skew);
@@ -355,7 +351,7 @@ impl Sim {
         let Some(session) = self.control.sessions.get(&id).copied() else { return };
         let node = session.node;
         match (command, reply) {
-            (command @ Command::RegisterNode { .. }, Reply::Epoch(epoch)) if session.epoch.is_none() => {
+            (command, Reply::Epoch(epoch)) if session.epoch.is_none() => {
                 // The state of this control node can be old, but it must contain the registration of this session.
                 let applied = self.control.members[session.member].applied;
                 if self.control.states[applied].node(self.agents[node].node).is_none_or(|known| known.epoch < epoch) {
@@ -368,15 +364,14 @@ impl Sim {
                 }
                 let (me, view) = (self.agents[node].node, &self.control.states[applied]);
                 let assignments: Vec<_> = view.instances_on(me).filter_map(|instance| assignment(view, instance)).collect();
-                let (revision, held) = (view.revision(), held(view, &assignments));
+                let message = self.assignments(view, me, assignments, None);
                 self.send_down(node, id, ToAgent::Welcome { epoch });
-                let message = ToAgent::Assignments { revision, complete: true, assignments, held, removed: Vec::new() };
                 self.send_down(node, id, message);
             }
             (Command::Claim { .. }, Reply::Claims(outcomes)) => {
                 for outcome in outcomes {
-                    let message = ToAgent::Claimed { instance: outcome.instance, granted: outcome.granted };
-                    self.send_down(node, id, message);
+                    let grant = grant(self.control.tip(), outcome.instance).filter(|_| outcome.granted);
+                    self.send_down(node, id, ToAgent::Claimed { instance: outcome.instance, grant });
                 }
             }
             (Command::Report { reports, .. }, Reply::Done) => {
@@ -465,20 +460,16 @@ impl Sim {
             *contact = tip.node(*id).map_or(*contact, |node| contact.with_registration(node, now));
         }
         let judgement = check_leases(control.tip(), &control.heartbeats, control.leader_since, now, &LEASES);
+        for lost in judgement.lost_runtimes {
+            if !self.mutated(Mutation::NeverLoseRuntime) {
+                self.broken.history.lost_runtimes += 1;
+                self.propose(Origin::Nobody, RequestId::NONE, Command::LoseRuntime(lost));
+            }
+        }
         if !judgement.changes.is_empty() {
             let command = Command::SetNodeStatus { changes: judgement.changes };
             self.propose(Origin::Nobody, RequestId::NONE, command);
         }
         self.after(LEASE_CHECK_INTERVAL, Event::Leases { term });
-    }
-}
-
-fn node_info() -> NodeInfo {
-    let runtimes = vec![RuntimeReport { kind: RuntimeKind::Docker, version: String::new(), problem: None }];
-    NodeInfo {
-        capacity: NodeCapacity { cpu: Cpu(16_000), memory: Memory(1 << 34) },
-        runtimes,
-        level: SUPPORTED_VERSION,
-        ..NodeInfo::default()
     }
 }

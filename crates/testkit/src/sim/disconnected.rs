@@ -11,7 +11,7 @@ const CATCH_UP_TIME: i64 = 2000;
 
 impl Sim {
     /// Checks that a lost instance does not run, because it can be replaced from now on. A stopped agent, or one without its
-    /// ledger, cannot stop instances.
+    /// ledger or its engine, cannot stop instances.
     pub(super) fn check_marked_lost(&mut self, before: &State, after: &State, id: InstanceId) -> Result<(), String> {
         let (Some(old), Some(new)) = (before.instance(id), after.instance(id)) else { return Ok(()) };
         let spec = after.deployment(new.deployment).map(|deployment| &deployment.spec);
@@ -23,7 +23,10 @@ impl Sim {
             return Ok(());
         }
         self.summary.given_up += 1;
-        let able = |agent: &&super::agent::Agent| agent.up && self.now - agent.up_since > CATCH_UP_TIME;
+        let able = |agent: &&super::agent::Agent| {
+            let since = agent.up_since.max(agent.machine.repaired_at);
+            agent.up && agent.machine.engine_answers() && self.now - since > CATCH_UP_TIME
+        };
         let on = self.agents.iter().find(|agent| agent.node == new.node).filter(able);
         let runs = on.and_then(|agent| agent.runtime.get(&id)).is_some_and(|c| matches!(c.observed, Observed::Running { .. }));
         if runs && !self.hosts.disturbed.contains(&id) {

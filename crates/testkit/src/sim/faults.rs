@@ -1,7 +1,7 @@
 //! Causes random faults.
 
 use super::network::ToAgent;
-use super::run::{Event, Sim};
+use super::run::{Event, NODES, Sim};
 
 /// The time after which no request of a client is in progress.
 const LATE: u64 = 30_000;
@@ -13,7 +13,11 @@ impl Sim {
         }
         let pause = self.rng.range(200, 3500) * self.options.pace;
         self.after(pause, Event::Fault);
-        let node = self.rng.range(0, self.agents.len() as u64) as usize;
+        let node = self.rng.range(0, NODES as u64) as usize;
+        if self.broken.is_enabled && self.rng.chance(60) {
+            self.host_fault(node);
+            return;
+        }
         match self.rng.range(0, 100) {
             0..25 => self.crash_agent(node),
             25..32 => self.crash_host(node),
@@ -30,7 +34,7 @@ impl Sim {
         }
     }
 
-    fn agent_back(&mut self, node: usize) {
+    pub(crate) fn agent_back(&mut self, node: usize) {
         let longest = if self.rng.chance(20) { 40_000 } else { 4000 };
         let delay = self.rng.range(1, longest);
         self.after(delay, Event::AgentStarts(node));
@@ -86,11 +90,18 @@ impl Sim {
         }
     }
 
+    /// Returns true if no message has been lost or late since this time.
+    pub(crate) fn is_calm_since(&self, time: i64) -> bool {
+        !self.chaos && time > self.calm_at + LATE as i64
+    }
+
     /// Ends all faults and starts all stopped processes.
     pub(crate) fn end_chaos(&mut self) {
-        self.chaos = false;
+        (self.chaos, self.calm_at) = (false, self.now);
+        self.remove_clone();
         self.record_event(|| "all faults have ended".to_owned());
-        for node in 0..self.agents.len() {
+        for node in 0..NODES {
+            self.repair_host(node);
             self.agent_starts(node);
             self.rejoin(node);
         }

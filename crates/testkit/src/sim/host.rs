@@ -45,16 +45,13 @@ impl Sim {
             return Ok(());
         }
         container.observed = Observed::Running { started_at: Timestamp(self.now), address: None };
-        let (deployment, kind, checked) = (container.deployment, container.kind, !container.spec.health_checks.is_empty());
+        let (deployment, kind) = (container.deployment, container.kind);
         let execution = self.hosts.executions.entry(instance).or_default();
         execution.starts += 1;
         execution.started = self.now;
         self.hosts.executed.entry(deployment).or_default().insert(instance);
         self.summary.starts += 1;
         self.record_event(|| format!("host {node} STARTS {instance}"));
-        if checked {
-            self.after(300, Event::Probe { node, instance });
-        }
         let ends = match kind {
             Kind::Job => Some(self.rng.range(5, self.jobs.longest_process.unwrap_or(15_000))),
             Kind::Worker => (self.chaos && self.rng.chance(20)).then(|| self.rng.range(5, 10_000)),
@@ -62,7 +59,8 @@ impl Sim {
         if let Some(delay) = ends {
             self.after(delay, Event::ProcessEnds { node, instance });
         }
-        self.check_start(instance, deployment, kind)
+        self.check_start(instance, deployment, kind)?;
+        self.check_data_at_start(node, instance)
     }
 
     /// Ends a process with a random result.

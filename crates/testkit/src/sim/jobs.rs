@@ -157,7 +157,7 @@ impl Sim {
     }
 
     /// Commits a command as soon as there is a leader.
-    fn submit(&mut self, command: Command) -> Checked {
+    pub(super) fn submit(&mut self, command: Command) -> Checked {
         let request = RequestId(self.rng.uuid());
         self.commit(Proposal { origin: Origin::Client, request, command })
     }

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use ring_state::{Action, Command, Deployment, Instance, RolloutPhase, Row, RowKey, Scale, State};
-use ring_types::{Goal, InstanceId, InstanceState, Span, StopCause};
+use ring_state::{Action, Command, Deployment, Instance, Node, RolloutPhase, Row, RowKey, Scale, State};
+use ring_types::{Goal, InstanceId, InstanceState, NodeInfo, Span, StopCause};
 
 use super::run::{Mutation, Sim};
 
@@ -17,9 +17,20 @@ pub(crate) fn faulty_state(mutation: Option<Mutation>, state: &State) -> State {
         (Some(Mutation::StopBeforeReplacement), Row::Instance(i)) if is_new(state, &i) => {
             Row::Instance(Arc::new(Instance { ready_at: i.ready_at.or(Some(i.created_at)), ..Instance::clone(&i) }))
         }
+        (Some(Mutation::IgnoreFailedStarts | Mutation::IgnoreDiskPressure), Row::Deployment(d)) => {
+            Row::Deployment(Arc::new(Deployment { failed_starts: Vec::new(), ..Deployment::clone(&d) }))
+        }
+        (Some(Mutation::IgnoreFailedStarts), Row::Node(n)) => {
+            Row::Node(Arc::new(Node { failed_starts: None, ..Node::clone(&n) }))
+        }
+        (Some(Mutation::IgnoreDiskPressure), Row::Node(n)) => {
+            let info = NodeInfo { disk_pressure: false, ..n.info.clone() };
+            Row::Node(Arc::new(Node { info, failed_starts: None, ..Node::clone(&n) }))
+        }
         (_, row) => row,
     };
-    if !matches!(mutation, Some(Mutation::IgnoreDependencies | Mutation::StopBeforeReplacement)) {
+    use Mutation::{IgnoreDependencies, IgnoreDiskPressure, IgnoreFailedStarts, StopBeforeReplacement};
+    if !matches!(mutation, Some(IgnoreDependencies | StopBeforeReplacement | IgnoreFailedStarts | IgnoreDiskPressure)) {
         return state.clone();
     }
     State::from_rows(state.revision(), state.rows().map(change)).unwrap_or_else(|_| state.clone())
@@ -49,6 +60,10 @@ pub(crate) fn corrupt_plan(mutation: Option<Mutation>, actions: &mut Vec<Action>
 impl Sim {
     /// Changes the state after an entry, like a faulty state machine.
     pub(crate) fn corrupt_state(&mut self, state: &mut State, command: &Command, keys: &mut Vec<RowKey>) {
+        if self.mutated(Mutation::ForgetSlotHomes) && state.slot_homes().next().is_some() {
+            let others: Vec<_> = state.rows().filter(|row| !matches!(row, Row::SlotHome(_))).collect();
+            *state = State::from_rows(state.revision(), others).unwrap_or_else(|_| state.clone());
+        }
         let (Some(mutation), Command::Plan { actions }) = (self.options.mutation, command) else { return };
         let changed: Vec<Row> = actions.iter().filter_map(|action| self.corrupt_row(mutation, state, action)).collect();
         if changed.is_empty() {

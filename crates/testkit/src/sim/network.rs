@@ -3,16 +3,20 @@
 use std::collections::BTreeSet;
 
 use ring_agent::Assignment;
-use ring_state::{Instance, InstanceReport, State};
-use ring_types::{Epoch, InstanceId, InstanceState, RequestId, Revision};
+use ring_state::{Command, Instance, InstanceReport, State};
+use ring_types::{Epoch, InstanceId, InstanceState, NodeId, Revision};
 
-use super::run::{Event, Sim};
+use super::data::DESTINATION;
+use super::run::{Event, Mutation, Sim};
 
 /// A message to a control node.
 #[derive(Clone, Debug)]
 pub(crate) enum ToControl {
-    Hello { boot: RequestId },
-    Heartbeat { sent: i64 },
+    /// The registration at the start of a session, or after a change of the host.
+    Register(Box<Command>),
+    Heartbeat {
+        sent: i64,
+    },
     Claim(Vec<InstanceId>),
     Report(Vec<InstanceReport>),
 }
@@ -30,10 +34,12 @@ pub(crate) enum ToAgent {
         /// The assignments on hold.
         held: BTreeSet<InstanceId>,
         removed: Vec<InstanceId>,
+        kept_volumes: BTreeSet<String>,
     },
     Claimed {
         instance: InstanceId,
-        granted: bool,
+        /// None if the claim is rejected.
+        grant: Option<Grant>,
     },
     Committed {
         instance: InstanceId,
@@ -45,7 +51,34 @@ pub(crate) enum ToAgent {
     Goodbye,
 }
 
+/// The data that a claimed instance must find on its host.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Grant {
+    pub(crate) slot_volume: Option<String>,
+    /// An earlier instance has used the named volume or the host folder.
+    pub(crate) is_used: bool,
+}
+
 impl Sim {
+    /// Returns the message with these assignments. Without `removed`, they are complete.
+    pub(crate) fn assignments(
+        &self,
+        view: &State,
+        node: NodeId,
+        assignments: Vec<Assignment>,
+        removed: Option<Vec<InstanceId>>,
+    ) -> ToAgent {
+        let kept = view.kept_volumes(node).into_iter().filter(|_| !self.mutated(Mutation::KeepNoVolumes));
+        ToAgent::Assignments {
+            revision: view.revision(),
+            complete: removed.is_none(),
+            held: held(view, &assignments),
+            assignments,
+            removed: removed.unwrap_or_default(),
+            kept_volumes: kept.map(str::to_owned).collect(),
+        }
+    }
+
     /// Sends a message to a control node. It can be lost, repeated, delayed or reordered.
     pub(crate) fn send_up(&mut self, node: usize, session: u64, message: ToControl) {
         if self.agents[node].cut_off {
@@ -78,9 +111,20 @@ impl Sim {
 }
 
 /// Returns the assigned instances on hold.
-pub(crate) fn held(view: &State, assignments: &[Assignment]) -> BTreeSet<InstanceId> {
+fn held(view: &State, assignments: &[Assignment]) -> BTreeSet<InstanceId> {
     let all = assignments.iter().map(|assignment| assignment.instance);
     all.filter(|id| view.instance(*id).is_some_and(|instance| instance.hold)).collect()
+}
+
+/// Returns the data of a claim. None if the instance has been deleted since then.
+pub(crate) fn grant(view: &State, instance: InstanceId) -> Option<Grant> {
+    let instance = view.instance(instance)?;
+    let deployment = view.deployment(instance.deployment)?;
+    let has_used_volume = view.local_volumes(deployment).any(|volume| volume.used);
+    Some(Grant {
+        slot_volume: view.volume_home(deployment, instance.slot).and_then(|home| home.volumes.get(DESTINATION).cloned()),
+        is_used: has_used_volume || view.folder_home(deployment, instance.slot).is_some_and(|home| home.used),
+    })
 }
 
 /// Returns the assignment of an instance.

@@ -112,7 +112,7 @@ fn check_instance_count(before: &State, state: &State, name: &(Name, Name)) -> C
 /// Returns true if the instance runs or can start without a release.
 fn may_start(instance: &Instance) -> bool {
     let live = instance.state.is_live() && (instance.state > InstanceState::Assigned || instance.goal == Goal::Run);
-    live && !instance.hold
+    live && !instance.hold && !instance.process_ended
 }
 
 /// Checks that two versions never run at the same time if one replaces the other at once.
@@ -169,6 +169,10 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
     }
     let wanted = super::scaling::expected_replicas;
     let least = child.map_or(wanted(parent), |child| wanted(child).min(wanted(parent)));
+    // Two versions must not use the data of a slot together, so one slot at a time is down.
+    let by_slot = all(after, &name).any(|d| d.rollout.is_some_and(|r| r.by_slot && r.phase != RolloutPhase::Completed));
+    let shares_volumes = deployment.id != parent.id && deployment.volume_owner() == parent.volume_owner();
+    let least = least.saturating_sub((by_slot || (shares_volumes && after.has_slot_data(parent))).into());
     let ended = |i: &Instance, d: &Deployment| {
         let served = before.instance(i.id).is_some_and(|i| before.serves(i, d));
         served && i.goal > Goal::Run && !matches!(i.stop_cause, Some(StopCause::Superseded | StopCause::MakesRoom))

@@ -6,21 +6,23 @@ use std::fmt;
 use ring_types::{InstanceId, Span};
 
 use super::agent::Agent;
+use super::broken::Broken;
 use super::check::Checks;
 use super::clients::Clients;
 use super::control::{Control, Proposal};
+use super::data::UserData;
 use super::host::Hosts;
 use super::jobs::Jobs;
 use super::network::{ToAgent, ToControl};
 use super::rng::Rng;
 
 /// The number of nodes.
-const NODES: usize = 4;
+pub(crate) const NODES: usize = 4;
 /// The default time with faults and clients.
 const CHAOS: Span = Span::seconds(60);
 /// The time limit for the recovery in milliseconds.
 const HEALING: i64 = 240_000;
-/// The number of recorded lines for a violation.
+/// The default number of recorded lines for a violation.
 const TRACE: usize = 80;
 
 /// The settings of a simulation.
@@ -34,12 +36,14 @@ pub struct Options {
     pub chaos: Span,
     /// A factor for the time between faults and between requests. With 1, a fault happens about every two seconds.
     pub pace: u64,
+    /// The number of events that a violation shows.
+    pub trace: usize,
 }
 
 impl Options {
     /// Returns the default settings.
     pub fn of(seed: u64) -> Self {
-        Self { seed, mutation: None, chaos: CHAOS, pace: 1 }
+        Self { seed, mutation: None, chaos: CHAOS, pace: 1, trace: TRACE }
     }
 }
 
@@ -76,6 +80,24 @@ pub enum Mutation {
     OmitRun,
     /// The leader never handles a scheduled time.
     IgnoreSchedule,
+    /// The state machine forgets the nodes with the data of the slots.
+    ForgetSlotHomes,
+    /// A runtime creates missing storage again.
+    RecreateMissingData,
+    /// The control nodes never tell an agent which anonymous volumes it has to keep.
+    KeepNoVolumes,
+    /// An agent starts a new version that is on hold.
+    IgnoreHold,
+    /// An agent notices the end of a process only through its engine.
+    WatchOnlyWithEngine,
+    /// The leader never ends the grace period of an engine.
+    NeverLoseRuntime,
+    /// The leader ignores on which nodes starts have failed.
+    IgnoreFailedStarts,
+    /// The leader ignores full disks, and the starts that fail on them.
+    IgnoreDiskPressure,
+    /// The cluster registers each host with the identity of a node, and believes its ledger.
+    AdmitEachHost,
 }
 
 /// The numbers of events in a history.
@@ -146,7 +168,9 @@ pub(crate) enum Event {
     Rejoin(usize),
     Prepared { node: usize, life: u64, instance: InstanceId },
     ProcessEnds { node: usize, instance: InstanceId },
-    Probe { node: usize, instance: InstanceId },
+    Repair(usize),
+    Restore(usize),
+    RemoveClone,
     ToControl { node: usize, session: u64, message: ToControl },
     ToAgent { node: usize, session: u64, message: ToAgent },
     Commit(Proposal),
@@ -166,6 +190,8 @@ pub(crate) struct Sim {
     pub(crate) rng: Rng,
     pub(crate) now: i64,
     pub(crate) chaos: bool,
+    /// The end of the faults.
+    pub(crate) calm_at: i64,
     /// Leaders do not crash in this history. So operations happen that take longer than most leaderships.
     pub(crate) steady: bool,
     pub(crate) control: Control,
@@ -175,6 +201,8 @@ pub(crate) struct Sim {
     pub(crate) checks: Checks,
     pub(crate) summary: Summary,
     pub(crate) jobs: Jobs,
+    pub(crate) broken: Broken,
+    pub(crate) data: UserData,
     pub(crate) queue: BTreeMap<(i64, u64), Box<Event>>,
     sequence: u64,
     /// Records the events. A history without a violation does not need them.
@@ -197,7 +225,7 @@ pub(crate) fn simulate(options: Options, history: impl Fn(&mut Sim) -> Result<()
         return Ok(sim);
     }
     // The same seed gives the same history, this time with recorded events.
-    let mut sim = Sim::new(options, true);
+    let mut sim = Sim::new(options, options.trace > 0);
     match history(&mut sim) {
         Ok(()) => Ok(sim),
         Err(what) => Err(Box::new(Violation { seed: options.seed, what, trace: sim.trace.into_iter().collect() })),
@@ -214,6 +242,7 @@ impl Sim {
             rng,
             now: 1_000_000,
             chaos: true,
+            calm_at: 0,
             control: Control::new(),
             agents,
             hosts: Hosts::default(),
@@ -221,6 +250,8 @@ impl Sim {
             checks: Checks::default(),
             summary: Summary::default(),
             jobs: Jobs::default(),
+            broken: Broken::default(),
+            data: UserData::default(),
             queue: BTreeMap::new(),
             sequence: 0,
             traced,
@@ -237,7 +268,7 @@ impl Sim {
         sim
     }
 
-    fn run_history(&mut self) -> Result<(), String> {
+    pub(crate) fn run_history(&mut self) -> Result<(), String> {
         let begun = self.now;
         self.advance(begun + self.options.chaos.0 as i64)?;
         self.end_chaos();
@@ -259,7 +290,7 @@ impl Sim {
             match self.find_unrecovered() {
                 None => return Ok(()),
                 Some(what) if self.now >= deadline => return Err(format!("did not recover: {what}")),
-                Some(_) => {}
+                Some(_) => self.start_blocked_slots_empty(),
             }
         }
     }
@@ -285,9 +316,12 @@ impl Sim {
             Event::AgentTurn(node) => self.run_agent(node)?,
             Event::AgentStarts(node) => self.agent_starts(node),
             Event::Rejoin(node) => self.rejoin(node),
-            Event::Prepared { node, life, instance } => self.prepared(node, life, instance),
+            Event::Prepared { node, life, instance } => self.prepared(node, life, instance)?,
             Event::ProcessEnds { node, instance } => self.process_ends(node, instance),
-            Event::Probe { node, instance } => self.probe(node, instance),
+            Event::Repair(node) => self.repair_host(node),
+            Event::Restore(node) if self.chaos && self.is_registered(node) => self.restore_host(node),
+            Event::Restore(_) => {}
+            Event::RemoveClone => self.remove_clone(),
             Event::ToControl { node, session, message } => self.receive_from_agent(node, session, message),
             Event::ToAgent { node, session, message } => self.receive_from_control(node, session, message)?,
             Event::Commit(proposal) => self.commit(proposal)?,
@@ -314,7 +348,7 @@ impl Sim {
         if !self.traced {
             return;
         }
-        if self.trace.len() >= TRACE {
+        if self.trace.len() >= self.options.trace {
             self.trace.pop_front();
         }
         let line = format!("{:>8} {}", self.now - 1_000_000, line());

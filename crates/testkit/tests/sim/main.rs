@@ -3,6 +3,7 @@
 //! A violation prints its seed and the last events. These environment variables change the simulation:
 //!
 //! * `RING_SIM_SEED=N` repeats one history.
+//! * `RING_SIM_TRACE=N` prints this number of events before a violation.
 //! * `RING_SIM_SEEDS=N` sets the number of histories, and `RING_SIM_FIRST` the first seed.
 //! * `RING_SIM_HOURS=24` simulates a day instead of a minute. Use `--release` for this.
 //! * `RING_SIM_PACE=20` increases the time between faults and between requests by this factor.
@@ -10,9 +11,10 @@
 // The tests print statistics.
 #![allow(clippy::print_stdout)]
 
+mod broken_hosts;
 mod jobs;
 
-use ring_testkit::sim::{Mutation, Options, Summary, run};
+use ring_testkit::sim::{Mutation, Options, Summary, Violation, run};
 use ring_types::Span;
 
 /// The default number of histories.
@@ -31,10 +33,20 @@ fn pace() -> u64 {
     number("RING_SIM_PACE").unwrap_or(1).max(1)
 }
 
+/// Returns the seeds of a test. `variable` can change their number.
+fn seeds(variable: &str, count: u64) -> Vec<u64> {
+    let first = number("RING_SIM_FIRST").unwrap_or(0);
+    number("RING_SIM_SEED").map_or_else(|| (first..first + number(variable).unwrap_or(count)).collect(), |seed| vec![seed])
+}
+
+/// A kind of history.
+type Run<T> = fn(Options) -> Result<T, Box<Violation>>;
+
 /// Simulates histories on all processors. Panics on the first violation.
-fn simulate(seeds: &[u64]) -> Vec<Summary> {
+fn simulate<T: Send>(seeds: &[u64], run: Run<T>) -> Vec<T> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(seeds.len());
-    let one = |seed: &u64| match run(Options { chaos: chaos(), pace: pace(), ..Options::of(*seed) }) {
+    let trace = number("RING_SIM_TRACE").map_or(Options::of(0).trace, |lines| lines as usize);
+    let one = |seed: &u64| match run(Options { chaos: chaos(), pace: pace(), trace, ..Options::of(*seed) }) {
         Ok(summary) => summary,
         Err(violation) => panic!("{violation}\nreplay with RING_SIM_SEED={seed}"),
     };
@@ -47,12 +59,8 @@ fn simulate(seeds: &[u64]) -> Vec<Summary> {
 
 #[test]
 fn random_histories_keep_all_invariants_and_converge() {
-    let some = || {
-        let first = number("RING_SIM_FIRST").unwrap_or(0);
-        (first..first + number("RING_SIM_SEEDS").unwrap_or(SEEDS)).collect()
-    };
-    let seeds: Vec<u64> = number("RING_SIM_SEED").map_or_else(some, |seed| vec![seed]);
-    let all = simulate(&seeds);
+    let seeds = seeds("RING_SIM_SEEDS", SEEDS);
+    let all = simulate(&seeds, run);
     let sum = |count: fn(&Summary) -> u64| all.iter().map(count).sum::<u64>();
     let (entries, starts, elections) = (sum(|s| s.entries), sum(|s| s.starts), sum(|s| s.elections));
     let (crashes, lost) = (sum(|s| s.crashes), sum(|s| s.lost));
@@ -86,11 +94,15 @@ fn the_same_seed_is_the_same_history() {
     assert_eq!(run(options).ok(), run(options).ok());
 }
 
-/// Simulates histories until an inserted error is found.
 fn finds(mutation: Mutation, expected: &str) {
+    finds_in(run, mutation, expected);
+}
+
+/// Simulates histories until an inserted error is found.
+fn finds_in<T>(run: Run<T>, mutation: Mutation, expected: &str) {
     let mut others = std::collections::BTreeSet::new();
     let found = (0..1000).find_map(|seed| {
-        let violation = run(Options { mutation: Some(mutation), ..Options::of(seed) }).err()?;
+        let violation = run(Options { mutation: Some(mutation), trace: 0, ..Options::of(seed) }).err()?;
         // One error can break several invariants.
         let what: String = violation.what.chars().take(200).collect();
         let expected = violation.what.contains(expected);

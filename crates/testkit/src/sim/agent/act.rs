@@ -1,11 +1,14 @@
 //! Executes the steps that the real agent logic returns.
 
-use ring_agent::{Claim, Desired, Durability, InstanceFacts, Record, Step, next_step};
+use ring_agent::step::report_while_blocked;
+use ring_agent::{Assignment, Claim, Desired, Durability, InstanceFacts, Phase, Record, Step, next_step};
 use ring_runtime::{Observed, Prepared};
-use ring_types::{ExitOutcome, InstanceId, Span, StartFailure, Timestamp};
+use ring_types::{ExitOutcome, InstanceId, Kind, Span, StartFailure, Timestamp};
 
+use super::super::network::Grant;
 use super::super::run::{Event, Mutation, Sim};
-use super::{Container, InstanceEntry};
+use super::mounts::MissingData;
+use super::{Container, Defect, InstanceEntry};
 
 /// The time after which the agent inspects an instance again.
 const SWEEP: i64 = 3000;
@@ -15,14 +18,33 @@ impl Sim {
     pub(super) fn step(&mut self, node: usize, instance: InstanceId) -> Result<bool, String> {
         let (now, lets_run) = (self.now, self.mutated(Mutation::IgnoreDisconnect));
         let agent = &mut self.agents[node];
-        let Some(known) = agent.known.get_mut(&instance) else { return Ok(false) };
-        if known.preparing {
-            return Ok(false);
-        }
+        let other_writer =
+            agent.ledger.get(&instance).is_some_and(|r| r.phase <= Phase::Starting) && agent.has_other_writer(instance);
+        let Some(known) = agent.known.get_mut(&instance).filter(|known| !known.preparing) else { return Ok(false) };
         if known.observed.is_some() && now - known.inspected_at > SWEEP {
             known.observed = None;
         }
-        let facts = InstanceFacts {
+        known.volatile.other_writer = other_writer;
+        known.volatile.set_stores_data(true);
+        let mut step = known.pending_call.take().or_else(|| self.decide(node, instance, next_step)).unwrap_or(Step::Wait);
+        if lets_run && matches!(&step, Step::Write(record, _) if record.cut_off) {
+            step = Step::Wait;
+        }
+        if step == Step::Wait || matches!(step, Step::WaitFor(_)) || self.keeps_on_hold(node, instance, &step) {
+            return Ok(false);
+        }
+        if self.is_blocked(node, instance, &step) {
+            let Some(report) = self.decide(node, instance, report_while_blocked).flatten() else { return Ok(false) };
+            step = Step::Report(Box::new(report));
+        }
+        self.perform(node, instance, step)?;
+        Ok(true)
+    }
+
+    fn decide<T>(&self, node: usize, instance: InstanceId, decision: fn(&InstanceFacts<'_>) -> T) -> Option<T> {
+        let agent = &self.agents[node];
+        let known = agent.known.get(&instance)?;
+        Some(decision(&InstanceFacts {
             node: agent.node,
             instance,
             host_boot: &agent.host_boot,
@@ -30,19 +52,27 @@ impl Sim {
             record: agent.ledger.get(&instance),
             observed: known.observed.as_ref(),
             run_state: &known.volatile,
-            now: Timestamp(now),
-            since_boot: Span(now as u64),
-            heartbeat_age: Span((now - agent.acknowledged_at).max(0) as u64),
-        };
-        let mut step = next_step(&facts);
-        if lets_run && matches!(&step, Step::Write(record, _) if record.cut_off) {
-            step = Step::Wait;
+            now: Timestamp(self.now),
+            since_boot: Span(self.now as u64),
+            heartbeat_age: Span((self.now - agent.acknowledged_at).max(0) as u64),
+        }))
+    }
+
+    /// Returns true if a defect of the host prevents this step.
+    fn is_blocked(&mut self, node: usize, instance: InstanceId, step: &Step) -> bool {
+        let machine = &self.agents[node].machine;
+        let (defect, engine_answers) = (machine.defect, machine.engine_answers());
+        match step {
+            Step::Write(..) | Step::Forget => defect == Some(Defect::DiskFull),
+            Step::Inspect | Step::Prepare => !engine_answers,
+            Step::Start | Step::Stop(_) | Step::Remove if !engine_answers => {
+                let known = self.known(node, instance);
+                known.observed = None;
+                known.pending_call = (defect == Some(Defect::EngineHangs)).then(|| step.clone());
+                true
+            }
+            _ => false,
         }
-        if step == Step::Wait || matches!(step, Step::WaitFor(_)) || self.keeps_on_hold(node, instance, &step) {
-            return Ok(false);
-        }
-        self.perform(node, instance, step)?;
-        Ok(true)
     }
 
     fn perform(&mut self, node: usize, instance: InstanceId, step: Step) -> Result<(), String> {
@@ -73,7 +103,7 @@ impl Sim {
                 }
             }
             Step::Report(report) => {
-                self.known(node, instance).volatile.queued_state = Some(report.state);
+                self.known(node, instance).volatile.record_queued(&report);
                 self.agents[node].reports.insert(instance, *report);
                 self.agents[node].sent_at = 0;
             }
@@ -97,8 +127,18 @@ impl Sim {
         if self.chaos && self.rng.chance(3) {
             return;
         }
-        let observed = self.agents[node].runtime.get(&instance).map_or(Observed::Absent, |c| c.observed.clone());
-        let known = self.known(node, instance);
+        let agent = &mut self.agents[node];
+        let container = agent.runtime.get(&instance);
+        let observed = container.map_or(Observed::Absent, |c| c.observed.clone());
+        let known = agent.known.entry(instance).or_default();
+        let is_current =
+            agent.ledger.get(&instance).is_none_or(|r| r.phase < Phase::Exited) && known.desired != Desired::Unassigned;
+        if let Some(worker) = container.filter(|container| is_current && container.kind == Kind::Worker) {
+            known.volatile.volumes.get_or_insert_with(|| worker.anonymous_volumes());
+            if matches!(observed, Observed::Running { .. }) {
+                known.volatile.process.get_or_insert_default();
+            }
+        }
         (known.observed, known.inspected_at) = (Some(observed), now);
     }
 
@@ -131,7 +171,8 @@ impl Sim {
     fn start(&mut self, node: usize, instance: InstanceId) -> Result<(), String> {
         self.known(node, instance).observed = None;
         let created = self.agents[node].runtime.get(&instance).is_some_and(|c| c.observed == Observed::Created);
-        if self.chaos && created && self.rng.chance(4) {
+        let is_broken = self.agents[node].machine.defect == Some(Defect::StartsFail);
+        if created && (is_broken || (self.chaos && self.rng.chance(4))) {
             // The runtime rejects the start permanently.
             self.known(node, instance).volatile.failure = Some((StartFailure::Create, "no such command".to_owned()));
             return Ok(());
@@ -139,24 +180,43 @@ impl Sim {
         self.start_process(node, instance)
     }
 
-    pub(crate) fn prepared(&mut self, node: usize, life: u64, instance: InstanceId) {
-        if self.agents[node].life != life || !self.agents[node].up {
-            return;
-        }
-        let failed = self.chaos && self.rng.chance(6);
+    pub(crate) fn prepared(&mut self, node: usize, life: u64, instance: InstanceId) -> Result<(), String> {
         let agent = &mut self.agents[node];
-        let Some(known) = agent.known.get_mut(&instance) else { return };
-        known.preparing = false;
-        known.observed = None;
-        let Desired::Assigned(assignment) = &known.desired else { return };
-        if failed {
-            known.volatile.failure = Some((StartFailure::ImagePull, "registry unavailable".to_owned()));
+        let Some(known) = agent.known.get_mut(&instance).filter(|_| agent.life == life && agent.up) else { return Ok(()) };
+        (known.preparing, known.observed) = (false, None);
+        let (Desired::Assigned(assignment), grant) = (known.desired.clone(), known.grant.clone()) else { return Ok(()) };
+        if !agent.machine.engine_answers() {
+            return Ok(());
+        }
+        let failure = if agent.machine.is_full() {
+            Some((StartFailure::FileSystem, "no space left"))
+        } else if self.chaos && self.rng.chance(6) {
+            Some((StartFailure::ImagePull, "registry unavailable"))
+        } else if let Err(MissingData) = self.create_container(node, &assignment, &grant) {
+            self.check_missing_data(assignment.deployment, &assignment.spec, assignment.slot)?;
+            Some((StartFailure::FileSystem, "the data is missing: restore it, or start with --empty"))
         } else {
-            let spec = assignment.spec.clone();
-            let container = Container { deployment: assignment.deployment, kind: spec.kind, spec, observed: Observed::Created };
-            agent.runtime.entry(instance).or_insert(container);
-            known.volatile.prepared = Some(Prepared::default());
+            None
+        };
+        let volumes = self.agents[node].runtime.get(&instance).map(Container::anonymous_volumes);
+        let run_state = &mut self.known(node, instance).volatile;
+        if let Some((cause, message)) = failure {
+            run_state.failure = Some((cause, message.to_owned()));
+        } else {
+            (run_state.prepared, run_state.volumes) = (Some(Prepared::default()), volumes);
         }
         self.wake_agent(node);
+        Ok(())
+    }
+
+    /// Creates the container of an instance, unless an earlier preparation has done so.
+    fn create_container(&mut self, node: usize, assignment: &Assignment, grant: &Grant) -> Result<(), MissingData> {
+        if !self.agents[node].runtime.contains_key(&assignment.instance) {
+            let mount = self.mount(node, assignment, grant)?;
+            let (deployment, spec, slot) = (assignment.deployment, assignment.spec.clone(), assignment.slot);
+            let container = Container { deployment, kind: spec.kind, spec, observed: Observed::Created, slot, mount };
+            self.agents[node].runtime.insert(assignment.instance, container);
+        }
+        Ok(())
     }
 }

@@ -1,43 +1,49 @@
-//! Simulates health checks. The agent reports only changed results.
+//! Simulates the background tasks of an instance: its health checks, and the watch of its process. Neither needs the engine.
 
+use ring_agent::{Desired, Phase};
 use ring_runtime::Observed;
-use ring_state::InstanceReport;
-use ring_types::{FailingCheck, Health, InstanceId, InstanceState};
+use ring_types::{FailingCheck, Goal, Health, InstanceId, InstanceState};
 
 use super::super::clients::NEVER_READY_IMAGE;
-use super::super::network::ToControl;
-use super::super::run::{Event, Sim};
+use super::super::run::{Mutation, Sim};
+use super::Defect;
 
 /// The time until an instance passes its readiness checks.
 const READY_AFTER: i64 = 1500;
 
 impl Sim {
-    /// Checks a running instance.
-    pub(crate) fn probe(&mut self, node: usize, instance: InstanceId) {
-        let Some(container) = self.agents[node].runtime.get(&instance).cloned() else { return };
-        let Observed::Running { started_at, .. } = container.observed else { return };
-        let pause = self.rng.range(300, 1500);
-        self.after(pause, Event::Probe { node, instance });
-        let fails = self.chaos && self.rng.chance(3);
-        let check = self.rng.range(0, container.spec.health_checks.len() as u64) as u32;
-        let failing: Vec<_> = fails.then(|| FailingCheck { check, message: "refused".to_owned() }).into_iter().collect();
-        let old = self.now - started_at.0 >= READY_AFTER && container.spec.image != NEVER_READY_IMAGE;
-        let ready = (old || !container.spec.is_gated()) && failing.is_empty();
-        self.report_health(node, instance, Health { ready, failing });
-    }
-
-    fn report_health(&mut self, node: usize, instance: InstanceId, health: Health) {
-        let agent = &self.agents[node];
-        let state = InstanceState::Running;
-        let known = agent.known.get(&instance).is_some_and(|known| known.volatile.committed_state == Some(state));
-        let Some(session) = agent.session.filter(|_| agent.up && agent.welcomed.is_some() && known) else { return };
-        // The agent knows committed results from the acknowledgements.
-        let recorded = self.control.tip().instance(instance).and_then(|i| i.health.as_deref());
-        if recorded == Some(&health) {
+    /// Probes an instance if this is due.
+    pub(super) fn probe(&mut self, node: usize, instance: InstanceId) {
+        let is_blind = self.mutated(Mutation::WatchOnlyWithEngine) && !self.agents[node].machine.engine_answers();
+        let agent = &mut self.agents[node];
+        let Some(known) = agent.known.get_mut(&instance).filter(|known| known.probe_at <= self.now && !is_blind) else { return };
+        let Some(record) = agent.ledger.get(&instance).filter(|record| record.phase == Phase::Started) else { return };
+        known.probe_at = self.now + self.rng.range(300, 1500) as i64;
+        let runs = agent.runtime.get(&instance).is_some_and(|c| matches!(c.observed, Observed::Running { .. }));
+        if !runs && agent.machine.engine_answers() && agent.machine.defect != Some(Defect::DiskFull) {
+            // A working engine reports the end before a check has reached its threshold.
+            known.observed = None;
             return;
         }
-        let health = Some(health);
-        let report = InstanceReport { health, ..InstanceReport::new(instance, state) };
-        self.send_up(node, session, ToControl::Report(vec![report]));
+        if !runs && record.process.is_some() && !known.volatile.process_ended {
+            (known.volatile.process_ended, known.observed) = (true, None);
+        }
+        if let Desired::Assigned(assignment) = &known.desired
+            && assignment.goal == Goal::Run
+            && !assignment.spec.health_checks.is_empty()
+        {
+            let (spec, age) = (&assignment.spec, record.started_at.map_or(0, |started_at| self.now - started_at.0));
+            let fails = !runs || (self.chaos && self.rng.chance(3));
+            let check = self.rng.range(0, spec.health_checks.len() as u64) as u32;
+            let failing: Vec<_> = fails.then(|| FailingCheck { check, message: "refused".to_owned() }).into_iter().collect();
+            let old = age >= READY_AFTER && spec.image != NEVER_READY_IMAGE;
+            known.volatile.health = Some(Health { ready: (old || !spec.is_gated()) && !fails, failing });
+        }
+        // A real session keeps reports in order. Here an older one can win, so the agent repeats the news that the cluster lacks.
+        let recorded = self.control.tip().instance(instance).filter(|recorded| recorded.state == InstanceState::Running);
+        if let Some(recorded) = recorded.filter(|_| !agent.reports.contains_key(&instance)) {
+            known.volatile.queued_health.take_if(|queued| recorded.health.as_deref() != Some(queued));
+            known.volatile.queued_end &= recorded.process_ended;
+        }
     }
 }

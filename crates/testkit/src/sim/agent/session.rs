@@ -28,11 +28,10 @@ impl Sim {
         if agent.session.is_none() {
             if !agent.cut_off {
                 agent.heard_at = now;
-                let boot = agent.boot;
                 let member = self.rng.range(0, self.control.members.len() as u64) as usize;
                 let session = self.control.new_session(node, member);
                 self.agents[node].session = Some(session);
-                self.send_up(node, session, ToControl::Hello { boot });
+                self.send_up(node, session, ToControl::Register(Box::new(self.registration(node))));
             }
             return;
         }
@@ -40,6 +39,10 @@ impl Sim {
         if let Some(session) = agent.session.filter(|_| beats) {
             agent.heartbeat_at = now;
             self.send_up(node, session, ToControl::Heartbeat { sent: now });
+            let agent = &self.agents[node];
+            if self.control.tip().node(agent.node).is_some_and(|known| known.info != agent.machine.info()) {
+                self.send_up(node, session, ToControl::Register(Box::new(self.registration(node))));
+            }
         }
     }
 
@@ -89,10 +92,11 @@ impl Sim {
                 return Ok(());
             }
             ToAgent::Goodbye => self.agents[node].end_session(),
-            ToAgent::Claimed { instance, granted } => {
+            ToAgent::Claimed { instance, grant } => {
                 let until = Span(self.now as u64 + 500);
                 if let Some(known) = self.agents[node].known.get_mut(&instance).filter(|k| k.volatile.claim == Claim::Requested) {
-                    known.volatile.claim = if granted { Claim::Granted } else { Claim::Rejected(until) };
+                    known.volatile.claim = if grant.is_some() { Claim::Granted } else { Claim::Rejected(until) };
+                    known.grant = grant.unwrap_or_default();
                 }
             }
             ToAgent::Committed { instance, state } => {
@@ -104,7 +108,10 @@ impl Sim {
                     known.volatile.committed_state = known.volatile.committed_state.max(Some(state));
                 }
             }
-            ToAgent::Assignments { revision, complete, assignments, held, removed } => {
+            ToAgent::Assignments { revision, complete, assignments, held, removed, kept_volumes } => {
+                let agent = &mut self.agents[node];
+                agent.kept_volumes = (revision >= agent.kept_revision).then_some(kept_volumes);
+                agent.kept_revision = agent.kept_revision.max(revision);
                 for assignment in assignments.iter().cloned() {
                     let hold = held.contains(&assignment.instance);
                     self.receive_assignment(node, assignment, hold)?;
