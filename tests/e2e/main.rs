@@ -4,6 +4,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod broken_engine;
+mod databases;
 mod devices;
 mod exec;
 mod faults_agent;
@@ -12,6 +14,7 @@ mod faults_leader;
 mod faults_quorum;
 mod health;
 mod hung_services;
+mod image_clean_up;
 mod ingress;
 mod job_guide;
 mod lab;
@@ -19,6 +22,7 @@ mod lab_cluster;
 mod micro_vms;
 mod network;
 mod registry;
+mod replaced_hosts;
 #[path = "../seed/script.rs"]
 mod script;
 mod uninterrupted_update;

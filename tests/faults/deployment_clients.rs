@@ -6,6 +6,7 @@ use ring_testkit::history::ReadValue;
 use ring_testkit::work::{NAMESPACE, Runtime, manifest, worker};
 use serde_json::{Value, json};
 
+use crate::fault_runner::JOB_HOSTS;
 use crate::load::{ChangeRequest, RequestResult, Workload};
 
 /// Higher than any number of replicas. The history stores version and replicas as one number.
@@ -52,6 +53,8 @@ fn apply(load: &Workload<'_>, client: usize, rng: &mut StdRng, own: &mut OwnDepl
     let replicas = rng.random_range(1..3);
     let version = if another { load.unique_number() } else { own.version };
     let mut wanted = worker(&own.name, Runtime::Process, "exec sleep 1000");
+    // A process would outlive a wipe of the data host, and ring then demands a reboot.
+    wanted["placement"] = json!({ "nodes": JOB_HOSTS });
     wanted["replicas"] = replicas.into();
     wanted["environment"] = json!({ "VERSION": version.to_string() });
     let (body, call) = (manifest([wanted]), load.elapsed_nanos());

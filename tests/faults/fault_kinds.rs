@@ -56,11 +56,29 @@ pub(crate) enum FaultKind {
     RestartDocker,
     /// Kills a Docker daemon with SIGKILL and starts it again. Its containers keep running.
     KillDocker,
+    /// Stops the Docker daemon of the databases, and kills their servers.
+    StopEngine,
+    /// Pauses the Docker daemon of the databases, and kills their servers.
+    HangEngine,
+    /// Starts the agent of the databases before their Docker daemon, and kills their servers.
+    LateEngine,
+    /// Fills the disk of an agent during an update.
+    FullAgentDisk,
+    /// Makes all starts of a worker fail on one host.
+    FailingStarts,
+    /// Deletes the volume of a stopped database with `docker system prune`.
+    Prune,
+    /// Empties the data directory of an agent. The data of the databases stays.
+    WipeAgent,
+    /// Returns the data directory of an agent to an earlier time. The data of the databases stays.
+    RestoreAgent,
+    /// Starts a copy of the data directory of an agent on another host.
+    CloneAgent,
 }
 
 impl FaultKind {
     /// All kinds.
-    pub(crate) const ALL: [Self; 25] = [
+    pub(crate) const ALL: [Self; 34] = [
         Self::KillControl,
         Self::KillLeader,
         Self::KillAll,
@@ -86,6 +104,15 @@ impl FaultKind {
         Self::FreezeDocker,
         Self::RestartDocker,
         Self::KillDocker,
+        Self::StopEngine,
+        Self::HangEngine,
+        Self::LateEngine,
+        Self::FullAgentDisk,
+        Self::FailingStarts,
+        Self::Prune,
+        Self::WipeAgent,
+        Self::RestoreAgent,
+        Self::CloneAgent,
     ];
 
     /// Returns the kinds in `RING_FAULT_KINDS`, or all kinds if it is not set.

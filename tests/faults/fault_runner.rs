@@ -9,10 +9,11 @@ use rand::{Rng, SeedableRng};
 use ring_testkit::cluster::Options;
 use ring_testkit::lab::{DockerOptions, Lab};
 use ring_testkit::work::new_key;
-use ring_testkit::{Cluster, history, report, wait};
+use ring_testkit::{Cluster, history, postgres, report, wait};
 use serde_json::json;
 
 use crate::clock;
+use crate::databases::Databases;
 use crate::deployment_clients;
 use crate::fault_kinds::FaultKind;
 use crate::inject::FaultInjector;
@@ -22,7 +23,14 @@ use crate::register_clients::{self, FINAL_READER, Registers};
 
 /// The hosts of the control nodes. The disk of the second one fails on request, and the disk of the last one is small.
 pub(crate) const CONTROLS: [&str; 3] = ["c1", "c2", "c3"];
-const AGENTS: [&str; 2] = ["a1", "a2"];
+/// The hosts of the jobs.
+pub(crate) const JOB_HOSTS: [&str; 2] = ["a1", "a2"];
+/// The host of the databases. It gets no jobs, because some of its faults delete the records of their ends.
+pub(crate) const DATA_HOST: &str = "a3";
+const AGENTS: [&str; 3] = [JOB_HOSTS[0], JOB_HOSTS[1], DATA_HOST];
+/// The host of a cloned agent.
+pub(crate) const SPARE_HOST: &str = "spare";
+const AGENT_DISK_SIZE: u64 = 32 << 20;
 /// The size of the small disk. It has space for the state, the log and their compaction.
 const SMALL_DISK_SIZE: u64 = 256 << 20;
 /// The time limit for the recovery of the cluster after a fault.
@@ -39,23 +47,38 @@ fn min_duration() -> Duration {
 
 #[test]
 fn random_faults_lose_no_acknowledged_write_and_every_job_runs_once() {
+    if !postgres::is_installed("faults") {
+        return;
+    }
     let daemons = DockerOptions { live_restore: true, ..DockerOptions::default() };
-    let lab = Lab::builder("faults").hosts(CONTROLS).docker_hosts(AGENTS).docker_options(daemons);
+    let lab = Lab::builder("faults").hosts(CONTROLS).hosts([SPARE_HOST]).docker_hosts(AGENTS).docker_options(daemons);
     let Some(lab) = lab.start_or_skip() else { return };
     let (small, ailing) =
         (lab.small_disk(CONTROLS[2], "small", SMALL_DISK_SIZE).unwrap(), lab.faulty_disk(CONTROLS[1], "ailing").unwrap());
     let options = Options::default().data_dir(CONTROLS[2], small.path()).data_dir(CONTROLS[1], ailing.path());
+    let agent_disk = lab.small_disk(DATA_HOST, "small", AGENT_DISK_SIZE).unwrap();
+    let options = options.data_dir(DATA_HOST, agent_disk.path());
     let clocks = clock::is_supported();
     let nodes = [&CONTROLS[..], &AGENTS[..]].concat();
     let options = if clocks { clock::with_own_clocks(&lab, options, &nodes).unwrap() } else { options };
     let cluster = Cluster::in_lab_with(&lab, &CONTROLS, &AGENTS, &options).unwrap();
+    let databases = Databases::deploy(&lab, &cluster).unwrap();
     let seed = seed_from_env();
     report::line(&format!("seed of the faults: {seed}; repeat them with RING_FAULT_SEED={seed}"));
     let rng = StdRng::seed_from_u64(seed);
     let chosen: Vec<_> = FaultKind::from_env().into_iter().filter(|kind| clocks || !kind.needs_clocks()).collect();
     let effects = chosen.iter().map(|kind| (*kind, 0)).collect();
-    let faults =
-        FaultInjector { kinds: chosen, lab: &lab, cluster: &cluster, small_disk: &small, faulty_disk: &ailing, rng, effects };
+    let faults = FaultInjector {
+        kinds: chosen,
+        lab: &lab,
+        cluster: &cluster,
+        small_disk: &small,
+        faulty_disk: &ailing,
+        agent_disk: &agent_disk,
+        databases: &databases,
+        rng,
+        effects,
+    };
     if let Err(error) = run_faults(faults, seed) {
         panic!("seed {seed}: {error:?}\n{}", cluster.log_tails());
     }
@@ -91,7 +114,9 @@ fn inject_until_timeout(faults: &mut FaultInjector<'_>, load: &Workload<'_>) -> 
         for kind in FaultKind::shuffled(&chosen, &mut faults.rng) {
             faults.inject(kind, load)?;
             let healed = Instant::now();
-            wait_recovered(faults.cluster, load).with_context(|| format!("after {kind:?}"))?;
+            wait_recovered(faults.cluster, load)
+                .and_then(|()| faults.databases.check())
+                .with_context(|| format!("after {kind:?}"))?;
             longest = longest.max((healed.elapsed(), Some(kind)));
             let problems = load.problems();
             ensure!(problems.is_empty(), "during {kind:?}: {problems:#?}");

@@ -14,6 +14,7 @@ use ring_testkit::work::{IN_TIME, NAMESPACE, new_key};
 use ring_testkit::{Cluster, RingNode, cleanup, wait};
 use serde_json::{Value, json};
 
+use crate::databases::Databases;
 use crate::fault_kinds::FaultKind;
 use crate::load::Workload;
 
@@ -25,6 +26,9 @@ pub(crate) struct FaultInjector<'a> {
     pub(crate) small_disk: &'a SmallDisk,
     /// The disk of the second control node.
     pub(crate) faulty_disk: &'a FaultyDisk,
+    /// The disk of the agent with the databases.
+    pub(crate) agent_disk: &'a SmallDisk,
+    pub(crate) databases: &'a Databases<'a>,
     /// The kinds of faults in this run.
     pub(crate) kinds: Vec<FaultKind>,
     pub(crate) rng: StdRng,
@@ -85,6 +89,15 @@ impl FaultInjector<'_> {
             FaultKind::FreezeDocker => self.freeze_docker(),
             FaultKind::RestartDocker => self.restart_docker(load),
             FaultKind::KillDocker => self.kill_docker(load),
+            FaultKind::StopEngine => self.stop_engine(),
+            FaultKind::HangEngine => self.hang_engine(),
+            FaultKind::LateEngine => self.start_engine_late(),
+            FaultKind::FullAgentDisk => self.fill_agent_disk(),
+            FaultKind::FailingStarts => self.fail_starts(),
+            FaultKind::Prune => self.prune(),
+            FaultKind::WipeAgent => self.wipe_agent(),
+            FaultKind::RestoreAgent => self.restore_agent(),
+            FaultKind::CloneAgent => self.clone_agent(),
         };
         let felt = effective.with_context(|| format!("{kind:?}"))?;
         *self.effects.entry(kind).or_default() += usize::from(felt);

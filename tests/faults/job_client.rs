@@ -14,6 +14,7 @@ use ring_testkit::work::{Runtime, job, manifest};
 use ring_testkit::{Cluster, report, wait};
 use serde_json::{Value, json};
 
+use crate::fault_runner::JOB_HOSTS;
 use crate::load::{ChangeRequest, RequestResult, Workload};
 
 /// The time between two jobs.
@@ -60,6 +61,7 @@ impl<'a> Jobs<'a> {
         if runtime == Runtime::Docker {
             one["volumes"] = json!([{ "type": "bind", "source": self.dir, "destination": self.dir }]);
         }
+        one["placement"] = json!({ "nodes": JOB_HOSTS });
         if attempts > 1 {
             one["retries"] = (attempts - 1).into();
         }

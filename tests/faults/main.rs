@@ -6,6 +6,8 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod clock;
+mod data_host_faults;
+mod databases;
 mod deployment_clients;
 mod disk_faults;
 mod fault_kinds;

@@ -235,6 +235,16 @@ impl Cluster {
         flags::token_in(&self.first_of(ask)?)
     }
 
+    /// Creates a join token with which an agent continues as an existing node.
+    pub fn replacement_token(&self, node: &str) -> Result<String> {
+        self.cli.ok(["cluster", "token", "create", "--role", "agent", "--replace", node])
+    }
+
+    /// Returns a stopped agent on a host of `lab`. It belongs to no cluster.
+    pub fn spare_agent(lab: &Lab, host: &str) -> Result<RingNode> {
+        RingNode::new(lab_site(lab, host, Role::Agent), Role::Agent, PASSWORD)
+    }
+
     /// Waits until every control node is a voter. Only then can the cluster lose one of them.
     pub fn wait_voters(&self) -> Result<()> {
         wait::until(READY_DEADLINE, "every control node to be a voter", || {

@@ -55,6 +55,11 @@ pub fn join(name: &str, role: Role, members: &[SocketAddr], token: &str, at: Opt
     line
 }
 
+/// Returns `ring cluster join` for a host that continues as the node `name`.
+pub fn replace(name: &str, role: Role, members: &[SocketAddr], token: &str, at: Option<Addresses>) -> Vec<String> {
+    [join(name, role, members, token, at), words(&["--replace", name])].concat()
+}
+
 /// Returns the command that starts a node. On a new host, `ring server start` also creates a cluster.
 pub fn start(role: Role, at: Option<Addresses>, control_nodes: &[SocketAddr]) -> Vec<String> {
     let (command, flags) = match role {

@@ -7,6 +7,7 @@
 //! * [`model`]: a sequential model of the deployment API, to check concurrent requests.
 //! * [`network`]: a lab cluster with the cluster network.
 //! * [`ingress`], [`authority`]: ingress nodes in such a cluster, and certificates for them.
+//! * [`postgres`]: a database image, and a client that records each acknowledged transaction.
 //! * [`sim`]: a simulation of a complete cluster in one thread, from a seed.
 //! * [`cluster`]: control nodes and agents as `ring` processes, on loopback or in a lab.
 //!
@@ -29,6 +30,7 @@ pub mod network;
 pub mod node;
 pub mod place;
 pub mod ports;
+pub mod postgres;
 pub mod process;
 pub mod report;
 pub mod sim;

@@ -107,7 +107,9 @@ impl NetworkLab {
             let bind =
                 |path: &Path, mode: &str| json!({ "type": "bind", "source": path, "destination": path, "permission": mode });
             let system = ["/usr", "/lib", "/lib64"].into_iter().map(Path::new).filter(|path| path.exists());
-            worker["volumes"] = system.map(|path| bind(path, "ro")).chain([bind(&shared, "rw")]).collect();
+            let mut sockets = bind(&shared, "rw");
+            sockets["shared"] = true.into();
+            worker["volumes"] = system.map(|path| bind(path, "ro")).chain([sockets]).collect();
             worker["environment"]["LISTEN"] = "0.0.0.0".into();
         }
         worker

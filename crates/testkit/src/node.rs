@@ -154,6 +154,11 @@ impl RingNode {
         self.enrol(flags::join(self.name(), self.role, members, token, self.addresses()))
     }
 
+    /// Joins a cluster as the node with the same name, and starts it. See [`crate::Cluster::replacement_token`].
+    pub fn join_as_former_node(&self, members: &[SocketAddr], token: &str) -> Result<()> {
+        self.enrol(flags::replace(self.name(), self.role, members, token, self.addresses()))
+    }
+
     /// Changes the port for other nodes from the next start.
     pub fn move_to(&self, cluster_port: u16) {
         *self.moved_to.lock().unwrap_or_else(PoisonError::into_inner) = Some(cluster_port);

@@ -149,6 +149,13 @@ impl Docker {
         all.lines().map(code).collect()
     }
 
+    /// Deletes all stopped containers, and all unused networks and volumes.
+    pub fn prune(&self) -> Result<()> {
+        self.ok(["system", "prune", "--force", "--volumes"])?;
+        // Since Docker 23, named volumes need this flag. Older versions reject it.
+        self.run(["volume", "prune", "--force", "--all"]).map(drop)
+    }
+
     /// Sends SIGSTOP. The daemon accepts connections but does not answer.
     pub fn pause(&self) -> Result<()> {
         self.process().as_ref().context("the Docker daemon is not running")?.pause()
