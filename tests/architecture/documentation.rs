@@ -1,6 +1,6 @@
 //! Checks markers of unfinished code, module comments, links of documents and test names in documents.
 
-use crate::sources::{root, rust_files};
+use crate::architecture::sources::{root, rust_files};
 
 #[test]
 fn sources_have_no_unfinished_work_markers() {

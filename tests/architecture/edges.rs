@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::sources::{crate_names, root};
+use crate::architecture::sources::{crate_names, root};
 
 /// Each crate, and the project crates that it may depend on. All other dependencies are forbidden.
 const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[

@@ -1,7 +1,7 @@
 //! Checks the language of documents and messages: phrases without a clear subject or a technical verb.
 
-use crate::documentation::collect_pages;
-use crate::sources::{root, rust_files};
+use crate::architecture::documentation::collect_pages;
+use crate::architecture::sources::{root, rust_files};
 
 /// Phrases with a standard term that says the same, see "Writing rules" in `CONTRIBUTING.md`.
 const FORBIDDEN: [(&str, &str); 18] = [

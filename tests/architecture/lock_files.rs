@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, process::Command};
 
-use crate::sources::root;
+use crate::architecture::sources::root;
 
 /// Returns name and version of each package in a lock file.
 fn locked_packages(file: &str) -> BTreeSet<(String, String)> {

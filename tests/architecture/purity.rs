@@ -1,7 +1,7 @@
 //! Checks that pure crates have no clock, randomness, hash order or I/O, that only the client output prints, and that no crate
 //! has unsafe code.
 
-use crate::sources::rust_files;
+use crate::architecture::sources::rust_files;
 
 const PURE: &[&str] = &["crates/types/src", "crates/state/src", "crates/planner/src"];
 

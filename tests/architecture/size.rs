@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use syn::spanned::Spanned;
 use syn::visit::Visit;
 
-use crate::sources::{root, rust_files};
+use crate::architecture::sources::{root, rust_files};
 
 const MAX_FILE: usize = 500;
 const MAX_FUNCTION: usize = 70;

@@ -6,7 +6,7 @@ use ring_testkit::work::{Gate, IN_TIME, Runtime, manifest};
 use ring_testkit::{Cluster, RingCli};
 use serde_json::{Value, json};
 
-use crate::lossy_proxy::LossyProxy;
+use crate::cluster::lossy_proxy::LossyProxy;
 
 /// Returns `ring` with the settings of a pipeline: a separate API token and no configuration file.
 fn pipeline_cli(cluster: &Cluster, dir: &Path) -> RingCli {

@@ -7,8 +7,8 @@ use ring_testkit::work::{IN_TIME, Runtime, job, new_key, worker};
 use ring_testkit::{Cluster, wait};
 use serde_json::{Value, json};
 
-use crate::webhook_receiver::WebhookReceiver;
-use crate::webhooks;
+use crate::cluster::webhook_receiver::WebhookReceiver;
+use crate::cluster::webhooks;
 
 /// The rotation needs several batches for this number of secrets.
 const SECRETS: usize = 350;

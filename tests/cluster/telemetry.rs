@@ -11,8 +11,8 @@ use ring_testkit::work::{IN_TIME, Runtime, job, manifest, new_key, on};
 use ring_testkit::{Cluster, RingNode, wait};
 use serde_json::json;
 
-use crate::otlp_receiver::{Receiver, attribute};
-use crate::secret_leaks::{SearchText, node_dir};
+use crate::cluster::otlp_receiver::{Receiver, attribute};
+use crate::cluster::secret_leaks::{SearchText, node_dir};
 
 const API_KEY: &str = "api-key-of-the-collector";
 /// The value of a secret, a variable, a registry password and a query.

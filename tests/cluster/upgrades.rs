@@ -14,7 +14,7 @@ use ring_testkit::work::{Gate, IN_TIME, Runtime, job, manifest, new_key, on, wor
 use ring_testkit::{Cluster, previous_release, report, wait};
 use serde_json::{Value, json};
 
-use crate::schedules::{EACH_SECOND, runs, wait_event};
+use crate::cluster::schedules::{EACH_SECOND, runs, wait_event};
 
 /// The time limit until the rejected previous release stops.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(30);

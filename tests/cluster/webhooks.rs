@@ -5,7 +5,7 @@ use ring_testkit::work::{IN_TIME, Runtime, job};
 use ring_testkit::{Cluster, wait};
 use serde_json::Value;
 
-use crate::webhook_receiver::WebhookReceiver;
+use crate::cluster::webhook_receiver::WebhookReceiver;
 
 /// Starts control nodes that may send webhooks to their own host.
 pub(crate) fn cluster(dir: &tempfile::TempDir) -> Cluster {

@@ -9,7 +9,7 @@ use ring_testkit::lab::Lab;
 use ring_testkit::work::{Gate, Runtime, job};
 use serde_json::json;
 
-use crate::lab_cluster::container;
+use crate::e2e::lab_cluster::container;
 
 /// The tests of Podman use the same script and output.
 const SCRIPT: &str = include_str!("../../crates/runtime-docker/tests/options.sh");

@@ -8,7 +8,7 @@ use ring_testkit::terminal::Terminal;
 use ring_testkit::work::{IN_TIME, Runtime, on, worker};
 use ring_testkit::{Cluster, RingCli, wait};
 
-use crate::lab_cluster::{self, container};
+use crate::e2e::lab_cluster::{self, container};
 
 fn exec_command(cli: &RingCli, name: &str, options: &[&str], command: &[&str]) -> Command {
     let deployment = format!("test/{name}");

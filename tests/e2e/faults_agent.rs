@@ -6,7 +6,7 @@ use ring_testkit::work::{Gate, IN_TIME, Runtime, manifest, on, worker};
 use ring_testkit::{Cluster, wait};
 use serde_json::{Value, json};
 
-use crate::lab_cluster::{self, CONTROLS, container, starts_in_docker};
+use crate::e2e::lab_cluster::{self, CONTROLS, container, starts_in_docker};
 
 /// Waits until the job `name` on a1 has ended and its Docker daemon has recorded the end.
 fn wait_ended_on_a1(lab: &Lab, gate: &Gate, name: &str, id: &str) {

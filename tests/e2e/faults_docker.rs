@@ -6,7 +6,7 @@ use ring_testkit::lab::{Docker, DockerOptions, Lab};
 use ring_testkit::work::{Gate, IN_TIME, Runtime, job, manifest, on};
 use serde_json::{Value, json};
 
-use crate::lab_cluster::{self, container, starts_in_docker};
+use crate::e2e::lab_cluster::{self, container, starts_in_docker};
 
 /// An agent with a Docker daemon, and a job that waits at its gate in a container.
 struct GatedJob {

@@ -4,7 +4,7 @@ use ring_testkit::wait;
 use ring_testkit::work::{Gate, IN_TIME, Runtime, manifest, new_key};
 use serde_json::{Value, json};
 
-use crate::lab_cluster::{self, get_from_control, other_controls, starts_in_docker};
+use crate::e2e::lab_cluster::{self, get_from_control, other_controls, starts_in_docker};
 
 #[test]
 fn every_job_ends_once_with_its_code_when_the_leader_is_killed() {

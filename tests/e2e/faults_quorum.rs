@@ -8,7 +8,7 @@ use ring_testkit::wait;
 use ring_testkit::work::{Gate, IN_TIME, Runtime, new_key};
 use serde_json::json;
 
-use crate::lab_cluster::{self, CONTROLS, other_controls};
+use crate::e2e::lab_cluster::{self, CONTROLS, other_controls};
 
 #[test]
 fn without_a_quorum_writes_are_rejected_and_work_continues() {

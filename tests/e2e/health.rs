@@ -8,7 +8,7 @@ use ring_testkit::work::{IN_TIME, Runtime, worker};
 use ring_testkit::{Cluster, wait};
 use serde_json::{Value, json};
 
-use crate::lab_cluster::{self, container};
+use crate::e2e::lab_cluster::{self, container};
 
 /// Returns a web server and the files of two hosts. Its readiness check succeeds when the file of its host exists.
 fn web(lab: &Lab) -> (Value, [PathBuf; 2]) {

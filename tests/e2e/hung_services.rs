@@ -10,7 +10,7 @@ use ring_testkit::work::{IN_TIME, Runtime, job, manifest, on, worker};
 use ring_testkit::{Cluster, Process, report, wait};
 use serde_json::{Value, json};
 
-use crate::lab_cluster::{self, starts_in_docker};
+use crate::e2e::lab_cluster::{self, starts_in_docker};
 
 /// The time limit for a job that does nothing, on a busy machine.
 const MAX_TIME: Duration = Duration::from_secs(15);

@@ -8,7 +8,7 @@ use ring_testkit::work::IN_TIME;
 use ring_testkit::{Cluster, RingCli, wait};
 use serde_json::{Value, json};
 
-use crate::lab_cluster;
+use crate::e2e::lab_cluster;
 use crate::script::{FOLLOW, RERUN, WATCH, script};
 
 /// Creates the images of the guide from the test image. A script replaces their programs.

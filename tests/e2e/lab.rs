@@ -212,7 +212,7 @@ fn the_next_run_removes_the_lab_of_a_killed_run() {
     }
     let logs = Lab::builder("stale-logs").hosts(["a"]).start().unwrap();
     let this = std::env::current_exe().unwrap().display().to_string();
-    let run = command::command(&this, ["--exact", "lab::holds_a_lab_until_it_is_killed", "--ignored", "--nocapture"]);
+    let run = command::command(&this, ["--exact", "e2e::lab::holds_a_lab_until_it_is_killed", "--ignored", "--nocapture"]);
     let run = Process::spawn("killed run", run, &logs.dir().join("run.log")).unwrap();
     run.wait_log("holding.", Duration::from_secs(30)).unwrap();
     run.kill9().unwrap();

@@ -13,7 +13,7 @@ use ring_testkit::work::{IN_TIME, NAMESPACE, manifest};
 use ring_testkit::{Cluster, Docker, cli, report, wait};
 use serde_json::{Value, json};
 
-use crate::lab_cluster;
+use crate::e2e::lab_cluster;
 
 /// The time limit for autoscaling. It needs several measurements, and each one takes some seconds.
 const SCALING_TIMEOUT: Duration = Duration::from_mins(3);

@@ -8,7 +8,7 @@ use ring_testkit::work::{IN_TIME, Runtime, job, manifest, worker};
 use ring_testkit::{Cluster, Process, command, report, wait};
 use serde_json::{Value, json};
 
-use crate::lab_cluster;
+use crate::e2e::lab_cluster;
 
 /// The address of the registry on each host. Docker does not require a certificate on loopback addresses.
 const SERVER: &str = "127.0.0.1:5000";

@@ -13,7 +13,7 @@ use ring_testkit::work::{IN_TIME, Runtime, worker};
 use ring_testkit::{Cluster, report, wait};
 use serde_json::{Value, json};
 
-use crate::lab_cluster;
+use crate::e2e::lab_cluster;
 
 /// The time between two updates of the list of instances in the proxy.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

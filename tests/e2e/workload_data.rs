@@ -6,7 +6,7 @@ use ring_testkit::work::{IN_TIME, Runtime, job, manifest, on, worker};
 use ring_testkit::{Cluster, wait};
 use serde_json::{Value, json};
 
-use crate::lab_cluster::{self, container};
+use crate::e2e::lab_cluster::{self, container};
 
 const MANIFEST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../cluster/manifests/carries.yaml");
 

@@ -11,7 +11,7 @@ use ring_testkit::work::{Gate, IN_TIME, Runtime, job, new_key};
 use ring_testkit::{Cluster, command, report, wait};
 use serde_json::{Value, json};
 
-use crate::fault_runner::CONTROLS;
+use crate::faults::fault_runner::CONTROLS;
 
 /// The path of libfaketime on Debian.
 const FAKETIME_LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";

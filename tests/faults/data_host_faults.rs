@@ -12,9 +12,9 @@ use ring_testkit::{Cluster, RingNode, cleanup, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::databases::{NAMED, with_only_data_host};
-use crate::fault_runner::{DATA_HOST, JOB_HOSTS, SPARE_HOST};
-use crate::inject::{FaultInjector, clear_data_dir};
+use crate::faults::databases::{NAMED, with_only_data_host};
+use crate::faults::fault_runner::{DATA_HOST, JOB_HOSTS, SPARE_HOST};
+use crate::faults::inject::{FaultInjector, clear_data_dir};
 
 /// Three probes of a database with their timeouts, and the time for the report on a busy machine. It is much shorter than the grace
 /// period, which would end the readiness too.

@@ -9,7 +9,7 @@ use ring_testkit::work::{IN_TIME, manifest, new_key};
 use ring_testkit::{Cluster, Lab, wait};
 use serde_json::{Value, json};
 
-use crate::fault_runner::{DATA_HOST, JOB_HOSTS};
+use crate::faults::fault_runner::{DATA_HOST, JOB_HOSTS};
 
 /// The database with a named volume.
 pub(crate) const NAMED: &str = "named";

@@ -6,8 +6,8 @@ use ring_testkit::history::ReadValue;
 use ring_testkit::work::{NAMESPACE, Runtime, manifest, worker};
 use serde_json::{Value, json};
 
-use crate::fault_runner::JOB_HOSTS;
-use crate::load::{ChangeRequest, RequestResult, Workload};
+use crate::faults::fault_runner::JOB_HOSTS;
+use crate::faults::load::{ChangeRequest, RequestResult, Workload};
 
 /// Higher than any number of replicas. The history stores version and replicas as one number.
 const REPLICA_LIMIT: u64 = 10;

@@ -12,9 +12,9 @@ use ring_testkit::work::{IN_TIME, new_key};
 use ring_testkit::{Cluster, report, wait};
 use serde_json::json;
 
-use crate::fault_runner::CONTROLS;
-use crate::load::{EndOnDrop, Workload};
-use crate::register_clients::{self, Registers};
+use crate::faults::fault_runner::CONTROLS;
+use crate::faults::load::{EndOnDrop, Workload};
+use crate::faults::register_clients::{self, Registers};
 
 /// The number of power losses in one run.
 const LOSSES: usize = 6;
@@ -48,7 +48,7 @@ fn count_writes(load: &Workload<'_>) -> usize {
 #[test]
 fn acknowledged_writes_survive_a_power_loss_of_all_control_nodes() {
     let Some((_lab, disks, cluster)) = start("power") else { return };
-    let seed = crate::fault_runner::seed_from_env();
+    let seed = crate::faults::fault_runner::seed_from_env();
     report::line(&format!("seed of the power losses: {seed}; repeat them with RING_FAULT_SEED={seed}"));
     let (mut rng, load, registers) = (StdRng::seed_from_u64(seed), Workload::new(&cluster), Registers::default());
     let (mut bytes, mut names, mut torn) = (0, 0, 0);

@@ -12,14 +12,14 @@ use ring_testkit::work::new_key;
 use ring_testkit::{Cluster, history, postgres, report, wait};
 use serde_json::json;
 
-use crate::clock;
-use crate::databases::Databases;
-use crate::deployment_clients;
-use crate::fault_kinds::FaultKind;
-use crate::inject::FaultInjector;
-use crate::job_client::Jobs;
-use crate::load::{EndOnDrop, RequestResult, Workload};
-use crate::register_clients::{self, FINAL_READER, Registers};
+use crate::faults::clock;
+use crate::faults::databases::Databases;
+use crate::faults::deployment_clients;
+use crate::faults::fault_kinds::FaultKind;
+use crate::faults::inject::FaultInjector;
+use crate::faults::job_client::Jobs;
+use crate::faults::load::{EndOnDrop, RequestResult, Workload};
+use crate::faults::register_clients::{self, FINAL_READER, Registers};
 
 /// The hosts of the control nodes. The disk of the second one fails on request, and the disk of the last one is small.
 pub(crate) const CONTROLS: [&str; 3] = ["c1", "c2", "c3"];

@@ -7,9 +7,9 @@ use ring_testkit::lab::Docker;
 use ring_testkit::wait;
 use ring_testkit::work::{IN_TIME, Runtime, job, new_key, on};
 
-use crate::clock::{JUMP, parse_time, read_cluster_time, set_clock};
-use crate::inject::FaultInjector;
-use crate::load::Workload;
+use crate::faults::clock::{JUMP, parse_time, read_cluster_time, set_clock};
+use crate::faults::inject::FaultInjector;
+use crate::faults::load::Workload;
 
 /// The smallest time difference that proves a clock jump, in seconds.
 const MIN_CLOCK_JUMP: i64 = JUMP / 2;

@@ -14,9 +14,9 @@ use ring_testkit::work::{IN_TIME, NAMESPACE, new_key};
 use ring_testkit::{Cluster, RingNode, cleanup, wait};
 use serde_json::{Value, json};
 
-use crate::databases::Databases;
-use crate::fault_kinds::FaultKind;
-use crate::load::Workload;
+use crate::faults::databases::Databases;
+use crate::faults::fault_kinds::FaultKind;
+use crate::faults::load::Workload;
 
 /// Causes the faults of one run.
 pub(crate) struct FaultInjector<'a> {
@@ -114,7 +114,7 @@ impl FaultInjector<'_> {
 
     /// Returns the names of a control node and of a random other one.
     fn with_random_peer(&mut self, one: usize) -> (&'static str, &'static str) {
-        let names = crate::fault_runner::CONTROLS;
+        let names = crate::faults::fault_runner::CONTROLS;
         (names[one], names[(one + self.rng.random_range(1..3)) % 3])
     }
 

@@ -14,8 +14,8 @@ use ring_testkit::work::{Runtime, job, manifest};
 use ring_testkit::{Cluster, report, wait};
 use serde_json::{Value, json};
 
-use crate::fault_runner::JOB_HOSTS;
-use crate::load::{ChangeRequest, RequestResult, Workload};
+use crate::faults::fault_runner::JOB_HOSTS;
+use crate::faults::load::{ChangeRequest, RequestResult, Workload};
 
 /// The time between two jobs.
 const JOB_INTERVAL: Duration = Duration::from_millis(700);

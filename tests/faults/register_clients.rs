@@ -9,7 +9,7 @@ use ring_testkit::linear::{self, Operation};
 use ring_testkit::work::NAMESPACE;
 use serde_json::{Value, json};
 
-use crate::load::{ChangeRequest, RequestResult, Workload};
+use crate::faults::load::{ChangeRequest, RequestResult, Workload};
 
 /// The number of requests to one register. It limits the search for an order of all operations.
 const REQUESTS_PER_REGISTER: usize = 120;

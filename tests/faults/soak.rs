@@ -14,9 +14,9 @@ use ring_testkit::work::{NAMESPACE, Runtime, job, manifest};
 use ring_testkit::{Cluster, RingNode, report, wait};
 use serde_json::json;
 
-use crate::deployment_clients;
-use crate::load::{ChangeRequest, EndOnDrop, RequestResult, Workload};
-use crate::register_clients::Registers;
+use crate::faults::deployment_clients;
+use crate::faults::load::{ChangeRequest, EndOnDrop, RequestResult, Workload};
+use crate::faults::register_clients::Registers;
 
 /// The time between two measurements.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,5 +1,4 @@
 //! Tests that texts keep their spelling from the manifest to the specification, in YAML and in JSON.
-#![allow(missing_docs, clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use proptest::prelude::*;
 use ring_api::manifest::{Manifest, Node, Variables, interpolate};

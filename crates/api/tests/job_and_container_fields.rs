@@ -1,5 +1,4 @@
 //! Tests of the fields for schedules, parallel jobs and containers: serialized forms, variables and error messages.
-#![allow(missing_docs, clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use ring_api::manifest::{Manifest, ManifestError, Node, Variables, interpolate};
 use ring_types::DeploymentSpec;

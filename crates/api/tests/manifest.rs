@@ -1,10 +1,8 @@
 //! Tests of every field of the manifest and every validation rule.
-#![allow(missing_docs, clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "manifest/routes.rs"]
 mod routes;
-mod validator;
 
+use crate::validator;
 use std::collections::BTreeSet;
 
 use ring_api::manifest::{

@@ -1,5 +1,4 @@
 //! Generates the manifest reference from the fields that the parser reads, and checks that it is up to date.
-#![allow(missing_docs, clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::path::PathBuf;
 

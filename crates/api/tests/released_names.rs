@@ -1,5 +1,5 @@
 //! Programs for an earlier release compile with this one: the old names are aliases.
-#![allow(missing_docs, deprecated, clippy::unwrap_used)]
+#![allow(deprecated)]
 
 use std::time::Duration;
 

@@ -1,11 +1,8 @@
 //! Tests that the JSON schema accepts all manifests of this repository, and finds common mistakes.
-#![allow(missing_docs, clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod validator;
 
 use std::path::{Path, PathBuf};
 
-use validator::Schema;
+use crate::validator::Schema;
 
 fn files(folder: &Path, extension: &str, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap() {

@@ -1,13 +1,11 @@
 //! Tests of the client as a process, against simulated control nodes.
 
-mod support;
-
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use support::{Answer, Cut, Home, Request, Stub, finish};
+use crate::support::{Answer, Cut, Home, Request, Stub, finish};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 

@@ -1,12 +1,8 @@
 //! Tests of the completion scripts and of the candidates for shells.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
-
 use std::process::Command;
 
-use support::{Answer, Home, Ran, Stub, finish};
+use crate::support::{Answer, Home, Ran, Stub, finish};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 

@@ -1,8 +1,7 @@
 //! Tests of `ring deployment exec` as a process, against control nodes that do not run the command.
 
-mod support;
-
-use support::{Answer, Home, Request, Stub};
+use crate::support;
+use crate::support::{Answer, Home, Request, Stub};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 

@@ -1,11 +1,7 @@
 //! Tests of defaults, local files and hints that new users meet first.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
-
+use crate::support::{Answer, Home, Ran, Stub};
 use serde_json::{Value, json};
-use support::{Answer, Home, Ran, Stub};
 
 /// Runs a command against a control node without objects. Also returns the body of the first request that has one.
 fn run(home: &Home, line: &str) -> (Ran, Value) {

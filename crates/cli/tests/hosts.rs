@@ -1,15 +1,11 @@
 //! Tests of how the client finds and reaches control nodes: environment, proxies and stored settings.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
-
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::support::{Answer, Home, Request, Stub, finish};
 use serde_json::json;
-use support::{Answer, Home, Request, Stub, finish};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 

@@ -1,12 +1,9 @@
 //! Tests of manifests, env files and secrets as common editors write them.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::io::Write;
 use std::process::Stdio;
 
-use support::{Answer, Home, Ran, Stub, finish};
+use crate::support::{Answer, Home, Ran, Stub, finish};
 
 /// Checks a job whose variable `V` has this value, without a server. `err` contains the manifest as it would be sent.
 fn sent(home: &Home, value: &str, env_file: &[u8], variables: &[(&str, &str)]) -> Ran {

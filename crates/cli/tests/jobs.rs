@@ -1,11 +1,7 @@
 //! Tests of scheduled and parallel jobs, against a simulated control node.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
-
+use crate::support::{Answer, Cut, Home, Stub};
 use serde_json::{Value, json};
-use support::{Answer, Cut, Home, Stub};
 
 const JOB: &str = "1a2b0000-0000-7000-8000-000000000001";
 const RUN: &str = "1a2b0000-0000-7000-8000-000000000002";

@@ -1,9 +1,8 @@
 //! Tests that the manifests of the documentation and of this repository are valid.
 
-mod support;
-
+use crate::support;
+use crate::support::{Home, finish};
 use ring_testkit::guide::{GUIDE, UNIQUE, VARIABLES};
-use support::{Home, finish};
 
 fn dry_run(home: &Home, file: &str) -> support::Ran {
     let mut command = home.command("127.0.0.1:1", &["apply", "--dry-run", "--offline", "-f", file]);

@@ -1,10 +1,8 @@
 //! Tests of unknown names, of commands with several names, and of followed output after a replacement.
 
-mod support;
-
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use support::{Answer, Cut, Home, Request, Stub};
+use crate::support::{Answer, Cut, Home, Request, Stub};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 const NEXT: &str = "1a2b0000-0000-7000-8000-000000000002";

@@ -1,8 +1,6 @@
 //! Tests of `ring apply --dry-run` and `ring diff`.
 
-mod support;
-
-use support::{Answer, Home, Stub};
+use crate::support::{Answer, Home, Stub};
 
 const JOB: &str =
     "deployments:\n  migrate:\n    name: migrate\n    namespace: production\n    kind: job\n    image: 'myapp:v2'\n";

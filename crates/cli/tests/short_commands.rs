@@ -1,17 +1,13 @@
 //! Tests of the commands that users of Docker, Nomad and kubectl expect, against simulated control nodes.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
-
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::support::{Answer, Cut, Home, Request, Stub, finish};
 use serde_json::{Value, json};
-use support::{Answer, Cut, Home, Request, Stub, finish};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 

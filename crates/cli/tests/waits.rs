@@ -1,14 +1,11 @@
 //! Tests of `--wait` and of the output of `ring apply`, against simulated control nodes.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod support;
-
+use crate::support;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use crate::support::{Answer, Cut, Home, Request, Stub};
 use serde_json::{Value, json};
-use support::{Answer, Cut, Home, Request, Stub};
 
 const FIRST: &str = "1a2b0000-0000-7000-8000-000000000001";
 const SECOND: &str = "1a2b0000-0000-7000-8000-000000000002";

@@ -1,8 +1,7 @@
 //! Tests for exec sessions.
 
-mod common;
-
-use common::{Guest, exec, lasting, on_terminal, shell};
+use crate::common;
+use crate::common::{Guest, exec, lasting, on_terminal, shell};
 use ring_guest::{EXEC_WINDOW, Exec, MAX_CHUNK, MAX_EXECS, Source, TerminalSize, ToGuest, ToHost};
 
 #[test]

@@ -1,8 +1,6 @@
 //! Tests the environment of a workload: user, files, mounts, names and network.
 
-mod common;
-
-use common::{Guest, MAC, shell, start};
+use crate::common::{Guest, MAC, shell, start};
 use ring_guest::{Address, Mount, Network, SecretFile, Source, StartStep, Tmpfs, WorkloadSpec};
 
 /// Runs a workload that must exit with 0, and returns its output.

@@ -1,8 +1,7 @@
 //! Tests the start, output and exit of a workload, also with interrupted connections.
 
-mod common;
-
-use common::{Guest, lasting, shell, start};
+use crate::common;
+use crate::common::{Guest, lasting, shell, start};
 use ring_guest::{
     OUTPUT_BUFFER, Source, StartStep, ToGuest, ToHost, VERSION, Welcome, WorkloadExit, WorkloadSpec, WorkloadState, write_frame,
 };

@@ -1,6 +1,5 @@
 //! Tests that other users cannot read secrets in the arguments of a running `ring`.
 #![cfg(all(feature = "node", target_os = "linux"))]
-#![allow(clippy::unwrap_used)]
 
 use std::io::{Read, Write};
 use std::net::TcpListener;

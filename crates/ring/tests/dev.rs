@@ -1,8 +1,6 @@
 //! Tests the first minute of a new user: `ring dev`, a job, and the end of the node.
 #![cfg(all(feature = "node", target_os = "linux"))]
-#![allow(clippy::unwrap_used)]
 
-#[path = "dev/ingress.rs"]
 mod ingress;
 
 use std::path::Path;

@@ -1,5 +1,4 @@
 //! Tests of the systemd units of ring.
-#![allow(clippy::unwrap_used)]
 
 /// Without `OOMPolicy=continue`, systemd stops the whole unit when the kernel kills one instance. All other instances would stop
 /// too.

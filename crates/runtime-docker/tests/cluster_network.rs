@@ -1,16 +1,9 @@
 //! Tests of containers in the cluster network, with real engines.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "this file contains only test code, which clippy recognizes only in test functions"
-)]
-
-mod common;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use common::{Daemon, workload};
+use crate::common::{Daemon, workload};
 use ring_runtime::conformance::exec::run;
 use ring_runtime::{ClusterAttachment, Observed, Runtime, Workload};
 use ring_types::{Name, Span};

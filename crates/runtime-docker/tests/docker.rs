@@ -1,17 +1,10 @@
 //! Tests of the Docker driver with a real daemon. One daemon serves many cases, because it starts slowly.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "this file contains only test code, which clippy recognizes only in test functions"
-)]
-
-mod common;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use common::silent::Silent;
-use common::{Daemon, IMAGE, workload};
+use crate::common::silent::Silent;
+use crate::common::{Daemon, IMAGE, workload};
 use futures::StreamExt;
 use ring_runtime::conformance::stats::memory_limit;
 use ring_runtime::conformance::{check, launch, outcome, printed, texts};

@@ -1,16 +1,9 @@
 //! Tests of host resources with a real daemon: networks, ports, limits, users, volumes, logs and health checks.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "this file contains only test code, which clippy recognizes only in test functions"
-)]
-
-mod common;
 
 use std::path::Path;
 use std::sync::Arc;
 
-use common::{Daemon, IMAGE, workload};
+use crate::common::{Daemon, IMAGE, workload};
 use futures::StreamExt;
 use futures::future::join_all;
 use ring_runtime::conformance::mounts::volume;

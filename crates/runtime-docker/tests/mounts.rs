@@ -1,18 +1,11 @@
 //! Tests of mounts with a real daemon, in addition to the conformance suite.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "this file contains only test code, which clippy recognizes only in test functions"
-)]
-
-mod common;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use common::{Daemon, workload};
+use crate::common::{Daemon, workload};
 use ring_runtime::conformance::exec::run;
 use ring_runtime::conformance::mounts::{check, volume, with_files};
 use ring_runtime::conformance::{launch, outcome, printed};

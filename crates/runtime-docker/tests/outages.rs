@@ -1,17 +1,10 @@
 //! Tests with a real daemon that starts late or hangs, and with containers of other nodes.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "this file contains only test code, which clippy recognizes only in test functions"
-)]
-
-mod common;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::{Daemon, workload};
+use crate::common::{Daemon, workload};
 use futures::FutureExt as _;
 use ring_runtime::conformance::mounts::volume;
 use ring_runtime::conformance::{finish, launch, outcome, running};

@@ -1,18 +1,11 @@
 //! Runs the conformance suite with a real Podman.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "this file contains only test code, which clippy recognizes only in test functions"
-)]
-
-mod common;
 
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use common::{Daemon, workload};
+use crate::common::{Daemon, workload};
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use ring_runtime::conformance::{self as suite, exec, mounts, stats};

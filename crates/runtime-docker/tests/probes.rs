@@ -1,12 +1,9 @@
 //! Tests that no process of a probe remains after its timeout, also if the first process of the container reaps no children.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-mod common;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use common::{Daemon, workload};
+use crate::common::{Daemon, workload};
 use futures::StreamExt;
 use ring_runtime::conformance::{exec, launch};
 use ring_runtime::{Runtime, Workload};

@@ -1,18 +1,11 @@
 //! Tests of image pulls from a real registry that requires a login.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "this file contains only test code, which clippy recognizes only in test functions"
-)]
-
-mod common;
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use common::{Daemon, IMAGE, workload};
+use crate::common::{Daemon, IMAGE, workload};
 use ring_runtime::{RegistryLogin, Runtime, RuntimeErrorKind, Workload};
 use ring_types::{PullPolicy, StartFailure};
 use rustix::process::{Pid, Signal, kill_process};

@@ -1,17 +1,10 @@
 //! Tests of processes in the cluster network.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "this file contains only test code, which clippy recognizes only in test functions"
-)]
-
-mod common;
 
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use common::{id, launch, open, printed, shell};
+use crate::common::{id, launch, open, printed, shell};
 use ring_runtime::conformance::exec::run;
 use ring_runtime::{ClusterAttachment, Runtime};
 use ring_types::Span;

@@ -1,19 +1,13 @@
 //! Tests of mounts and commands in process instances, in addition to the conformance suite.
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "this file contains only test code, which clippy recognizes only in test functions"
-)]
 
-mod common;
-
+use crate::common;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 
-use common::{DEADLINE, launch, open, outcome, printed, shell, workload};
+use crate::common::{DEADLINE, launch, open, outcome, printed, shell, workload};
 use ring_runtime::conformance::exec::run;
 use ring_runtime::conformance::mounts::{self, volume, with_files};
 use ring_runtime::{Runtime, RuntimeErrorKind};

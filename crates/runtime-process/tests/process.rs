@@ -1,13 +1,11 @@
 //! Tests of the process runtime with real processes.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use common::{hinted, id, kill, launch, lines, open, outcome, printed, record, shell, texts, workload};
+use crate::common::{hinted, id, kill, launch, lines, open, outcome, printed, record, shell, texts, workload};
 use futures::StreamExt;
 use ring_runtime::conformance;
 use ring_runtime::{LogRequest, LogSource, Observed, Runtime, RuntimeErrorKind};

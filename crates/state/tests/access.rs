@@ -1,9 +1,6 @@
 //! Tests of tokens, login sessions, passwords and host names.
-#![allow(missing_docs, clippy::unwrap_used)]
 
-mod common;
-
-use common::{World, name};
+use crate::common::{World, name};
 use ring_state::{
     ApiToken, Bootstrap, Command, EnrolMember, EnrolNode, Entry, JoinRole, JoinToken, RefusalCode, Reply, State, TokenRotation,
     TokenUse, UserUpdate,

@@ -1,9 +1,6 @@
 //! Tests of the checks for attempts, dependencies and autoscaling when a plan is outdated or wrong.
-#![allow(missing_docs, clippy::unwrap_used)]
 
-mod common;
-
-use common::{World, deployment_id, instance_id, job, name, worker};
+use crate::common::{World, deployment_id, instance_id, job, name, worker};
 use ring_state::{Action, ApplyDeployment, AttemptOutcome, Command, EventKind, RefusalCode, Reply, State, dependency_cycle};
 use ring_types::{
     Autoscale, Condition, Dependency, DependencyCondition, DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal,

@@ -1,11 +1,8 @@
 //! Tests of the audit log: lines of commands, separate lines and limits.
-#![allow(missing_docs, clippy::unwrap_used)]
-
-mod common;
 
 use std::sync::Arc;
 
-use common::{World, deployment_id, job, name, worker};
+use crate::common::{World, deployment_id, job, name, worker};
 use ring_state::{
     ApplyDeployment, AuditContext, AuditEntry, AuditObject, AuditRecord, AuditedCommand, Command, Reply, RowKey, State, limits,
 };

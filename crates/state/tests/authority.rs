@@ -1,10 +1,6 @@
 //! Tests of the phases of a certificate authority rotation.
 
-#![allow(clippy::unwrap_used)] // This is a test.
-
-mod common;
-
-use common::{World, join_token, name, node_id};
+use crate::common::{World, join_token, name, node_id};
 use ring_state::{CaConfirm, CaPhase, CaStep, Command, EnrolMember, EnrolNode, NewCa, RefusalCode, Reply, State};
 use ring_types::{MemberId, NodeId, Revision};
 

@@ -1,9 +1,6 @@
 //! Tests that an instance runs at most once and that no exit status is lost or invented.
-#![allow(missing_docs, clippy::unwrap_used)]
 
-mod common;
-
-use common::{World, deployment_id, instance_id, job, worker};
+use crate::common::{World, deployment_id, instance_id, job, worker};
 use ring_state::{Action, Command, EventKind, InstanceReport, NodeChange, NodeUpdate, RefusalCode, Reply};
 use ring_types::{Epoch, ExitOutcome, ExitStatus, Goal, InstanceState, NodeStatus, Span, StartFailure, Timestamp, UnknownExit};
 

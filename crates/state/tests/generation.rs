@@ -1,10 +1,7 @@
 //! Tests of a new incarnation of a cluster.
 
-#![allow(clippy::unwrap_used)] // This is a test.
-
-mod common;
-
-use common::{World, job, join_token, name, worker};
+use crate::common;
+use crate::common::{World, job, join_token, name, worker};
 use ring_state::{Action, Command, EnrolMember, MemberState, NewIncarnation, RefusalCode, Reply};
 use ring_types::{
     ClusterIncarnation, DeploymentSpec, Epoch, ExitOutcome, Generation, InstanceState, MemberId, Schedule, Timestamp, UnknownExit,

@@ -1,12 +1,8 @@
 //! Tests which host may run a node, and what the state believes of its ledger.
 
-#![allow(clippy::unwrap_used)] // Tests may panic.
-
-mod common;
-
 use std::collections::BTreeMap;
 
-use common::{World, instance_id, job, join_token, name, node_id, worker};
+use crate::common::{World, instance_id, job, join_token, name, node_id, worker};
 use ring_state::{
     AgentRun, Command, HostCommand, HostFingerprint, JoinRole, JoinToken, NodeChange, RefusalCode, Registration, ReplaceNode,
     Reply,

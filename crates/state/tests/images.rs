@@ -1,9 +1,7 @@
 //! Tests that all instances of a deployment use the same image digest.
-#![allow(clippy::unwrap_used)]
 
-mod common;
-
-use common::{World, instance_id};
+use crate::common;
+use crate::common::{World, instance_id};
 use ring_state::{Action, Command, InstanceReport};
 use ring_types::{ClusterVersion, Epoch, InstanceState, NodeId};
 

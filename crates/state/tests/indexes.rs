@@ -1,11 +1,8 @@
 //! Tests that indexes return the same as a search through all rows.
-#![allow(missing_docs, clippy::unwrap_used)]
-
-mod common;
 
 use std::collections::BTreeMap;
 
-use common::{World, name, worker};
+use crate::common::{World, name, worker};
 use proptest::prelude::*;
 use ring_state::{Action, ApiToken, Command, Role, State};
 use ring_types::{ConfigId, DeploymentId, KeyId, Name, SecretId, Timestamp, TokenId, UserId};

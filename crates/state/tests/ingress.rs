@@ -1,13 +1,10 @@
 //! Routes, conflicts, views and certificates of the ingress.
-#![allow(clippy::unwrap_used)]
 
-mod common;
-#[path = "ingress/ports.rs"]
 mod ports;
 
 use std::sync::Arc;
 
-use common::{World, deployment_id, instance_id, name, node_id, worker};
+use crate::common::{World, deployment_id, instance_id, name, node_id, worker};
 use proptest::prelude::*;
 use ring_state::{
     AcmeAccount, Action, ApplyDeployment, Certificate, CertificateFailure, Command, EventKind, IngressCommand, IngressSnapshot,

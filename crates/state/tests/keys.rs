@@ -1,12 +1,8 @@
 //! Tests of data key rotations and rekeyed values.
 
-#![allow(clippy::unwrap_used)] // This is a test.
-
-mod common;
-
 use std::sync::Arc;
 
-use common::{World, deployment_id, name, worker};
+use crate::common::{World, deployment_id, name, worker};
 use ring_state::{
     ApplyDeployment, Command, DeliveryResult, HookCommand, NewDataKey, NewWebhook, RefusalCode, RegistryPassword, Rekey,
     RekeyedValue, Reply, SealedValue, State, limits,

@@ -1,11 +1,9 @@
 //! Tests of the cluster version, and of drains that require version 2.
-#![allow(missing_docs, clippy::unwrap_used)]
 
-mod common;
-
+use crate::common;
 use std::sync::Arc;
 
-use common::World;
+use crate::common::World;
 use ring_state::{ApplyDeployment, Command, Entry, InstanceReport, NodeChange, NodeUpdate, Row, SUPPORTED_VERSION, State};
 use ring_types::{
     ClusterVersion, DeploymentId, Epoch, ExitOutcome, ExitStatus, InstanceId, InstanceState, NodeId, NodeInfo, NodeStatus,

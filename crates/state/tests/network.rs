@@ -1,11 +1,8 @@
 //! Addresses and views of the cluster network.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::collections::BTreeSet;
 
-use common::{World, deployment_id, instance_id, name, node_id, worker};
+use crate::common::{World, deployment_id, instance_id, name, node_id, worker};
 use proptest::prelude::*;
 use ring_state::{Action, ClusterVersionRow, Command, NetworkSnapshot, Reply, Row, SUPPORTED_VERSION, State};
 use ring_types::network::{AddressPlan, NetworkView, NodeNetwork, NodeTunnel, subnet_of};

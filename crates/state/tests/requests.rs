@@ -1,11 +1,8 @@
 //! Tests of client requests: apply, repeated requests, conflicts, join tokens and rows.
-#![allow(missing_docs, clippy::unwrap_used)]
-
-mod common;
 
 use std::sync::Arc;
 
-use common::{World, deployment_id, job, name, node_id, worker};
+use crate::common::{World, deployment_id, job, name, node_id, worker};
 use proptest::prelude::*;
 use ring_state::{
     ApplyDeployment, Command, DeploymentChange, EnrolMember, EnrolNode, JoinRole, JoinToken, RefusalCode, Reply, Role, Row,

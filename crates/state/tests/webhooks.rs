@@ -1,11 +1,8 @@
 //! Tests of webhook events and their deliveries.
-#![allow(missing_docs, clippy::unwrap_used)]
-
-mod common;
 
 use std::sync::Arc;
 
-use common::{World, deployment_id, instance_id, job, node_id, worker};
+use crate::common::{World, deployment_id, instance_id, job, node_id, worker};
 use proptest::prelude::*;
 use ring_state::{
     Action, AuditContext, AuditedCommand, Command, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, NewWebhook,

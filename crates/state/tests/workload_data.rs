@@ -1,12 +1,9 @@
 //! Tests of volumes and registry passwords.
-#![allow(missing_docs, clippy::unwrap_used)]
-
-mod common;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use common::{World, deployment_id, instance_id, name, node_id, worker};
+use crate::common::{World, deployment_id, instance_id, name, node_id, worker};
 use ring_state::{
     Action, ApplyDeployment, Command, CreateVolume, DeploymentChange, RefusalCode, RegistryPassword, Reply, RowKey, State, Volume,
 };

@@ -1,12 +1,8 @@
 //! Tests that a revocation is acknowledged only after all reachable members have applied it.
 
-#![allow(clippy::unwrap_used)] // Some test code is outside of test functions.
-
-mod common;
-
 use std::time::Instant;
 
-use common::{Cluster, DEADLINE, Member, request};
+use crate::common::{Cluster, DEADLINE, Member, request};
 use ring_state::{ApiToken, AuditContext, AuditedCommand, Command, State};
 use ring_types::{RequestId, Revision, Timestamp, TokenId, UserId};
 use uuid::Uuid;

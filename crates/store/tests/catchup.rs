@@ -1,10 +1,6 @@
 //! Tests that a follower receives missing entries through the log or a snapshot.
 
-#![allow(clippy::unwrap_used)] // Some test code is outside of test functions.
-
-mod common;
-
-use common::{Cluster, compaction, digest, has, namespace};
+use crate::common::{Cluster, compaction, digest, has, namespace};
 use ring_types::RequestId;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,10 +1,7 @@
 //! Tests with three replicating stores: writes, elections, forwarding, restarts, snapshots, reads and membership.
 
-#![allow(clippy::unwrap_used)] // Some test code is outside of test functions.
-
-mod common;
-
-use common::{Cluster, DEADLINE, Member, compaction, digest, has, namespace, request};
+use crate::common;
+use crate::common::{Cluster, DEADLINE, Member, compaction, digest, has, namespace, request};
 use ring_state::{Command, Reply};
 use ring_store::{MemberError, ProposeError, Store, StoreConfig, StoreError};
 use ring_types::{KeyId, MemberId, RequestId, SecretId};

@@ -3,15 +3,11 @@
 //! An incomplete end is the normal result of a power failure and is accepted. Missing synced data and changed bytes are rejected
 //! with an error.
 
-#![allow(clippy::unwrap_used)] // Some test code is outside of test functions.
-
-mod common;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use common::{Member, Plain, compaction, has, namespace, request};
+use crate::common::{Member, Plain, compaction, has, namespace, request};
 use ring_state::State;
 use ring_store::{Store, StoreConfig, StoreError};
 

@@ -1,10 +1,6 @@
 //! Tests of the request headers: cluster, sender and receiver must match.
 
-#![allow(clippy::unwrap_used)] // Some test code is outside of test functions.
-
-mod common;
-
-use common::{CLUSTER, Cluster, has, namespace, request};
+use crate::common::{CLUSTER, Cluster, has, namespace, request};
 use ring_proto::Wire;
 use ring_proto::raft::v1::propose_reply::Result as Answer;
 use ring_proto::raft::v1::raft_service_client::RaftServiceClient;

@@ -1,10 +1,7 @@
 //! Tests that a disk error stops the store and is reported.
 
-#![allow(clippy::unwrap_used)] // Some test code is outside of test functions.
-
-mod common;
-
-use common::{Cluster, DEADLINE, namespace, request};
+use crate::common;
+use crate::common::{Cluster, DEADLINE, namespace, request};
 use ring_store::{ProposeError, StoreError};
 use tokio::time::timeout;
 

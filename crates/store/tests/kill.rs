@@ -3,10 +3,7 @@
 //! The test starts itself as a child process, which aborts at the requested fail point. The child prints all acknowledged writes.
 //! Writes that are not synced are lost with the process, because they are only in its memory.
 
-#![allow(clippy::unwrap_used)] // Some test code is outside of test functions.
-
-mod common;
-
+use crate::common;
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt;
@@ -16,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use common::{DEADLINE, Member, Plain, compaction, config, digest, has, namespace, request};
+use crate::common::{DEADLINE, Member, Plain, compaction, config, digest, has, namespace, request};
 use futures::StreamExt;
 use ring_store::{FAILPOINTS, Store, StoreConfig};
 use ring_types::RequestId;
@@ -56,7 +53,7 @@ fn say(word: &str, value: impl std::fmt::Display) {
 
 fn child(test: &str, dir: &Path, step: &str, from: usize) -> Child {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args([test, "--exact", "--nocapture", "--test-threads=1"]);
+    command.args([&format!("kill::{test}"), "--exact", "--nocapture", "--test-threads=1"]);
     command.env(DIR, dir).env(STEP, step).env(FROM, from.to_string());
     command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap()
 }

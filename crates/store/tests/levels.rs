@@ -1,12 +1,8 @@
 //! Tests that a newer cluster version is rejected and not reported as damage.
 
-#![allow(clippy::unwrap_used)] // Some test code is outside of test functions.
-
-mod common;
-
 use std::sync::Arc;
 
-use common::{Member, Plain, namespace, request};
+use crate::common::{Member, Plain, namespace, request};
 use ring_state::{Command, SUPPORTED_VERSION};
 use ring_store::{Store, StoreError};
 use ring_types::{ClusterVersion, MemberId, RequestId};

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use ring_types::NodeCapacity;
 use serde_json::{Value, json};
 
-use crate::ID;
+use super::ID;
 use crate::support::{Answer, Home, Ran, Stub};
 
 /// The ingress process of the only node answers from the second request on.

@@ -13,7 +13,7 @@ mod hand;
 mod memory;
 mod ours;
 
-#[path = "../../tests/common/loud.rs"]
+#[path = "../../tests/loud.rs"]
 mod loud;
 // These files are shared with the other benchmarks.
 #[allow(dead_code, unreachable_pub, unused_imports)]

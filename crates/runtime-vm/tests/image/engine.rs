@@ -9,8 +9,8 @@ use ring_runtime_vm::RootfsProvider;
 use ring_runtime_vm::image::{EngineAddress, Images, ImagesConfig};
 use ring_types::PullPolicy;
 
-use crate::registry::tar;
-use crate::{debugfs, workload};
+use super::{debugfs, workload};
+use crate::image::registry::tar;
 
 /// A Docker daemon in its own network namespace. It ends when it is dropped.
 struct Daemon {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::world::World;
+use crate::vm::world::World;
 
 /// Longest wait for resources that are being removed.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,8 +12,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::timeout;
 
-use crate::filter::{connect, for_each_filter, mirror, try_connect};
-use crate::world::{DEADLINE, guest, instance, name, output, outside, port};
+use super::filter::{connect, for_each_filter, mirror, try_connect};
+use super::world::{DEADLINE, guest, instance, name, output, outside, port};
 
 /// The outside network, and the address of the host in it.
 const OUTSIDE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
@@ -81,7 +81,7 @@ fn a_guest_reaches_published_ports_and_dns_of_its_host_and_no_other_service() {
         assert!(dns.await, "the guest cannot reach the name server of the host");
         for address in [HOST, one.given.gateway] {
             let open = one.space.run(move || async move {
-                timeout(crate::world::NEVER, TcpStream::connect((address, 82))).await.is_ok_and(|done| done.is_ok())
+                timeout(super::world::NEVER, TcpStream::connect((address, 82))).await.is_ok_and(|done| done.is_ok())
             });
             assert!(!open.await, "the guest can reach a service of the host at {address}");
         }

@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 use ring_runtime_vm::net::{ClusterGuest, Network, NetworkAttachment};
 use tokio::net::TcpListener;
 
-use crate::filter::{connect, for_each_filter, mirror, try_connect};
-use crate::world::{connect_guest, instance, ip, name, output, outside};
+use super::filter::{connect, for_each_filter, mirror, try_connect};
+use super::world::{connect_guest, instance, ip, name, output, outside};
 
 const NODE: Ipv4Addr = Ipv4Addr::new(10, 160, 0, 1);
 

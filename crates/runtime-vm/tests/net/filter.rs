@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::timeout;
 
-use crate::world::{DEADLINE, NEVER, NetworkNamespace, config, guest, host, instance, ip, output, outside, port};
+use super::world::{DEADLINE, NEVER, NetworkNamespace, config, guest, host, instance, ip, output, outside, port};
 
 /// Returns the packet filter programs of this host.
 fn available_filters() -> Vec<PacketFilter> {
@@ -193,7 +193,7 @@ fn the_host_is_restored_after_the_last_guest() {
         let before = (all_rules(filter), ip("route show table all"), ip("link show"));
         let network = Network::new(config.clone()).unwrap();
         for number in 1..=3 {
-            network.attach(instance(number), &crate::world::name(&format!("n{number}")), &[]).await.unwrap();
+            network.attach(instance(number), &super::world::name(&format!("n{number}")), &[]).await.unwrap();
         }
         assert_ne!(all_rules(filter), before.0);
         for number in 1..=3 {
@@ -215,11 +215,11 @@ fn flushed_rules_are_restored_and_foreign_rules_are_unchanged() {
         output("iptables -P FORWARD DROP; iptables -A FORWARD -i docker0 -j ACCEPT");
         let config = NetworkConfig { filter: Some(PacketFilter::Iptables), ..config(dir.path()) };
         let network = Network::new(config).unwrap();
-        network.attach(instance(1), &crate::world::name("shop"), &[]).await.unwrap();
+        network.attach(instance(1), &super::world::name("shop"), &[]).await.unwrap();
         let rules = output("iptables -S FORWARD");
         assert!(rules.lines().nth(1).is_some_and(|first| first.ends_with("-j RING-RVM")), "{rules}");
         output("iptables -F FORWARD");
-        network.attach(instance(2), &crate::world::name("shop"), &[]).await.unwrap();
+        network.attach(instance(2), &super::world::name("shop"), &[]).await.unwrap();
         assert_eq!(output("iptables -S FORWARD").matches("RING-RVM").count(), 1);
         output("iptables -A FORWARD -i docker0 -j ACCEPT");
         for number in [1, 2] {

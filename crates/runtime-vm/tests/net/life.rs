@@ -8,8 +8,8 @@ use ring_types::{Protocol, StartFailure};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::ports::greet;
-use crate::world::{config, guest, host, instance, ip, name, output, port};
+use super::ports::greet;
+use super::world::{config, guest, host, instance, ip, name, output, port};
 
 fn taps() -> usize {
     ip("-o link show").lines().filter(|line| line.contains(": rvm-")).count()
@@ -31,7 +31,7 @@ fn network_state_survives_an_agent_restart() {
         );
         // Simulates a killed agent.
         drop(network);
-        crate::world::wait_until("the port is free", || async { TcpStream::connect("127.0.0.1:8080").await.is_err() }).await;
+        super::world::wait_until("the port is free", || async { TcpStream::connect("127.0.0.1:8080").await.is_err() }).await;
 
         let network = Network::new(config(dir.path())).unwrap();
         assert_eq!(network.leftovers().await, [instance(1)]);

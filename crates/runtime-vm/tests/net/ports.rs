@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 
-use crate::world::{NetworkNamespace, config, guest, host, instance, port, wait_until};
+use super::world::{NetworkNamespace, config, guest, host, instance, port, wait_until};
 
 /// Sends the same text to each client.
 pub(crate) async fn greet(space: &NetworkNamespace, port: u16, words: &'static str) {
@@ -124,7 +124,7 @@ fn a_port_that_is_taken_is_named_and_the_others_stay_free() {
         let network = Network::new(config(dir.path())).unwrap();
         let ports = [port(8080, 80, Protocol::Tcp), port(8081, 81, Protocol::Udp)];
         let taken = UdpSocket::bind("127.0.0.1:8081").await.unwrap();
-        network.attach(instance(1), &crate::world::name("shop"), &ports).await.unwrap();
+        network.attach(instance(1), &super::world::name("shop"), &ports).await.unwrap();
         let error = network.forward(instance(1)).await.unwrap_err();
         assert_eq!(error.kind, RuntimeErrorKind::Start(StartFailure::Network));
         assert!(error.message.contains("127.0.0.1:8081/udp") && error.message.contains("another program"), "{error}");
@@ -136,7 +136,7 @@ fn a_port_that_is_taken_is_named_and_the_others_stay_free() {
 
         let mut absent = port(8082, 80, Protocol::Tcp);
         absent.host_ip = "198.51.100.1".to_owned();
-        network.attach(instance(2), &crate::world::name("shop"), &[absent]).await.unwrap();
+        network.attach(instance(2), &super::world::name("shop"), &[absent]).await.unwrap();
         let error = network.forward(instance(2)).await.unwrap_err();
         assert!(error.message.contains("198.51.100.1:8082/tcp") && error.message.contains("host_ip"), "{error}");
         for number in [1, 2] {
@@ -192,7 +192,7 @@ fn udp_replies_are_routed_and_idle_clients_expire() {
         wait_until("inactive clients are forgotten", || async { network.counters(instance(1)).await[0].open == 0 }).await;
         early.send_to(b"again", to).await.unwrap();
         let mut buffer = [0; 16];
-        let heard = tokio::time::timeout(crate::world::DEADLINE, early.recv(&mut buffer)).await.unwrap().unwrap();
+        let heard = tokio::time::timeout(super::world::DEADLINE, early.recv(&mut buffer)).await.unwrap().unwrap();
         assert_eq!(&buffer[..heard], b"again");
         network.detach(instance(1)).await.unwrap();
     });

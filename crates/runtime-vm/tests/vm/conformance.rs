@@ -2,7 +2,7 @@
 
 use ring_runtime::conformance;
 
-use crate::world::{Boots, World, is_root};
+use super::world::{Boots, World, is_root};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_driver_passes_the_conformance_suite() {

@@ -8,7 +8,7 @@ use ring_runtime_host::dir_watch::DirWatch;
 use ring_types::{ExitOutcome, Span};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::world::{Boots, FOLLOW, World, launch, outcome, printed, texts, within};
+use super::world::{Boots, FOLLOW, World, launch, outcome, printed, texts, within};
 
 /// Maximum disk usage of a console in bytes: the retained data and the size of one hole.
 const MAX_DISK_USAGE: u64 = (16 + 2) << 20;

@@ -7,7 +7,7 @@ use ring_runtime_vm::VmRuntime;
 use ring_types::{ExitOutcome, Span, StartFailure, UnknownExit};
 use rustix::process::Signal;
 
-use crate::world::{Boots, FOLLOW, World, launch, outcome, printed, swept, texts, within};
+use super::world::{Boots, FOLLOW, World, launch, outcome, printed, swept, texts, within};
 
 const LOST: ExitOutcome = ExitOutcome::Unknown(UnknownExit::VmLost);
 

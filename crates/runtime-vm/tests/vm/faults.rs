@@ -5,7 +5,7 @@ use ring_types::{ExitOutcome, Memory, NetworkMode, Span, StartFailure, UnknownEx
 use rustix::process::Signal;
 use std::sync::Arc;
 
-use crate::world::{Boots, FOLLOW, FOREVER, World, is_root, launch, outcome, printed, swept, texts, within};
+use super::world::{Boots, FOLLOW, FOREVER, World, is_root, launch, outcome, printed, swept, texts, within};
 
 const LOST: ExitOutcome = ExitOutcome::Unknown(UnknownExit::VmLost);
 
@@ -134,7 +134,7 @@ async fn a_hanging_vmm_is_stopped() {
         async move { runtime.start(job.instance).await }
     });
     let (mut guest, _) =
-        crate::guest::SimulatedGuest::connect_and_greet(&world, job.instance, "a", ring_guest::WorkloadState::Waiting).await;
+        super::guest::SimulatedGuest::connect_and_greet(&world, job.instance, "a", ring_guest::WorkloadState::Waiting).await;
     guest.receive_workload().await;
     guest.report_started().await;
     within(starting).await.unwrap().unwrap();
@@ -173,7 +173,7 @@ async fn a_stop_before_the_handshake_cancels_the_start() {
         async move { runtime.start(job.instance).await }
     });
     // A machine exists as soon as its socket accepts connections.
-    drop(crate::guest::SimulatedGuest::connect(&world, job.instance).await);
+    drop(super::guest::SimulatedGuest::connect(&world, job.instance).await);
     let stopping = async {
         // If the stop comes before the boot, it has no effect, so it is repeated.
         while !starting.is_finished() {

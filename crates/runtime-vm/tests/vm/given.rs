@@ -13,8 +13,8 @@ use ring_types::{
     DeploymentSpec, ExitOutcome, Permission, Port, Protocol, Span, StartFailure, UnknownExit, Volume, VolumeDriver, VolumeKind,
 };
 
+use super::world::{Boots, FOLLOW, World, is_root, launch, outcome, printed, swept, texts, until, within};
 use crate::apart::{apart, taps};
-use crate::world::{Boots, FOLLOW, World, is_root, launch, outcome, printed, swept, texts, until, within};
 
 /// Creates the same files as `virtiofsd`, and then waits forever.
 const VIRTIOFSD_SCRIPT: &str = r#"#!/bin/sh

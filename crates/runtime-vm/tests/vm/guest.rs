@@ -8,7 +8,7 @@ use ring_types::InstanceId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
-use crate::world::{DEADLINE, World, within};
+use super::world::{DEADLINE, World, within};
 
 /// A connection of a simulated guest.
 pub(crate) struct SimulatedGuest(UnixStream, Decoder<ToGuest>);

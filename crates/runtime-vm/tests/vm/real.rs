@@ -7,8 +7,8 @@
 use ring_runtime::{Observed, Runtime, RuntimeErrorKind};
 use ring_types::{ExitOutcome, Span, StartFailure};
 
-use crate::tiny;
-use crate::world::{Boots, World, launch, outcome, swept, within};
+use super::world::{Boots, World, launch, outcome, swept, within};
+use crate::tiny::vmm;
 
 /// Prints a message and returns None if the VMM is missing or cannot be used.
 fn world(cmdline: &str) -> Option<World> {

@@ -8,8 +8,8 @@ use ring_runtime::conformance::exec::run;
 use ring_runtime::{Observed, Runtime};
 use ring_types::{ExitOutcome, Span, UnknownExit};
 
-use crate::guest::SimulatedGuest;
-use crate::world::{Boots, FOLLOW, FOREVER, World, is_root, launch, outcome, printed, swept, texts, until, within};
+use super::guest::SimulatedGuest;
+use super::world::{Boots, FOLLOW, FOREVER, World, is_root, launch, outcome, printed, swept, texts, until, within};
 
 const LOST: ExitOutcome = ExitOutcome::Unknown(UnknownExit::VmLost);
 

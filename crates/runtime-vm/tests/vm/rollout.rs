@@ -6,7 +6,7 @@ use ring_runtime::{InstanceStats, Observed, Runtime};
 use ring_runtime_vm::VmRuntime;
 use ring_types::{ExitOutcome, InstanceId, Memory, Span};
 
-use crate::world::{Boots, World, is_root, launch, outcome, swept, within};
+use super::world::{Boots, World, is_root, launch, outcome, swept, within};
 
 /// Runs a command health check like the agent.
 async fn is_ready(runtime: &VmRuntime, instance: InstanceId) -> bool {

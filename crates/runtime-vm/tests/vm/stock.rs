@@ -18,9 +18,9 @@ use ring_runtime_vm::shares::SharesConfig;
 use ring_runtime_vm::{HostResources, Timeouts, VmConfig, VmRuntime};
 use ring_types::{ExitOutcome, Memory, Port, Protocol, Span, UnknownExit};
 
-use crate::registry::{Registry, layered};
-use crate::tiny;
-use crate::world::{Boots, FOLLOW, FOREVER, World, outcome, printed, swept, within};
+use super::world::{Boots, FOLLOW, FOREVER, World, outcome, printed, swept, within};
+use crate::image::registry::{Registry, layered};
+use crate::tiny::vmm;
 
 /// Timeouts for an emulated processor.
 const TIMEOUTS: Timeouts = Timeouts { call: Duration::from_mins(1), boot: Duration::from_mins(2), guest: Duration::from_mins(4) };
@@ -110,7 +110,7 @@ fn modules() -> Vec<PathBuf> {
 }
 
 /// Creates an image with a shell, a web page and a user.
-fn busybox() -> crate::registry::Image {
+fn busybox() -> crate::image::registry::Image {
     let found = ["/usr/bin/busybox", "/bin/busybox"].into_iter().find(|path| std::path::Path::new(path).exists());
     let busybox = std::fs::read(found.expect("the tests need a static busybox; install the package busybox-static")).unwrap();
     let mut layer = tar::Builder::new(Vec::new());

@@ -1,7 +1,5 @@
 //! Tests with clusters of real processes on loopback. They use the process runtime, and need neither root nor Docker.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod address_change;
 mod api;
 mod autoscaling;
@@ -36,8 +34,6 @@ mod removal;
 mod restart;
 mod rollouts;
 mod schedules;
-#[path = "../seed/script.rs"]
-mod script;
 mod secret_leaks;
 mod single_host;
 mod stop_start;

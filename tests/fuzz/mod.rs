@@ -3,8 +3,6 @@
 //! The panic message of a failed target names the file with its input. `RING_FUZZ_SECONDS=N` sets the time for each target, and
 //! `RING_FUZZ_SEED=N` selects other changes.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -118,7 +116,7 @@ fn fuzz(name: &str) {
 
 #[test]
 fn every_target_has_a_test_and_a_corpus() {
-    let fuzzed = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/main.rs")).unwrap();
+    let fuzzed = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/mod.rs")).unwrap();
     for (name, _) in targets::TARGETS {
         assert!(fuzzed.contains(&format!(" {name},")), "add {name} to tests! in tests/fuzz/main.rs");
         let bin = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../fuzz/fuzz_targets/{name}.rs"));

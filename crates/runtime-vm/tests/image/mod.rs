@@ -1,10 +1,7 @@
 //! Tests root file systems from images of registries and engines.
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "clippy recognises test code only in test functions")]
 
 mod engine;
-#[path = "../common/loud.rs"]
-mod loud;
-mod registry;
+pub(crate) mod registry;
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
@@ -280,12 +277,13 @@ async fn content_with_a_wrong_digest_is_rejected() {
 /// Runs in a separate process, because only the environment sets the path of the certificates.
 #[test]
 fn missing_ca_certificates_are_reported_with_advice() {
-    let name = "missing_ca_certificates_are_reported_with_advice";
+    let name = "image::missing_ca_certificates_are_reported_with_advice";
     if std::env::var_os("SSL_CERT_FILE").is_none_or(|file| file != "/no/such/file") {
         let mut again = Command::new(std::env::current_exe().unwrap());
         again.args([name, "--exact"]).env("SSL_CERT_FILE", "/no/such/file").env("SSL_CERT_DIR", "/no/such/directory");
         let output = again.output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && stdout.contains("1 passed"), "{stdout}");
         return;
     }
     let place = TestStore::new();

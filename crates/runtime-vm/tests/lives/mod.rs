@@ -1,19 +1,8 @@
 //! Checks that many life cycles of instances leak no resources. This process runs no other tests, so that the counts are exact.
 //!
 //! `RING_VM_LIVES` is the number of life cycles on each host. The default is 48.
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "clippy recognises test code only in test functions")]
 
-#[path = "../common/apart.rs"]
-mod apart;
 mod counted;
-#[path = "../common/loud.rs"]
-mod loud;
-#[path = "../tiny/vmm.rs"]
-#[allow(dead_code, reason = "this test uses only the kernel and the program")]
-mod tiny;
-#[path = "../vm/world.rs"]
-#[allow(dead_code, reason = "not every test uses all helpers")]
-mod world;
 
 use std::fs;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -26,8 +15,10 @@ use ring_runtime_vm::net::NetworkConfig;
 use ring_types::{ExitOutcome, Permission, Port, Protocol, Span, UnknownExit, Volume, VolumeDriver, VolumeKind};
 use rustix::process::Signal;
 
+use crate::apart;
+use crate::tiny::vmm as tiny;
+use crate::vm::world::{Boots, FOREVER, World, is_root, launch, outcome, printed, within};
 use counted::ResourceCounts;
-use world::{Boots, FOREVER, World, is_root, launch, outcome, printed, within};
 
 const CONCURRENT: usize = 4;
 

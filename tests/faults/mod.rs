@@ -3,8 +3,6 @@
 //! `RING_FAULT_SEED` repeats the faults of a run. `RING_FAULT_MINUTES` sets its length. `RING_FAULT_KINDS` selects kinds of
 //! faults, separated by commas. See `CONTRIBUTING.md`. If the lab cannot run, each test prints `SKIPPED: …`.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod clock;
 mod data_host_faults;
 mod databases;

@@ -1,15 +1,11 @@
 //! Tests the commands for the cluster network, the ingress and the dashboard with a simulated control node.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod dashboard;
 mod ingress;
-#[path = "../support/mod.rs"]
-mod support;
 
+use crate::support::{Answer, Home, Stub};
 use ring_types::NodeCapacity;
 use serde_json::json;
-use support::{Answer, Home, Stub};
 
 const ID: &str = "1a2b0000-0000-7000-8000-000000000001";
 

@@ -2,8 +2,6 @@
 //!
 //! The lab needs root and Docker. Without them, each test prints `SKIPPED: …`. With `RING_REQUIRE_LAB=1`, it fails instead.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod broken_engine;
 mod databases;
 mod devices;
@@ -23,7 +21,5 @@ mod micro_vms;
 mod network;
 mod registry;
 mod replaced_hosts;
-#[path = "../seed/script.rs"]
-mod script;
 mod uninterrupted_update;
 mod workload_data;

@@ -3,11 +3,8 @@
 //! The tests need `/dev/kvm`, a C compiler and Cloud Hypervisor. `RING_TEST_CLOUD_HYPERVISOR` contains its path. The default is
 //! `cloud-hypervisor` in `PATH`.
 #![cfg(target_arch = "x86_64")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "clippy recognises test code only in test functions")]
 
-#[path = "../common/loud.rs"]
-mod loud;
-mod vmm;
+pub(crate) mod vmm;
 
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::time::Instant;

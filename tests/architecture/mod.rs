@@ -1,5 +1,4 @@
 //! Checks the rules of `docs/architecture.md` that a program can check.
-#![allow(missing_docs, clippy::unwrap_used)]
 
 mod sources;
 

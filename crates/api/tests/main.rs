@@ -1,0 +1,10 @@
+//! Tests of manifests and the public types.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod content;
+mod job_and_container_fields;
+mod manifest;
+mod reference;
+mod released_names;
+mod schema;
+mod validator;

@@ -1,0 +1,18 @@
+//! Tests of the command line, against a server with prepared replies.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod client;
+mod completion;
+mod exec;
+mod first_use;
+mod hosts;
+mod inputs;
+mod jobs;
+mod manifests;
+mod names;
+mod network;
+mod plans;
+mod reference;
+mod short_commands;
+mod support;
+mod waits;

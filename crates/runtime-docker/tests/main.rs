@@ -1,0 +1,17 @@
+//! Tests of the runtime with real Docker and Podman engines.
+#![allow(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "clippy recognises test code only in test functions"
+)]
+
+mod cluster_network;
+mod common;
+mod docker;
+mod host;
+mod mounts;
+mod outages;
+mod podman;
+mod probes;
+mod registry;

@@ -1,0 +1,15 @@
+//! Tests of the runtime for micro-VMs.
+#![allow(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "clippy recognises test code only in test functions"
+)]
+
+mod apart;
+mod image;
+mod lives;
+mod loud;
+mod net;
+mod tiny;
+mod vm;

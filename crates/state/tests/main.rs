@@ -1,0 +1,20 @@
+//! Tests of the state machine.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod access;
+mod attempts;
+mod audit;
+mod authority;
+mod common;
+mod execution;
+mod generation;
+mod hosts;
+mod images;
+mod indexes;
+mod ingress;
+mod keys;
+mod levels;
+mod network;
+mod requests;
+mod webhooks;
+mod workload_data;
