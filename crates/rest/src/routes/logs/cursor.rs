@@ -1,10 +1,11 @@
 //! The position of a client in the output of each instance. Event ids contain it, so that a client can continue a stream.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
+use std::fmt::{self, Write};
 
 use ring_proto::agent::v1::LogLine;
 use ring_types::InstanceId;
+use sha2::{Digest, Sha256};
 
 /// Number of instances in an event id: those with the newest lines, and all with the same time as the last of them.
 const MAX_CURRENT: usize = 8;
@@ -19,17 +20,40 @@ const DELAYED_MARK: &str = ":b";
 pub(super) struct Cursor {
     pub(super) at_ms: i64,
     pub(super) lines: u32,
+    /// The fingerprint of the first line that was read, while the position is in its millisecond. `tail` can start in the middle of
+    /// a millisecond, and `lines` then counts from this line.
+    pub(super) first: Option<u32>,
 }
 
 impl Cursor {
     /// Moves past a line.
-    pub(super) fn advance(&mut self, at_ms: i64) {
+    pub(super) fn advance(&mut self, at_ms: i64, text: &[u8]) {
         if at_ms == self.at_ms {
             self.lines += 1;
         } else {
-            *self = Self { at_ms, lines: 1 };
+            let first = (*self == Self::default()).then(|| fingerprint(text));
+            *self = Self { at_ms, lines: 1, first };
         }
     }
+
+    /// Reads the fields that `Display` writes.
+    pub(super) fn parse<'a>(fields: &mut impl Iterator<Item = &'a str>) -> Option<Self> {
+        let (at_ms, lines) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+        Some(Self { at_ms, lines, first: fields.next().and_then(|first| first.parse().ok()) })
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.at_ms, self.lines)?;
+        self.first.map_or(Ok(()), |first| write!(f, ":{first}"))
+    }
+}
+
+/// Replies replace invalid UTF-8, so the bytes of an agent and the text of a reply must have the same fingerprint.
+fn fingerprint(text: &[u8]) -> u32 {
+    let digest = Sha256::digest(String::from_utf8_lossy(text).as_bytes());
+    u32::from_be_bytes([digest[0], digest[1], digest[2], digest[3]])
 }
 
 /// Removes the lines that a stream repeats when it continues at a cursor.
@@ -42,13 +66,18 @@ impl DuplicateFilter {
         Self { from }
     }
 
-    /// Whether the client already received this line.
-    pub(super) const fn is_duplicate(&mut self, line: &LogLine) -> bool {
-        if line.at_ms == self.from.at_ms && self.from.lines > 0 {
-            self.from.lines -= 1;
+    /// Whether the client already received this line, or did not ask for it.
+    pub(super) fn is_duplicate(&mut self, line: &LogLine) -> bool {
+        if line.at_ms != self.from.at_ms || self.from.lines == 0 {
+            return line.at_ms < self.from.at_ms;
+        }
+        // After a gap the first line may be deleted, and a search for it would drop the rest of the millisecond.
+        if !line.gap && self.from.first.is_some_and(|first| first != fingerprint(&line.line)) {
             return true;
         }
-        line.at_ms < self.from.at_ms
+        self.from.first = None;
+        self.from.lines -= 1;
+        true
     }
 }
 
@@ -63,9 +92,9 @@ pub(super) struct Cursors {
 
 impl Cursors {
     /// Moves past a line of an instance.
-    pub(super) fn advance(&mut self, id: InstanceId, at_ms: i64) {
+    pub(super) fn advance(&mut self, id: InstanceId, at_ms: i64, text: &str) {
         let cursor = self.at.entry(id).or_default();
-        cursor.advance(at_ms);
+        cursor.advance(at_ms, text.as_bytes());
         let at_ms = cursor.at_ms;
         if self.delayed.contains(&id) && at_ms >= self.oldest_current() {
             self.delayed.remove(&id);
@@ -96,7 +125,7 @@ impl Cursors {
         let mut append = |id: &InstanceId, cursor: Cursor, mark: &str| {
             let comma = if text.is_empty() { "" } else { "," };
             // Writes to a string cannot fail.
-            let _ = write!(text, "{comma}{}:{}:{}{mark}", id.0.simple(), cursor.at_ms, cursor.lines);
+            let _ = write!(text, "{comma}{}:{cursor}{mark}", id.0.simple());
         };
         let latest = self.current().filter(|(_, cursor)| cursor.at_ms >= earliest);
         latest.for_each(|(id, cursor)| append(id, *cursor, ""));
@@ -113,8 +142,7 @@ impl Cursors {
             let marked = part.strip_suffix(DELAYED_MARK);
             let mut fields = marked.unwrap_or(part).split(':');
             let id = fields.next()?.parse().ok()?;
-            let at_ms = fields.next()?.parse().ok()?;
-            let cursor = Cursor { at_ms, lines: fields.next()?.parse().ok()? };
+            let cursor = Cursor::parse(&mut fields)?;
             if marked.is_some() {
                 behind.insert(id);
             }
@@ -127,7 +155,7 @@ impl Cursors {
     /// The start position in an instance. An instance without a position starts at the oldest position of the instances that are
     /// not delayed.
     pub(super) fn start(&self, id: InstanceId) -> Option<Cursor> {
-        let earliest = || self.current().map(|(_, c)| c.at_ms).min().map(|at_ms| Cursor { at_ms, lines: 0 });
+        let earliest = || self.current().map(|(_, c)| c.at_ms).min().map(|at_ms| Cursor { at_ms, ..Cursor::default() });
         self.at.get(&id).copied().or_else(earliest)
     }
 }
@@ -146,7 +174,8 @@ mod tests {
 
     #[test]
     fn positions_read_back_from_an_id() {
-        let at = [(id(1), Cursor { at_ms: 5, lines: 2 }), (id(2), Cursor { at_ms: 7, lines: 1 })].into();
+        let at =
+            [(id(1), Cursor { at_ms: 5, lines: 2, first: None }), (id(2), Cursor { at_ms: 7, lines: 1, first: Some(9) })].into();
         let cursors = Cursors { at, delayed: [id(2)].into() };
         assert_eq!(Cursors::parse(&cursors.encode()), cursors);
         assert_eq!(Cursors::parse("nonsense,1:2"), Cursors::default());
@@ -157,7 +186,7 @@ mod tests {
         let all = [1, 2, 2, 2, 3].map(line);
         for seen in 0..all.len() {
             let mut cursor = Cursor::default();
-            all[..seen].iter().for_each(|l| cursor.advance(l.at_ms));
+            all[..seen].iter().for_each(|l| cursor.advance(l.at_ms, &l.line));
             let mut skip = DuplicateFilter::new(cursor);
             let again: Vec<_> = all.iter().filter(|l| l.at_ms >= cursor.at_ms).filter(|l| !skip.is_duplicate(l)).collect();
             assert_eq!(again.len(), all.len() - seen, "after {seen}");
@@ -165,12 +194,25 @@ mod tests {
     }
 
     #[test]
+    fn a_tail_that_starts_within_a_millisecond_continues_after_its_last_line() {
+        let numbered = |(number, at_ms): (u8, i64)| LogLine { line: vec![0xff, b'a' + number], ..line(at_ms) };
+        let all: Vec<_> = (0..).zip([1, 2, 2, 2, 2, 3, 3]).map(numbered).collect();
+        for (start, seen) in (0..all.len()).flat_map(|start| (start + 1..=all.len()).map(move |seen| (start, seen))) {
+            let mut cursors = Cursors::default();
+            all[start..seen].iter().for_each(|l| cursors.advance(id(1), l.at_ms, &String::from_utf8_lossy(&l.line)));
+            let mut skip = DuplicateFilter::new(Cursors::parse(&cursors.encode()).start(id(1)).unwrap());
+            let rest: Vec<_> = all.iter().filter(|l| !skip.is_duplicate(l)).cloned().collect();
+            assert_eq!(rest, all[seen..], "after the lines {start} to {seen}");
+        }
+    }
+
+    #[test]
     fn an_id_has_a_limit() {
         let mut many = Cursors::default();
-        (0..100).for_each(|n| many.advance(id(n), n as i64 + 1));
+        (0..100).for_each(|n| many.advance(id(n), n as i64 + 1, ""));
         let told = Cursors::parse(&many.encode());
         assert_eq!(told.at.len(), MAX_CURRENT);
-        assert_eq!(told.start(id(0)), Some(Cursor { at_ms: 93, lines: 0 }));
+        assert_eq!(told.start(id(0)), Some(Cursor { at_ms: 93, lines: 0, first: None }));
         (0..100).for_each(|n| many.mark_delayed(id(n)));
         assert_eq!(Cursors::parse(&many.encode()).at.len(), MAX_DELAYED);
     }
@@ -179,19 +221,23 @@ mod tests {
     #[test]
     fn output_written_during_a_disconnection_is_not_skipped() {
         let mut cursors = Cursors::default();
-        (0..20).for_each(|n| cursors.advance(id(n), 10));
+        (0..20).for_each(|n| cursors.advance(id(n), 10, ""));
         for away in [id(5), id(50)] {
             cursors.mark_delayed(away);
         }
-        (0..20).filter(|n| *n != 5).for_each(|n| cursors.advance(id(n), 100 + n as i64));
+        (0..20).filter(|n| *n != 5).for_each(|n| cursors.advance(id(n), 100 + n as i64, ""));
         let told = Cursors::parse(&cursors.encode());
-        assert_eq!(told.start(id(5)), Some(Cursor { at_ms: 10, lines: 1 }));
+        assert_eq!(told.start(id(5)), Some(Cursor { at_ms: 10, lines: 1, first: Some(fingerprint(b"")) }));
         assert_eq!(told.start(id(50)), Some(Cursor::default()), "no line of this instance was read");
-        assert_eq!(told.start(id(0)), Some(Cursor { at_ms: 112, lines: 0 }), "the delayed instance must not reset the others");
+        assert_eq!(
+            told.start(id(0)),
+            Some(Cursor { at_ms: 112, lines: 0, first: None }),
+            "the delayed instance must not reset the others"
+        );
         // The instance is reachable again, and has sent a part of its missing lines.
-        cursors.advance(id(5), 50);
-        assert_eq!(Cursors::parse(&cursors.encode()).start(id(5)), Some(Cursor { at_ms: 50, lines: 1 }));
-        cursors.advance(id(5), 200);
+        cursors.advance(id(5), 50, "");
+        assert_eq!(Cursors::parse(&cursors.encode()).start(id(5)), Some(Cursor { at_ms: 50, lines: 1, first: None }));
+        cursors.advance(id(5), 200, "");
         assert_eq!(cursors.delayed, [id(50)].into(), "only the other instance must still be delayed");
     }
 }

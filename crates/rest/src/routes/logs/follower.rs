@@ -165,7 +165,7 @@ impl EventSource for LogFollower {
         loop {
             if let Some(line) = self.merge.pop(&self.reading, Instant::now()) {
                 let at = line.timestamp.unwrap_or_default().0;
-                self.seen.advance(line.instance, at);
+                self.seen.advance(line.instance, at, &line.line);
                 return StreamItem::data(self.seen.encode(), &line);
             }
             if let Some(gap) = self.gaps.pop_front() {
@@ -287,7 +287,7 @@ impl InstanceReader {
             if skip.is_duplicate(&next) {
                 continue;
             }
-            self.cursor.advance(next.at_ms);
+            self.cursor.advance(next.at_ms, &next.line);
             if self.to.send(LogEvent::Line(origin.line(next))).await.is_err() {
                 return Ok(());
             }

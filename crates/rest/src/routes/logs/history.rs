@@ -131,7 +131,7 @@ impl InstanceOutput {
         while let Some(line) = stream.next().await {
             let line = line?;
             if !self.skip.is_duplicate(&line) {
-                self.cursor.advance(line.at_ms);
+                self.cursor.advance(line.at_ms, &line.line);
                 return Ok(Some(line));
             }
         }
@@ -171,7 +171,7 @@ impl EventSource for HistoryEvents {
         }
         let Some((line, gap)) = self.history.next().await else { return StreamItem::End };
         self.gaps.extend(gap);
-        self.seen.advance(line.instance, line.timestamp.unwrap_or_default().0);
+        self.seen.advance(line.instance, line.timestamp.unwrap_or_default().0, &line.line);
         StreamItem::data(self.seen.encode(), &line)
     }
 }

@@ -59,7 +59,7 @@ pub(super) struct Position {
 
 /// Encodes the first index without a reader, and the positions of all readers.
 fn encode(next: u32, positions: impl Iterator<Item = Position>) -> String {
-    let positions = positions.map(|at| format!("{}:{}:{}:{}", at.index, at.attempt, at.cursor.at_ms, at.cursor.lines));
+    let positions = positions.map(|at| format!("{}:{}:{}", at.index, at.attempt, at.cursor));
     std::iter::once(next.to_string()).chain(positions).collect::<Vec<_>>().join(",")
 }
 
@@ -68,7 +68,7 @@ fn parse(id: &str) -> Option<(u32, Vec<Position>)> {
     let position = |text: &str| {
         let mut fields = text.split(':');
         let (index, attempt) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-        let cursor = Cursor { at_ms: fields.next()?.parse().ok()?, lines: fields.next()?.parse().ok()? };
+        let cursor = Cursor::parse(&mut fields)?;
         Some(Position { index, attempt, cursor })
     };
     let mut parts = id.split(',');
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn an_event_id_contains_the_position_of_each_reader() {
-        let read = Position { index: 3, attempt: 2, cursor: Cursor { at_ms: 1_776_000_000_000, lines: 4 } };
+        let read = Position { index: 3, attempt: 2, cursor: Cursor { at_ms: 1_776_000_000_000, lines: 4, first: None } };
         let positions = [read, Position { index: 9_000, ..Position::default() }];
         assert_eq!(parse(&encode(9_001, positions.into_iter())), Some((9_001, positions.to_vec())));
         assert_eq!(parse(&encode(5, [read; 100].into_iter())).unwrap().1.len(), MAX_READERS);

@@ -117,7 +117,7 @@ impl IndexReader {
         while let Some(line) = stream.next().await {
             let line = line?;
             if !skip.is_duplicate(&line) {
-                self.position.cursor.advance(line.at_ms);
+                self.position.cursor.advance(line.at_ms, &line.line);
                 let line = model::LogLine { index: Some(instance.slot), ..origin.line(line) };
                 let _ = self.to.send(IndexEvent::Line(self.position, line)).await;
             }
