@@ -236,10 +236,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
         if self.state.is_switching(parent) {
             return Vec::new();
         }
-        // A restart can begin before the first report shows a volume. The old version then cannot start beside this one either.
-        let shares_volumes = self.state.has_slot_data(parent) && parent.volume_owner() == self.deployment.volume_owner();
-        let is_by_slot = self.deployment.replaces_by_slot() || shares_volumes;
-        if self.state.child_of(parent).map_or(is_by_slot, |child| child.replaces_by_slot()) {
+        if self.state.child_of(parent).map_or(self.deployment.replaces_by_slot(), |child| child.replaces_by_slot()) {
             return self.retained_slots(parent);
         }
         let named = self.state.deployments_named(&parent.spec.namespace, &parent.spec.name);

@@ -1,6 +1,6 @@
 //! Tests that a slot stays with its data, and that two versions never write to it together.
 
-use ring_state::{Command, DATA_SAFETY, DeploymentChange};
+use ring_state::{Command, DATA_SAFETY, DeploymentChange, InstanceReport};
 use ring_types::{
     ClusterVersion, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, Port, Protocol, Span,
     StartFailure, VolumeKind,
@@ -82,6 +82,29 @@ fn an_update_keeps_the_node_of_a_folder_also_after_a_deletion() {
     world.create(with_folder(1, "v3"));
     world.run_for(5);
     assert_eq!(world.data(), data);
+}
+
+#[test]
+fn a_restart_before_the_first_report_continues_with_the_volumes_of_the_image() {
+    for (replicas, restarts) in [(1, 1), (3, 1), (2, 2)] {
+        let mut world = World::current(3);
+        let old = world.create(gated("db", replicas, "volume"));
+        world.settle();
+        let started = world.live(old);
+        started.iter().for_each(|instance| world.claim(instance.id));
+        for _ in 0..restarts {
+            world.restart_or_rollback(world.db(), Command::RestartDeployment).unwrap();
+            world.settle();
+            assert!(world.live(world.db()).is_empty(), "the old instances may already write to their volumes");
+        }
+        for instance in &started {
+            let volumes = [("/var/lib/db".to_owned(), instance.id.to_string())].into();
+            let running = InstanceReport::new(instance.id, InstanceState::Running);
+            world.send_report(InstanceReport { started_at: Some(world.now), volumes, ..running });
+        }
+        world.run_for(15);
+        assert_eq!(world.data(), started.iter().map(|i| (i.slot, (i.node, vec![i.id.to_string()]))).collect());
+    }
 }
 
 #[test]

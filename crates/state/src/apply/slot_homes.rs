@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, Name, NodeId};
+use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, Name, NodeId, RuntimeKind};
 
 use super::Tx;
-use crate::{Deployment, Instance, Row, RowKey, SlotHome, SlotKey, Volume, limits};
+use crate::{ApplyDeployment, Deployment, Instance, Row, RowKey, SlotHome, SlotKey, Volume, limits};
 
 impl Instance {
     /// A process of the instance may have written to its mounts.
@@ -34,9 +34,11 @@ impl Tx<'_> {
         let has_changed = has_run != before.may_have_run() || before.volumes != after.volumes || (has_ended && !has_run);
         let found = self.state.deployment(after.deployment).filter(|_| has_changed && self.state.protects_data());
         let Some(deployment) = found.cloned() else { return };
-        if after.volumes.keys().any(|destination| !deployment.anonymous_volumes.contains(destination)) {
-            let all: BTreeSet<_> = deployment.anonymous_volumes.iter().chain(after.volumes.keys()).cloned().collect();
-            self.edit_deployment(&deployment, |d| d.anonymous_volumes = all.into_iter().collect());
+        // A restart can be older than this report, and continues with the same volumes.
+        let is_missing = |d: &&Arc<Deployment>| after.volumes.keys().any(|path| !d.anonymous_volumes.contains(path));
+        for version in self.versions_with_volumes_of(&deployment).filter(is_missing).cloned().collect::<Vec<_>>() {
+            let all: BTreeSet<_> = version.anonymous_volumes.iter().chain(after.volumes.keys()).cloned().collect();
+            self.edit_deployment(&version, |d| d.anonymous_volumes = all.into_iter().collect());
         }
         if has_run {
             self.mark_volumes_used(&deployment, after.node);
@@ -44,6 +46,29 @@ impl Tx<'_> {
         } else if has_ended {
             self.release_unused(&deployment, after);
         }
+    }
+
+    /// Whether `request` restarts a worker whose image may declare volumes that no instance has reported yet.
+    pub(super) fn restarts_unknown_volumes(&self, worker: &Deployment, request: &ApplyDeployment) -> bool {
+        let may_have_volumes = worker.spec.runtime != RuntimeKind::Process && worker.spec.stays_with_data();
+        may_have_volumes
+            && worker.anonymous_volumes.is_empty()
+            && self.inherited_volumes(worker, request).0 == Some(worker.volume_owner())
+            && !self.state.instances_of(worker.id).any(|instance| instance.may_have_run())
+    }
+
+    /// The deployment, its restarts, and the versions that it restarts.
+    fn versions_with_volumes_of<'a>(&'a self, deployment: &'a Deployment) -> impl Iterator<Item = &'a Arc<Deployment>> {
+        let versions = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
+        versions.filter(|version| version.volume_owner() == deployment.volume_owner())
+    }
+
+    /// Whether a restart waits for the end of this slot, so that it can still continue with its volumes.
+    fn is_awaited(&self, deployment: &Deployment, slot: u32) -> bool {
+        let waits = |d: &Arc<Deployment>| !d.deleting && self.state.instances_of_slot(d.id, slot).next().is_none();
+        deployment.deleting
+            && self.state.volume_home(deployment, slot).is_none()
+            && self.versions_with_volumes_of(deployment).any(waits)
     }
 
     /// Records the data of the running instances, after an upgrade or after a change of the rules for data.
@@ -92,7 +117,11 @@ impl Tx<'_> {
             }
         }
         if self.state.keeps_anonymous_volumes(&deployment) {
-            self.record_home(deployment.slot_key(Some(deployment.volume_owner()), slot), instance, |home| {
+            let key = deployment.slot_key(Some(deployment.volume_owner()), slot);
+            if !instance.volumes.is_empty() && self.is_awaited(&deployment, slot) {
+                self.put_home(self.new_home(key.clone(), instance.node));
+            }
+            self.record_home(key, instance, |home| {
                 if !instance.volumes.is_empty() && (instance.goal == Goal::Run || home.volumes.is_empty()) {
                     home.volumes.clone_from(&instance.volumes);
                 }

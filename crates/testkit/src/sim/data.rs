@@ -103,10 +103,7 @@ impl Sim {
             _ if matches!(reply, Reply::Refused(_)) => {}
             Command::RestartDeployment(restart) if before.deployment(restart.successor).is_none() => {
                 let first = self.data.first_version(restart.id);
-                // Before the first report, the cluster cannot know that the image has a volume.
-                if self.data.expected.keys().any(|owner| owner.first_version == Some(first)) {
-                    self.data.first_versions.insert(restart.successor, first);
-                }
+                self.data.first_versions.insert(restart.successor, first);
             }
             // A repeated request has the same reply, but changes nothing.
             Command::StartDeployment { id, empty: true, slot } if keys.iter().any(|key| matches!(key, RowKey::Event(..))) => {

@@ -171,8 +171,7 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
     let least = child.map_or(wanted(parent), |child| wanted(child).min(wanted(parent)));
     // Two versions must not use the data of a slot together, so one slot at a time is down.
     let by_slot = all(after, &name).any(|d| d.rollout.is_some_and(|r| r.by_slot && r.phase != RolloutPhase::Completed));
-    let shares_volumes = deployment.id != parent.id && deployment.volume_owner() == parent.volume_owner();
-    let least = least.saturating_sub((by_slot || (shares_volumes && after.has_slot_data(parent))).into());
+    let least = least.saturating_sub(by_slot.into());
     let ended = |i: &Instance, d: &Deployment| {
         let served = before.instance(i.id).is_some_and(|i| before.serves(i, d));
         served && i.goal > Goal::Run && !matches!(i.stop_cause, Some(StopCause::Superseded | StopCause::MakesRoom))
