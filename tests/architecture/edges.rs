@@ -6,6 +6,7 @@ use crate::architecture::sources::{crate_names, root};
 
 /// Each crate, and the project crates that it may depend on. All other dependencies are forbidden.
 const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
+    ("features", &[]),
     ("types", &[]),
     ("state", &["types"]),
     ("planner", &["state", "types"]),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Barrier;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use ring_testkit::Cluster;
 use ring_testkit::http::Response;
 use ring_testkit::model::{Answer, DeploymentRequest, Model, Record, Request};

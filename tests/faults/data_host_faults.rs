@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use rand::Rng;
+use rand::RngExt;
 use ring_testkit::command::{command, run};
 use ring_testkit::lab::{Docker, IMAGE};
 use ring_testkit::work::{IN_TIME, Runtime, new_key, worker};

@@ -1,7 +1,7 @@
 //! Clients of deployments. Each client changes its own deployments and reads those of all clients.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use ring_testkit::history::ReadValue;
 use ring_testkit::work::{NAMESPACE, Runtime, manifest, worker};
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use ring_testkit::cluster::Options;
 use ring_testkit::history::{self, OperationKind};
 use ring_testkit::lab::{FaultyDisk, Lab};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use ring_testkit::cluster::Options;
 use ring_testkit::lab::{DockerOptions, Lab};
 use ring_testkit::work::new_key;

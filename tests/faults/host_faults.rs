@@ -1,7 +1,7 @@
 //! Faults of a host: its clock jumps, or its Docker daemon is paused, restarted or killed.
 
 use anyhow::{Context, Result, ensure};
-use rand::Rng;
+use rand::RngExt;
 use ring_testkit::cleanup;
 use ring_testkit::lab::Docker;
 use ring_testkit::wait;

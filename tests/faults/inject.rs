@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use ring_testkit::flags::Role;
 use ring_testkit::lab::{FaultyDisk, Lab, SlowConnection, SmallDisk};

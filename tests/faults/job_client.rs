@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use ring_testkit::lab::Lab;
 use ring_testkit::work::{Runtime, job, manifest};
 use ring_testkit::{Cluster, report, wait};

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use ring_testkit::history::{Event, OperationKind, ReadValue};
 use ring_testkit::linear::{self, Operation};
 use ring_testkit::work::NAMESPACE;

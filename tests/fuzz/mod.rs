@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 #[allow(unreachable_pub, reason = "the file is also a separate library")]
 #[path = "../../fuzz/src/lib.rs"]

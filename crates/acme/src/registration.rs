@@ -3,7 +3,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use http::{Method, Request, response::Parts};
 use instant_acme::{BodyWrapper, HttpClient};
 use ring_ca::pki::SecretKey;

@@ -45,9 +45,12 @@ impl HostHistory {
     }
 }
 
-/// Measures periodically. Never returns.
+/// Measures periodically. Returns only on a system that `sysinfo` does not support.
 pub(crate) async fn measure_periodically(context: Arc<Context>) -> String {
-    let mut system = System::new();
+    let mut system = match System::new() {
+        Ok(system) => system,
+        Err(error) => return format!("cannot measure the usage of this host: {error}"),
+    };
     system.refresh_cpu_usage();
     let mut ticks = interval_at(Instant::now() + FIRST_INTERVAL, INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -65,7 +68,7 @@ mod tests {
 
     #[test]
     fn the_history_is_limited_and_ascending() {
-        let (history, system) = (HostHistory::default(), System::new());
+        let (history, system) = (HostHistory::default(), System::new().unwrap());
         let times = |count| history.last(count).samples.iter().map(|sample| sample.at_ms).collect::<Vec<_>>();
         for at in 0..400 {
             history.record(Timestamp(at), &system);

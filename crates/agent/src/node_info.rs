@@ -63,10 +63,12 @@ async fn describe_network(config: &AgentConfig, reports: &[RuntimeReport]) -> Op
 /// Processors and memory that this process may use: those of the host, or the limits of its control group.
 fn capacity() -> NodeCapacity {
     let what = RefreshKind::nothing().with_memory(MemoryRefreshKind::nothing().with_ram());
-    let system = System::new_with_specifics(what);
-    let limit = system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory);
+    let memory = System::new_with_specifics(what).map_or(0, |system| {
+        let limit = system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory);
+        system.total_memory().min(limit)
+    });
     let processors = available_parallelism().map_or(1, |n| n.get() as u64);
-    NodeCapacity { cpu: Cpu(processors * 1000), memory: Memory(system.total_memory().min(limit)) }
+    NodeCapacity { cpu: Cpu(processors * 1000), memory: Memory(memory) }
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use argon2::password_hash::PasswordHash;
+use argon2::PasswordHash;
 use ring_proto::cluster::v1::{ResetPasswordReply, ResetPasswordRequest};
 use ring_state::{AuditContext, AuditedCommand, Command, Reply, State, UserUpdate};
 use ring_store::Store;

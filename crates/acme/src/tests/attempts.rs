@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use ring_ca::certificates::{check_pem, served_pem};
 use ring_ca::pki::SecretKey;
 use ring_state::{Bootstrap, Certificate, Command, Entry, IngressCommand, Reply, State, TlsHost};

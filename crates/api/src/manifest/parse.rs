@@ -43,7 +43,7 @@ impl Node {
             alias_limits: serde_yaml::alias_limits! { max_total_replayed_events: MAX_NODES },
             strict_booleans: true,
             leading_zero_numbers_as_strings: true,
-            underscored_numbers_as_strings: true,
+            allow_numeric_underscores: false,
             // The text of such a number is used, not its value.
             non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
             with_snippet: false,

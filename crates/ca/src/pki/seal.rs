@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chacha20poly1305::aead::{Aead, Payload};
-use chacha20poly1305::{ChaCha20Poly1305, Key, KeyInit, Nonce};
+use chacha20poly1305::{ChaCha20Poly1305, KeyInit, Nonce};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
@@ -72,7 +72,7 @@ impl SecretKey {
     pub fn seal(&self, context: &str, clear: &[u8]) -> Result<Vec<u8>, SealError> {
         let nonce: [u8; NONCE_LEN] = rand::random();
         let payload = Payload { msg: clear, aad: context.as_bytes() };
-        let sealed = self.cipher().encrypt(Nonce::from_slice(&nonce), payload).map_err(|_| SealError::Seal)?;
+        let sealed = self.cipher().encrypt(&Nonce::from(nonce), payload).map_err(|_| SealError::Seal)?;
         Ok([nonce.as_slice(), &sealed].concat())
     }
 
@@ -83,12 +83,13 @@ impl SecretKey {
     pub fn open(&self, context: &str, sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, SealError> {
         let (nonce, sealed) = sealed.split_at_checked(NONCE_LEN).ok_or(SealError::Open)?;
         let payload = Payload { msg: sealed, aad: context.as_bytes() };
-        self.cipher().decrypt(Nonce::from_slice(nonce), payload).map(Zeroizing::new).map_err(|_| SealError::Open)
+        let nonce = Nonce::try_from(nonce).map_err(|_| SealError::Open)?;
+        self.cipher().decrypt(&nonce, payload).map(Zeroizing::new).map_err(|_| SealError::Open)
     }
 
     /// Derives 32 bytes from the key and `context`. A repeated request gets the same bytes, although nothing is stored.
     pub fn derive(&self, context: &[&[u8]]) -> [u8; 32] {
-        let mut mac = <Hmac<Sha256> as Mac>::new_from_slice(&self.0).unwrap_or_else(|_| unreachable!("any key length is valid"));
+        let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).unwrap_or_else(|_| unreachable!("any key length is valid"));
         for part in context {
             mac.update(&(part.len() as u64).to_be_bytes());
             mac.update(part);
@@ -97,7 +98,7 @@ impl SecretKey {
     }
 
     fn cipher(&self) -> ChaCha20Poly1305 {
-        ChaCha20Poly1305::new(Key::from_slice(&self.0))
+        ChaCha20Poly1305::new((&self.0).into())
     }
 }
 

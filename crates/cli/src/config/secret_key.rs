@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rand::TryRngCore;
+use rand::TryRng;
 
 use super::private::create_private;
 
@@ -54,7 +54,7 @@ fn decode(text: &str, place: &str) -> Result<[u8; 32], SecretKeyError> {
 /// [`SecretKeyError`] if the key cannot be created or written.
 pub fn create_secret_key(path: &Path) -> Result<[u8; 32], SecretKeyError> {
     let mut key = [0; 32];
-    rand::rngs::OsRng.try_fill_bytes(&mut key).map_err(|error| SecretKeyError::Random(error.to_string()))?;
+    rand::rngs::SysRng.try_fill_bytes(&mut key).map_err(|error| SecretKeyError::Random(error.to_string()))?;
     create_private(path, &format!("{}\n", STANDARD.encode(key)))
         .map_err(|source| SecretKeyError::File { path: path.to_owned(), source })?;
     Ok(key)

@@ -196,7 +196,7 @@ impl<T: Row> ListView<T> {
 
 fn draw(grid: TableCells, colour: bool) -> String {
     let mut table = Table::new();
-    table.load_preset(NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+    table.load_style(NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     table.set_header(grid.headers);
     for row in grid.rows {
         table.add_row(row.into_iter().map(|cell| draw_cell(cell, colour)));

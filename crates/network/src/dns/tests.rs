@@ -6,7 +6,7 @@ use hickory_proto::op::ResponseCode::{self, FormErr, NXDomain, NoError, NotImp, 
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query};
 use hickory_proto::rr::{self, RecordType};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use ring_types::network::{AddressPlan, Endpoint, LocalNetwork, Service, Subnet, subnet_of};
 use ring_types::{InstanceId, Name, RuntimeKind};
 use tempfile::NamedTempFile;

@@ -3,8 +3,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use argon2::Argon2;
-use argon2::password_hash::{PasswordHash, PasswordHasher, PasswordVerifier, SaltString};
+use argon2::{Argon2, PasswordHash, PasswordHasher, PasswordVerifier};
 use ring_types::Rule;
 use tokio::sync::Semaphore;
 
@@ -75,8 +74,7 @@ fn of_length(password: &str) -> std::result::Result<(), String> {
 /// Hashes with argon2id and a random salt. The result is a PHC string.
 pub fn hash_password(password: &str) -> std::result::Result<String, String> {
     of_length(password)?;
-    let salt = SaltString::encode_b64(&rand::random::<[u8; 16]>()).map_err(|e| e.to_string())?;
-    let hash = Argon2::default().hash_password(password.as_bytes(), &salt).map_err(|e| e.to_string())?;
+    let hash = Argon2::default().hash_password(password.as_bytes()).map_err(|e| e.to_string())?;
     Ok(hash.to_string())
 }
 

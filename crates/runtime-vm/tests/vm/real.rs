@@ -8,7 +8,7 @@ use ring_runtime::{Observed, Runtime, RuntimeErrorKind};
 use ring_types::{ExitOutcome, Span, StartFailure};
 
 use super::world::{Boots, World, launch, outcome, swept, within};
-use crate::tiny::vmm;
+use crate::tiny::vmm as tiny;
 
 /// Prints a message and returns None if the VMM is missing or cannot be used.
 fn world(cmdline: &str) -> Option<World> {

@@ -20,7 +20,7 @@ use ring_types::{ExitOutcome, Memory, Port, Protocol, Span, UnknownExit};
 
 use super::world::{Boots, FOLLOW, FOREVER, World, outcome, printed, swept, within};
 use crate::image::registry::{Registry, layered};
-use crate::tiny::vmm;
+use crate::tiny::vmm as tiny;
 
 /// Timeouts for an emulated processor.
 const TIMEOUTS: Timeouts = Timeouts { call: Duration::from_mins(1), boot: Duration::from_mins(2), guest: Duration::from_mins(4) };

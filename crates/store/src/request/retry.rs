@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use rand::Rng;
+use rand::RngExt;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::refused::Reason;
 use tokio::time::{Instant, sleep_until};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use rand::TryRngCore;
+use rand::TryRng;
 use ring_api::client::Client;
 use ring_api::model::{CreateToken, LoginRequest};
 
@@ -30,7 +30,7 @@ pub(super) fn prepare_password(path: &Path) -> Result<(), CliError> {
 
 fn random_password() -> Result<String, CliError> {
     let mut bytes = [0; 12];
-    let random = rand::rngs::OsRng.try_fill_bytes(&mut bytes);
+    let random = rand::rngs::SysRng.try_fill_bytes(&mut bytes);
     random.map_err(|error| CliError::Usage(format!("the system returned no random bytes: {error}")))?;
     Ok(hex::encode(bytes))
 }

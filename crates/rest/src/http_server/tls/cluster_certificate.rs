@@ -55,7 +55,8 @@ impl ApiCertificateSigner {
     fn ip_addresses(&self) -> Vec<IpAddr> {
         let first = [self.address, Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         let mut all = first.to_vec();
-        for network in Networks::new_with_refreshed_list().values().flat_map(sysinfo::NetworkData::ip_networks) {
+        let Ok(interfaces) = Networks::new_with_refreshed_list() else { return all };
+        for network in interfaces.values().flat_map(sysinfo::NetworkData::ip_networks) {
             let link_local = matches!(network.addr, IpAddr::V6(ip) if ip.is_unicast_link_local());
             if !link_local && !all.contains(&network.addr) && all.len() < MAX_ADDRESSES {
                 all.push(network.addr);

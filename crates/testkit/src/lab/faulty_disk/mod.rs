@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use fuser::{BackgroundSession, Config, MountOption, spawn_mount2};
+use fuser::{BackgroundSession, Config, MountOption, spawn_mount};
 use rand::rngs::StdRng;
 
 pub use self::tree::PowerLoss;
@@ -67,7 +67,7 @@ impl FaultyDisk {
         });
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("ring-ailing-disk".to_owned())];
-        let session = spawn_mount2(fs::Files(Arc::clone(&shared)), path, &config);
+        let session = spawn_mount(fs::Files(Arc::clone(&shared)), path, &config);
         let session = session.with_context(|| format!("cannot mount {}", path.display()))?;
         Ok(Self { path: path.to_owned(), shared, _session: session })
     }

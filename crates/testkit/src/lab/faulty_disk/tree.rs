@@ -8,7 +8,7 @@ use std::ffi::{OsStr, OsString};
 use std::ops::Range;
 
 use fuser::Errno;
-use rand::Rng;
+use rand::RngExt;
 
 /// The inode number of the root directory.
 pub(super) const ROOT: u64 = 1;
@@ -241,7 +241,7 @@ impl Tree {
     }
 
     /// Simulates a power loss. All inodes get new numbers, so that old handles of the kernel are invalid.
-    pub(super) fn lose_power(&mut self, torn: Option<&mut impl Rng>) -> PowerLoss {
+    pub(super) fn lose_power(&mut self, torn: Option<&mut impl RngExt>) -> PowerLoss {
         let mut lost = PowerLoss::default();
         let mut choose = torn.map(|rng| move |total: usize| rng.random_range(0..=total));
         let mut old = std::mem::take(&mut self.nodes);
