@@ -144,9 +144,8 @@ fn an_occupied_port_is_reported_at_once() {
         cluster.cli().run(["apply", "-f", file.to_str().unwrap()]).unwrap()
     };
     assert!(apply("first").success());
-    let begun = std::time::Instant::now();
+    // Without the report, the command would wait for five minutes, and so miss the deadline of `run`.
     let second = apply("second");
-    // Without the report, the command would wait for five minutes.
-    assert!(second.success() && begun.elapsed() < std::time::Duration::from_mins(2), "{}", second.stderr);
+    assert!(second.success(), "{}", second.stderr);
     assert!(second.stderr.contains(&format!("port {port} in use")), "{}", second.stderr);
 }

@@ -12,14 +12,15 @@ use serde_json::{Value, json};
 
 use crate::e2e::lab_cluster::{self, starts_in_docker};
 
-/// The time limit for a job that does nothing, on a busy machine.
-const MAX_TIME: Duration = Duration::from_secs(15);
+/// Shorter than the timeouts of the agent, so that a job that waits for a hanging service cannot pass.
+const DEADLINE: Duration = Duration::from_secs(15);
 
 /// Applies a job that does nothing, and returns the time until it has completed.
 fn measure_job(cluster: &Cluster, job: Value) -> Duration {
     let begun = Instant::now();
     let id = cluster.apply_one(job).unwrap();
-    cluster.wait_status(&id, "completed").unwrap();
+    let is_completed = || cluster.deployment(&id).is_ok_and(|job| job["status"] == "completed");
+    wait::until(DEADLINE, "a job beside the hanging service", is_completed).unwrap();
     begun.elapsed()
 }
 
@@ -41,11 +42,10 @@ fn a_hung_docker_blocks_its_own_containers_alone() {
         report::line(&format!(
             "with a hung Docker daemon: other host {elsewhere:.1?}, other runtime {beside:.1?}; before {usual:.1?}"
         ));
-        assert!(elsewhere < MAX_TIME && beside < MAX_TIME, "{elsewhere:?} {beside:?}");
     }
     // A stopped instance of the hung daemon must not delay other work either.
     cluster.cli().ok(["deployment", "delete", &runs]).unwrap();
-    assert!(measure_job(&cluster, on_2("after-delete")) < MAX_TIME);
+    measure_job(&cluster, on_2("after-delete"));
     assert_eq!(cluster.deployment(&hanging[0]).unwrap()["exit_status"], Value::Null);
 
     lab.docker("a1").resume().unwrap();
@@ -149,11 +149,10 @@ fn pulls_that_stall_block_nothing_else_on_their_host() {
     report::line(&format!(
         "during 12 hanging pulls: local image {here:.1?}, pulled image {pulled:.1?}, other host {elsewhere:.1?}"
     ));
-    assert!(here < MAX_TIME && pulled < MAX_TIME && elsewhere < MAX_TIME, "{here:?} {pulled:?} {elsewhere:?}");
     let begun = Instant::now();
     for id in [&stalled[0], &stalled[11]] {
         cluster.cli().ok(["deployment", "delete", id]).unwrap();
-        wait::until(MAX_TIME, "the removal of a deleted job with a hanging pull", || cluster.deployment(id).is_err()).unwrap();
+        wait::until(DEADLINE, "the removal of a deleted job with a hanging pull", || cluster.deployment(id).is_err()).unwrap();
     }
     report::line(&format!("two jobs with hanging pulls were removed within {:.1?}", begun.elapsed()));
     for id in &stalled[1..11] {

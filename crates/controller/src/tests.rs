@@ -3,7 +3,7 @@
 pub(crate) mod fake;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ring_planner::{AutoscaleOptions, LeaseOptions};
 use ring_state::{Command, NewDataKey, Reply, SealedValue, State};
@@ -102,28 +102,20 @@ async fn a_job_is_bound_and_its_end_recorded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn decisions_follow_changes_at_once() {
+async fn decisions_follow_changes_without_a_sweep_or_a_retry() {
     let fake = FakeCluster::with_nodes(2);
-    let _controllers = start(&fake);
+    let never = Duration::from_hours(1);
+    let options = ControllerOptions { sweep_interval: never, retry_delay: never, ..ControllerOptions::default() };
+    let _controllers = Controllers::start_without_webhooks(fake.clone(), Heartbeats::new(), Arc::new(FakeRekeyer), options);
     fake.set_leader(true);
-    let (mut binds, mut ends) = (Vec::new(), Vec::new());
     for n in 0..50 {
-        let begun = Instant::now();
         let id = fake.create(job(&format!("j{n}")));
         fake.wait_until(|state| state.instances_of(id).next().is_some()).await;
-        binds.push(begun.elapsed());
         let instance = fake.start_instance(id);
         fake.wait_until(|state| state.deployment(id).unwrap().status == DeploymentStatus::Running).await;
-        let begun = Instant::now();
         fake.exit_instance(instance, ExitOutcome::Code(0));
         fake.wait_until(|state| state.deployment(id).unwrap().status == DeploymentStatus::Completed).await;
-        ends.push(begun.elapsed());
     }
-    binds.sort_unstable();
-    ends.sort_unstable();
-    let (bind, end) = (binds[25], ends[25]);
-    println!("apply to bound {bind:?}, end to final status {end:?} (medians of 50)");
-    assert!(bind < Duration::from_millis(20) && end < Duration::from_millis(20), "{bind:?} {end:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

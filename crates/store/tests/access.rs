@@ -1,7 +1,5 @@
 //! Tests that a revocation is acknowledged only after all reachable members have applied it.
 
-use std::time::Instant;
-
 use crate::common::{Cluster, DEADLINE, Member, request};
 use ring_state::{ApiToken, AuditContext, AuditedCommand, Command, State};
 use ring_types::{RequestId, Revision, Timestamp, TokenId, UserId};
@@ -70,9 +68,8 @@ async fn an_acknowledged_revocation_applies_on_every_member() {
 
 /// Revokes a token while the third member does not respond.
 async fn revoked_without(cluster: &Cluster, n: u128) {
-    let begin = Instant::now();
-    cluster.members[0].store.propose(request(n), revoke(n)).await.unwrap();
-    assert!(begin.elapsed() < DEADLINE / 2, "the revocation took {:?}", begin.elapsed());
+    let revocation = cluster.members[0].store.propose(request(n), revoke(n));
+    tokio::time::timeout(DEADLINE / 2, revocation).await.expect("the revocation must not wait for the third member").unwrap();
     let living: [&Member; 2] = [&cluster.members[0], &cluster.members[1]];
     assert!(living.iter().all(|m| !knows(&m.store.local_state(), n)), "token {n}");
 }

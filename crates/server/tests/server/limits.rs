@@ -13,6 +13,8 @@ use crate::support::{Api, TestControlNode, eventually, job};
 
 const SHORT: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(20);
+/// A timeout that cannot be the cause of a reply within [`PATIENCE`].
+const NEVER: Duration = Duration::from_hours(1);
 
 fn with_connection_limits(door: ConnectionLimits) -> Settings {
     Settings { api: ApiSettings { connections: door, ..ApiSettings::default() }, ..Settings::default() }
@@ -102,10 +104,7 @@ async fn a_slow_body_times_out_and_a_steady_body_does_not() {
     let (answer, took) = trickle(control.api, &post(admin.token(), 1 << 20), b" ").await;
     assert!(answer.starts_with("HTTP/1.1 408 ") && answer.contains("request.slow"), "{answer}");
     assert!(took >= SHORT * 29 / 10, "{took:?}");
-    // The body stops.
-    let (answer, took) = trickle(control.api, &post(admin.token(), 1 << 20), b"").await;
-    assert!(answer.starts_with("HTTP/1.1 408 ") && took < SHORT * 3, "{took:?} {answer}");
-    assert_eq!(refusals_of(&control, "body").await, 2);
+    assert_eq!(refusals_of(&control, "body").await, 1);
     // 4 MiB in pieces, as over a slow connection.
     let body = job("ns", "one").to_string();
     let size = (4 << 20) - 1024;
@@ -123,9 +122,21 @@ async fn a_slow_body_times_out_and_a_steady_body_does_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_body_that_stops_times_out_before_the_limit_of_the_whole_body() {
+    let limits = CallerLimits { body_timeout: NEVER, body_idle_timeout: SHORT, ..CallerLimits::default() };
+    let control = TestControlNode::first_with(with_callers(limits)).await;
+    let admin = control.admin().await;
+    let (answer, _) = trickle(control.api, &post(admin.token(), 1 << 20), b"").await;
+    assert!(answer.starts_with("HTTP/1.1 408 "), "{answer}");
+    assert_eq!(refusals_of(&control, "body").await, 1);
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn connections_are_limited_per_address() {
     let control = TestControlNode::first_with(with_connection_limits(ConnectionLimits {
         connections_per_address: 3,
+        header_timeout: NEVER,
         ..ConnectionLimits::default()
     }))
     .await;
@@ -135,11 +146,11 @@ async fn connections_are_limited_per_address() {
         open.push(TcpStream::connect(api).await.unwrap());
     }
     for request in ["", "GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n"] {
-        let (answer, took) = trickle(api, request, b"").await;
+        let (answer, _) = trickle(api, request, b"").await;
         assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("\r\nretry-after: 5\r\n"), "{answer}");
         let (_, body) = answer.split_once("\r\n\r\n").unwrap();
         let body: serde_json::Value = serde_json::from_str(body).unwrap();
-        assert!(body["code"] == "server.busy" && took < PATIENCE / 2, "{body} {took:?}");
+        assert_eq!(body["code"], "server.busy");
     }
     open.pop();
     eventually("a connection is accepted again", async || {
