@@ -1,17 +1,17 @@
-# Tests each change. A tag such as v0.1.0 also creates a release, which needs the secret RING_RELEASE_KEY: see scripts/release --help.
+# Tests each change. release.yml calls this workflow for a tag.
 name: ci
 
 on:
   push:
     branches: ["**"]
-    tags: ["v*"]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ci-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.ref_type != 'tag' }}
 
 jobs:
@@ -29,43 +29,25 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
+      # Keeps the built dependencies and the installed cargo subcommands.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          workspaces: |
+            . -> target
+            fuzz -> target
+          cache-on-failure: true
+      # The patched build of RocksDB is a path dependency, which the cache above omits.
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/ccache
+            target/previous/ring-*
+          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/previous-release') }}
+          restore-keys: native-
       - run: scripts/lib/prepare-cgroups
-      - run: scripts/test
-
-  build:
-    if: github.ref_type == 'tag'
-    needs: test
-    runs-on: ubuntu-latest
-    timeout-minutes: 180
-    container: rust:1.95-bookworm
-    steps:
-      - uses: actions/checkout@v4
+      - run: .ci/run
+      - if: always()
+        uses: actions/upload-artifact@v4
         with:
-          fetch-depth: 0
-      - run: git config --global --add safe.directory "$PWD"
-      - run: scripts/setup --tests
-      - run: scripts/release target/files
-        env:
-          RING_RELEASE_KEY: ${{ secrets.RING_RELEASE_KEY }}
-          RING_RELEASE_URL: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ github.ref_name }}
-      - uses: actions/upload-artifact@v4
-        with:
-          name: release
-          path: target/files
-          if-no-files-found: error
-
-  # Only this job can change the repository, and it runs no code of dependencies.
-  publish:
-    needs: build
-    runs-on: ubuntu-latest
-    permissions:
-      contents: write
-    steps:
-      - uses: actions/download-artifact@v4
-        with:
-          name: release
-          path: files
-      - run: gh release create "$TAG" --repo "$GITHUB_REPOSITORY" --verify-tag --title "ring $TAG" files/*
-        env:
-          TAG: ${{ github.ref_name }}
-          GH_TOKEN: ${{ github.token }}
+          name: test-times
+          path: target/nextest/default/junit.xml

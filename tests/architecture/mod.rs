@@ -4,6 +4,7 @@ mod sources;
 
 mod documentation;
 mod edges;
+mod features;
 mod language;
 mod lock_files;
 mod purity;

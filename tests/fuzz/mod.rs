@@ -118,7 +118,7 @@ fn fuzz(name: &str) {
 fn every_target_has_a_test_and_a_corpus() {
     let fuzzed = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/mod.rs")).unwrap();
     for (name, _) in targets::TARGETS {
-        assert!(fuzzed.contains(&format!(" {name},")), "add {name} to tests! in tests/fuzz/main.rs");
+        assert!(fuzzed.contains(&format!(" {name},")), "add {name} to tests! in tests/fuzz/mod.rs");
         let bin = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../fuzz/fuzz_targets/{name}.rs"));
         assert!(bin.exists(), "{} is missing", bin.display());
         assert!(!read_corpus(name).is_empty(), "fuzz/corpus/{name} is empty");

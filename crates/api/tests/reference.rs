@@ -6,7 +6,7 @@ use ring_api::manifest::{Field, SECTIONS, Section, schema};
 
 const OPENING: &str = "# Manifest
 
-Generated with `RING_UPDATE_DOCS=1 cargo test -p ring-api --test reference`. Do not edit.
+Generated with `RING_UPDATE_DOCS=1 cargo test -p ring-api reference::`. Do not edit.
 
 `ring apply -f FILE` reads a manifest in YAML or JSON, in UTF-8 or UTF-16. `-f -` reads standard input. An unknown field is an error. The
 message contains its line and the most similar field. ring reports all errors together, and applies nothing if there is an error.
@@ -78,7 +78,7 @@ fn the_manifest_reference_is_up_to_date() {
         std::fs::write(&path, page()).unwrap();
     }
     let kept = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(kept == page(), "docs/reference/manifest.md is stale: RING_UPDATE_DOCS=1 cargo test -p ring-api --test reference");
+    assert!(kept == page(), "docs/reference/manifest.md is stale: RING_UPDATE_DOCS=1 cargo test -p ring-api reference::");
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn the_manifest_schema_is_up_to_date() {
         std::fs::write(&path, &text).unwrap();
     }
     let kept = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(kept == text, "manifest.schema.json is stale: RING_UPDATE_DOCS=1 cargo test -p ring-api --test reference");
+    assert!(kept == text, "manifest.schema.json is stale: RING_UPDATE_DOCS=1 cargo test -p ring-api reference::");
 }
 
 #[test]

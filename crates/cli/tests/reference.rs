@@ -21,5 +21,5 @@ fn check_reference(name: &str, made: &str) {
         std::fs::write(&path, made).expect("the reference is writable");
     }
     let kept = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(kept == made, "docs/reference/{name} is outdated; run: RING_UPDATE_DOCS=1 cargo test -p ring-cli --test reference");
+    assert!(kept == made, "docs/reference/{name} is outdated; run: RING_UPDATE_DOCS=1 cargo test -p ring-cli reference::");
 }

@@ -5,7 +5,6 @@ mod ingress;
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::sync::Mutex;
 
 const JOB: &str = r#"
 deployments:
@@ -17,15 +16,19 @@ deployments:
     command: ["sh", "-c", "echo hello from the background"]
 "#;
 
-/// Two nodes that start at the same time would both select the default ports.
-static STARTING: Mutex<()> = Mutex::new(());
+/// Two nodes that start at the same time would both select the default ports. Each test has its own process, so the lock is a file.
+fn lock_start() -> std::fs::File {
+    let file = std::fs::File::create(Path::new(env!("CARGO_TARGET_TMPDIR")).join("dev-start.lock")).unwrap();
+    file.lock().unwrap();
+    file
+}
 
 /// A user with an empty home directory. The node stops at the end of the test.
 struct User(tempfile::TempDir);
 
 impl User {
     fn ring(&self, arguments: &[&str]) -> Output {
-        let _starting = (arguments == ["dev"]).then(|| STARTING.lock());
+        let _starting = (arguments == ["dev"]).then(lock_start);
         let mut command = Command::new(env!("CARGO_BIN_EXE_ring"));
         command.args(arguments).env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.0.path());
         command.env("RING_DATA_DIR", self.0.path().join("data")).stdin(Stdio::null()).output().unwrap()

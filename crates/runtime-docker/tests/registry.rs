@@ -26,7 +26,7 @@ impl Registry {
     /// Starts a registry. Prints the reason and returns None when the programs are missing.
     fn start(daemon: &Daemon) -> Option<Self> {
         if !Path::new("/usr/bin/docker-registry").exists() || !Path::new("/usr/bin/htpasswd").exists() {
-            println!("not run: docker-registry or htpasswd is not installed");
+            println!("SKIPPED: docker-registry or htpasswd is not installed");
             return None;
         }
         let pid = daemon.pid()?;

@@ -20,7 +20,7 @@ const FOREVER: &str = "trap 'exit 0' TERM; echo ready; while :; do sleep 0.05; d
 fn root() -> bool {
     let root = rustix::process::geteuid().is_root();
     if !root {
-        println!("not run: mount namespaces need root");
+        println!("SKIPPED: mount namespaces need root");
     }
     root
 }

@@ -60,7 +60,9 @@ fn next_port(blocks: &mut Blocks) -> Result<u16> {
 fn reserve_block() -> Result<(File, u16)> {
     let dir = std::env::temp_dir().join("ring-test-ports");
     create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-    for block in 0..BLOCKS {
+    // Tests start at different blocks, so a late connection of the previous test does not reach the next one.
+    let first = (std::process::id() % u32::from(BLOCKS)) as u16;
+    for block in (first..BLOCKS).chain(0..first) {
         let path = dir.join(block.to_string());
         let file = OpenOptions::new().create(true).append(true).open(&path);
         let file = file.with_context(|| format!("cannot open {}", path.display()))?;

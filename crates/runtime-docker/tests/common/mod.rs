@@ -52,11 +52,11 @@ impl Daemon {
 
     fn start() -> Option<Self> {
         if !Path::new("/usr/sbin/dockerd").exists() && !Path::new("/usr/bin/dockerd").exists() {
-            println!("not run: dockerd is not installed");
+            println!("SKIPPED: dockerd is not installed");
             return None;
         }
         if !rustix::process::geteuid().is_root() {
-            println!("not run: a Docker daemon needs root");
+            println!("SKIPPED: a Docker daemon needs root");
             return None;
         }
         let dir = tempfile::Builder::new().prefix("ring-docker").tempdir().unwrap();
@@ -70,7 +70,7 @@ impl Daemon {
     /// Starts a separate Podman service. Prints the reason and returns None when that is not possible.
     pub(crate) fn podman() -> Option<Self> {
         if !Path::new("/usr/bin/podman").exists() || !rustix::process::geteuid().is_root() {
-            println!("not run: podman is not installed, or the test does not run as root");
+            println!("SKIPPED: podman is not installed, or the test does not run as root");
             return None;
         }
         let dir = tempfile::Builder::new().prefix("ring-podman").tempdir().unwrap();
