@@ -9,6 +9,7 @@ mod container;
 mod data;
 mod error_text;
 mod exit;
+mod feature;
 mod health;
 mod id;
 mod incarnation;
@@ -33,6 +34,7 @@ pub use cluster_version::ClusterVersion;
 pub use container::{ContainerOptions, Device, Ulimit};
 pub use error_text::without_error_number;
 pub use exit::{ExitOutcome, ExitStatus, StartFailure, UnknownExit};
+pub use feature::Feature;
 pub use health::{FailingCheck, Health};
 pub use id::{
     ClusterId, ConfigId, DeliveryId, DeploymentId, Epoch, Generation, InstanceId, JoinTokenId, KeyId, MemberId, NodeId,

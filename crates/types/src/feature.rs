@@ -1,0 +1,210 @@
+//! The features that need a cluster version. No other file of the product contains a version number.
+
+use crate::{ClusterVersion, DeploymentSpec, Volume};
+
+/// Declares [`Feature`]. A row is `Variant = "name in error messages";`, in the block of its cluster version.
+macro_rules! features {
+    ($($version:literal { $($(#[$doc:meta])* $feature:ident = $name:literal;)* })*) => {
+        /// Something that older releases cannot read, or compute differently. Code asks [`ClusterVersion::has`] before it uses one.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[non_exhaustive]
+        pub enum Feature {
+            $($(#[doc = concat!("From version ", $version, ": ", $name, ".")] $(#[$doc])* $feature,)*)*
+        }
+
+        impl Feature {
+            /// All features, from the oldest version to the newest.
+            pub const ALL: &'static [Self] = &[$($(Self::$feature,)*)*];
+
+            /// The first cluster version with the feature.
+            pub const fn version(self) -> ClusterVersion {
+                match self {
+                    $($(Self::$feature)|* => ClusterVersion($version),)*
+                }
+            }
+
+            /// The subject of "... requires cluster version 4". Clusters below version 5 store it in refusals, so the names of
+            /// released versions must not change.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $($(Self::$feature => $name,)*)*
+                }
+            }
+        }
+    };
+}
+
+features! {
+    2 {
+        /// The node stores the newest version that its agent supports.
+        AgentVersion = "the level of an agent";
+        UnreachableSince = "the last heartbeat of a node";
+        DrainUntilReturn = "a drain that ends when the agent starts again";
+        StopOnDisconnect = "stop_on_disconnect";
+        DisconnectReport = "a stop after a lost connection";
+        VmLost = "an exit status of a lost virtual machine";
+    }
+    3 {
+        /// The state drops a delayed report from an earlier registration of the node.
+        ReportEpoch = "a report with an epoch";
+        LastContact = "the last contact of a reachable node";
+        /// A finished job receives no more instances.
+        FinalJobs = "a final result of a job";
+    }
+    4 {
+        NamespaceSecurity = "the security level of a namespace";
+        Schedules = "a schedule";
+        ParallelJobs = "a parallel job";
+        ConcurrencyGroups = "a concurrency group";
+        ContainerOptions = "a container option such as gpus, devices or cap_add";
+        NodeGpus = "a node with GPUs";
+        Network = "the cluster network";
+        AllowFrom = "network.allow_from";
+        Ingress = "the ingress";
+        Routes = "a route";
+        Scale = "scaling without a manifest";
+        BinaryConfigs = "a config with binary contents";
+        RolloutOnChange = "on_change: rollout";
+        Hold = "preparing instances before the old ones stop";
+        PreparedReport = "a report about a prepared instance";
+        CommandError = "an exit status with a command error";
+        /// Without this request, a new password ends only login sessions.
+        RevokeTokens = "revoking API tokens with a new password";
+        RestartsPerSlot = "a restart count for each slot";
+        /// All instances of a deployment use the first reported digest.
+        PinnedImages = "a pinned image digest";
+        /// Before, hosts stored the data under the namespace and the name.
+        VolumesById = "a volume that is stored under its id";
+        /// Such a volume belongs to one instance, so it does not prevent an overlap of old and new instances.
+        PrivateUnnamedVolumes = "a private volume without a name";
+        /// A control node and a node have the same name only if they are one host.
+        UniqueHostNames = "a unique name for each host";
+        /// An amended specification may keep the violations that it already has.
+        ToleratedViolations = "a change of a deployment that newer rules reject";
+    }
+    5 {
+        /// Slots stay with their data, and the state counts failed starts.
+        DataSafety = "the protection of workload data";
+        RescheduleWithData = "on_node_loss: reschedule for a worker with data";
+        SharedMounts = "shared: true";
+        DataPlacement = "placement by data or disk";
+        DataReport = "a report about anonymous volumes or an ended process";
+        DiskPressure = "a node with disk pressure";
+        RuntimeOutages = "the outage of a runtime";
+        StopAndStart = "stopping and starting a deployment";
+        NodeHosts = "the host of a node";
+        NodeReplacement = "replacing a node";
+        RoutePorts = "a setting for the ports of routes";
+        TrustedHeaders = "a list of trusted headers";
+        SmallerNetworkRanges = "the smaller default ranges of the cluster network";
+        /// Before, the state stored the English text.
+        RefusalReasons = "a refusal with a reason and arguments";
+    }
+}
+
+impl Feature {
+    /// The feature with the highest version. Among equal ones it is the first, because stored refusals name that one.
+    pub fn newest(features: impl IntoIterator<Item = Self>) -> Option<Self> {
+        features.into_iter().reduce(|newest, next| if next.version() > newest.version() { next } else { newest })
+    }
+}
+
+impl ClusterVersion {
+    /// The version of the newest feature that this release knows.
+    pub const NEWEST: Self = Feature::ALL[Feature::ALL.len() - 1].version();
+
+    /// Whether a cluster or an agent with this version supports the feature.
+    pub const fn has(self, feature: Feature) -> bool {
+        self.0 >= feature.version().0
+    }
+
+    /// The lowest version that supports all these features.
+    pub fn required_for(features: impl IntoIterator<Item = Feature>) -> Self {
+        Feature::newest(features).map_or(Self::FIRST, Feature::version)
+    }
+}
+
+fn used<const N: usize>(features: [(bool, Feature); N]) -> impl Iterator<Item = Feature> {
+    features.into_iter().filter_map(|(is_used, feature)| is_used.then_some(feature))
+}
+
+impl DeploymentSpec {
+    /// The features that the specification uses, possibly with repetitions.
+    pub fn features(&self) -> impl Iterator<Item = Feature> {
+        // The pattern has no `..`, so that a new field does not compile without a decision about its version.
+        let Self {
+            namespace: _,
+            name: _,
+            kind: _,
+            runtime: _,
+            image: _,
+            replicas: _,
+            command: _,
+            environment: _,
+            ports: _,
+            volumes,
+            labels: _,
+            resources: _,
+            health_checks: _,
+            config: _,
+            network: _,
+            autoscale: _,
+            placement: _,
+            restart: _,
+            timeout: _,
+            retries: _,
+            depends_on: _,
+            on_node_loss: _,
+            reschedule_with_data,
+            stop_grace: _,
+            stop_on_disconnect,
+            schedule,
+            parallel,
+            concurrency,
+            container,
+            allow_from,
+            routes,
+        } = self;
+        volumes.iter().flat_map(mount_features).chain(used([
+            (schedule.is_some(), Feature::Schedules),
+            (parallel.is_some(), Feature::ParallelJobs),
+            (concurrency.is_some(), Feature::ConcurrencyGroups),
+            (!allow_from.is_empty(), Feature::AllowFrom),
+            (!routes.is_empty(), Feature::Routes),
+            (container.is_some(), Feature::ContainerOptions),
+            (stop_on_disconnect.is_some(), Feature::StopOnDisconnect),
+            (*reschedule_with_data, Feature::RescheduleWithData),
+        ]))
+    }
+}
+
+fn mount_features(mount: &Volume) -> impl Iterator<Item = Feature> {
+    let Volume { kind: _, source: _, destination: _, key: _, driver: _, permission: _, rollout_on_change, shared } = mount;
+    used([(*rollout_on_change, Feature::RolloutOnChange), (*shared, Feature::SharedMounts)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Kind, Name, RuntimeKind, Schedule, Span};
+
+    #[test]
+    fn the_features_are_ordered_by_version() {
+        assert!(Feature::ALL.is_sorted_by_key(|feature| feature.version()));
+        assert!(Feature::ALL.iter().all(|feature| ClusterVersion::NEWEST.has(*feature) && !ClusterVersion::FIRST.has(*feature)));
+    }
+
+    #[test]
+    fn a_specification_requires_the_version_of_its_newest_feature() {
+        let name = Name::new("web").unwrap();
+        let mut spec = DeploymentSpec::new(name.clone(), name, Kind::Job, RuntimeKind::Docker, "web");
+        assert_eq!(ClusterVersion::required_for(spec.features()), ClusterVersion::FIRST);
+        spec.stop_on_disconnect = Some(Span::seconds(30));
+        assert_eq!(ClusterVersion::required_for(spec.features()), ClusterVersion(2));
+        spec.schedule = Some(Schedule::new("@daily"));
+        spec.allow_from = vec!["*".to_owned()];
+        assert_eq!(Feature::newest(spec.features()), Some(Feature::Schedules));
+        spec.reschedule_with_data = true;
+        assert_eq!(ClusterVersion::required_for(spec.features()), ClusterVersion(5));
+    }
+}
