@@ -1,8 +1,10 @@
 //! Property tests: encoded values decode to the same value, and no input causes a panic.
 
+use std::convert::Infallible;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
-use ring_state::{Command, Entry, Event, InstanceReport, Reply, Row, RowKey, Table};
+use ring_state::{Command, Entry, Event, InstanceReport, Reply, Row, RowKey, RowReader, Table};
 use ring_types::{DeploymentSpec, ExitStatus, NodeInfo};
 
 use crate::Wire;
@@ -35,35 +37,17 @@ returns_unchanged! {
     a_reply_returns_unchanged: Reply;
 }
 
+impl<T: Sample> RowReader<T, Infallible> for Source<'_> {
+    fn read(&mut self) -> Result<T, Infallible> {
+        Ok(T::sample(self))
+    }
+}
+
 impl Sample for Row {
     fn sample(source: &mut Source<'_>) -> Self {
-        let makers: [fn(&mut Source<'_>) -> Self; Table::ALL.len()] = [
-            |s| Self::Meta(Sample::sample(s)),
-            |s| Self::Namespace(Sample::sample(s)),
-            |s| Self::Deployment(Sample::sample(s)),
-            |s| Self::Instance(Sample::sample(s)),
-            |s| Self::Node(Sample::sample(s)),
-            |s| Self::Secret(Sample::sample(s)),
-            |s| Self::Config(Sample::sample(s)),
-            |s| Self::User(Sample::sample(s)),
-            |s| Self::Token(Sample::sample(s)),
-            |s| Self::JoinToken(Sample::sample(s)),
-            |s| Self::Member(Sample::sample(s)),
-            |s| Self::Event(Sample::sample(s)),
-            |s| Self::Request(Sample::sample(s)),
-            |s| Self::Clock(Sample::sample(s)),
-            |s| Self::Volume(Sample::sample(s)),
-            |s| Self::Audit(Sample::sample(s)),
-            |s| Self::Webhook(Sample::sample(s)),
-            |s| Self::Delivery(Sample::sample(s)),
-            |s| Self::Leader(Sample::sample(s)),
-            |s| Self::DataKey(Sample::sample(s)),
-            |s| Self::CaRotation(Sample::sample(s)),
-            |s| Self::Level(Sample::sample(s)),
-            |s| Self::Certificate(Sample::sample(s)),
-            |s| Self::SlotHome(Sample::sample(s)),
-        ];
-        source.one_of(&makers)(source)
+        let table = *source.one_of(&Table::ALL);
+        let Ok(row) = Self::read::<_, Infallible>(table, source);
+        row
     }
 }
 

@@ -2,75 +2,25 @@
 
 use std::sync::Arc;
 
-use ring_state::{Row, RowKey, State, Table};
+use ring_state::{Row, RowKey, RowReader, RowWriter, SlotKey, State, Table};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
+use crate::field::Item;
 use crate::{Wire, WireError};
 
 /// Encodes a key without its table. The bytes of keys in one table have the same order as the keys.
 pub fn encode_key(key: &RowKey) -> Vec<u8> {
-    match key {
-        RowKey::Meta | RowKey::Clock | RowKey::Leader | RowKey::CaRotation | RowKey::Level => Vec::new(),
-        RowKey::Namespace(name) => name.as_str().as_bytes().to_vec(),
-        RowKey::Certificate(host) => host.as_bytes().to_vec(),
-        RowKey::SlotHome(key) => {
-            // No name contains a zero byte, and the nil id sorts before every owner.
-            let owner = key.owner.map_or(Uuid::nil(), |owner| owner.0).into_bytes();
-            [key.namespace.as_str().as_bytes(), &[0], key.name.as_str().as_bytes(), &[0], &owner, &key.slot.to_be_bytes()]
-                .concat()
-        }
-        RowKey::Deployment(id) => id_key(id.0),
-        RowKey::Instance(id) => id_key(id.0),
-        RowKey::Node(id) => id_key(id.0),
-        RowKey::Secret(id) => id_key(id.0),
-        RowKey::Config(id) => id_key(id.0),
-        RowKey::Volume(id) => id_key(id.0),
-        RowKey::User(id) => id_key(id.0),
-        RowKey::Token(id) => id_key(id.0),
-        RowKey::JoinToken(id) => id_key(id.0),
-        RowKey::Member(id) => id.0.to_be_bytes().to_vec(),
-        RowKey::Event(deployment, number) => [&deployment.0.into_bytes()[..], &number.to_be_bytes()].concat(),
-        RowKey::DataKey(id) => id.0.to_be_bytes().to_vec(),
-        RowKey::Request(revision) => revision.0.to_be_bytes().to_vec(),
-        RowKey::Webhook(id) => id_key(id.0),
-        RowKey::Delivery(webhook, number) => [&webhook.0.into_bytes()[..], &number.to_be_bytes()].concat(),
-        RowKey::Audit(revision, part) => [&revision.0.to_be_bytes()[..], &part.to_be_bytes()].concat(),
-    }
-}
-
-fn id_key(id: Uuid) -> Vec<u8> {
-    id.into_bytes().to_vec()
+    let mut encoder = KeyEncoder(Vec::new());
+    key.write(&mut encoder);
+    encoder.0
 }
 
 /// Encodes a row without its key and table. The row contains the values of its key.
 pub fn encode_row(row: &Row) -> Vec<u8> {
-    match row {
-        Row::Meta(o) => o.encode(),
-        Row::Namespace(o) => o.encode(),
-        Row::Deployment(o) => o.encode(),
-        Row::Instance(o) => o.encode(),
-        Row::Node(o) => o.encode(),
-        Row::Secret(o) => o.encode(),
-        Row::Config(o) => o.encode(),
-        Row::Volume(o) => o.encode(),
-        Row::User(o) => o.encode(),
-        Row::Token(o) => o.encode(),
-        Row::JoinToken(o) => o.encode(),
-        Row::Member(o) => o.encode(),
-        Row::Event(o) => o.encode(),
-        Row::Request(o) => o.encode(),
-        Row::Audit(o) => o.encode(),
-        Row::Webhook(o) => o.encode(),
-        Row::Delivery(o) => o.encode(),
-        Row::Leader(o) => o.encode(),
-        Row::DataKey(o) => o.encode(),
-        Row::CaRotation(o) => o.encode(),
-        Row::Certificate(o) => o.encode(),
-        Row::SlotHome(o) => o.encode(),
-        Row::Level(o) => o.encode(),
-        Row::Clock(o) => o.encode(),
-    }
+    let mut encoder = RowEncoder(Vec::new());
+    row.write(&mut encoder);
+    encoder.0
 }
 
 /// Decodes a row of `table`.
@@ -78,36 +28,83 @@ pub fn encode_row(row: &Row) -> Vec<u8> {
 /// # Errors
 /// [`WireError`] if the bytes are not a row of that table, or this release cannot read the row.
 pub fn decode_row(table: Table, bytes: &[u8]) -> Result<Row, WireError> {
-    Ok(match table {
-        Table::Meta => Row::Meta(decode(bytes)?),
-        Table::Namespace => Row::Namespace(decode(bytes)?),
-        Table::Deployment => Row::Deployment(decode(bytes)?),
-        Table::Instance => Row::Instance(decode(bytes)?),
-        Table::Node => Row::Node(decode(bytes)?),
-        Table::Secret => Row::Secret(decode(bytes)?),
-        Table::Config => Row::Config(decode(bytes)?),
-        Table::Volume => Row::Volume(decode(bytes)?),
-        Table::User => Row::User(decode(bytes)?),
-        Table::Token => Row::Token(decode(bytes)?),
-        Table::JoinToken => Row::JoinToken(decode(bytes)?),
-        Table::Member => Row::Member(decode(bytes)?),
-        Table::Event => Row::Event(decode(bytes)?),
-        Table::Request => Row::Request(decode(bytes)?),
-        Table::Audit => Row::Audit(decode(bytes)?),
-        Table::Webhook => Row::Webhook(decode(bytes)?),
-        Table::Delivery => Row::Delivery(decode(bytes)?),
-        Table::Leader => Row::Leader(decode(bytes)?),
-        Table::DataKey => Row::DataKey(decode(bytes)?),
-        Table::CaRotation => Row::CaRotation(decode(bytes)?),
-        Table::Certificate => Row::Certificate(decode(bytes)?),
-        Table::SlotHome => Row::SlotHome(decode(bytes)?),
-        Table::Level => Row::Level(Wire::decode(bytes)?),
-        Table::Clock => Row::Clock(Wire::decode(bytes)?),
-    })
+    Row::read(table, &mut RowDecoder(bytes))
 }
 
-fn decode<T: Wire>(bytes: &[u8]) -> Result<Arc<T>, WireError> {
-    T::decode(bytes).map(Arc::new)
+struct RowEncoder(Vec<u8>);
+
+impl<T: Wire> RowWriter<T> for RowEncoder {
+    fn write(&mut self, value: &T) {
+        self.0 = value.encode();
+    }
+}
+
+impl<T: Wire> RowWriter<Arc<T>> for RowEncoder {
+    fn write(&mut self, value: &Arc<T>) {
+        self.0 = value.encode();
+    }
+}
+
+struct RowDecoder<'a>(&'a [u8]);
+
+impl<T: Wire> RowReader<T, WireError> for RowDecoder<'_> {
+    fn read(&mut self) -> Result<T, WireError> {
+        T::decode(self.0)
+    }
+}
+
+impl<T: Wire> RowReader<Arc<T>, WireError> for RowDecoder<'_> {
+    fn read(&mut self) -> Result<Arc<T>, WireError> {
+        T::decode(self.0).map(Arc::new)
+    }
+}
+
+/// Joins the parts of a key without separators. So only the last part may have a variable length.
+struct KeyEncoder(Vec<u8>);
+
+/// A part has the value that it has as a field of a message, so a new type of id needs no code here.
+impl<T: Item<Form: KeyPart>> RowWriter<T> for KeyEncoder {
+    fn write(&mut self, part: &T) {
+        part.put().append_to(&mut self.0);
+    }
+}
+
+impl RowWriter<Box<SlotKey>> for KeyEncoder {
+    fn write(&mut self, key: &Box<SlotKey>) {
+        // No name contains a zero byte, and the nil id sorts before every owner.
+        let owner = key.owner.map_or(Uuid::nil(), |owner| owner.0).into_bytes();
+        let (namespace, name) = (key.namespace.as_str().as_bytes(), key.name.as_str().as_bytes());
+        self.0.extend([namespace, &[0], name, &[0], &owner, &key.slot.to_be_bytes()].concat());
+    }
+}
+
+/// Numbers are big-endian, so that their bytes sort like their values.
+trait KeyPart {
+    fn append_to(self, key: &mut Vec<u8>);
+}
+
+impl KeyPart for Vec<u8> {
+    fn append_to(self, key: &mut Vec<u8>) {
+        key.extend(self);
+    }
+}
+
+impl KeyPart for String {
+    fn append_to(self, key: &mut Vec<u8>) {
+        key.extend(self.as_bytes());
+    }
+}
+
+impl KeyPart for u32 {
+    fn append_to(self, key: &mut Vec<u8>) {
+        key.extend(self.to_be_bytes());
+    }
+}
+
+impl KeyPart for u64 {
+    fn append_to(self, key: &mut Vec<u8>) {
+        key.extend(self.to_be_bytes());
+    }
 }
 
 /// SHA-256 of all rows, without the revision. Control nodes that applied the same entries have the same digest.

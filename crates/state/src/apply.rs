@@ -190,7 +190,12 @@ impl<'a> Tx<'a> {
     }
 
     fn put(&mut self, row: Row) {
-        self.changed.insert(row.key());
+        let key = row.key();
+        debug_assert!(
+            key.table().feature().is_none_or(|feature| self.state.has(feature)),
+            "{key:?} needs a newer cluster version"
+        );
+        self.changed.insert(key);
         self.state.put(row);
     }
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{ClusterVersion, DeploymentSpec, Epoch, ExitOutcome, NodeInfo, UnknownExit, Volume};
+use ring_types::{ClusterVersion, DeploymentSpec, Epoch, ExitOutcome, Feature, NodeInfo, UnknownExit, Volume};
 
 use crate::RejectionReason::{Data, Disk, Writer};
 use crate::{
-    Action, ApplyConfig, ApplyDeployment, Command, InstanceReport, NodeChange, NodeUpdate, Refusal, RefusalCode, Rekey, Row,
+    Action, ApplyConfig, ApplyDeployment, Command, InstanceReport, NodeChange, NodeUpdate, Refusal, RefusalCode, Rekey,
     SealedValue, State, UserUpdate,
 };
 
@@ -226,14 +226,15 @@ impl State {
         self.level
     }
 
+    /// Whether all control nodes support a feature. Only this version may decide what a log entry does, because it is the same on
+    /// all control nodes and their releases are not.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.level.has(feature)
+    }
+
     /// The cluster has reached [`DATA_SAFETY`].
     pub fn protects_data(&self) -> bool {
         self.level >= DATA_SAFETY
-    }
-
-    /// The row with the cluster version. There is none for the first version.
-    pub(crate) fn cluster_version_row(&self) -> Option<Row> {
-        (self.level > ClusterVersion::FIRST).then_some(Row::Level(ClusterVersionRow { level: self.level }))
     }
 
     /// Rejects a command that requires a higher cluster version. Returns None if the command is allowed.

@@ -3,19 +3,15 @@
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
 use ring_types::{
-    ClusterVersion, ConfigId, Cpu, DeploymentId, DeploymentSpec, InstanceId, JoinTokenId, KeyId, MemberId, Memory, Name, NodeId,
-    RequestId, Revision, SecretId, Timestamp, TokenId, UserId, VolumeId, WebhookId,
+    ConfigId, Cpu, DeploymentId, DeploymentSpec, InstanceId, JoinTokenId, MemberId, Memory, Name, NodeId, RequestId, Revision,
+    SecretId, Timestamp, TokenId, UserId, VolumeId,
 };
 
-use crate::concurrency::QueueKey;
-use crate::ingress::RouteIndex;
-use crate::network::NetworkIndex;
+use crate::tables::Tables;
 use crate::{
-    Account, ApiToken, AuditEntry, Backlog, CaRotation, Certificate, Clock, ClusterMeta, Config, DataKey, Delivery, Deployment,
-    Event, IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Row, Secret, SlotHome, SlotKey,
-    Volume, Webhook,
+    Account, ApiToken, AuditEntry, ClusterMeta, Config, Deployment, Event, Instance, JoinToken, Member, Namespace, Node,
+    PastRequest, Row, Secret, Volume,
 };
 
 /// Resources that the instances of a node reserve.
@@ -35,65 +31,6 @@ pub struct Usage {
 #[derive(Clone, Debug, Default)]
 pub struct State {
     tables: Arc<Tables>,
-}
-
-/// The tables of a state. A change copies this struct if it is shared, and from each table only the affected parts.
-#[derive(Clone, Debug, Default)]
-pub struct Tables {
-    pub(crate) revision: Revision,
-    pub(crate) clock: Clock,
-    pub(crate) meta: Option<Arc<ClusterMeta>>,
-    pub(crate) namespaces: OrdMap<Name, Arc<Namespace>>,
-    pub(crate) deployments: OrdMap<DeploymentId, Arc<Deployment>>,
-    pub(crate) instances: OrdMap<InstanceId, Arc<Instance>>,
-    pub(crate) nodes: OrdMap<NodeId, Arc<Node>>,
-    pub(crate) secrets: OrdMap<SecretId, Arc<Secret>>,
-    pub(crate) configs: OrdMap<ConfigId, Arc<Config>>,
-    pub(crate) users: OrdMap<UserId, Arc<Account>>,
-    pub(crate) tokens: OrdMap<TokenId, Arc<ApiToken>>,
-    pub(crate) join_tokens: OrdMap<JoinTokenId, Arc<JoinToken>>,
-    pub(crate) members: OrdMap<MemberId, Arc<Member>>,
-    pub(crate) events: OrdMap<(DeploymentId, u64), Arc<Event>>,
-    pub(crate) requests: OrdMap<Revision, Arc<PastRequest>>,
-    pub(crate) audit: OrdMap<(Revision, u32), Arc<AuditEntry>>,
-    pub(crate) volumes: OrdMap<VolumeId, Arc<Volume>>,
-    pub(crate) webhooks: OrdMap<WebhookId, Arc<Webhook>>,
-    pub(crate) deliveries: OrdMap<(WebhookId, u64), Arc<Delivery>>,
-    pub(crate) leader: Option<Arc<Leader>>,
-    pub(crate) data_keys: OrdMap<KeyId, Arc<DataKey>>,
-    pub(crate) ca_rotation: Option<Arc<CaRotation>>,
-    pub(crate) level: ClusterVersion,
-    pub(crate) certificates: OrdMap<String, Arc<Certificate>>,
-    pub(crate) slot_homes: OrdMap<SlotKey, Arc<SlotHome>>,
-    // Indexes. They are derived from the rows and not stored.
-    pub(crate) request_ids: OrdMap<RequestId, Revision>,
-    pub(crate) deployment_names: OrdSet<(Name, Name, DeploymentId)>,
-    pub(crate) deployment_instances: OrdSet<(DeploymentId, InstanceId)>,
-    pub(crate) slot_instances: OrdSet<(DeploymentId, u32, InstanceId)>,
-    pub(crate) startable: OrdMap<DeploymentId, usize>,
-    pub(crate) node_instances: OrdSet<(NodeId, InstanceId)>,
-    pub(crate) usage: OrdMap<NodeId, Usage>,
-    pub(crate) migrating: OrdSet<InstanceId>,
-    pub(crate) published: OrdSet<(NodeId, u16, InstanceId)>,
-    pub(crate) secret_names: OrdMap<(Name, Name), SecretId>,
-    pub(crate) config_names: OrdMap<(Name, Name), ConfigId>,
-    pub(crate) volume_names: OrdMap<(Name, Name), VolumeId>,
-    pub(crate) user_names: OrdMap<Name, UserId>,
-    pub(crate) token_hashes: OrdMap<[u8; 32], TokenId>,
-    pub(crate) user_tokens: OrdSet<(UserId, TokenId)>,
-    pub(crate) replacements: OrdSet<(DeploymentId, DeploymentId)>,
-    pub(crate) dependents: OrdSet<(Name, String, DeploymentId)>,
-    pub(crate) runs: OrdSet<(Name, Name, u64, DeploymentId)>,
-    pub(crate) queues: OrdSet<QueueKey>,
-    pub(crate) index_progress: OrdMap<DeploymentId, Arc<IndexProgress>>,
-    pub(crate) gpu_users: OrdSet<(NodeId, InstanceId)>,
-    pub(crate) node_homes: OrdSet<(NodeId, SlotKey)>,
-    pub(crate) network: NetworkIndex,
-    pub(crate) routes: RouteIndex,
-    pub(crate) pending: OrdSet<(WebhookId, u64)>,
-    pub(crate) due: OrdSet<(WebhookId, Timestamp, u64)>,
-    pub(crate) dead: OrdSet<(WebhookId, u64)>,
-    pub(crate) backlogs: OrdMap<WebhookId, Backlog>,
 }
 
 impl Deref for State {
@@ -125,6 +62,7 @@ impl State {
     /// [`LoadError`] if the rows contradict each other.
     pub fn from_rows(revision: Revision, rows: impl IntoIterator<Item = Row>) -> Result<Self, LoadError> {
         let mut state = Self::default();
+        // The order of the tables matters: the usage of a node counts an instance only if its deployment is already there.
         for row in rows {
             let key = row.key();
             if state.put(row) {
@@ -133,34 +71,6 @@ impl State {
         }
         state.revision = revision;
         Ok(state)
-    }
-
-    /// All rows by table and key. Snapshots and the state digest use this order.
-    pub fn rows(&self) -> impl Iterator<Item = Row> + '_ {
-        let meta = self.meta.iter().cloned().map(Row::Meta);
-        meta.chain(self.namespaces.values().cloned().map(Row::Namespace))
-            .chain(self.deployments.values().cloned().map(Row::Deployment))
-            .chain(self.instances.values().cloned().map(Row::Instance))
-            .chain(self.nodes.values().cloned().map(Row::Node))
-            .chain(self.secrets.values().cloned().map(Row::Secret))
-            .chain(self.configs.values().cloned().map(Row::Config))
-            .chain(self.users.values().cloned().map(Row::User))
-            .chain(self.tokens.values().cloned().map(Row::Token))
-            .chain(self.join_tokens.values().cloned().map(Row::JoinToken))
-            .chain(self.members.values().cloned().map(Row::Member))
-            .chain(self.events.values().cloned().map(Row::Event))
-            .chain(self.requests.values().cloned().map(Row::Request))
-            .chain(std::iter::once(Row::Clock(self.clock)))
-            .chain(self.volumes.values().cloned().map(Row::Volume))
-            .chain(self.audit.values().cloned().map(Row::Audit))
-            .chain(self.webhooks.values().cloned().map(Row::Webhook))
-            .chain(self.deliveries.values().cloned().map(Row::Delivery))
-            .chain(self.leader.iter().cloned().map(Row::Leader))
-            .chain(self.data_keys.values().cloned().map(Row::DataKey))
-            .chain(self.ca_rotation.iter().cloned().map(Row::CaRotation))
-            .chain(self.cluster_version_row())
-            .chain(self.certificates.values().cloned().map(Row::Certificate))
-            .chain(self.slot_homes.values().cloned().map(Row::SlotHome))
     }
 
     /// Index of the last log entry in this state.
@@ -295,12 +205,12 @@ impl State {
 
     /// A secret by name.
     pub fn secret_named(&self, namespace: &Name, name: &Name) -> Option<&Arc<Secret>> {
-        self.secret_names.get(&(namespace.clone(), name.clone())).and_then(|id| self.secrets.get(id))
+        self.secrets.named(namespace, name)
     }
 
     /// Secrets of a namespace by name.
     pub fn secrets_in(&self, namespace: &Name) -> impl Iterator<Item = &Arc<Secret>> {
-        in_namespace(&self.secret_names, namespace).filter_map(|id| self.secrets.get(id))
+        self.secrets.in_namespace(namespace)
     }
 
     /// All secrets by id.
@@ -315,12 +225,12 @@ impl State {
 
     /// A config by name.
     pub fn config_named(&self, namespace: &Name, name: &Name) -> Option<&Arc<Config>> {
-        self.config_names.get(&(namespace.clone(), name.clone())).and_then(|id| self.configs.get(id))
+        self.configs.named(namespace, name)
     }
 
     /// Configs of a namespace by name.
     pub fn configs_in(&self, namespace: &Name) -> impl Iterator<Item = &Arc<Config>> {
-        in_namespace(&self.config_names, namespace).filter_map(|id| self.configs.get(id))
+        self.configs.in_namespace(namespace)
     }
 
     /// All configs by id.
@@ -335,12 +245,12 @@ impl State {
 
     /// A volume by name.
     pub fn volume_named(&self, namespace: &Name, name: &Name) -> Option<&Arc<Volume>> {
-        self.volume_names.get(&(namespace.clone(), name.clone())).and_then(|id| self.volumes.get(id))
+        self.volumes.named(namespace, name)
     }
 
     /// Volumes of a namespace by name.
     pub fn volumes_in(&self, namespace: &Name) -> impl Iterator<Item = &Arc<Volume>> {
-        in_namespace(&self.volume_names, namespace).filter_map(|id| self.volumes.get(id))
+        self.volumes.in_namespace(namespace)
     }
 
     /// All volumes by id.
@@ -440,13 +350,6 @@ impl State {
     pub fn past_request(&self, id: RequestId) -> Option<&Arc<PastRequest>> {
         self.request_ids.get(&id).and_then(|revision| self.requests.get(revision))
     }
-}
-
-/// The entries of one namespace in an index by name.
-fn in_namespace<'a, T>(names: &'a OrdMap<(Name, Name), T>, namespace: &Name) -> impl Iterator<Item = &'a T> + use<'a, T> {
-    let requested = namespace.clone();
-    let entries = names.range((namespace.clone(), Name::least())..);
-    entries.take_while(move |((ns, _), _)| *ns == requested).map(|(_, id)| id)
 }
 
 pub(crate) fn uuid_from(bytes: u128) -> uuid::Uuid {

@@ -23,11 +23,12 @@ use std::fmt::Debug;
 use std::fs;
 use std::path::PathBuf;
 
-use ring_proto::rows::{decode_row, encode_row};
+use ring_proto::rows::{decode_row, digest, encode_key, encode_row};
 use ring_proto::{Wire, WireError};
+use ring_state::{Row, State, Table};
 use ring_types::{
-    ClusterId, ConfigId, DeploymentId, InstanceId, JoinTokenId, Name, NodeId, RequestId, SecretId, Timestamp, TokenId, UserId,
-    VolumeId, WebhookId,
+    ClusterId, ConfigId, DeploymentId, InstanceId, JoinTokenId, Name, NodeId, RequestId, Revision, SecretId, Timestamp, TokenId,
+    UserId, VolumeId, WebhookId,
 };
 use uuid::Uuid;
 
@@ -77,6 +78,14 @@ fn check<T: PartialEq + Debug>(example: &str, value: &T, bytes: &[u8], decode: i
 
 fn check_wire<T: Wire + PartialEq + Debug>(example: &str, value: &T) {
     check(example, value, &value.encode(), T::decode);
+}
+
+fn check_text(name: &str, text: &str) {
+    let path = file("x").with_file_name(name);
+    if updating() {
+        fs::write(&path, text).unwrap();
+    }
+    assert_eq!(text, fs::read_to_string(path).unwrap(), "{name}");
 }
 
 #[test]
@@ -139,6 +148,29 @@ fn rows_keep_their_bytes() {
         let table = row.key().table();
         check(&names::row(&row), &row, &encode_row(&row), |bytes| decode_row(table, bytes));
     }
+}
+
+/// The file has the number and an example key of each table, in the order of snapshots, and then the digest of these rows.
+#[test]
+fn keys_and_the_digest_keep_their_bytes() {
+    let state = State::from_rows(Revision(1), sorted_rows()).unwrap();
+    assert_eq!(state.rows().collect::<Vec<_>>(), sorted_rows());
+    let line = |row: Row| {
+        let key = row.key();
+        assert_eq!(state.row(&key), Some(row));
+        format!("{} {} key={}\n", key.table() as u8, key.table().object_name(), hex::encode(encode_key(&key)))
+    };
+    let keys: String = state.rows().map(line).collect();
+    // Only the released tables count, so that a new table does not change the expected digest.
+    let released = state.rows().filter(|row| row.key().table() <= Table::Certificate);
+    let digest = digest(&State::from_rows(Revision(1), released).unwrap());
+    check_text("keys.txt", &format!("{keys}digest {}\n", hex::encode(digest)));
+}
+
+fn sorted_rows() -> Vec<Row> {
+    let mut rows = [object::examples(), object::rotations()].concat();
+    rows.sort_by_key(Row::key);
+    rows
 }
 
 #[test]
@@ -230,11 +262,7 @@ fn rolling_updates_keep_their_bytes() {
 /// The other examples contain only one value of each enum. This test checks the numbers of all values.
 #[test]
 fn enums_keep_their_numbers() {
-    let path = file("x").with_file_name("enums.txt");
-    if updating() {
-        fs::write(&path, names::enums()).unwrap();
-    }
-    assert_eq!(names::enums(), fs::read_to_string(path).unwrap());
+    check_text("enums.txt", &names::enums());
 }
 
 #[test]

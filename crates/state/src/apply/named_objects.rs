@@ -6,7 +6,7 @@ use ring_types::ingress::RouteTls;
 use ring_types::{ConfigId, DeploymentSpec, KeyId, Name, SecretId, SecurityLevel};
 
 use super::{CommandResult, Tx};
-use crate::{ApplyConfig, Config, Deployment, Namespace, Refusal, Reply, Row, RowKey, Secret};
+use crate::{ApplyConfig, Config, Deployment, Namespace, Refusal, Reply, Row, RowKey, Secret, Table};
 
 impl Tx<'_> {
     pub(super) fn ensure_namespace(&mut self, name: &Name) {
@@ -37,12 +37,9 @@ impl Tx<'_> {
         if self.state.namespace(name).is_none() {
             return Err(Refusal::not_found(format!("namespace '{name}'")));
         }
-        let deployments = self.state.deployments_in(name).count();
-        let secrets = self.state.secrets_in(name).count();
-        let configs = self.state.configs_in(name).count();
-        let volumes = self.state.volumes_in(name).count();
-        let left = [(deployments, "deployment"), (secrets, "secret"), (configs, "config"), (volumes, "volume")];
-        let left: Vec<_> = left.into_iter().filter(|(count, _)| *count > 0).map(counted).collect();
+        let deployments = (Table::Deployment, self.state.deployments_in(name).count());
+        let left = std::iter::once(deployments).chain(self.state.named_counts(name));
+        let left: Vec<_> = left.filter(|(_, count)| *count > 0).map(counted).collect();
         if !left.is_empty() {
             let message = format!("namespace '{name}' still has {}; delete those first", left.join(", "));
             return Err(Refusal::conflict(message));
@@ -151,6 +148,7 @@ fn uses_secret(spec: &DeploymentSpec, name: &str) -> bool {
     is_certificate || spec.secret_refs().contains(&name)
 }
 
-fn counted((count, what): (usize, &str)) -> String {
+fn counted((table, count): (Table, usize)) -> String {
+    let what = table.object_name();
     if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }

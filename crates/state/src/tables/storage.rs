@@ -1,0 +1,185 @@
+//! The containers in which a state keeps the rows of one table.
+
+use std::ops::Deref;
+
+use imbl::OrdMap;
+use ring_types::{ClusterVersion, Name};
+
+use crate::{Clock, ClusterVersionRow};
+
+pub(crate) trait Storage {
+    type Key;
+    type Row;
+
+    fn row(&self, key: &Self::Key) -> Option<Self::Row>;
+
+    /// All rows by key.
+    fn rows(&self) -> impl Iterator<Item = Self::Row>;
+
+    /// Returns the replaced row.
+    fn put(&mut self, key: &Self::Key, row: Self::Row) -> Option<Self::Row>;
+
+    /// Returns the deleted row.
+    fn delete(&mut self, key: &Self::Key) -> Option<Self::Row>;
+
+    /// The number of rows that prevent the deletion of a namespace.
+    fn count_in(&self, _namespace: &Name) -> usize {
+        0
+    }
+}
+
+impl<R: Clone> Storage for Option<R> {
+    type Key = ();
+    type Row = R;
+
+    fn row(&self, (): &()) -> Option<R> {
+        self.clone()
+    }
+
+    fn rows(&self) -> impl Iterator<Item = R> {
+        self.iter().cloned()
+    }
+
+    fn put(&mut self, (): &(), row: R) -> Option<R> {
+        self.replace(row)
+    }
+
+    fn delete(&mut self, (): &()) -> Option<R> {
+        self.take()
+    }
+}
+
+impl<K: Ord + Clone, R: Clone> Storage for OrdMap<K, R> {
+    type Key = K;
+    type Row = R;
+
+    fn row(&self, key: &K) -> Option<R> {
+        self.get(key).cloned()
+    }
+
+    fn rows(&self) -> impl Iterator<Item = R> {
+        self.values().cloned()
+    }
+
+    fn put(&mut self, key: &K, row: R) -> Option<R> {
+        self.insert(key.clone(), row)
+    }
+
+    fn delete(&mut self, key: &K) -> Option<R> {
+        self.remove(key)
+    }
+}
+
+pub(crate) trait HasName {
+    /// Namespace and name. They never change, so [`Named`] does not look for an earlier name.
+    fn full_name(&self) -> (Name, Name);
+}
+
+/// Rows by id, with an index by namespace and name. It dereferences to the rows, but only for reading, so that the index stays
+/// complete.
+#[derive(Clone, Debug)]
+pub(crate) struct Named<K: Ord + Clone, R: Clone> {
+    by_id: OrdMap<K, R>,
+    ids: OrdMap<(Name, Name), K>,
+}
+
+impl<K: Ord + Clone, R: Clone> Named<K, R> {
+    pub(crate) fn named(&self, namespace: &Name, name: &Name) -> Option<&R> {
+        self.by_id.get(self.ids.get(&(namespace.clone(), name.clone()))?)
+    }
+
+    /// The rows of a namespace by name.
+    pub(crate) fn in_namespace<'a>(&'a self, namespace: &Name) -> impl Iterator<Item = &'a R> + use<'a, K, R> {
+        let requested = namespace.clone();
+        let entries = self.ids.range((namespace.clone(), Name::least())..);
+        entries.take_while(move |((namespace, _), _)| *namespace == requested).filter_map(|(_, id)| self.by_id.get(id))
+    }
+}
+
+impl<K: Ord + Clone, R: Clone> Default for Named<K, R> {
+    fn default() -> Self {
+        Self { by_id: OrdMap::new(), ids: OrdMap::new() }
+    }
+}
+
+impl<K: Ord + Clone, R: Clone> Deref for Named<K, R> {
+    type Target = OrdMap<K, R>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.by_id
+    }
+}
+
+impl<K: Ord + Clone, R: Clone + HasName> Storage for Named<K, R> {
+    type Key = K;
+    type Row = R;
+
+    fn row(&self, key: &K) -> Option<R> {
+        self.by_id.row(key)
+    }
+
+    fn rows(&self) -> impl Iterator<Item = R> {
+        self.by_id.rows()
+    }
+
+    fn put(&mut self, key: &K, row: R) -> Option<R> {
+        self.ids.insert(row.full_name(), key.clone());
+        self.by_id.put(key, row)
+    }
+
+    fn delete(&mut self, key: &K) -> Option<R> {
+        let old = self.by_id.delete(key)?;
+        self.ids.remove(&old.full_name());
+        Some(old)
+    }
+
+    fn count_in(&self, namespace: &Name) -> usize {
+        self.in_namespace(namespace).count()
+    }
+}
+
+/// Each state has this row, also an empty one.
+impl Storage for Clock {
+    type Key = ();
+    type Row = Self;
+
+    fn row(&self, (): &()) -> Option<Self> {
+        Some(*self)
+    }
+
+    fn rows(&self) -> impl Iterator<Item = Self> {
+        std::iter::once(*self)
+    }
+
+    fn put(&mut self, (): &(), row: Self) -> Option<Self> {
+        *self = row;
+        // The default clock of a new state must not count as a duplicate of the stored one.
+        None
+    }
+
+    fn delete(&mut self, (): &()) -> Option<Self> {
+        Some(std::mem::take(self))
+    }
+}
+
+/// The first version has no row, because its releases reject data with this table.
+impl Storage for ClusterVersion {
+    type Key = ();
+    type Row = ClusterVersionRow;
+
+    fn row(&self, (): &()) -> Option<ClusterVersionRow> {
+        (*self > Self::FIRST).then_some(ClusterVersionRow { level: *self })
+    }
+
+    fn rows(&self) -> impl Iterator<Item = ClusterVersionRow> {
+        self.row(&()).into_iter()
+    }
+
+    fn put(&mut self, (): &(), row: ClusterVersionRow) -> Option<ClusterVersionRow> {
+        std::mem::replace(self, row.level).row(&())
+    }
+
+    fn delete(&mut self, (): &()) -> Option<ClusterVersionRow> {
+        std::mem::take(self).row(&())
+    }
+}
