@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError, RuntimeErrorKind};
-use ring_types::{InstanceId, NodeId, RuntimeKind, StartFailure};
+use ring_types::{ClusterVersion, Feature, InstanceId, NodeId, RuntimeKind, StartFailure};
 use tokio::sync::watch;
 
 use crate::config::AgentTiming;
@@ -56,14 +56,14 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// The cluster version. 0 for version 3 and older, and before the first session.
-    pub(crate) fn cluster_version(&self) -> u32 {
-        self.cluster_version.load(Ordering::Relaxed)
+    /// Control nodes up to version 3 do not send the version. So it is the first one for them, and before the first session.
+    pub(crate) fn cluster_version(&self) -> ClusterVersion {
+        ClusterVersion::of(self.cluster_version.load(Ordering::Relaxed))
     }
 
     /// Whether the cluster stores the anonymous volumes of slots, and the end of a process without its exit status.
     pub(crate) fn stores_data(&self) -> bool {
-        self.cluster_version() >= ring_state::DATA_SAFETY.0
+        self.cluster_version().has(Feature::DataReport)
     }
 
     /// Waits until the cluster network of this host is ready for an instance.

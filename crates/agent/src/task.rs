@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ring_runtime::{AnonymousVolumes, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, now};
 use ring_state::InstanceReport;
-use ring_types::{Goal, InstanceId, InstanceState, RuntimeKind, Span, StartFailure};
+use ring_types::{Feature, Goal, InstanceId, InstanceState, RuntimeKind, Span, StartFailure};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::{Context, backoff};
@@ -24,8 +24,6 @@ use crate::step::{Claim, Durability, InstanceFacts, RunState, Step, next_step};
 
 /// A longer preparation is reported to the cluster, so that users see the progress.
 const SLOW_PREPARE: Duration = Duration::from_secs(2);
-/// First cluster version that records image digests.
-const PINS_IMAGES: u32 = 4;
 /// Number of consecutive unexplained errors after which the preparation fails.
 const PREPARE_TRIES: u32 = 5;
 
@@ -131,7 +129,7 @@ impl InstanceTask {
 
     fn decide<T>(&mut self, decision: impl FnOnce(&InstanceFacts<'_>) -> T) -> T {
         let since_boot = since_boot();
-        self.run_state.pins_images = self.context.cluster_version() >= PINS_IMAGES;
+        self.run_state.pins_images = self.context.cluster_version().has(Feature::PinnedImages);
         self.run_state.set_stores_data(self.context.stores_data());
         decision(&InstanceFacts {
             node: self.context.node,

@@ -6,11 +6,10 @@ use std::time::Duration;
 use ring_proto::Wire;
 use ring_proto::agent::v1::Hello;
 use ring_state::{
-    AgentRun, Command, DATA_SAFETY, HostCommand, HostFingerprint, KeyDigest, Node, Refusal, RefusalCode, Registration, Reply,
-    State, limits,
+    AgentRun, Command, HostCommand, HostFingerprint, KeyDigest, Node, Refusal, RefusalCode, Registration, Reply, State, limits,
 };
 use ring_store::Store;
-use ring_types::{ClusterVersion, Epoch, NodeId, NodeInfo, NodeStatus, RequestId, Revision, Span};
+use ring_types::{ClusterVersion, Epoch, Feature, NodeId, NodeInfo, NodeStatus, RequestId, Revision, Span};
 
 use super::agent_session::SessionEnd;
 use super::service::SessionContext;
@@ -50,7 +49,7 @@ impl Applicant {
     /// Returns the registration in the form that the cluster version supports.
     fn command(&self, version: ClusterVersion, info: NodeInfo) -> Command {
         let Self { caller: Caller { node, key, .. }, run, fingerprint, earlier_runs } = self.clone();
-        if version < DATA_SAFETY {
+        if !version.has(Feature::NodeHosts) {
             return Command::RegisterNode { node, boot: run, info };
         }
         Command::Host(HostCommand::Register(Box::new(Registration { node, run, info, key, fingerprint, earlier_runs })))
@@ -59,7 +58,7 @@ impl Applicant {
     /// Whether the state can store the fingerprint of this run, and does not have it. The cluster version can rise in a session.
     pub(super) fn is_unrecorded(&self, state: &State) -> bool {
         let lacks_host = |node: &Node| node.boot == self.run && node.host.fingerprint.is_none();
-        state.cluster_version() >= DATA_SAFETY
+        state.has(Feature::NodeHosts)
             && self.fingerprint.is_some()
             && state.node(self.caller.node).is_some_and(|node| lacks_host(node))
     }
@@ -122,7 +121,7 @@ pub async fn note_copy(store: &Store, node: NodeId, source: IpAddr) {
         return;
     }
     tracing::warn!(%node, "rejected the host at {address}: it has a copy of the data directory of this node");
-    if state.cluster_version() >= DATA_SAFETY
+    if state.has(Feature::NodeHosts)
         && let Err(error) = store.propose(RequestId::NONE, Command::Host(HostCommand::NoteCopy { node, address })).await
     {
         tracing::warn!(%node, "could not record the rejected copy: {error}");

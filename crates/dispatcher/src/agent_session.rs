@@ -11,7 +11,7 @@ use ring_proto::agent::v1::{
     AgentMessage, Authorities, ControlMessage, ControlNodes, Heartbeat, HeartbeatReply, Hello, Welcome, agent_message,
 };
 use ring_state::{RowKey, State};
-use ring_types::{ClusterIncarnation, ClusterVersion, Epoch, NodeId, NodeInfo, RequestId};
+use ring_types::{ClusterIncarnation, ClusterVersion, Epoch, Feature, NodeId, NodeInfo, RequestId};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tonic::Streaming;
@@ -115,7 +115,7 @@ impl AgentSession {
         if reads_views {
             workers.spawn(network::send_views(self.context.clone(), self.node, self.out.clone()));
         }
-        if level >= ingress::FIRST_AGENT_VERSION {
+        if level.has(Feature::Ingress) {
             workers.spawn(ingress::send_views(self.context.clone(), self.node, self.out.clone()));
         }
         self.event_loop(incoming, changes, sent, registered).await
@@ -289,7 +289,7 @@ impl AgentSession {
     /// Records the version and the host of the agent, if the cluster version did not support them at the registration.
     fn record_agent(&self, state: &State, registered: &Registration) -> Result<(), SessionEnd> {
         let Some(node) = state.node(self.node) else { return Ok(()) };
-        let has_level = state.cluster_version() == ClusterVersion::FIRST || node.info.level >= registered.level;
+        let has_level = !state.has(Feature::AgentVersion) || node.info.level >= registered.level;
         if has_level && !registered.applicant.is_unrecorded(state) {
             return Ok(());
         }
@@ -373,9 +373,10 @@ impl AgentSession {
 
 /// Removes the fields that the cluster version does not support. The agent sends them again when the version is raised.
 fn downgrade_node_info(version: ClusterVersion, info: NodeInfo) -> NodeInfo {
-    let level = if version > ClusterVersion::FIRST { info.level } else { ClusterVersion::FIRST };
-    let (gpus, network) = if version >= ClusterVersion(4) { (info.gpus, info.network) } else { (Vec::new(), None) };
-    NodeInfo { level, gpus, network, disk_pressure: info.disk_pressure && version >= ring_state::DATA_SAFETY, ..info }
+    let level = if version.has(Feature::AgentVersion) { info.level } else { ClusterVersion::FIRST };
+    let gpus = if version.has(Feature::NodeGpus) { info.gpus } else { Vec::new() };
+    let network = info.network.filter(|_| version.has(Feature::Network));
+    NodeInfo { level, gpus, network, disk_pressure: info.disk_pressure && version.has(Feature::DiskPressure), ..info }
 }
 
 fn message(content: Message) -> ControlMessage {
@@ -415,7 +416,7 @@ mod tests {
             let info = downgrade_node_info(version, full.clone());
             assert_eq!(info == full, version == ClusterVersion(4));
             let command = Command::RegisterNode { node: NODE, boot: RequestId::NONE, info };
-            assert!(command.required_version().0 <= version, "version {version}");
+            assert!(command.required_version() <= version, "version {version}");
         }
     }
 }

@@ -4,9 +4,9 @@ use std::time::Instant;
 
 use ring_proto::Wire;
 use ring_proto::agent::v1::{ClaimReply, ClaimRequest, ClaimResult, ReportReply, ReportRequest};
-use ring_state::{ClaimOutcome, Command, InstanceReport, REPORTS_WITH_EPOCH, Reply, State};
+use ring_state::{ClaimOutcome, Command, InstanceReport, Reply, State};
 use ring_store::Store;
-use ring_types::{ClusterVersion, Epoch, ExitOutcome, InstanceId, NodeId, RequestId, UnknownExit};
+use ring_types::{ClusterVersion, Epoch, ExitOutcome, Feature, InstanceId, NodeId, RequestId, UnknownExit};
 
 use super::provision;
 use super::service::SessionContext;
@@ -71,7 +71,7 @@ pub(super) async fn report(context: &SessionContext, (node, epoch): (NodeId, Epo
             if drop_foreign_reports(context, node, &mut reports) {
                 FOREIGN_REPORT.clone_into(&mut refused);
             }
-            let epoch = (level >= REPORTS_WITH_EPOCH).then_some(epoch);
+            let epoch = level.has(Feature::ReportEpoch).then_some(epoch);
             commit(context, node, epoch, reports).await.err().unwrap_or_default()
         }
         Err(why) => why,
@@ -82,16 +82,16 @@ pub(super) async fn report(context: &SessionContext, (node, epoch): (NodeId, Epo
 /// Replaces values that the cluster version does not support. Version 1 has no exit status for lost virtual machines. Versions
 /// below 4 have none for commands that cannot be executed. Versions below 5 know neither anonymous volumes nor ended processes.
 fn downgrade_report(level: ClusterVersion, report: &mut InstanceReport) {
-    if level < ring_state::DATA_SAFETY {
+    if !level.has(Feature::DataReport) {
         report.volumes.clear();
         report.process_ended = false;
     }
     let Some(exit) = report.exit.as_mut() else { return };
     match exit.outcome {
-        ExitOutcome::Unknown(UnknownExit::VmLost) if level == ClusterVersion::FIRST => {
+        ExitOutcome::Unknown(UnknownExit::VmLost) if !level.has(Feature::VmLost) => {
             exit.outcome = ExitOutcome::Unknown(UnknownExit::InstanceVanished);
         }
-        ExitOutcome::CommandError { code, .. } if level < ClusterVersion(4) => exit.outcome = ExitOutcome::Code(code),
+        ExitOutcome::CommandError { code, .. } if !level.has(Feature::CommandError) => exit.outcome = ExitOutcome::Code(code),
         _ => {}
     }
 }

@@ -12,8 +12,8 @@ use ring_proto::Wire;
 use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::{ControlMessage, IngressPart};
 use ring_state::RowKey;
+use ring_types::NodeId;
 use ring_types::ingress::IngressUpdate;
-use ring_types::{ClusterVersion, NodeId};
 use tonic::Status;
 
 use self::sent_view::SentView;
@@ -21,8 +21,6 @@ use super::change_notifier::{ChangeSet, Topic};
 use super::service::SessionContext;
 use super::session_registry::AgentSender;
 
-/// Older agents do not know the ingress view.
-pub(super) const FIRST_AGENT_VERSION: ClusterVersion = ClusterVersion(4);
 /// The shortest time between two updates for one node. Changes in this time share one update.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(10);
 /// A part ends with the entry that reaches this size.

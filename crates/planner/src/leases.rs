@@ -5,10 +5,8 @@
 use std::collections::BTreeMap;
 
 use ring_state::{LostRuntime, Node, NodeChange, State};
-use ring_types::{ClusterVersion, Epoch, NodeId, NodeStatus, Span, Timestamp};
+use ring_types::{Epoch, Feature, NodeId, NodeStatus, Span, Timestamp};
 
-/// The cluster version that stores since when a node is unreachable.
-const STORES_UNREACHABLE_SINCE: ClusterVersion = ClusterVersion(2);
 /// Nodes count as lost together if they became lost within this many grace periods.
 const COMMON_LOSS_PERIODS: u64 = 10;
 
@@ -81,7 +79,7 @@ pub fn check_leases(
         };
         let fresh = leader_since.max(since);
         let last_heartbeat = heartbeat.map_or(fresh, |contact| contact.received_at.max(fresh));
-        let noted = Some(last_heartbeat).filter(|_| state.cluster_version() >= STORES_UNREACHABLE_SINCE);
+        let noted = Some(last_heartbeat).filter(|_| state.has(Feature::UnreachableSince));
         let (suspect, lost) = (last_heartbeat + options.unreachable_after, last_heartbeat + options.lost_after);
         if now >= lost {
             expired.push((&**node, noted));

@@ -3,21 +3,22 @@
 use std::fmt::Display;
 use std::slice::from_ref;
 
-use ring_types::{ConfigId, DeploymentId, MemberId, Name, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId};
+use ring_types::{ConfigId, DeploymentId, Feature, MemberId, Name, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId};
 
 use self::Access::{Revoked, Unchanged};
 use self::AuditedObjects::{self as Objects, Deployments, Global, Named, Namespace};
 use self::Rejection::{Anytime, BeforeChange};
-use crate::cluster_version::{self as version, ANY, RequiredVersion};
+use crate::cluster_version as version;
 use crate::webhook::origin;
 use crate::{ApplyConfig, ApplyDeployment, Command, HookCommand, HostCommand, IngressCommand, MigrationRequest, RunSchedule};
 
-const REPLACEMENT: RequiredVersion = (version::DATA_SAFETY, "replacing a node");
+/// All releases can apply the command.
+const ANY: Option<Feature> = None;
 
 /// The properties of a command that its application does not show.
 pub(crate) struct Properties<'c> {
-    /// Control nodes with an older version cannot read the command.
-    pub(crate) version: RequiredVersion,
+    /// Control nodes without this feature cannot read the command.
+    pub(crate) feature: Option<Feature>,
     pub(crate) access: Access,
     pub(crate) rejection: Rejection,
     pub(crate) objects: AuditedObjects<'c>,
@@ -74,7 +75,7 @@ impl Command {
 
     /// The properties of the command, or of the inner one if it is audited.
     pub(crate) fn properties(&self) -> Properties<'_> {
-        let (version, access, rejection, objects) = match self {
+        let (feature, access, rejection, objects) = match self {
             Self::Audited(audited) => return audited.command.properties(),
             Self::Bootstrap(_) | Self::RaiseLevel { .. } | Self::RecordAudit { .. } => (ANY, Unchanged, Anytime, Objects::None),
             Self::Apply { namespaces, configs, deployments, .. } => {
@@ -84,21 +85,21 @@ impl Command {
             Self::RestartDeployment(request) | Self::RollbackDeployment(request) => {
                 (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id)))
             }
-            Self::ScaleDeployment { id, .. } => (version::SCALE, Unchanged, Anytime, Deployments(from_ref(id))),
+            Self::ScaleDeployment { id, .. } => (Some(Feature::Scale), Unchanged, Anytime, Deployments(from_ref(id))),
             Self::StopDeployment { id } | Self::StartDeployment { id, .. } => {
-                (version::STOP, Unchanged, Anytime, Deployments(from_ref(id)))
+                (Some(Feature::StopAndStart), Unchanged, Anytime, Deployments(from_ref(id)))
             }
-            Self::LoseRuntime(_) => (version::OUTAGE, Unchanged, BeforeChange, Objects::None),
-            Self::RerunFailed(request) => (version::PARALLEL, Unchanged, Anytime, Deployments(from_ref(&request.id))),
+            Self::LoseRuntime(_) => (Some(Feature::RuntimeOutages), Unchanged, BeforeChange, Objects::None),
+            Self::RerunFailed(request) => (Some(Feature::ParallelJobs), Unchanged, Anytime, Deployments(from_ref(&request.id))),
             Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => {
-                (version::SCHEDULE, Unchanged, Anytime, Deployments(from_ref(id)))
+                (Some(Feature::Schedules), Unchanged, Anytime, Deployments(from_ref(id)))
             }
             Self::DeleteDeployments { ids } => (ANY, Unchanged, Anytime, Deployments(ids)),
             Self::Prune { namespace, .. } => (ANY, Unchanged, Anytime, Namespace(namespace)),
             Self::CreateNamespace { name } | Self::DeleteNamespace { name } => (ANY, Unchanged, Anytime, Namespace(name)),
-            Self::SetNamespaceSecurity { name, .. } => (version::SECURITY, Unchanged, Anytime, Namespace(name)),
-            Self::SetNamespaceNetwork { name, .. } => (version::NETWORK, Unchanged, Anytime, Namespace(name)),
-            Self::ConfigureNetwork { .. } => (version::NETWORK, Unchanged, Anytime, Objects::None),
+            Self::SetNamespaceSecurity { name, .. } => (Some(Feature::NamespaceSecurity), Unchanged, Anytime, Namespace(name)),
+            Self::SetNamespaceNetwork { name, .. } => (Some(Feature::Network), Unchanged, Anytime, Namespace(name)),
+            Self::ConfigureNetwork { .. } => (Some(Feature::Network), Unchanged, Anytime, Objects::None),
             Self::PutSecret { id, namespace, name, .. } => (ANY, Unchanged, BeforeChange, Named("secret", namespace, name, id)),
             Self::DeleteSecret { id, .. } => (ANY, Unchanged, Anytime, Objects::Secret(*id)),
             Self::PutConfig { id, namespace, name, binary, .. } => {
@@ -115,7 +116,7 @@ impl Command {
             Self::RotateToken(rotation) => (ANY, Revoked, Anytime, Objects::Tokens(from_ref(&rotation.id))),
             Self::NoteTokenUse { .. } => (ANY, Unchanged, BeforeChange, Objects::None),
             Self::CreateJoinToken(new) => {
-                (new.replaces.map_or(ANY, |_| REPLACEMENT), Unchanged, Anytime, Global("join-token", "", &new.id))
+                (new.replaces.map(|_| Feature::NodeReplacement), Unchanged, Anytime, Global("join-token", "", &new.id))
             }
             Self::RevokeJoinToken { id } => (ANY, Unchanged, Anytime, Global("join-token", "", id)),
             // The reply names the admitted host.
@@ -141,7 +142,7 @@ impl Command {
             Self::Hook(command) => return command.properties(),
             Self::Plan { actions } => (version::of_plan(actions), Unchanged, Anytime, Objects::None),
         };
-        Properties { version, access, rejection, objects }
+        Properties { feature, access, rejection, objects }
     }
 }
 
@@ -154,20 +155,19 @@ impl HookCommand {
             }
             Self::Settle { .. } | Self::NoteLeader { .. } => (BeforeChange, Objects::None),
         };
-        Properties { version: ANY, access: Unchanged, rejection, objects }
+        Properties { feature: ANY, access: Unchanged, rejection, objects }
     }
 }
 
 impl HostCommand {
     fn properties(&self) -> Properties<'_> {
-        let version = (version::DATA_SAFETY, "the host of a node");
-        let (version, access, objects) = match self {
-            Self::Register(_) | Self::NoteCopy { .. } => (version, Unchanged, Objects::None),
+        let (feature, access, objects) = match self {
+            Self::Register(_) | Self::NoteCopy { .. } => (Feature::NodeHosts, Unchanged, Objects::None),
             // The reply names the node.
-            Self::Replace(_) => (REPLACEMENT, Revoked, Objects::None),
-            Self::DeleteEmptyVolume { id, .. } => (version, Unchanged, Objects::Volume(*id)),
+            Self::Replace(_) => (Feature::NodeReplacement, Revoked, Objects::None),
+            Self::DeleteEmptyVolume { id, .. } => (Feature::NodeHosts, Unchanged, Objects::Volume(*id)),
         };
-        Properties { version, access, rejection: Anytime, objects }
+        Properties { feature: Some(feature), access, rejection: Anytime, objects }
     }
 }
 
@@ -181,7 +181,7 @@ impl IngressCommand {
         };
         // A node without the role must not receive further private keys.
         let access = if matches!(self, Self::SetRole { enabled: false, .. }) { Revoked } else { Unchanged };
-        Properties { version: self.required_version(), access, rejection: Anytime, objects }
+        Properties { feature: Some(self.required_feature()), access, rejection: Anytime, objects }
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentStatus, Goal, InstanceState, Kind, Name};
+use ring_types::{DeploymentStatus, Feature, Goal, InstanceState, Kind, Name};
 
-use crate::{Deployment, RESTARTS_PER_SLOT, State};
+use crate::{Deployment, State};
 
 impl Deployment {
     /// The job has ended. Its status never changes again, because clients may already have read it. Outdated plans are skipped.
@@ -23,7 +23,7 @@ impl State {
     /// Workers recover automatically: each slot counts its own restarts, and changed nodes trigger a new placement. Requires
     /// cluster version 4.
     pub fn supports_worker_recovery(&self) -> bool {
-        self.cluster_version() >= RESTARTS_PER_SLOT
+        self.has(Feature::RestartsPerSlot)
     }
 
     /// The status does not change without a request. From cluster version 4 on, a worker without a suitable node is placed when

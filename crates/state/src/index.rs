@@ -67,12 +67,12 @@ impl State {
     }
 
     pub(crate) fn index_deployment(&mut self, old: Option<&Deployment>, new: &Deployment) {
-        // Name, predecessor and dependencies never change within one record, so only the keys of jobs have to be removed.
         self.deployment_names.insert((new.spec.namespace.clone(), new.spec.name.clone(), new.id));
         self.replacements.extend(new.replaces.map(|replaced| (replaced, new.id)));
         for dependency in &new.spec.depends_on {
             self.dependents.insert((new.spec.namespace.clone(), dependency.deployment.clone(), new.id));
         }
+        // These keys change while a job runs, so the old ones would stay behind.
         if let Some(old) = old {
             self.remove_job_keys(old);
         }

@@ -58,7 +58,7 @@ pub use action::Action;
 pub use attempt_outcome::AttemptOutcome;
 pub use audit::{AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, AuditedCommand};
 pub use authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};
-pub use cluster_version::{ClusterVersionRow, DATA_SAFETY, REPORTS_WITH_EPOCH, RESTARTS_PER_SLOT, SUPPORTED_VERSION};
+pub use cluster_version::{ClusterVersionRow, SUPPORTED_VERSION};
 pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry};
 pub use dependencies::dependency_cycle;
 pub use event::{Event, EventKind, EventLevel};

@@ -8,14 +8,11 @@
 use std::sync::Arc;
 
 use ring_types::{
-    ClusterVersion, DeploymentId, DeploymentSpec, Goal, InstanceState, Kind, Name, NetworkMode, NodeId, NodeStatus, Permission,
-    Span, Timestamp, VolumeKind,
+    ClusterVersion, DeploymentId, DeploymentSpec, Feature, Goal, InstanceState, Kind, Name, NetworkMode, NodeId, NodeStatus,
+    Permission, Span, Timestamp, VolumeKind,
 };
 
 use crate::{Deployment, Instance, RegistryPassword, State};
-
-/// From this version on, volumes without a name allow two instances at the same time. `stop_on_disconnect` does not.
-const PRIVATE_UNNAMED_VOLUMES: ClusterVersion = ClusterVersion(4);
 
 /// Progress of a rolling update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +80,7 @@ pub fn parent_replicas(parent: u32, child: u32, ready: u32) -> u32 {
 /// because each instance has its own.
 fn writes_shared_volume(spec: &DeploymentSpec, level: ClusterVersion) -> bool {
     spec.volumes.iter().any(|volume| {
-        let shared = level < PRIVATE_UNNAMED_VOLUMES || !volume.source.is_empty();
+        let shared = !level.has(Feature::PrivateUnnamedVolumes) || !volume.source.is_empty();
         volume.kind == VolumeKind::Volume && volume.permission == Permission::ReadWrite && shared
     })
 }
@@ -120,7 +117,8 @@ impl State {
     /// volume, if the additional one would lack the data of its slot, or if [`DeploymentSpec::stop_on_disconnect`] is set.
     pub fn may_surge(&self, deployment: &Deployment) -> bool {
         let spec = &deployment.spec;
-        let alone = self.cluster_version() >= PRIVATE_UNNAMED_VOLUMES && spec.stop_on_disconnect.is_some();
+        // Before this feature, `stop_on_disconnect` allowed an overlap, and old logs must give the same state.
+        let alone = self.has(Feature::PrivateUnnamedVolumes) && spec.stop_on_disconnect.is_some();
         !alone && !writes_shared_volume(spec, self.cluster_version()) && !self.has_slot_data(deployment)
     }
 

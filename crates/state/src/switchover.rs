@@ -12,17 +12,14 @@
 
 use std::sync::Arc;
 
-use ring_types::{ClusterVersion, Goal};
+use ring_types::{Feature, Goal};
 
 use crate::{Deployment, Instance, Node, RolloutPhase, State, may_run};
-
-/// From this version on, agents can prepare an instance and wait for its release.
-const SUPPORTS_HOLD: ClusterVersion = ClusterVersion(4);
 
 impl Node {
     /// The agent can prepare an instance without starting it.
     pub fn supports_hold(&self) -> bool {
-        self.info.level >= SUPPORTS_HOLD
+        self.info.level.has(Feature::Hold)
     }
 }
 

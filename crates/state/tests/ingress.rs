@@ -122,8 +122,8 @@ fn roles_and_manifest_routes_need_the_current_version() {
     let mut world = cluster();
     world.node(4);
     assert_rejected(role(&mut world, 4, true), "node 'n4': ingress: the agent is too old");
-    assert_eq!(manifest(1, vec![web("a", "web", vec![route("/")])]).required_version().0.0, 4);
-    assert_eq!(manifest(1, vec![labelled("a", "web", "/")]).required_version().0.0, 1);
+    assert_eq!(manifest(1, vec![web("a", "web", vec![route("/")])]).required_version().0, 4);
+    assert_eq!(manifest(1, vec![labelled("a", "web", "/")]).required_version().0, 1);
 }
 
 #[test]
@@ -329,7 +329,7 @@ fn key_rotation_and_snapshots_cover_the_account_and_certificates() {
     world.run(Command::RotateDataKey(NewDataKey { id: key, sealed: vec![9] }));
     let values = world.state.values_with_old_keys().map(|value| RekeyedValue { value, sealed: vec![2] }).collect();
     let rekey = Command::Reseal(Rekey { key, values });
-    assert_eq!(rekey.required_version().0.0, 4);
+    assert_eq!(rekey.required_version().0, 4);
     assert_eq!(world.run(rekey.clone()), Reply::Planned { skipped: 0 });
     assert_eq!(world.run(rekey), Reply::Planned { skipped: 2 });
     assert_eq!(world.run(Command::SettleDataKey { key }), Reply::Planned { skipped: 0 });

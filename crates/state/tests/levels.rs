@@ -128,6 +128,6 @@ fn a_manifest_requires_the_highest_version_of_its_fields() {
     for specs in [[old.clone(), new.clone()], [new, old]] {
         let deployments = specs.map(|spec| ApplyDeployment::new(DeploymentId(Uuid::nil()), Arc::new(spec))).to_vec();
         let apply = Command::Apply { namespaces: vec![], configs: vec![], deployments, force: false, rollout_deadline: None };
-        assert_eq!(apply.required_version().0, ClusterVersion(5));
+        assert_eq!(apply.required_version(), ClusterVersion(5));
     }
 }

@@ -23,8 +23,7 @@ macro_rules! features {
                 }
             }
 
-            /// The subject of "... requires cluster version 4". Clusters below version 5 store it in refusals, so the names of
-            /// released versions must not change.
+            /// The subject of the message that rejects the feature in an older cluster.
             pub const fn name(self) -> &'static str {
                 match self {
                     $($(Self::$feature => $name,)*)*
@@ -79,8 +78,8 @@ features! {
         PrivateUnnamedVolumes = "a private volume without a name";
         /// A control node and a node have the same name only if they are one host.
         UniqueHostNames = "a unique name for each host";
-        /// An amended specification may keep the violations that it already has.
-        ToleratedViolations = "a change of a deployment that newer rules reject";
+        /// A rollback keeps the number of replicas unless that adds a violation.
+        ToleratedViolations = "a rollback to a specification with violations";
     }
     5 {
         /// Slots stay with their data, and the state counts failed starts.
@@ -103,7 +102,12 @@ features! {
 }
 
 impl Feature {
-    /// The feature with the highest version. Among equal ones it is the first, because stored refusals name that one.
+    /// The features whose condition holds.
+    pub fn used<const N: usize>(features: [(bool, Self); N]) -> impl Iterator<Item = Self> {
+        features.into_iter().filter_map(|(is_used, feature)| is_used.then_some(feature))
+    }
+
+    /// The feature with the highest version. Among equal ones it is the first.
     pub fn newest(features: impl IntoIterator<Item = Self>) -> Option<Self> {
         features.into_iter().reduce(|newest, next| if next.version() > newest.version() { next } else { newest })
     }
@@ -122,10 +126,6 @@ impl ClusterVersion {
     pub fn required_for(features: impl IntoIterator<Item = Feature>) -> Self {
         Feature::newest(features).map_or(Self::FIRST, Feature::version)
     }
-}
-
-fn used<const N: usize>(features: [(bool, Feature); N]) -> impl Iterator<Item = Feature> {
-    features.into_iter().filter_map(|(is_used, feature)| is_used.then_some(feature))
 }
 
 impl DeploymentSpec {
@@ -165,7 +165,7 @@ impl DeploymentSpec {
             allow_from,
             routes,
         } = self;
-        volumes.iter().flat_map(mount_features).chain(used([
+        volumes.iter().flat_map(mount_features).chain(Feature::used([
             (schedule.is_some(), Feature::Schedules),
             (parallel.is_some(), Feature::ParallelJobs),
             (concurrency.is_some(), Feature::ConcurrencyGroups),
@@ -180,7 +180,7 @@ impl DeploymentSpec {
 
 fn mount_features(mount: &Volume) -> impl Iterator<Item = Feature> {
     let Volume { kind: _, source: _, destination: _, key: _, driver: _, permission: _, rollout_on_change, shared } = mount;
-    used([(*rollout_on_change, Feature::RolloutOnChange), (*shared, Feature::SharedMounts)])
+    Feature::used([(*rollout_on_change, Feature::RolloutOnChange), (*shared, Feature::SharedMounts)])
 }
 
 #[cfg(test)]

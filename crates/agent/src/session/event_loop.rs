@@ -15,7 +15,7 @@ use ring_proto::agent::v1::{
 use ring_runtime::Runtime;
 use ring_types::ingress::{IngressEntry, IngressUpdate};
 use ring_types::network::NetworkUpdate;
-use ring_types::{Epoch, InstanceId, NodeInfo};
+use ring_types::{Epoch, Feature, InstanceId, NodeInfo};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_stream::StreamExt as _;
@@ -40,8 +40,6 @@ const MAX_MISSED_HEARTBEATS: u64 = 3;
 const RESEND_DELAY: Duration = Duration::from_millis(500);
 /// Limits of the heartbeat interval that a control node may request.
 const HEARTBEAT_LIMITS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(30));
-/// First cluster version that stores the GPUs and tunnels of nodes.
-const STORES_FULL_INFO: u32 = 4;
 
 /// One session after the welcome message.
 pub(super) struct SessionLoop {
@@ -186,7 +184,7 @@ impl SessionLoop {
     fn repeat_info(&self) -> Result<(), SessionEnd> {
         let info = self.info.borrow();
         if (info.gpus.is_empty() && info.network.is_none() && !info.disk_pressure)
-            || self.context.cluster_version() < STORES_FULL_INFO
+            || !self.context.cluster_version().has(Feature::Network)
         {
             return Ok(());
         }

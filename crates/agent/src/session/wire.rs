@@ -8,7 +8,10 @@ use ring_proto::agent::v1 as wire;
 use ring_proto::state::v1::Goal as WireGoal;
 use ring_runtime::{MountedFile, RegistryLogin};
 use ring_state::InstanceReport;
-use ring_types::{DeploymentId, DeploymentSpec, ExitOutcome, Generation, Goal, InstanceId, InstanceState, Revision, Span};
+use ring_types::{
+    ClusterVersion, DeploymentId, DeploymentSpec, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Revision,
+    Span,
+};
 
 use crate::desired::Assignment;
 use crate::instances::AssignmentUpdate;
@@ -75,9 +78,9 @@ fn assignment(
 }
 
 /// Encodes a report for this cluster version. Versions below 4 do not support command errors.
-pub(super) fn report(report: &InstanceReport, level: u32) -> ring_proto::state::v1::InstanceReport {
+pub(super) fn report(report: &InstanceReport, level: ClusterVersion) -> ring_proto::state::v1::InstanceReport {
     let mut report = report.clone();
-    if let Some(exit) = report.exit.as_mut().filter(|_| level < 4)
+    if let Some(exit) = report.exit.as_mut().filter(|_| !level.has(Feature::CommandError))
         && let ExitOutcome::CommandError { code, .. } = exit.outcome
     {
         exit.outcome = ExitOutcome::Code(code);

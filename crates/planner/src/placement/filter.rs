@@ -3,16 +3,9 @@
 use std::sync::Arc;
 
 use ring_state::{Deployment, Node, RejectionReason, Usage, Volume};
-use ring_types::{ClusterVersion, Constraint, DeploymentSpec, NetworkMode, NodeId, NodeStatus, Port, Protocol};
+use ring_types::{ClusterVersion, Constraint, DeploymentSpec, Feature, NetworkMode, NodeId, NodeStatus, Port, Protocol};
 
 use super::{InstanceCounts, Placer};
-
-/// The version of agents that support `stop_on_disconnect`.
-const STOPS_ON_DISCONNECT: ClusterVersion = ClusterVersion(2);
-/// The version of agents that support parallel jobs, GPUs and container options.
-const INDEXES_AND_CONTAINER_OPTIONS: ClusterVersion = ClusterVersion(4);
-/// The version of agents whose instances an ingress node can reach.
-const ROUTES: ClusterVersion = ClusterVersion(4);
 
 /// Returns a label of a node. Labels from the API override those from the configuration of the agent.
 pub(super) fn label<'n>(node: &'n Node, key: &str) -> Option<&'n str> {
@@ -115,15 +108,11 @@ fn runtime_missing(node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason
 
 /// Returns the oldest version of agents that supports all fields. An older agent would ignore them.
 pub(super) fn required_agent(spec: &DeploymentSpec) -> ClusterVersion {
-    if spec.parallel.is_some() || spec.container.is_some() {
-        INDEXES_AND_CONTAINER_OPTIONS
-    } else if !spec.routes.is_empty() {
-        ROUTES
-    } else if spec.stop_on_disconnect.is_some() {
-        STOPS_ON_DISCONNECT
-    } else {
-        ClusterVersion::FIRST
-    }
+    // Control nodes alone implement the other features. An ingress node reaches only the instances of agents that know routes.
+    let needs_agent = |feature: &Feature| {
+        matches!(feature, Feature::ParallelJobs | Feature::ContainerOptions | Feature::Routes | Feature::StopOnDisconnect)
+    };
+    ClusterVersion::required_for(spec.features().filter(needs_agent))
 }
 
 fn agent_too_old(node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason> {

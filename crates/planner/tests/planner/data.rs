@@ -1,9 +1,9 @@
 //! Tests that a slot stays with its data, and that two versions never write to it together.
 
-use ring_state::{Command, DATA_SAFETY, DeploymentChange, InstanceReport};
+use ring_state::{Command, DeploymentChange, InstanceReport};
 use ring_types::{
-    ClusterVersion, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, Port, Protocol, Span,
-    StartFailure, VolumeKind,
+    ClusterVersion, DeploymentSpec, DeploymentStatus, ExitOutcome, Feature, Goal, InstanceState, NodeStatus, Port, Protocol,
+    Span, StartFailure, VolumeKind,
 };
 
 use crate::data_world::{mount, with_folder};
@@ -276,7 +276,7 @@ fn an_upgrade_adopts_running_instances_in_any_slot_and_restarts_nothing() {
     world.run_for(10);
     world.set_schedulable(nodes[0], true);
     let moved = world.slots()[&1].clone();
-    world.apply(Command::RaiseLevel { level: DATA_SAFETY });
+    world.apply(Command::RaiseLevel { level: Feature::DataSafety.version() });
     world.run_for(5);
     assert_eq!((world.slots()[&0].id, world.slots()[&0].goal), (moved.id, Goal::Run));
     world.end(moved.id, ExitOutcome::Code(1));

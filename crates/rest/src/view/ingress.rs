@@ -1,14 +1,15 @@
 //! Ingress settings, ingress nodes and routes in the form of the API.
 
 use ring_api::model;
-use ring_state::{DATA_SAFETY, ListedRoute, State};
+use ring_state::{ListedRoute, State};
+use ring_types::Feature;
 use ring_types::ingress::{IngressStatus, RouteTls};
 
 use crate::ingress_reports::IngressReport;
 
 pub(crate) fn ingress_settings(state: &State) -> model::FullIngressSettings {
     let settings = state.ingress_settings();
-    let tcp_ports = (state.cluster_version() >= DATA_SAFETY).then(|| settings.allowed_ports().to_string());
+    let tcp_ports = state.has(Feature::RoutePorts).then(|| settings.allowed_ports().to_string());
     let mut full = model::FullIngressSettings::from(model::IngressSettings {
         acme_directory: settings.directory().to_owned(),
         acme_email: settings.acme_email,

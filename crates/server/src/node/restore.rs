@@ -6,11 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ring_ca::pki::{Authority, CertificateRequest, HostFiles, HostRecord, Identity, MemberRecord, PkiError, SecretKey};
-use ring_state::{
-    AuditContext, AuditedCommand, Command, DATA_SAFETY, EnrolNode, HostCommand, KeyDigest, NewIncarnation, ReplaceNode, State,
-};
+use ring_state::{AuditContext, AuditedCommand, Command, EnrolNode, HostCommand, KeyDigest, NewIncarnation, ReplaceNode, State};
 use ring_store::{Backup, BackupSummary, Store, read_backup, restore_backup, wall_clock};
-use ring_types::{ClusterIncarnation, MemberId, Name, NodeId};
+use ring_types::{ClusterIncarnation, Feature, MemberId, Name, NodeId};
 use uuid::Uuid;
 
 use super::NodeError;
@@ -97,7 +95,7 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     let mut commands = vec![begin];
     if let Some(node) = record.node {
         let enrol = EnrolNode { token: None, node, name, member: Some(member.id), labels: record.labels.clone() };
-        let can_replace = backup.state.cluster_version() >= DATA_SAFETY || !options.hold_version;
+        let can_replace = backup.state.has(Feature::NodeReplacement) || !options.hold_version;
         // Below the version for replacements, the certificate alone makes this host the node.
         let key = former.filter(|_| can_replace).map(|_| files.key()).transpose()?;
         commands.extend(admission(enrol, key.map(|key| key.digest())));
@@ -168,7 +166,7 @@ fn admission(enrol: EnrolNode, key: Option<KeyDigest>) -> Vec<Command> {
     let EnrolNode { token, node, name, member, labels } = enrol;
     let replace = HostCommand::Replace(ReplaceNode { token, node, name, key, member, labels });
     // This host is the only control node, so all control nodes support the version.
-    vec![Command::RaiseLevel { level: DATA_SAFETY }, Command::Host(replace)]
+    vec![Command::RaiseLevel { level: Feature::NodeReplacement.version() }, Command::Host(replace)]
 }
 
 /// Returns the command for a new cluster incarnation, with its audit log entry.

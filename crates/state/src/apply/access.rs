@@ -2,14 +2,10 @@
 
 use std::sync::Arc;
 
-use ring_types::{ClusterVersion, Name, TokenId, UserId};
+use ring_types::{Feature, Name, TokenId, UserId};
 
 use super::{CommandResult, Tx};
 use crate::{Account, ApiToken, Refusal, RefusalCode, Reply, Role, Row, RowKey, TokenRotation, TokenUse, UserUpdate};
-
-/// From this version on, a new password ends login sessions. API tokens end only on request. The version of the state decides,
-/// since it is the same on all control nodes.
-const PASSWORDS_KEEP_TOKENS: ClusterVersion = ClusterVersion(4);
 
 impl Tx<'_> {
     pub(super) fn create_user(&mut self, id: UserId, username: &Name, password_hash: &str, role: Role) -> CommandResult {
@@ -56,7 +52,8 @@ impl Tx<'_> {
     /// Deletes the sessions and tokens that a change of the user invalidates.
     fn revoke_after(&mut self, update: &UserUpdate, new_role: bool) {
         let new_password = update.password_hash.is_some();
-        let keeps_tokens = self.state.cluster_version() >= PASSWORDS_KEEP_TOKENS && !update.revoke_tokens;
+        // Older releases end all tokens with a new password, and each control node must compute the same state.
+        let keeps_tokens = self.state.has(Feature::RevokeTokens) && !update.revoke_tokens;
         if new_role || (new_password && !keeps_tokens) || update.revoke_tokens {
             self.revoke(update.id, |_| true);
         } else if new_password {

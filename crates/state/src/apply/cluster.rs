@@ -4,18 +4,15 @@ use std::sync::Arc;
 
 use ring_types::ingress::IngressSettings;
 use ring_types::{
-    ClusterIncarnation, ClusterVersion, Epoch, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, Timestamp,
+    ClusterIncarnation, ClusterVersion, Epoch, Feature, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId,
+    Timestamp,
 };
 
 use super::{CommandResult, Tx};
-use crate::cluster_version::{NETWORK, RECORDS_LAST_CONTACT};
 use crate::{
     Bootstrap, ClusterMeta, ClusterVersionRow, Drain, EnrolMember, EnrolNode, JoinRole, JoinToken, Member, MemberState, Node,
     NodeChange, NodeHost, NodeUpdate, Refusal, RefusalCode, Remains, Reply, Role, Row, RowKey,
 };
-
-/// From this version on, a control node and a node have the same name only if they are one host.
-const UNIQUE_HOST_NAMES: ClusterVersion = ClusterVersion(4);
 
 impl Tx<'_> {
     pub(super) fn bootstrap(&mut self, request: &Bootstrap) -> CommandResult {
@@ -30,7 +27,7 @@ impl Tx<'_> {
             ca_key_sealed: request.ca_key_sealed.clone(),
             generation: ClusterIncarnation::FIRST,
             first_member: MemberId(0),
-            network_enabled: request.level >= NETWORK.0,
+            network_enabled: request.level.has(Feature::Network),
             address_plan: None,
             ingress: IngressSettings::default(),
             acme_account: None,
@@ -177,7 +174,7 @@ impl Tx<'_> {
     /// Whether a control node other than `own` has this name.
     fn is_other_member_name(&self, name: &Name, own: Option<MemberId>) -> bool {
         let other = |m: &Arc<Member>| m.name == *name && m.state != MemberState::Removed && Some(m.id) != own;
-        self.state.cluster_version() >= UNIQUE_HOST_NAMES && self.state.members().any(other)
+        self.state.has(Feature::UniqueHostNames) && self.state.members().any(other)
     }
 
     /// Whether a node other than `own` has this name. The node of a removed control node does not count, because that host may
@@ -185,7 +182,7 @@ impl Tx<'_> {
     fn is_other_node_name(&self, name: &Name, own: Option<NodeId>) -> bool {
         let was_removed = |id| self.state.member(id).is_none_or(|m| m.state == MemberState::Removed);
         let other = |n: &Arc<Node>| n.name == *name && Some(n.id) != own && !n.member.is_some_and(was_removed);
-        self.state.cluster_version() >= UNIQUE_HOST_NAMES && self.state.nodes().any(other)
+        self.state.has(Feature::UniqueHostNames) && self.state.nodes().any(other)
     }
 
     pub(super) fn meta(&self) -> Result<Arc<ClusterMeta>, Refusal> {
@@ -220,7 +217,7 @@ impl Tx<'_> {
         let node = self.node(id)?;
         let same_run = node.boot == boot && !matches!(node.status, NodeStatus::Lost | NodeStatus::Joining);
         let epoch = if same_run { node.epoch } else { node.epoch.next() };
-        let unreachable_since = (self.state.cluster_version() >= RECORDS_LAST_CONTACT).then_some(self.at);
+        let unreachable_since = self.state.has(Feature::LastContact).then_some(self.at);
         let info = self.without_foreign_key(&node, info.clone());
         let outages = self.outages_after(&node, &info);
         self.deliver_stops(&node);
@@ -256,7 +253,7 @@ impl Tx<'_> {
     /// The change can be outdated, for example if it comes from a previous leader. So the time is never before the latest
     /// recorded contact.
     fn silent_since(&self, node: &Node, change: &NodeChange) -> Option<Timestamp> {
-        if self.state.cluster_version() < RECORDS_LAST_CONTACT {
+        if !self.state.has(Feature::LastContact) {
             return change.silent_since;
         }
         if change.status == NodeStatus::Ready { Some(self.at) } else { change.silent_since.max(node.silent_since) }

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use ring_types::{
-    Epoch, ExitOutcome, Generation, Goal, InstanceId, InstanceState, Kind, NodeId, NodeInfo, RequestId, UnknownExit, VolumeId,
+    Epoch, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Kind, NodeId, NodeInfo, RequestId, UnknownExit,
+    VolumeId,
 };
 
 use super::{CommandResult, Tx};
 use crate::host::LedgerState;
 use crate::{
-    ClusterMeta, CreateVolume, DATA_SAFETY, DeletedVolume, EnrolNode, HostCommand, Instance, JoinRole, Node, NodeHost, Refusal,
-    RefusalCode, Registration, RejectedCopy, Remains, RemovedNode, ReplaceNode, Reply, Row, Volume, limits,
+    ClusterMeta, CreateVolume, DeletedVolume, EnrolNode, HostCommand, Instance, JoinRole, Node, NodeHost, Refusal, RefusalCode,
+    Registration, RejectedCopy, Remains, RemovedNode, ReplaceNode, Reply, Row, Volume, limits,
 };
 
 impl Tx<'_> {
@@ -168,7 +169,7 @@ impl Tx<'_> {
     }
 
     fn edit_remains(&mut self, edit: impl FnOnce(&mut Remains)) {
-        if let Some(meta) = self.state.meta().filter(|_| self.state.cluster_version() >= DATA_SAFETY) {
+        if let Some(meta) = self.state.meta().filter(|_| self.state.has(Feature::NodeHosts)) {
             let mut meta = ClusterMeta::clone(meta);
             edit(&mut meta.remains);
             self.put(Row::Meta(Arc::new(meta)));

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use ring_types::ingress::IngressSettings;
-use ring_types::{KeyId, NodeId, Revision};
+use ring_types::{Feature, KeyId, NodeId, Revision};
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::cluster_version::INGRESS;
 use crate::{
     AcmeAccount, Certificate, ClusterMeta, EventKind, EventLevel, IngressCommand, Node, Refusal, RefusalCode, Reply, Row, RowKey,
 };
@@ -48,7 +47,7 @@ impl Tx<'_> {
 
     fn set_ingress_role(&mut self, id: NodeId, enabled: bool) -> Result<(), Refusal> {
         let node = self.node(id)?;
-        if enabled && node.info.level < INGRESS.0 {
+        if enabled && !node.info.level.has(Feature::Ingress) {
             let name = &node.name;
             return Err(Refusal::conflict(format!(
                 "node '{name}': ingress: the agent is too old or has not registered; start it with the current release"

@@ -4,15 +4,12 @@
 use std::sync::Arc;
 
 use ring_types::{
-    ClusterVersion, DeploymentId, Epoch, ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, Kind, NodeId, NodeStatus,
+    DeploymentId, Epoch, ExitOutcome, ExitStatus, Feature, Goal, InstanceId, InstanceState, Kind, NodeId, NodeStatus,
     StartFailure, StopCause, Timestamp, UnknownExit,
 };
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::{ClaimOutcome, Deployment, EventKind, EventLevel, Instance, InstanceReport, Node, Refusal, Reply, State};
-
-/// From this version on, all instances of a deployment use the first reported image digest.
-const IMAGES_ARE_PINNED: ClusterVersion = ClusterVersion(4);
 
 /// The start of a job and its stop can have the times of different leaders. The margin covers the difference of their clocks.
 const LEADER_CLOCK_MARGIN: ring_types::Span = ring_types::Span::seconds(2);
@@ -22,7 +19,7 @@ impl State {
     ///
     /// None until an instance has resolved the tag, and for images that are in no registry. Always None below cluster version 4.
     pub fn pinned_image_digest(&self, deployment: DeploymentId) -> Option<&str> {
-        self.deployment(deployment).filter(|_| self.cluster_version() >= IMAGES_ARE_PINNED)?.image_digest.as_deref()
+        self.deployment(deployment).filter(|_| self.has(Feature::PinnedImages))?.image_digest.as_deref()
     }
 }
 
@@ -224,7 +221,7 @@ impl Tx<'_> {
     fn new_image_digest(&self, deployment: &Deployment, after: &Instance) -> Option<String> {
         let digest = after.image_digest.as_deref().filter(|digest| deployment.image_digest.as_deref() != Some(*digest))?;
         let waits = after.state == InstanceState::Preparing || deployment.spec.image.contains('@');
-        let counts = self.state.cluster_version() < IMAGES_ARE_PINNED || (deployment.image_digest.is_none() && waits);
+        let counts = !self.state.has(Feature::PinnedImages) || (deployment.image_digest.is_none() && waits);
         counts.then(|| digest.to_owned())
     }
 

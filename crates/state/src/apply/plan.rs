@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_types::{
-    ExitOutcome, Generation, Goal, InstanceId, InstanceState, Kind, NodeStatus, StartFailure, StopCause, Timestamp, UnknownExit,
+    ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Kind, NodeStatus, StartFailure, StopCause, Timestamp,
+    UnknownExit,
 };
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::cluster_version::{FINISHED_JOBS_ARE_FINAL, RESTARTS_PER_SLOT};
 use crate::finished::is_final_for_jobs;
 use crate::{Action, Deployment, EventKind, EventLevel, Instance, Node, Reply, RowKey, Scale};
 
@@ -141,7 +141,7 @@ impl Tx<'_> {
     }
 
     fn accepts_instances(&self, deployment: &Deployment) -> bool {
-        let stays_finished = deployment.is_finished_job() && self.state.cluster_version() >= FINISHED_JOBS_ARE_FINAL;
+        let stays_finished = deployment.is_finished_job() && self.state.has(Feature::FinalJobs);
         let has_ended = deployment.deleting || stays_finished || deployment.has_failed_rollout() || deployment.is_replaced_run();
         !has_ended && !deployment.stopped && self.state.group_allows(deployment)
     }
@@ -185,7 +185,7 @@ impl Tx<'_> {
 
     /// Restarts and failed starts of a slot, including those of its last instance.
     fn slot_history(&self, deployment: &Deployment, planned: &PlannedInstance) -> (u32, u32) {
-        if self.state.cluster_version() < RESTARTS_PER_SLOT {
+        if !self.state.has(Feature::RestartsPerSlot) {
             return (0, 0);
         }
         let of_slot = self.state.instances_of_slot(deployment.id, planned.slot);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Goal, Kind};
+use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Feature, Goal, Kind};
 
 use super::deployments::{ApplyOptions, Pace};
 use super::{CommandResult, EventSubject, Tx};
@@ -269,6 +269,6 @@ fn with_replicas(spec: &Arc<DeploymentSpec>, replicas: u32, level: ClusterVersio
     let scaled = DeploymentSpec { replicas, ..DeploymentSpec::clone(spec) };
     // From cluster version 4 on, an accepted specification can violate an old rule of `validate`. So only additional violations
     // count.
-    let allowed = if level < ClusterVersion(4) { 0 } else { ring_types::validate(spec).len() };
+    let allowed = if level.has(Feature::ToleratedViolations) { ring_types::validate(spec).len() } else { 0 };
     if ring_types::validate(&scaled).len() <= allowed { Arc::new(scaled) } else { spec.clone() }
 }

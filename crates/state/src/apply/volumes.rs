@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use ring_types::{NodeId, VolumeDriver, VolumeId};
+use ring_types::{Feature, NodeId, VolumeDriver, VolumeId};
 
 use super::{CommandResult, Tx};
-use crate::cluster_version::VOLUMES_STORED_BY_ID;
 use crate::{ApplyDeployment, CreateVolume, Deployment, Instance, Node, Refusal, RefusalCode, Reply, Row, RowKey, Volume};
 
 impl Node {
     /// The agent can store volumes under their ids. Older agents use namespace and name.
     pub fn stores_volumes_by_id(&self) -> bool {
-        self.info.level >= VOLUMES_STORED_BY_ID
+        self.info.level.has(Feature::VolumesById)
     }
 }
 
@@ -38,7 +37,7 @@ impl Tx<'_> {
         let CreateVolume { id, namespace, name, driver, source, labels, node } = request;
         let (created_at, updated_at, version) = (self.at, self.at, self.revision);
         // If the request names a node, the data already exists there under namespace and name.
-        let stored_by_id = self.state.cluster_version() >= VOLUMES_STORED_BY_ID && node.is_none();
+        let stored_by_id = self.state.has(Feature::VolumesById) && node.is_none();
         let volume = Volume {
             id,
             namespace,

@@ -360,8 +360,12 @@ fn each_command_has_the_expected_properties() {
     let cases = [deployments_and_objects(), access(), hosts(), keys_and_webhooks()].concat();
     for (command, version, access, rejection, objects) in &cases {
         let found = command.properties();
-        assert_eq!((found.version.0.0, found.access, found.rejection), (*version, *access, *rejection), "{command:?}");
-        assert_eq!((command.required_version().0.0, command.revokes_access()), (*version, *access == Revoked), "{command:?}");
+        assert_eq!(
+            (ClusterVersion::required_for(found.feature).0, found.access, found.rejection),
+            (*version, *access, *rejection),
+            "{command:?}"
+        );
+        assert_eq!((command.required_version().0, command.revokes_access()), (*version, *access == Revoked), "{command:?}");
         assert_eq!(audited_objects(state.clone(), command), *objects, "{command:?}");
     }
     let names: BTreeSet<_> = cases.iter().map(|(command, ..)| command_name(command)).collect();
@@ -431,7 +435,7 @@ fn each_action_has_the_expected_version() {
     let cases = actions();
     for (action, version) in &cases {
         let plan = Command::Plan { actions: vec![Action::LoseInstance { instance: InstanceId(ID) }, action.clone()] };
-        assert_eq!(plan.required_version().0.0, *version, "{action:?}");
+        assert_eq!(plan.required_version().0, *version, "{action:?}");
     }
     let names: BTreeSet<_> = cases.iter().map(|(action, _)| action_name(action)).collect();
     assert_eq!(names, ACTIONS.iter().copied().collect::<BTreeSet<_>>());
@@ -440,17 +444,18 @@ fn each_action_has_the_expected_version() {
 /// The error message names the feature with the highest version.
 #[test]
 fn the_newest_feature_decides_the_version() {
+    let required = |command: &Command| (command.required_version(), command.required_feature().unwrap().name());
     let disconnect = |spec: &mut DeploymentSpec| spec.stop_on_disconnect = Some(Span::seconds(30));
     let binary = |config: &mut ApplyConfig| drop(config.binary.insert("logo".to_owned(), vec![0xff]));
-    assert_eq!(apply(|_, spec| disconnect(spec)).required_version(), (ClusterVersion(2), "stop_on_disconnect"));
+    assert_eq!(required(&apply(|_, spec| disconnect(spec))), (ClusterVersion(2), "stop_on_disconnect"));
     let both = apply(|config, spec| {
         binary(config);
         disconnect(spec);
     });
-    assert_eq!(both.required_version(), (ClusterVersion(4), "a config with binary contents"));
+    assert_eq!(required(&both), (ClusterVersion(4), "a config with binary contents"));
     let report = |epoch, prepared| {
         let report = InstanceReport { prepared, cut_off: true, ..InstanceReport::new(InstanceId(ID), InstanceState::Preparing) };
-        Command::Report { node: NodeId(ID), epoch, reports: vec![report] }.required_version()
+        required(&Command::Report { node: NodeId(ID), epoch, reports: vec![report] })
     };
     assert_eq!(report(None, false), (ClusterVersion(2), "a stop after a lost connection"));
     assert_eq!(report(Some(Epoch(1)), false), (ClusterVersion(3), "a report with an epoch"));

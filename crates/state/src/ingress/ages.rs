@@ -3,17 +3,16 @@
 use std::collections::BTreeMap;
 
 use ring_types::ingress::label_routes;
-use ring_types::{DeploymentSpec, Timestamp};
+use ring_types::{DeploymentSpec, Feature, Timestamp};
 
 use super::declared::{DeclaredRoute, Ranked};
 use crate::State;
-use crate::cluster_version::INGRESS;
 
 impl State {
     /// The value of [`crate::Deployment::routed_since`] for a new version. Added hosts and paths inherit nothing.
     pub(crate) fn inherited_route_ages(&self, spec: &DeploymentSpec) -> BTreeMap<String, Timestamp> {
         let mut ages = BTreeMap::new();
-        if self.cluster_version() < INGRESS.0 {
+        if !self.has(Feature::Ingress) {
             return ages;
         }
         for route in label_routes(spec).into_iter().flatten() {

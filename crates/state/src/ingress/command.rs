@@ -1,11 +1,9 @@
 //! Commands for the ingress.
 
 use ring_types::ingress::IngressSettings;
-use ring_types::{NodeId, Revision};
+use ring_types::{Feature, NodeId, Revision};
 
 use super::{AcmeAccount, Certificate};
-use crate::DATA_SAFETY;
-use crate::cluster_version::{INGRESS, RequiredVersion};
 
 /// A change of roles, settings or certificates. Requires cluster version 4.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,18 +36,16 @@ pub enum IngressCommand {
 }
 
 impl IngressCommand {
-    pub(crate) fn required_version(&self) -> RequiredVersion {
+    pub(crate) fn required_feature(&self) -> Feature {
         match self {
-            Self::Configure(settings) if settings.tcp_ports.is_some() || settings.takeover_ports.is_some() => {
-                (DATA_SAFETY, "a setting for the ports of routes")
-            }
-            Self::Configure(settings) if !settings.trusted_headers.is_empty() => (DATA_SAFETY, "a list of trusted headers"),
+            Self::Configure(settings) if settings.tcp_ports.is_some() || settings.takeover_ports.is_some() => Feature::RoutePorts,
+            Self::Configure(settings) if !settings.trusted_headers.is_empty() => Feature::TrustedHeaders,
             Self::SetRole { .. }
             | Self::Configure(_)
             | Self::CreateAccount(_)
             | Self::PutCertificate(_)
             | Self::DeleteCertificate { .. }
-            | Self::RenewCertificate { .. } => INGRESS,
+            | Self::RenewCertificate { .. } => Feature::Ingress,
         }
     }
 }

@@ -6,16 +6,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ring_types::ingress::RouteKey;
-use ring_types::{DeploymentSpec, Name, NodeId, Protocol};
+use ring_types::{DeploymentSpec, Feature, Name, NodeId, Protocol};
 
 use super::declared::DeclaredRoute;
-use crate::{DATA_SAFETY, Deployment, DeploymentOutcome, Refusal, State};
+use crate::{Deployment, DeploymentOutcome, Refusal, State};
 
 impl State {
     /// Checks the ports that a command has added since `before`. A namespace keeps the ports that it already has, so neither an
     /// upgrade nor a new setting blocks its updates.
     pub(crate) fn check_ports(&self, before: &Self, outcomes: &[DeploymentOutcome]) -> Result<(), Refusal> {
-        if self.cluster_version() < DATA_SAFETY {
+        if !self.has(Feature::RoutePorts) {
             return Ok(());
         }
         for version in outcomes.iter().filter_map(|outcome| self.deployment(outcome.id)) {

@@ -122,7 +122,7 @@ fn only_the_new_settings_need_version_5() {
         (IngressSettings { takeover_ports: ports, ..base() }, 5),
         (IngressSettings { trusted_headers: vec!["forwarded".into()], ..base() }, 5),
     ] {
-        assert_eq!(Command::Ingress(IngressCommand::Configure(settings)).required_version().0.0, version);
+        assert_eq!(Command::Ingress(IngressCommand::Configure(settings)).required_version().0, version);
     }
 }
 

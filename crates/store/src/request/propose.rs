@@ -50,7 +50,7 @@ impl Replica {
 
     /// Rejects a command that requires a higher cluster version. This member has to check it, because an older leader cannot.
     async fn check_version(&self, command: &Command) -> Option<Refusal> {
-        if command.required_version().0 == ClusterVersion::FIRST {
+        if command.required_version() == ClusterVersion::FIRST {
             return None;
         }
         self.view.state().check_version(command)?;
