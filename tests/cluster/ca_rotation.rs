@@ -70,7 +70,7 @@ fn the_authority_is_rotated_over_a_running_job_while_the_leader_dies() {
         assert_eq!(count_authorities(node), 2, "{}", node.name());
     }
     let again = cluster.cli().run(["cluster", "ca", "rotate"]).unwrap();
-    assert!(again.code == Some(5) && again.stderr.contains("is under way"), "{}", again.stderr);
+    assert!(again.code == Some(5) && again.stderr.contains("is in progress"), "{}", again.stderr);
 
     // The leader is killed during the rotation. The stopped host returns, and the next leader continues.
     let leader = cluster.leader().unwrap();

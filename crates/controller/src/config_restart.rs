@@ -38,7 +38,7 @@ impl ConfigRestart {
             let replacement = ReplaceDeployment { id, successor: DeploymentId(Uuid::now_v7()), rollout_deadline };
             let committed = cluster.propose(Command::RestartDeployment(replacement)).await?;
             if let Reply::Refused(refusal) = committed.reply {
-                tracing::debug!(%id, %refusal.message, "cannot restart the deployment for a changed config");
+                tracing::debug!(%id, %refusal, "cannot restart the deployment for a changed config");
             } else {
                 tracing::info!(%id, "restarting the deployment because a mounted config changed");
             }

@@ -84,9 +84,9 @@ impl Applicant {
             Reply::Epoch(epoch) => Ok((epoch, done.revision)),
             Reply::Refused(refusal) => Err(match refusal.code {
                 RefusalCode::NotFound => SessionEnd::removed(),
-                RefusalCode::Forbidden => SessionEnd::Goodbye { reason: refusal.message, fatal: true },
+                RefusalCode::Forbidden => SessionEnd::Goodbye { reason: refusal.to_string(), fatal: true },
                 RefusalCode::Conflict => self.reject(context, refusal).await,
-                _ => SessionEnd::goodbye(refusal.message),
+                _ => SessionEnd::goodbye(refusal.to_string()),
             }),
             other => Err(SessionEnd::goodbye(format!("unexpected reply {other:?}"))),
         }
@@ -107,7 +107,7 @@ impl Applicant {
             note_copy(&context.store, node, source).await;
         }
         if !is_copy {
-            return SessionEnd::goodbye(refusal.message);
+            return SessionEnd::goodbye(refusal.to_string());
         }
         SessionEnd::Copy(format!("this data directory is a copy: node '{}' runs on another host", known.name))
     }

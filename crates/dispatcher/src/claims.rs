@@ -33,7 +33,7 @@ async fn commit_claim(context: &SessionContext, node: NodeId, request: &ClaimReq
     let done = context.store.propose(RequestId::NONE, command).await.map_err(|e| e.to_string())?;
     let outcomes = match done.reply {
         Reply::Claims(outcomes) => outcomes,
-        Reply::Refused(refusal) => return Err(refusal.message),
+        Reply::Refused(refusal) => return Err(refusal.to_string()),
         other => return Err(format!("unexpected reply {other:?}")),
     };
     let state = wait_applied(&context.store, done.revision).await.ok_or("this control node is stopping")?;
@@ -128,7 +128,7 @@ async fn commit(
     let command = Command::Report { node, epoch, reports };
     let done = context.store.propose(RequestId::NONE, command).await.map_err(|e| e.to_string())?;
     match done.reply {
-        Reply::Refused(refusal) => Err(refusal.message),
+        Reply::Refused(refusal) => Err(refusal.to_string()),
         _ => Ok(()),
     }
 }

@@ -30,7 +30,7 @@ async fn start_drain(context: &SessionContext, node: NodeId, within: Span) -> Re
     let command = Command::Audited(Box::new(AuditedCommand { note, command: Box::new(Command::UpdateNode(update)) }));
     let done = context.store.propose(RequestId::NONE, command).await.map_err(|e| undecided(e.to_string()))?;
     if let Reply::Refused(refusal) = done.reply {
-        return Err(LeaveReply { refused: refusal.message, ..LeaveReply::default() });
+        return Err(LeaveReply { refused: refusal.to_string(), ..LeaveReply::default() });
     }
     wait_applied(&context.store, done.revision).await.ok_or_else(|| undecided("this control node is stopping".to_owned()))
 }

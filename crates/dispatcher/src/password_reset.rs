@@ -37,7 +37,7 @@ pub(super) async fn reset_password(
     let audited = AuditedCommand { note: note(&state, store, by, from), command: Box::new(Command::UpdateUser(update)) };
     let done = store.propose(ids::random_request_id(), Command::Audited(Box::new(audited))).await;
     match done.map_err(|error| Status::unavailable(error.to_string()))?.reply {
-        Reply::Refused(refusal) => Err(Status::failed_precondition(refusal.message)),
+        Reply::Refused(refusal) => Err(Status::failed_precondition(refusal.to_string())),
         _ => Ok(ResetPasswordReply {}),
     }
 }

@@ -15,6 +15,7 @@ mod network;
 mod node;
 mod object;
 mod redact;
+mod refusal;
 mod reply;
 pub mod rows;
 mod spec;

@@ -1,7 +1,7 @@
 //! Conversion of the objects in the replicated state.
 
 use ring_state::{
-    Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, CaPhase, CaRotation, Clock, ClusterMeta,
+    Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, CaPhase, CaRotation, Clock, ClusterMeta,
     ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, FailedStart, FailedStarts, Instance,
     JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion,
     RegistryPassword, RejectedNodes, RejectionReason, Role, Rollout, RolloutPhase, Run, RuntimeOutage, Scale, ScheduleProgress,
@@ -61,7 +61,6 @@ message! {
     PastRequest => PastRequest { id, revision, reply }
     AuditContext => AuditNote { user, user_id, token, token_name, address, served_by, action }
     AuditObject => AuditObject { kind, name, id, outcome }
-    AuditRefusal => AuditRefusal { code, message }
     AuditRecord => AuditRecord { note, namespace, objects, more, refused, count }
     AuditEntry => AuditEntry { revision, part, at, record }
 }

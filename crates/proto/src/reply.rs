@@ -1,9 +1,8 @@
 //! Conversion of the replies to commands.
 
-use ring_state::{ClaimOutcome, DeploymentChange, DeploymentOutcome, Refusal, RefusalCode, Reply};
+use ring_state::{ClaimOutcome, DeploymentChange, DeploymentOutcome, RefusalCode, Reply};
 
 message! {
-    Refusal => Refusal { code, message }
     DeploymentOutcome => DeploymentOutcome { id, outcome }
     ClaimOutcome => ClaimOutcome { instance, granted }
 }

@@ -6,7 +6,7 @@ use ring_api::errors::ErrorCode;
 use ring_api::problem::{MEDIA_TYPE, Problem};
 use ring_api::query::QueryError;
 use ring_ca::pki::{IssueError, SealError};
-use ring_state::{AuditRefusal, Refusal, RefusalCode};
+use ring_state::{AuditRefusal, Explanation, Refusal, RefusalCode};
 use ring_store::{MemberError, MissingMember, ProposeError, ReadError};
 use ring_types::{Name, Rule, Violation};
 
@@ -146,7 +146,7 @@ impl IntoResponse for ApiError {
             response.extensions_mut().insert(limit);
         }
         if self.denied_namespace.is_some() || matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
-            let refusal = AuditRefusal { code: self.problem.code, message: self.problem.detail };
+            let refusal = AuditRefusal { code: self.problem.code, explanation: Explanation::Text(self.problem.detail) };
             response.extensions_mut().insert(RejectedRequest {
                 refusal,
                 namespace: self.denied_namespace,
@@ -172,7 +172,7 @@ impl From<Refusal> for ApiError {
             RefusalCode::LimitReached => ErrorCode::LimitReached,
             RefusalCode::Invalid => ErrorCode::ObjectState,
         };
-        Self { rejected_by_log: true, ..Self::new(code, refusal.message) }
+        Self { rejected_by_log: true, ..Self::new(code, refusal.to_string()) }
     }
 }
 

@@ -37,12 +37,12 @@ use ring_types::{DeploymentId, InstanceId, Name, NodeId, RequestId, Revision, Ti
 use crate::command_properties::Rejection;
 use crate::{
     AppliedEntry, ApplyConfig, ApplyDeployment, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance,
-    PastRequest, Refusal, Reply, Row, RowChange, RowKey, State, limits,
+    PastRequest, Refusal, RefusalReason, Reply, Row, RowChange, RowKey, State, limits,
 };
 
 use deployments::ApplyOptions;
 
-type CommandResult = Result<Reply, Refusal>;
+type CommandResult = Result<Reply, RefusalReason>;
 
 impl State {
     /// Applies the entry at `index`. A repeated request changes nothing and returns the first reply.
@@ -55,6 +55,7 @@ impl State {
         }
         let command = entry.command.without_audit();
         let properties = command.properties();
+        // While this copy exists, each change copies the parts that it touches. So frequent commands do without it.
         let before = (properties.rejection == Rejection::Anytime).then(|| self.clone());
         let mut tx = Tx::begin(self, index, entry.at);
         let reply = match tx.run(command) {
@@ -62,14 +63,15 @@ impl State {
                 tx.trim_events();
                 reply
             }
-            Err(refusal) => {
+            Err(reason) => {
                 debug_assert!(before.is_some() || tx.changed.iter().all(|key| *key == RowKey::Clock), "rejected after a change");
                 if let Some(before) = &before {
                     *tx.state = before.clone();
                 }
+                // The rollback has also undone the clock, but time passes with a rejected entry too.
                 tx.changed.clear();
                 tx.advance_clock();
-                Reply::Refused(refusal)
+                Reply::Refused(Refusal::stored(reason, tx.state.cluster_version()))
             }
         };
         if let Command::Audited(audited) = &entry.command {
@@ -92,6 +94,7 @@ struct Tx<'a> {
 
 impl<'a> Tx<'a> {
     fn begin(state: &'a mut State, revision: Revision, at: Timestamp) -> Self {
+        // A new leader can have a slower clock, and the time of the state must never decrease.
         let at = at.max(state.clock.now);
         let mut tx = Self { state, revision, at, changed: BTreeSet::new() };
         tx.advance_clock();

@@ -5,7 +5,7 @@
 
 use ring_types::{Name, Revision, Timestamp, TokenId, UserId};
 
-use crate::Command;
+use crate::{Command, Explanation};
 
 /// The origin and the name of an audited action.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,8 +68,8 @@ pub struct AuditObject {
 pub struct AuditRefusal {
     /// Stable error code.
     pub code: String,
-    /// The message that the client received.
-    pub message: String,
+    /// The source of the message that the client received.
+    pub explanation: Explanation,
 }
 
 /// One line of the audit log.

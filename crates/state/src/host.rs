@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use ring_types::{Epoch, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, Span, Timestamp, VolumeId};
 
-use crate::{Node, Refusal, RefusalCode, State};
+use crate::refusal::reason;
+use crate::{Node, RefusalReason, State, Table};
 
 /// A rejected copy counts as a problem of the node for this time. The copy stops, so no later event could end the problem.
 const COPY_SHOWN_FOR: Span = Span::seconds(24 * 3600);
@@ -131,14 +132,14 @@ impl Node {
     }
 
     /// Decides whether the host of a registration may run this node now.
-    pub(crate) fn admit(&self, request: &Registration) -> Result<LedgerState, Refusal> {
+    pub(crate) fn admit(&self, request: &Registration) -> Result<LedgerState, RefusalReason> {
         if !self.accepts_key(&request.key) {
-            return Err(Refusal::new(RefusalCode::Forbidden, format!("another host has replaced node '{}'", self.name)));
+            return Err(reason!(NodeReplaced, node = self.name));
         }
         let Some(known) = self.host.fingerprint.filter(|_| self.boot != request.run) else { return Ok(LedgerState::Complete) };
         let is_silent = self.status != NodeStatus::Ready;
         let Some(new) = request.fingerprint else {
-            return if is_silent { Ok(LedgerState::Complete) } else { Err(self.occupied("is unreachable")) };
+            return if is_silent { Ok(LedgerState::Complete) } else { Err(reason!(WaitsUntilUnreachable, node = self.name)) };
         };
         let previous = request.earlier_runs.iter().find(|run| run.id == self.boot);
         let is_closed = previous.is_some_and(|run| run.closed);
@@ -149,22 +150,18 @@ impl Node {
         // be silent. After a crash, the directory cannot be told from a backup of the running host.
         if new.machine == known.machine || (is_closed && new.boot == known.boot) {
             let ledger = if is_closed { LedgerState::Complete } else { LedgerState::Uncertain };
-            return if is_silent { Ok(ledger) } else { Err(self.occupied("is unreachable")) };
+            return if is_silent { Ok(ledger) } else { Err(reason!(WaitsUntilUnreachable, node = self.name)) };
         }
         if !is_closed {
             // Volumes that were copied with the directory may be old, so only an administrator can accept them.
-            return Err(Refusal::conflict(format!(
-                "the data directory is a copy that may lack changes of node '{0}'; empty it and join with a new token, or \
-                 continue as this node: ring cluster token create --replace {0}",
-                self.name
-            )));
+            return Err(reason!(DataDirectoryCopied, node = self.name));
         }
         // The directory has moved to another machine. The instances on the former one may still run during the grace period.
-        if self.status == NodeStatus::Lost || self.held { Ok(LedgerState::Uncertain) } else { Err(self.occupied("is lost")) }
-    }
-
-    fn occupied(&self, until: &str) -> Refusal {
-        Refusal::conflict(format!("node '{}' is registered from another host or boot; waiting until it {until}", self.name))
+        if self.status == NodeStatus::Lost || self.held {
+            Ok(LedgerState::Uncertain)
+        } else {
+            Err(reason!(WaitsUntilLost, node = self.name))
+        }
     }
 }
 
@@ -172,17 +169,14 @@ impl State {
     /// Checks that a host may continue as a node. `member` is the control node on that host.
     ///
     /// # Errors
-    /// [`Refusal`] if the cluster knows nothing about the node, or if its former host is still a control node.
-    pub fn check_replacement(&self, id: NodeId, member: Option<MemberId>) -> Result<(), Refusal> {
+    /// [`RefusalReason`] if the cluster knows nothing about the node, or if its former host is still a control node.
+    pub fn check_replacement(&self, id: NodeId, member: Option<MemberId>) -> Result<(), RefusalReason> {
         let Some(node) = self.node(id) else {
-            return if self.was_node(id) { Ok(()) } else { Err(Refusal::not_found(format!("node '{id}'"))) };
+            return if self.was_node(id) { Ok(()) } else { Err(RefusalReason::not_found(Table::Node, id)) };
         };
         let other = node.member.filter(|id| Some(*id) != member && !self.is_removed_member(*id));
-        other.and_then(|id| self.member(id)).map_or(Ok(()), |former| {
-            Err(Refusal::conflict(format!(
-                "the host of node '{}' is still a control node; remove that role first: ring cluster remove {}",
-                node.name, former.name
-            )))
-        })
+        other
+            .and_then(|id| self.member(id))
+            .map_or(Ok(()), |former| Err(reason!(HostIsControlNode, node = node.name, member = former.name)))
     }
 }

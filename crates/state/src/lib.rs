@@ -1,9 +1,9 @@
 //! The replicated state machine: the objects of a cluster, and how a log entry changes them.
 //!
 //! The state machine is pure and deterministic. The same log entries produce the same state on every control node, in every
-//! release that can read them. So there is no clock, randomness, I/O or iteration in hash order. Texts in the state are part of
-//! it: releases that share a log must write the same ones. The crate `planner` makes the decisions. This crate checks them
-//! against the current state and records them.
+//! release that can read them. So there is no clock, randomness, I/O or iteration in hash order. The texts of events are part of
+//! the state, so releases that share a log must write the same ones. A rejection is stored as a [`RefusalReason`], whose text can
+//! change. The crate `planner` makes the decisions. This crate checks them against the current state and records them.
 
 mod access;
 mod account;
@@ -37,6 +37,7 @@ mod outage;
 mod parallel;
 mod placement;
 mod refusal;
+mod released_texts;
 mod remains;
 mod reply;
 mod report;
@@ -81,7 +82,7 @@ pub use object::{
 pub use outage::{LostRuntime, RuntimeOutage};
 pub use parallel::IndexProgress;
 pub use placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
-pub use refusal::{Refusal, RefusalCode};
+pub use refusal::{Explanation, Refusal, RefusalCode, RefusalReason};
 pub use remains::{DeletedVolume, Remains, RemovedNode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
 pub use report::InstanceReport;

@@ -67,7 +67,7 @@ fn a_rejected_command_adds_only_an_audit_entry() {
     let Reply::Refused(refusal) = refused else { panic!("{refused:?}") };
     let [line] = lines(&world.state)[..] else { panic!() };
     let told = line.record.refused.clone().unwrap();
-    assert_eq!((told.code.as_str(), told.message), ("object.not_found", refusal.message));
+    assert_eq!((told.code.as_str(), told.explanation.to_string()), ("object.not_found", refusal.to_string()));
     assert_eq!((line.record.namespace.clone(), line.record.objects[0].id.clone()), (None, id.to_string()));
 }
 

@@ -208,7 +208,7 @@ fn reports_of_an_older_epoch_are_rejected() {
     assert_eq!(world.register(node, 2), Epoch(2));
     world.claim(node, 2, 1);
     let Reply::Refused(refused) = world.run(said(1)) else { panic!("the report was accepted") };
-    assert_eq!(refused.code, RefusalCode::Conflict, "{}", refused.message);
+    assert_eq!(refused.code, RefusalCode::Conflict, "{refused}");
     assert_eq!((world.instance(1).state, world.instance(1).exit.is_none()), (InstanceState::Claimed, true));
     assert_eq!(world.run(said(2)), Reply::Done);
     assert_eq!(world.instance(1).state, InstanceState::Exited);
@@ -247,7 +247,7 @@ fn only_a_node_out_of_contact_is_declared_lost() {
     let lost =
         Command::UpdateNode(NodeUpdate { node, labels: None, schedulable: None, drain: None, lost: true, until_return: false });
     let Reply::Refused(refused) = world.run(lost.clone()) else { panic!("a reachable node was declared lost") };
-    assert_eq!(refused.code, RefusalCode::Conflict, "{}", refused.message);
+    assert_eq!(refused.code, RefusalCode::Conflict, "{refused}");
     let silent = NodeChange { node, epoch: Epoch(1), status: NodeStatus::Unreachable, held: true, silent_since: None };
     world.run(Command::SetNodeStatus { changes: vec![silent] });
     assert!(world.state.node(node).unwrap().held);

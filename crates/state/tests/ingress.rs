@@ -108,7 +108,7 @@ fn owners(world: &World) -> Vec<String> {
 
 #[track_caller]
 fn assert_rejected(reply: Reply, text: &str) {
-    assert!(matches!(&reply, Reply::Refused(refusal) if refusal.message.contains(text)), "{reply:?}");
+    assert!(matches!(&reply, Reply::Refused(refusal) if refusal.to_string().contains(text)), "{reply:?}");
 }
 
 #[track_caller]

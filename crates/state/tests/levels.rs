@@ -99,11 +99,11 @@ fn the_cluster_version_only_rises_and_rejects_newer_features() {
     let needs = drain(NodeId(Uuid::from_u128(1)), true);
     assert_eq!((state.cluster_version(), rows(&state)), (ClusterVersion::FIRST, 0));
     let early = state.check_version(&needs).unwrap();
-    assert!(early.message.contains("requires cluster level 2, but the cluster has level 1"), "{}", early.message);
+    assert!(early.to_string().contains("requires cluster level 2, but the cluster has level 1"), "{early}");
     assert_eq!(state.check_version(&drain(NodeId(Uuid::from_u128(1)), false)), None);
     for (command, what) in version_2_commands() {
         let early = state.check_version(&command).unwrap_or_else(|| panic!("{what} is accepted"));
-        assert!(early.message.starts_with(what), "{}", early.message);
+        assert!(early.to_string().starts_with(what), "{early}");
     }
     raise(&mut state, 1, 2);
     assert!(version_2_commands().iter().all(|(command, _)| state.check_version(command).is_none()));
@@ -111,7 +111,7 @@ fn the_cluster_version_only_rises_and_rejects_newer_features() {
     raise(&mut state, 2, 1);
     assert_eq!(state.cluster_version(), ClusterVersion(2));
     let early = state.check_version(&version_3_command()).unwrap();
-    assert!(early.message.starts_with("a report with an epoch requires cluster level 3"), "{}", early.message);
+    assert!(early.to_string().starts_with("a report with an epoch requires cluster level 3"), "{early}");
     raise(&mut state, 3, 3);
     assert_eq!(state.check_version(&version_3_command()), None);
     let again = State::from_rows(state.revision(), state.rows()).unwrap();

@@ -15,6 +15,7 @@ mod ingress;
 mod keys;
 mod levels;
 mod network;
+mod refusals;
 mod requests;
 mod webhooks;
 mod workload_data;

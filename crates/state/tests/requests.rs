@@ -90,7 +90,7 @@ fn enrol(world: &mut World, n: u128) -> Reply {
 
 fn refusal(reply: Reply) -> String {
     match reply {
-        Reply::Refused(refusal) => refusal.message,
+        Reply::Refused(refusal) => refusal.to_string(),
         other => panic!("{other:?}"),
     }
 }

@@ -57,7 +57,7 @@ fn volume(world: &World, label: &str) -> Volume {
 
 fn refusal(reply: Reply) -> (RefusalCode, String) {
     match reply {
-        Reply::Refused(refusal) => (refusal.code, refusal.message),
+        Reply::Refused(refusal) => (refusal.code, refusal.to_string()),
         other => panic!("{other:?}"),
     }
 }

@@ -50,7 +50,7 @@ fn each_index_has_its_own_retries() {
 #[test]
 fn a_rerun_repeats_only_indexes_that_did_not_complete() {
     let (mut world, id) = create(spec(10, 2, Some(1)));
-    assert!(world.restart_or_rollback(id, Command::RerunFailed).unwrap_err().message.contains("has not ended"));
+    assert!(world.restart_or_rollback(id, Command::RerunFailed).unwrap_err().to_string().contains("has not ended"));
     assert_eq!(run_to_end(&mut world, id, |index, _| if index % 3 == 1 { 6 + index as i32 } else { 0 }), [0, 1, 2, 3, 4, 5]);
     let job = world.deployment(id);
     assert_eq!((job.reason.as_str(), job.exit.as_ref().and_then(ExitStatus::code)), ("max_failed", Some(7)));
@@ -59,7 +59,7 @@ fn a_rerun_repeats_only_indexes_that_did_not_complete() {
     assert_eq!(run_to_end(&mut world, id, |index, _| i32::from(index == 8)), [1, 4, 6, 7, 8, 9]);
     let id = world.restart_or_rollback(id, Command::RerunFailed).unwrap().id;
     assert_eq!(run_to_end(&mut world, id, |_, _| 0), [8]);
-    assert!(world.restart_or_rollback(id, Command::RerunFailed).unwrap_err().message.contains("no failed index"));
+    assert!(world.restart_or_rollback(id, Command::RerunFailed).unwrap_err().to_string().contains("no failed index"));
     let id = world.restart_or_rollback(id, Command::RestartDeployment).unwrap().id;
     assert_eq!(run_to_end(&mut world, id, |_, _| 0).len(), 10);
 }

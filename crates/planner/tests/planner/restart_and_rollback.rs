@@ -108,7 +108,7 @@ fn a_job_runs_again_when_it_has_ended() {
     world.settle();
     world.run_all(first);
     let early = world.restart_or_rollback(first, Command::RestartDeployment).unwrap_err();
-    assert!(early.message.contains("job 'ns/j' has not ended"), "{}", early.message);
+    assert!(early.to_string().contains("job 'ns/j' has not ended"), "{early}");
     world.end(world.live(first)[0].id, ExitOutcome::Code(1));
     world.settle();
     let again = world.restart_or_rollback(first, Command::RestartDeployment).unwrap();
@@ -120,7 +120,7 @@ fn a_job_runs_again_when_it_has_ended() {
     let id = older.create(job("j"));
     let refused = older.restart_or_rollback(id, Command::RestartDeployment).unwrap_err();
     assert_eq!(refused.code, RefusalCode::Invalid);
-    assert!(refused.message.ends_with("apply it with force to run it again"), "{}", refused.message);
+    assert!(refused.to_string().ends_with("apply it with force to run it again"), "{refused}");
 }
 
 #[test]

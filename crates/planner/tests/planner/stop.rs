@@ -46,7 +46,7 @@ fn a_stopped_job_fails_with_its_real_exit_code_and_is_not_retried() {
     assert_eq!((job.status, job.reason.as_str()), (DeploymentStatus::Failed, "cancelled"));
     assert_eq!((job.exit.as_ref().unwrap().code(), world.instances(id).len()), (Some(0), 1));
     let Reply::Refused(refusal) = world.apply(Command::StartDeployment { id, empty: false, slot: None }) else { panic!() };
-    assert!(refusal.message.contains("ring deployment rerun ns/migrate"), "{refusal}");
+    assert!(refusal.to_string().contains("ring deployment rerun ns/migrate"), "{refusal}");
 }
 
 #[test]

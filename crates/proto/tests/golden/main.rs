@@ -14,6 +14,7 @@ mod jobs;
 mod names;
 mod network;
 mod object;
+mod refusal;
 mod reply;
 mod spec;
 mod webhook;
@@ -140,6 +141,13 @@ fn replies_keep_their_bytes() {
     for reply in reply::examples() {
         check_wire(&names::reply(&reply), &reply);
     }
+}
+
+#[test]
+fn refusals_keep_their_bytes() {
+    check_wire("refusal_reason", &refusal::reply());
+    check_wire("refusal_audited", &refusal::audited());
+    check_text("refusals.txt", &refusal::reasons());
 }
 
 #[test]
@@ -313,6 +321,8 @@ fn examples_cover_all_kinds_and_files() {
         "deployment_sealed",
         "reseal_webhook",
         "reseal_ingress",
+        "refusal_reason",
+        "refusal_audited",
         "webhook_create_sealed",
         "webhook_sealed",
     ]

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, CaPhase, CaRotation, Clock, ClusterMeta,
-    ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, Instance, JoinRole, JoinToken, Member,
-    MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion, RegistryPassword, RejectedNodes,
-    RejectionReason, Reply, Role, Rollout, RolloutPhase, Row, Scale, Secret, Volume,
+    ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, Explanation, Instance, JoinRole,
+    JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion, RegistryPassword,
+    RejectedNodes, RejectionReason, Reply, Role, Rollout, RolloutPhase, Row, Scale, Secret, Volume,
 };
 use ring_types::{
     ClusterVersion, Condition, Cpu, DeploymentStatus, Epoch, ExitOutcome, ExitStatus, FailingCheck, Generation, Goal, Health,
@@ -126,7 +126,7 @@ pub(crate) fn audit_record() -> AuditRecord {
     let text = str::to_owned;
     let object =
         AuditObject { kind: text("deployment"), name: text("web"), id: DEPLOYMENT.to_string(), outcome: text("deleting") };
-    let refused = Some(AuditRefusal { code: text("auth.forbidden"), message: text("no") });
+    let refused = Some(AuditRefusal { code: text("auth.forbidden"), explanation: Explanation::Text(text("no")) });
     AuditRecord { note: audit_note(), namespace: Some(name("shop")), objects: vec![object], more: 3, refused, count: 4 }
 }
 

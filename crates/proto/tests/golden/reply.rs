@@ -16,7 +16,7 @@ pub(crate) fn examples() -> Vec<Reply> {
         [DeploymentChange::Created, DeploymentChange::Scaled, DeploymentChange::Replaced(OLDER), DeploymentChange::Unchanged];
     vec![
         Reply::Done,
-        Reply::Refused(Refusal { code: RefusalCode::Conflict, message: "namespace shop is not empty".to_owned() }),
+        Reply::Refused(Refusal::new(RefusalCode::Conflict, "namespace shop is not empty")),
         Reply::Deployments(outcomes.into_iter().map(|outcome| DeploymentOutcome { id: DEPLOYMENT, outcome }).collect()),
         Reply::Deleted(vec![DEPLOYMENT, OLDER]),
         Reply::Member(MemberId(3), name("c3")),

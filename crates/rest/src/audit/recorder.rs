@@ -8,7 +8,7 @@ use std::collections::btree_map::Entry;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use ring_state::{AuditContext, AuditRecord, AuditRefusal, Command, State};
+use ring_state::{AuditContext, AuditRecord, AuditRefusal, Command, Explanation, State};
 use ring_store::{Changes, Store, Watch};
 use ring_types::{RequestId, Revision};
 use tokio::sync::Notify;
@@ -125,7 +125,7 @@ impl AuditRecorder {
 fn excess_record(served_by: &str, count: u32) -> AuditRecord {
     let note = AuditContext::for_system("audit.surplus", "", served_by);
     let message = "too many rejected requests to record each of them";
-    let refused = Some(AuditRefusal { code: "audit.surplus".to_owned(), message: message.to_owned() });
+    let refused = Some(AuditRefusal { code: "audit.surplus".to_owned(), explanation: Explanation::Text(message.to_owned()) });
     AuditRecord { note, namespace: None, objects: Vec::new(), more: 0, refused, count }
 }
 

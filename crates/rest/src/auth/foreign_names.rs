@@ -1,7 +1,7 @@
 //! Removes the names of objects in other namespaces from the texts of the state machine.
 //!
-//! The state machine stores one text for all readers, and all control nodes must compute the same one. So only a reply can adapt
-//! it to its caller.
+//! The state machine stores one refusal for all readers, so only a reply can adapt it to its caller. The filter works on the
+//! finished text, because clusters below version 5 store nothing else.
 
 use ring_types::Name;
 
@@ -39,7 +39,25 @@ fn hide(text: &str, is_visible: impl Fn(&Name) -> bool) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ring_state::{Refusal, RefusalReason};
+    use ring_types::ClusterVersion;
+
     use super::*;
+
+    #[test]
+    fn no_refusal_shows_an_owner_from_another_namespace() {
+        let argument = |name: &str| if name == "owner" { "other/hidden" } else { "own/web" }.to_owned();
+        let mut checked = 0;
+        for reason in RefusalReason::examples(&argument) {
+            for version in [ClusterVersion(4), ClusterVersion::NEWEST] {
+                let text = Refusal::stored(reason.clone(), version).to_string();
+                checked += usize::from(text.contains("hidden"));
+                let shown = hide(&text, |namespace| namespace.as_str() == "own");
+                assert!(!shown.contains("hidden"), "{shown}");
+            }
+        }
+        assert!(checked > 0, "no reason has the argument `owner`");
+    }
 
     #[test]
     fn only_objects_of_other_namespaces_lose_their_names() {

@@ -89,7 +89,7 @@ fn replaced_node(state: &State, reference: &str) -> Result<NodeId> {
         let hint = "`ring nodes` shows all nodes; `ring volume list` shows the ids of removed nodes with volumes";
         ApiError::not_found(ErrorCode::NodeNotFound, reference).hint(hint)
     })?;
-    state.check_replacement(node, None).map_err(|refusal| ApiError::new(ErrorCode::ObjectConflict, refusal.message))?;
+    state.check_replacement(node, None).map_err(|refusal| ApiError::new(ErrorCode::ObjectConflict, refusal.to_string()))?;
     Ok(node)
 }
 

@@ -23,7 +23,7 @@ pub(crate) fn audit(entry: &AuditEntry, caller: &Caller) -> model::AuditEntry {
         more: record.more,
         outcome: if refused.is_some() { AuditOutcome::Refused } else { AuditOutcome::Allowed },
         code: refused.map(|refused| refused.code.clone()),
-        message: refused.map(|refused| hide_foreign_names(caller, &refused.message)),
+        message: refused.map(|refused| hide_foreign_names(caller, &refused.explanation.to_string())),
         count: record.count,
         revision: entry.revision.0,
     }

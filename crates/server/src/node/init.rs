@@ -200,7 +200,7 @@ async fn create_join_token(store: &Store, issuer: &CertificateIssuer, role: Join
 async fn commit(store: &Store, request: RequestId, command: Command) -> Result<(), NodeError> {
     let done = store.propose(request, command).await.map_err(|e| NodeError::UnexpectedReply(e.to_string()))?;
     match done.reply {
-        Reply::Refused(refusal) => Err(NodeError::UnexpectedReply(refusal.message)),
+        Reply::Refused(refusal) => Err(NodeError::UnexpectedReply(refusal.to_string())),
         _ => Ok(()),
     }
 }

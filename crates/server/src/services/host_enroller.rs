@@ -168,9 +168,9 @@ impl HostEnroller {
     pub(super) async fn propose(&self, request: RequestId, command: Command) -> Result<Reply, EnrolError> {
         match self.store.propose(request, command).await?.reply {
             Reply::Refused(refusal) => Err(match refusal.code {
-                RefusalCode::Forbidden => EnrolError::Token(refusal.message),
-                RefusalCode::Conflict => EnrolError::Conflict(refusal.message),
-                _ => EnrolError::Invalid(refusal.message),
+                RefusalCode::Forbidden => EnrolError::Token(refusal.to_string()),
+                RefusalCode::Conflict => EnrolError::Conflict(refusal.to_string()),
+                _ => EnrolError::Invalid(refusal.to_string()),
             }),
             reply => Ok(reply),
         }

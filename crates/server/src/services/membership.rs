@@ -81,7 +81,7 @@ impl ClusterApi {
     async fn propose(&self, command: Command) -> Result<(), Status> {
         let done = self.store.propose(RequestId::NONE, command).await.map_err(|e| Status::unavailable(e.to_string()))?;
         match done.reply {
-            Reply::Refused(refusal) => Err(Status::failed_precondition(refusal.message)),
+            Reply::Refused(refusal) => Err(Status::failed_precondition(refusal.to_string())),
             _ => Ok(()),
         }
     }

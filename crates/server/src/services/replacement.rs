@@ -48,7 +48,7 @@ impl HostEnroller {
         let key = requested_key(&join.csr_pem)?;
         (applicant.node, applicant.name) = (node, name.unwrap_or(&applicant.name).clone());
         if state.past_request(applicant.request).is_none() {
-            state.check_replacement(node, None).map_err(|refusal| EnrolError::Conflict(refusal.message))?;
+            state.check_replacement(node, None).map_err(|refusal| EnrolError::Conflict(refusal.to_string()))?;
             self.wait_until_silent(applicant).await?;
         }
         Ok(Some(Replacement { key }))

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use ring_types::{Feature, Name, TokenId, UserId};
 
 use super::{CommandResult, Tx};
-use crate::{Account, ApiToken, Refusal, RefusalCode, Reply, Role, Row, RowKey, TokenRotation, TokenUse, UserUpdate};
+use crate::refusal::reason;
+use crate::{Account, ApiToken, RefusalReason, Reply, Role, Row, RowKey, Table, TokenRotation, TokenUse, UserUpdate};
 
 impl Tx<'_> {
     pub(super) fn create_user(&mut self, id: UserId, username: &Name, password_hash: &str, role: Role) -> CommandResult {
         if self.state.user_named(username).is_some() {
-            return Err(Refusal::conflict(format!("user '{username}' exists already")));
+            return Err(RefusalReason::exists(Table::User, username));
         }
         let account = Account {
             id,
@@ -30,12 +31,11 @@ impl Tx<'_> {
         if let Some(name) = &update.username
             && self.state.user_named(name).is_some_and(|other| other.id != update.id)
         {
-            return Err(Refusal::conflict(format!("user '{name}' exists already")));
+            return Err(RefusalReason::exists(Table::User, name));
         }
         let demoted = update.role.is_some_and(|role| role != Role::Admin);
         if demoted && self.is_last_admin(&current) {
-            let message = format!("'{}' is the last admin and cannot be demoted; make another admin first", current.username);
-            return Err(Refusal::conflict(message));
+            return Err(reason!(LastAdminDemoted, user = current.username));
         }
         let mut changed = Account::clone(&current);
         changed.username = update.username.clone().unwrap_or(changed.username);
@@ -64,16 +64,15 @@ impl Tx<'_> {
     pub(super) fn delete_user(&mut self, id: UserId) -> CommandResult {
         let user = self.user(id)?;
         if self.is_last_admin(&user) {
-            let message = format!("'{}' is the last admin and cannot be deleted; make another admin first", user.username);
-            return Err(Refusal::conflict(message));
+            return Err(reason!(LastAdminDeleted, user = user.username));
         }
         self.revoke(id, |_| true);
         self.delete(RowKey::User(id));
         Ok(Reply::Done)
     }
 
-    fn user(&self, id: UserId) -> Result<Arc<Account>, Refusal> {
-        self.state.user(id).cloned().ok_or_else(|| Refusal::not_found(format!("user '{id}'")))
+    fn user(&self, id: UserId) -> Result<Arc<Account>, RefusalReason> {
+        self.state.user(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::User, id))
     }
 
     fn is_last_admin(&self, user: &Account) -> bool {
@@ -92,7 +91,7 @@ impl Tx<'_> {
     pub(super) fn create_token(&mut self, token: &ApiToken) -> CommandResult {
         self.user(token.user)?;
         if self.state.token(token.id).is_some() {
-            return Err(Refusal::conflict(format!("token '{}' exists already", token.id)));
+            return Err(reason!(IdExists, kind = Table::Token.object_name(), id = token.id));
         }
         self.delete_expired_tokens(token.user);
         let token = ApiToken { created_at: self.at, version: self.revision, ..token.clone() };
@@ -111,12 +110,11 @@ impl Tx<'_> {
 
     pub(super) fn rotate_token(&mut self, rotation: TokenRotation) -> CommandResult {
         let id = rotation.id;
-        let missing = || Refusal::not_found(format!("token '{id}'"));
+        let missing = || RefusalReason::not_found(Table::Token, id);
         // A login session has no name. It ends with a logout.
         let token = self.state.token(id).filter(|token| !token.name.is_empty()).ok_or_else(missing)?;
         if token.expires_at.is_some_and(|end| end <= self.at) {
-            let message = format!("token '{}' has expired; make a new one with `ring token create`", token.name);
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(TokenExpired, token = token.name));
         }
         let token = ApiToken { hash: rotation.hash, version: self.revision, ..ApiToken::clone(token) };
         self.put(Row::Token(Arc::new(token)));

@@ -5,25 +5,24 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome as Ended, Goal, InstanceState, Kind, StopCause};
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::{Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, Refusal, RefusalCode, Reply};
+use crate::refusal::{name_of, reason};
+use crate::{Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason, Reply, Table};
 
 impl Tx<'_> {
     /// Has the effect of a manifest that changes only the replicas. An old version is rejected, so a concurrent update stays.
     pub(super) fn scale_deployment(&mut self, id: DeploymentId, replicas: u32) -> CommandResult {
-        let missing = || Refusal::not_found(format!("deployment '{id}'"));
+        let missing = || RefusalReason::not_found(Table::Deployment, id);
         let spec = self.state.deployment(id).ok_or_else(missing)?.spec.clone();
         let current = self.state.deployment_named(&spec.namespace, &spec.name).ok_or_else(missing)?.clone();
-        let name = format!("deployment '{}/{}'", spec.namespace, spec.name);
+        let deployment = name_of(&spec);
         if current.id != id {
-            return Err(Refusal::conflict(format!("{name}: {id} is not the current version: scale {} instead", current.id)));
+            return Err(reason!(ScaleOldVersion, deployment, id, current = current.id));
         }
         if spec.kind == Kind::Job {
-            let message = format!("{name} is a job, which has no replicas: set completions and parallelism in its manifest");
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(ScaleJob, deployment));
         }
         if spec.autoscale.is_some() {
-            let message = format!("{name}: autoscaling sets its replicas: change autoscale in its manifest");
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(ScaleAutoscaled, deployment));
         }
         let scaled = DeploymentSpec { replicas, ..DeploymentSpec::clone(&spec) };
         Ok(Reply::Deployments(vec![self.amend(&current, &scaled)]))

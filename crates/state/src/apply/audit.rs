@@ -35,7 +35,7 @@ impl Tx<'_> {
             objects.insert(None, Vec::new());
         }
         let refused = if let Reply::Refused(refusal) = reply {
-            Some(AuditRefusal { code: refusal.code.as_str().to_owned(), message: refusal.message.clone() })
+            Some(AuditRefusal { code: refusal.code.as_str().to_owned(), explanation: refusal.explanation.clone() })
         } else {
             None
         };

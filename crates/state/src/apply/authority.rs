@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::{CommandResult, Tx};
-use crate::{CaConfirm, CaPhase, CaRotation, CaStep, ClusterMeta, NewCa, Refusal, RefusalCode, Reply, Row, RowKey};
+use crate::refusal::reason;
+use crate::{CaConfirm, CaPhase, CaRotation, CaStep, ClusterMeta, NewCa, Reply, Row, RowKey};
 
 impl Tx<'_> {
     pub(super) fn rotate_ca(&mut self, request: &NewCa) -> CommandResult {
         if self.state.ca_rotation().is_some() {
-            let message = "a rotation of the authority is under way; see `ring cluster status` for whom it waits for";
-            return Err(Refusal::conflict(message));
+            return Err(reason!(CaRotationRunning));
         }
         self.put(Row::CaRotation(Arc::new(CaRotation {
             id: self.revision,
@@ -46,13 +46,11 @@ impl Tx<'_> {
     pub(super) fn step_ca(&mut self, request: &CaStep) -> CommandResult {
         let Some(current) = self.state.ca_rotation().filter(|r| r.id == request.rotation && r.phase == request.phase).cloned()
         else {
-            return Err(Refusal::conflict("the rotation of the authority has gone on meanwhile; see `ring cluster status`"));
+            return Err(reason!(CaRotationAdvanced));
         };
         let (members, nodes) = self.state.unconfirmed_hosts();
         if !request.force && members.len() + nodes.len() > 0 {
-            let message =
-                format!("{} hosts have not done their part yet; see `ring cluster status`", members.len() + nodes.len());
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(CaRotationUnconfirmed, count = members.len() + nodes.len()));
         }
         match current.phase {
             CaPhase::Trust => {

@@ -9,15 +9,16 @@ use ring_types::{
 };
 
 use super::{CommandResult, Tx};
+use crate::refusal::reason;
 use crate::{
     Bootstrap, ClusterMeta, ClusterVersionRow, Drain, EnrolMember, EnrolNode, JoinRole, JoinToken, Member, MemberState, Node,
-    NodeChange, NodeHost, NodeUpdate, Refusal, RefusalCode, Remains, Reply, Role, Row, RowKey,
+    NodeChange, NodeHost, NodeUpdate, RefusalReason, Remains, Reply, Role, Row, RowKey, Table,
 };
 
 impl Tx<'_> {
     pub(super) fn bootstrap(&mut self, request: &Bootstrap) -> CommandResult {
         if self.state.meta().is_some() {
-            return Err(Refusal::conflict("this cluster has been initialised already"));
+            return Err(reason!(AlreadyInitialised));
         }
         let meta = ClusterMeta {
             cluster: request.cluster,
@@ -77,30 +78,22 @@ impl Tx<'_> {
     }
 
     pub(super) fn revoke_join_token(&mut self, id: JoinTokenId) -> CommandResult {
-        let token = self.state.join_token(id).ok_or_else(|| Refusal::not_found(format!("join token '{id}'")))?;
+        let token = self.state.join_token(id).ok_or_else(|| RefusalReason::not_found(Table::JoinToken, id))?;
         let token = JoinToken { revoked: true, version: self.revision, ..JoinToken::clone(token) };
         self.put(Row::JoinToken(Arc::new(token)));
         Ok(Reply::Done)
     }
 
     /// Uses a join token once.
-    pub(super) fn use_join_token(&mut self, id: JoinTokenId, role: JoinRole) -> Result<(), Refusal> {
-        let refuse = |message: String| Refusal::new(RefusalCode::Forbidden, message);
-        let Some(token) = self.state.join_token(id) else {
-            return Err(refuse("the join token is not known to this cluster; make one with `ring cluster token create`".into()));
-        };
-        let fault = match () {
-            () if token.revoked => Some("has been revoked".to_owned()),
-            () if token.expires_at <= self.at => Some(format!("expired at {}", token.expires_at)),
-            () if token.uses_left == 0 => Some("has been used up".to_owned()),
-            () if token.role != role => Some(match token.role {
-                JoinRole::Agent => "admits agents only, not control nodes".to_owned(),
-                JoinRole::Control => "admits control nodes only, not agents".to_owned(),
-            }),
-            () => None,
-        };
-        if let Some(fault) = fault {
-            return Err(refuse(format!("the join token {fault}; make one with `ring cluster token create`")));
+    pub(super) fn use_join_token(&mut self, id: JoinTokenId, role: JoinRole) -> Result<(), RefusalReason> {
+        let token = self.state.join_token(id).ok_or(reason!(JoinTokenUnknown))?;
+        match token.role {
+            _ if token.revoked => return Err(reason!(JoinTokenRevoked)),
+            _ if token.expires_at <= self.at => return Err(reason!(JoinTokenExpired, at = token.expires_at)),
+            _ if token.uses_left == 0 => return Err(reason!(JoinTokenUsedUp)),
+            admitted if admitted == role => {}
+            JoinRole::Agent => return Err(reason!(JoinTokenForAgents)),
+            JoinRole::Control => return Err(reason!(JoinTokenForControlNodes)),
         }
         let spent = JoinToken { uses_left: token.uses_left - 1, version: self.revision, ..JoinToken::clone(token) };
         self.put(Row::JoinToken(Arc::new(spent)));
@@ -112,7 +105,7 @@ impl Tx<'_> {
             // The agent in the process of a control node joins again after each restart.
             return match request.token {
                 None => Ok(Reply::Node(known.id, known.name.clone())),
-                Some(_) => Err(Refusal::conflict(format!("node id {} is taken", request.node))),
+                Some(_) => Err(reason!(IdTaken, kind = Table::Node.object_name(), id = request.node)),
             };
         }
         if let Some(token) = request.token {
@@ -185,8 +178,8 @@ impl Tx<'_> {
         self.state.has(Feature::UniqueHostNames) && self.state.nodes().any(other)
     }
 
-    pub(super) fn meta(&self) -> Result<Arc<ClusterMeta>, Refusal> {
-        self.state.meta().cloned().ok_or_else(|| Refusal::new(RefusalCode::Invalid, "this cluster has not been initialised"))
+    pub(super) fn meta(&self) -> Result<Arc<ClusterMeta>, RefusalReason> {
+        self.state.meta().cloned().ok_or(reason!(NotInitialised))
     }
 
     pub(super) fn update_member(&mut self, id: MemberId, address: &str, api_address: &str) -> CommandResult {
@@ -205,7 +198,7 @@ impl Tx<'_> {
     }
 
     fn edit_member(&mut self, id: MemberId, edit: impl FnOnce(&mut Member)) -> CommandResult {
-        let current = self.state.member(id).ok_or_else(|| Refusal::not_found(format!("control node {id}")))?;
+        let current = self.state.member(id).ok_or_else(|| reason!(MemberNotFound, id))?;
         let mut changed = Member::clone(current);
         edit(&mut changed);
         changed.version = self.revision;
@@ -215,6 +208,7 @@ impl Tx<'_> {
 
     pub(super) fn register_node(&mut self, id: NodeId, boot: RequestId, info: &NodeInfo) -> CommandResult {
         let node = self.node(id)?;
+        // A reconnect of the same run keeps its epoch, so that its claims stay valid.
         let same_run = node.boot == boot && !matches!(node.status, NodeStatus::Lost | NodeStatus::Joining);
         let epoch = if same_run { node.epoch } else { node.epoch.next() };
         let unreachable_since = self.state.has(Feature::LastContact).then_some(self.at);
@@ -272,8 +266,7 @@ impl Tx<'_> {
     pub(super) fn update_node(&mut self, update: &NodeUpdate) -> CommandResult {
         let mut node = Node::clone(&*self.node(update.node)?);
         if update.drain.is_some() && update.schedulable == Some(true) {
-            let message = format!("node '{}' cannot be drained and take new work at once", node.name);
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(DrainedAndSchedulable, node = node.name));
         }
         node.labels = update.labels.clone().unwrap_or(node.labels);
         node.schedulable = update.schedulable.unwrap_or(node.schedulable);
@@ -292,7 +285,7 @@ impl Tx<'_> {
             node.outages.iter_mut().for_each(|outage| outage.lost = true);
         } else if update.lost && status != NodeStatus::Lost {
             if status != NodeStatus::Unreachable {
-                return Err(Refusal::conflict(format!("node '{}' is not out of contact", node.name)));
+                return Err(reason!(NodeNotUnreachable, node = node.name));
             }
             status = NodeStatus::Lost;
             (node.epoch, node.held) = (node.epoch.next(), false);
@@ -314,8 +307,8 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    pub(super) fn node(&self, id: NodeId) -> Result<Arc<Node>, Refusal> {
-        self.state.node(id).cloned().ok_or_else(|| Refusal::not_found(format!("node '{id}'")))
+    pub(super) fn node(&self, id: NodeId) -> Result<Arc<Node>, RefusalReason> {
+        self.state.node(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::Node, id))
     }
 }
 

@@ -7,9 +7,10 @@ use ring_types::{Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Kind
 
 use super::amend::with_policies;
 use super::{CommandResult, EventSubject, Tx};
+use crate::refusal::{name_of, reason};
 use crate::{
     ApplyConfig, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, PreviousVersion,
-    Refusal, RefusalCode, RegistryPassword, Reply, Rollout, RolloutPhase, Row, dependency_cycle, limits,
+    RefusalReason, RegistryPassword, Reply, Rollout, RolloutPhase, Row, Table, dependency_cycle, limits, released_texts,
 };
 
 /// Options of an apply request.
@@ -79,24 +80,22 @@ impl Tx<'_> {
 
     fn apply_deployments(&mut self, requests: &[ApplyDeployment], options: ApplyOptions) -> CommandResult {
         if requests.len() > limits::DEPLOYMENTS_PER_APPLY {
-            let message =
-                format!("{} deployments in one apply, at most {} are allowed", requests.len(), limits::DEPLOYMENTS_PER_APPLY);
-            return Err(Refusal::new(RefusalCode::LimitReached, message));
+            return Err(reason!(TooManyDeployments, count = requests.len(), limit = limits::DEPLOYMENTS_PER_APPLY));
         }
         let mut names = BTreeSet::new();
         for one in requests {
             one.registry_password.iter().try_for_each(|password| self.check_key(password.key))?;
             let (namespace, name) = (&one.spec.namespace, &one.spec.name);
             if !names.insert((namespace, name)) {
-                return Err(Refusal::conflict(format!("deployment '{namespace}/{name}' is in the manifest twice")));
+                return Err(reason!(DeploymentRepeated, deployment = name_of(&one.spec)));
             }
             if self.state.deployment(one.id).is_some() {
-                return Err(Refusal::conflict(format!("deployment id {} is taken", one.id)));
+                return Err(reason!(IdTaken, kind = Table::Deployment.object_name(), id = one.id));
             }
         }
         let cycle = dependency_cycle(self.state, requests.iter().map(|one| &*one.spec));
         if !cycle.is_empty() {
-            return Err(Refusal::conflict(format!("these deployments wait for each other: {}", cycle.join(", "))));
+            return Err(reason!(DependencyCycle, names = cycle.join(", ")));
         }
         Ok(Reply::Deployments(requests.iter().map(|one| self.apply_one(one, options)).collect()))
     }
@@ -174,7 +173,7 @@ impl Tx<'_> {
         self.clear_failed_updates(&request.spec);
         let outcome = if one_by_one || at_once {
             if rollout_parent.is_some() {
-                self.mark_deleting(current, &format!("its rolling update gives way to {}", request.id));
+                self.mark_deleting(current, &released_texts::deleted_for_newer_update(request.id));
             }
             self.create(request, &Predecessor::RollingUpdate(&base, RolloutOptions { deadline, at_once, by_slot }));
             self.begin_rollout(&base, request.id, at_once);
@@ -363,7 +362,7 @@ impl Tx<'_> {
     pub(super) fn delete_deployments(&mut self, ids: &[DeploymentId]) -> CommandResult {
         let mut found = Vec::with_capacity(ids.len());
         for id in ids {
-            let deployment = self.state.deployment(*id).ok_or_else(|| Refusal::not_found(format!("deployment '{id}'")))?;
+            let deployment = self.state.deployment(*id).ok_or_else(|| RefusalReason::not_found(Table::Deployment, id))?;
             found.push(deployment.id);
         }
         for id in found {
@@ -389,7 +388,7 @@ impl Tx<'_> {
 
     pub(super) fn prune(&mut self, namespace: &Name, all: bool) -> CommandResult {
         if self.state.namespace(namespace).is_none() {
-            return Err(Refusal::not_found(format!("namespace '{namespace}'")));
+            return Err(RefusalReason::not_found(Table::Namespace, namespace));
         }
         let prunable: Vec<_> = self.state.prunable(namespace, all).map(|d| d.id).collect();
         for id in &prunable {

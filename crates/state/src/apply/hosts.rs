@@ -9,8 +9,9 @@ use ring_types::{
 
 use super::{CommandResult, Tx};
 use crate::host::LedgerState;
+use crate::refusal::reason;
 use crate::{
-    ClusterMeta, CreateVolume, DeletedVolume, EnrolNode, HostCommand, Instance, JoinRole, Node, NodeHost, Refusal, RefusalCode,
+    ClusterMeta, CreateVolume, DeletedVolume, EnrolNode, HostCommand, Instance, JoinRole, Node, NodeHost, RefusalReason,
     Registration, RejectedCopy, Remains, RemovedNode, ReplaceNode, Reply, Row, Volume, limits,
 };
 
@@ -32,7 +33,7 @@ impl Tx<'_> {
     pub(super) fn register_unchecked(&mut self, id: NodeId, run: RequestId, info: &NodeInfo) -> CommandResult {
         let node = self.node(id)?;
         if node.boot != run && (node.host.key.is_some() || node.host.fingerprint.is_some()) {
-            return Err(Refusal::new(RefusalCode::Stale, format!("the registration of node '{}' names no host", node.name)));
+            return Err(reason!(RegistrationWithoutHost, node = node.name));
         }
         self.register_node(id, run, info)
     }
@@ -58,7 +59,7 @@ impl Tx<'_> {
         if let Some(token) = request.token {
             self.use_join_token(token, JoinRole::Agent)?;
             if self.state.join_token(token).is_none_or(|token| token.replaces != Some(id)) {
-                return Err(Refusal::new(RefusalCode::Forbidden, format!("the join token does not allow to replace node {id}")));
+                return Err(reason!(JoinTokenForOtherNode, node = id));
             }
         }
         if self.state.node(id).is_none() {
@@ -75,7 +76,7 @@ impl Tx<'_> {
     }
 
     /// Creates a removed node again. Its instances ended with the removal, but their processes may still run on the host.
-    fn recreate_node(&mut self, request: &ReplaceNode) -> Result<(), Refusal> {
+    fn recreate_node(&mut self, request: &ReplaceNode) -> Result<(), RefusalReason> {
         let id = request.node;
         let removed = self.state.removed_nodes().iter().find(|node| node.id == id).cloned();
         let (name, labels) =
@@ -97,7 +98,7 @@ impl Tx<'_> {
     ///
     /// An agent does not believe its ledger for an instance in the state `Starting`. It adopts the process or the exit status
     /// that its runtime has, and otherwise reports an unknown exit status.
-    fn distrust_ledger(&mut self, id: NodeId) -> Result<(), Refusal> {
+    fn distrust_ledger(&mut self, id: NodeId) -> Result<(), RefusalReason> {
         self.edit_node(id, |node| node.host.ledger_since = node.epoch.next())?;
         let is_claimed = |instance: &&Arc<Instance>| matches!(instance.state, InstanceState::Claimed | InstanceState::Preparing);
         let claimed = self.state.instances_on(id).filter(is_claimed).filter(|instance| self.may_have_started(instance));

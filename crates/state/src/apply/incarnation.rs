@@ -5,9 +5,8 @@ use std::sync::Arc;
 use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, UnknownExit};
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::{
-    ClusterMeta, EventKind, EventLevel, Instance, Member, MemberState, NewIncarnation, Node, Refusal, RefusalCode, Reply, Row,
-};
+use crate::refusal::reason;
+use crate::{ClusterMeta, EventKind, EventLevel, Instance, Member, MemberState, NewIncarnation, Node, Reply, Row};
 
 /// Added to epochs and generations, so that they exceed all values of the previous incarnation. No instance changes that often,
 /// and no node registers that often.
@@ -17,14 +16,12 @@ impl Tx<'_> {
     pub(super) fn begin_incarnation(&mut self, request: &NewIncarnation) -> CommandResult {
         let meta = self.meta()?;
         if request.generation.number() <= meta.generation.number() {
-            let message = format!("the cluster already has generation {}", meta.generation);
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(GenerationNotNewer, generation = meta.generation));
         }
         let first = self.state.next_incarnation_member();
         let known = self.state.member(request.member).cloned();
         if known.is_none() && request.member < first {
-            let message = format!("the id {} may already belong to another control node", request.member);
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(MemberIdReused, id = request.member));
         }
         let next = if known.is_some() { first } else { request.member.next() };
         self.put(Row::Meta(Arc::new(ClusterMeta {

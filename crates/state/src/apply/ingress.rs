@@ -6,8 +6,9 @@ use ring_types::ingress::IngressSettings;
 use ring_types::{Feature, KeyId, NodeId, Revision};
 
 use super::{CommandResult, EventSubject, Tx};
+use crate::refusal::reason;
 use crate::{
-    AcmeAccount, Certificate, ClusterMeta, EventKind, EventLevel, IngressCommand, Node, Refusal, RefusalCode, Reply, Row, RowKey,
+    AcmeAccount, Certificate, ClusterMeta, EventKind, EventLevel, IngressCommand, Node, RefusalReason, Reply, Row, RowKey,
 };
 
 impl Tx<'_> {
@@ -45,13 +46,10 @@ impl Tx<'_> {
         Ok(reply)
     }
 
-    fn set_ingress_role(&mut self, id: NodeId, enabled: bool) -> Result<(), Refusal> {
+    fn set_ingress_role(&mut self, id: NodeId, enabled: bool) -> Result<(), RefusalReason> {
         let node = self.node(id)?;
         if enabled && !node.info.level.has(Feature::Ingress) {
-            let name = &node.name;
-            return Err(Refusal::conflict(format!(
-                "node '{name}': ingress: the agent is too old or has not registered; start it with the current release"
-            )));
+            return Err(reason!(IngressAgentTooOld, node = node.name));
         }
         if node.ingress != enabled {
             self.put(Row::Node(Arc::new(Node { ingress: enabled, version: self.revision, ..Node::clone(&node) })));
@@ -59,7 +57,7 @@ impl Tx<'_> {
         Ok(())
     }
 
-    fn configure_ingress(&mut self, settings: &IngressSettings) -> Result<(), Refusal> {
+    fn configure_ingress(&mut self, settings: &IngressSettings) -> Result<(), RefusalReason> {
         let meta = self.meta()?;
         if meta.ingress != *settings {
             self.put(Row::Meta(Arc::new(ClusterMeta { ingress: settings.clone(), ..ClusterMeta::clone(&meta) })));
@@ -71,7 +69,7 @@ impl Tx<'_> {
         Ok(())
     }
 
-    fn put_acme_account(&mut self, account: AcmeAccount) -> Result<(), Refusal> {
+    fn put_acme_account(&mut self, account: AcmeAccount) -> Result<(), RefusalReason> {
         self.check_key(account.key)?;
         let meta = self.meta()?;
         self.put(Row::Meta(Arc::new(ClusterMeta { acme_account: Some(account), ..ClusterMeta::clone(&meta) })));
@@ -82,11 +80,11 @@ impl Tx<'_> {
         self.put(Row::Certificate(Arc::new(Certificate { version: self.revision, ..certificate })));
     }
 
-    fn check_certificate_version(&self, host: &str, version: Revision) -> Result<(), Refusal> {
+    fn check_certificate_version(&self, host: &str, version: Revision) -> Result<(), RefusalReason> {
         if self.state.certificate(host).map_or(Revision(0), |stored| stored.version) == version {
             return Ok(());
         }
-        Err(Refusal::new(RefusalCode::Stale, format!("certificate '{host}' has changed; read it again")))
+        Err(reason!(CertificateChanged, host))
     }
 
     /// Records a new certificate or a new failure. Retries with the same failure would displace all other events.
@@ -110,14 +108,12 @@ impl Tx<'_> {
         }
     }
 
-    fn renew_certificate(&mut self, host: &str) -> Result<(), Refusal> {
+    fn renew_certificate(&mut self, host: &str) -> Result<(), RefusalReason> {
         let Some(tls) = self.state.tls_host(host) else {
-            let message = format!("certificate '{host}' not found: no route with TLS has this host; see `ring certificate list`");
-            return Err(Refusal::new(RefusalCode::NotFound, message));
+            return Err(reason!(CertificateWithoutRoute, host));
         };
         if let Some(secret) = &tls.secret {
-            let message = format!("certificate '{host}' comes from secret '{}/{secret}'; update that secret", tls.namespace);
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(CertificateFromSecret, host, secret = format!("{}/{secret}", tls.namespace)));
         }
         // A host without a row is already due.
         if let Some(stored) = self.state.certificate(host).cloned() {

@@ -9,7 +9,8 @@ use ring_types::{
 };
 
 use super::{CommandResult, EventSubject, Tx};
-use crate::{ClaimOutcome, Deployment, EventKind, EventLevel, Instance, InstanceReport, Node, Refusal, Reply, State};
+use crate::refusal::reason;
+use crate::{ClaimOutcome, Deployment, EventKind, EventLevel, Instance, InstanceReport, Node, Reply, State};
 
 /// The start of a job and its stop can have the times of different leaders. The margin covers the difference of their clocks.
 const LEADER_CLOCK_MARGIN: ring_types::Span = ring_types::Span::seconds(2);
@@ -45,7 +46,7 @@ impl Tx<'_> {
     pub(super) fn report(&mut self, node: NodeId, epoch: Option<Epoch>, reports: &[InstanceReport]) -> CommandResult {
         let current = self.state.node(node).map(|node| node.epoch);
         if epoch.is_some() && epoch != current {
-            return Err(Refusal::conflict("this was said under a registration of the node that is not the present one"));
+            return Err(reason!(OutdatedReport, node));
         }
         for report in reports {
             let instance = self.state.instance(report.instance).filter(|i| i.node == node).cloned();

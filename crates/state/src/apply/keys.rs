@@ -5,9 +5,10 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, KeyId, Revision, SecretId, WebhookId};
 
 use super::{CommandResult, Tx};
+use crate::refusal::reason;
 use crate::{
-    DataKey, Deployment, NewDataKey, PreviousVersion, Refusal, RefusalCode, RegistryPassword, Rekey, Reply, Row, RowKey,
-    SealedValue, Secret, Webhook, limits,
+    DataKey, Deployment, NewDataKey, PreviousVersion, RefusalReason, RegistryPassword, Rekey, Reply, Row, RowKey, SealedValue,
+    Secret, Webhook, limits,
 };
 
 impl Tx<'_> {
@@ -28,16 +29,10 @@ impl Tx<'_> {
 
     pub(super) fn rotate_data_key(&mut self, request: &NewDataKey) -> CommandResult {
         if request.id != self.state.current_key_id().next() {
-            let message = "the data key was rotated by somebody else at the same moment; see `ring secret rotate-key --status`";
-            return Err(Refusal::conflict(message));
+            return Err(reason!(ConcurrentKeyRotation));
         }
         if self.state.data_keys.len() >= limits::DATA_KEYS {
-            let message = format!(
-                "{} data keys are in use, at most {} can be: wait for the rotation under way, see `ring secret rotate-key --status`",
-                self.state.data_keys.len(),
-                limits::DATA_KEYS
-            );
-            return Err(Refusal::new(RefusalCode::LimitReached, message));
+            return Err(reason!(TooManyDataKeys, count = self.state.data_keys.len(), limit = limits::DATA_KEYS));
         }
         self.put_data_key(DataKey {
             id: request.id,
@@ -50,11 +45,11 @@ impl Tx<'_> {
     }
 
     /// Rejects values whose data key was deleted, because they cannot be decrypted.
-    pub(super) fn check_key(&self, key: KeyId) -> Result<(), Refusal> {
+    pub(super) fn check_key(&self, key: KeyId) -> Result<(), RefusalReason> {
         if self.state.accepts_key(key) {
             return Ok(());
         }
-        Err(Refusal::new(RefusalCode::Stale, "the data key was rotated at the same moment; send the request again"))
+        Err(reason!(DataKeyDeleted))
     }
 
     pub(super) fn rekey(&mut self, request: &Rekey) -> CommandResult {

@@ -3,13 +3,13 @@
 use ring_types::{Goal, InstanceId, Kind};
 
 use super::{CommandResult, Tx};
-use crate::{Deployment, Instance, Migration, MigrationRequest, Rebalance, Refusal, RefusalCode, Reply, limits};
+use crate::refusal::reason;
+use crate::{Deployment, Instance, Migration, MigrationRequest, Rebalance, Reply, limits};
 
 impl Tx<'_> {
     pub(super) fn rebalance(&mut self, request: &Rebalance) -> CommandResult {
         if request.moves.len() > limits::MIGRATIONS_PER_REBALANCE {
-            let message = format!("at most {} instances move at once", limits::MIGRATIONS_PER_REBALANCE);
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(TooManyMigrations, limit = limits::MIGRATIONS_PER_REBALANCE));
         }
         let last = self.state.migrating_instances().filter_map(|i| i.moving.as_deref()).map(|pending| pending.order).max();
         let mut order = last.map_or(0, |last| last + 1);

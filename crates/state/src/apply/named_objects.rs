@@ -6,7 +6,8 @@ use ring_types::ingress::RouteTls;
 use ring_types::{ConfigId, DeploymentSpec, KeyId, Name, SecretId, SecurityLevel};
 
 use super::{CommandResult, Tx};
-use crate::{ApplyConfig, Config, Deployment, Namespace, Refusal, Reply, Row, RowKey, Secret, Table};
+use crate::refusal::{full_name, reason};
+use crate::{ApplyConfig, Config, Deployment, Namespace, RefusalReason, Reply, Row, RowKey, Secret, Table};
 
 impl Tx<'_> {
     pub(super) fn ensure_namespace(&mut self, name: &Name) {
@@ -20,14 +21,14 @@ impl Tx<'_> {
 
     pub(super) fn create_namespace(&mut self, name: &Name) -> CommandResult {
         if self.state.namespace(name).is_some() {
-            return Err(Refusal::conflict(format!("namespace '{name}' exists already")));
+            return Err(RefusalReason::exists(Table::Namespace, name));
         }
         self.ensure_namespace(name);
         Ok(Reply::Done)
     }
 
     pub(super) fn set_namespace_security(&mut self, name: &Name, security: Option<SecurityLevel>) -> CommandResult {
-        let current = self.state.namespace(name).ok_or_else(|| Refusal::not_found(format!("namespace '{name}'")))?;
+        let current = self.state.namespace(name).ok_or_else(|| RefusalReason::not_found(Table::Namespace, name))?;
         let changed = Namespace { security, version: self.revision, ..Namespace::clone(current) };
         self.put(Row::Namespace(Arc::new(changed)));
         Ok(Reply::Done)
@@ -35,14 +36,14 @@ impl Tx<'_> {
 
     pub(super) fn delete_namespace(&mut self, name: &Name) -> CommandResult {
         if self.state.namespace(name).is_none() {
-            return Err(Refusal::not_found(format!("namespace '{name}'")));
+            return Err(RefusalReason::not_found(Table::Namespace, name));
         }
         let deployments = (Table::Deployment, self.state.deployments_in(name).count());
         let left = std::iter::once(deployments).chain(self.state.named_counts(name));
-        let left: Vec<_> = left.filter(|(_, count)| *count > 0).map(counted).collect();
+        let left: Vec<_> =
+            left.filter(|(_, count)| *count > 0).map(|(table, count)| format!("{}={count}", table.object_name())).collect();
         if !left.is_empty() {
-            let message = format!("namespace '{name}' still has {}; delete those first", left.join(", "));
-            return Err(Refusal::conflict(message));
+            return Err(reason!(NamespaceNotEmpty, namespace = name, counts = left.join(",")));
         }
         self.forget_homes_in(name);
         self.delete(RowKey::Namespace(name.clone()));
@@ -59,10 +60,10 @@ impl Tx<'_> {
         self.check_key(key)?;
         let current = self.state.secret_named(namespace, name).cloned();
         match &current {
-            Some(_) if create => return Err(Refusal::conflict(format!("secret '{namespace}/{name}' exists already"))),
+            Some(_) if create => return Err(RefusalReason::exists(Table::Secret, full_name(namespace, name))),
             // The encryption authenticates the id. Under another id, the value could not be decrypted.
             Some(secret) if secret.id != id => {
-                return Err(Refusal::conflict(format!("secret '{namespace}/{name}' was changed by somebody else; try again")));
+                return Err(reason!(SecretReplaced, secret = full_name(namespace, name)));
             }
             _ => {}
         }
@@ -82,17 +83,15 @@ impl Tx<'_> {
     }
 
     pub(super) fn delete_secret(&mut self, id: SecretId, force: bool) -> CommandResult {
-        let secret = self.state.secret(id).cloned().ok_or_else(|| Refusal::not_found(format!("secret '{id}'")))?;
+        let secret = self.state.secret(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::Secret, id))?;
         let uses = |d: &&Arc<Deployment>| !d.deleting && uses_secret(&d.spec, secret.name.as_str());
         let user = self.state.deployments_in(&secret.namespace).find(uses).map(|d| d.spec.name.clone());
         if let Some(user) = user.filter(|_| !force) {
-            let message =
-                format!("secret '{}/{}' is used by deployment '{user}'; use force to delete it", secret.namespace, secret.name);
-            return Err(Refusal::conflict(message));
+            return Err(reason!(SecretInUse, secret = full_name(&secret.namespace, &secret.name), user));
         }
-        let name = format!("{}/{}", secret.namespace, secret.name);
+        let name = full_name(&secret.namespace, &secret.name);
         if !force && self.state.meta().is_some_and(|meta| meta.ingress.acme_eab_secret.as_ref() == Some(&name)) {
-            return Err(Refusal::conflict(format!("secret '{name}' is used by the ingress settings; use force to delete it")));
+            return Err(reason!(SecretUsedByIngress, secret = name));
         }
         self.delete(RowKey::Secret(id));
         Ok(Reply::Done)
@@ -101,7 +100,7 @@ impl Tx<'_> {
     pub(super) fn put_config(&mut self, request: &ApplyConfig, create: bool) -> CommandResult {
         let (namespace, name) = (&request.namespace, &request.name);
         if create && self.state.config_named(namespace, name).is_some() {
-            return Err(Refusal::conflict(format!("config '{namespace}/{name}' exists already")));
+            return Err(RefusalReason::exists(Table::Config, full_name(namespace, name)));
         }
         self.apply_config(request);
         Ok(Reply::Done)
@@ -129,13 +128,11 @@ impl Tx<'_> {
     }
 
     pub(super) fn delete_config(&mut self, id: ConfigId, force: bool) -> CommandResult {
-        let config = self.state.config(id).cloned().ok_or_else(|| Refusal::not_found(format!("config '{id}'")))?;
+        let config = self.state.config(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::Config, id))?;
         let mounts = |d: &&Arc<Deployment>| !d.deleting && d.spec.config_refs().contains(&config.name.as_str());
         let user = self.state.deployments_in(&config.namespace).find(mounts).map(|d| d.spec.name.clone());
         if let Some(user) = user.filter(|_| !force) {
-            let message =
-                format!("config '{}/{}' is used by deployment '{user}'; use force to delete it", config.namespace, config.name);
-            return Err(Refusal::conflict(message));
+            return Err(reason!(ConfigInUse, config = full_name(&config.namespace, &config.name), user));
         }
         self.delete(RowKey::Config(id));
         Ok(Reply::Done)
@@ -146,9 +143,4 @@ impl Tx<'_> {
 fn uses_secret(spec: &DeploymentSpec, name: &str) -> bool {
     let is_certificate = spec.routes.iter().any(|route| matches!(&route.tls, RouteTls::Secret(secret) if secret == name));
     is_certificate || spec.secret_refs().contains(&name)
-}
-
-fn counted((table, count): (Table, usize)) -> String {
-    let what = table.object_name();
-    if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }

@@ -6,7 +6,8 @@ use ring_types::network::{AddressPlan, NodeNetwork};
 use ring_types::{Name, NodeInfo};
 
 use super::{CommandResult, Tx};
-use crate::{ClusterMeta, Namespace, Node, Refusal, RefusalCode, Reply, Row};
+use crate::refusal::reason;
+use crate::{ClusterMeta, Namespace, Node, RefusalReason, Reply, Row, Table};
 
 impl Tx<'_> {
     pub(super) fn configure_network(&mut self, enabled: bool, plan: Option<AddressPlan>) -> CommandResult {
@@ -29,7 +30,7 @@ impl Tx<'_> {
     }
 
     pub(super) fn set_namespace_network(&mut self, name: &Name, enabled: bool) -> CommandResult {
-        let current = self.state.namespace(name).ok_or_else(|| Refusal::not_found(format!("namespace '{name}'")))?;
+        let current = self.state.namespace(name).ok_or_else(|| RefusalReason::not_found(Table::Namespace, name))?;
         let changed = Namespace { network: enabled, version: self.revision, ..Namespace::clone(current) };
         self.put(Row::Namespace(Arc::new(changed)));
         if enabled { self.configure_network(true, None) } else { Ok(Reply::Done) }
@@ -49,7 +50,7 @@ impl Tx<'_> {
     }
 
     /// Gives a registered node its block. The first node with a tunnel also selects the range.
-    pub(super) fn admit_to_network(&mut self, node: &Node) -> Result<(), Refusal> {
+    pub(super) fn admit_to_network(&mut self, node: &Node) -> Result<(), RefusalReason> {
         let has_tunnel = node.info.network.as_ref().is_some_and(|network| network.tunnel.is_some());
         if has_tunnel && self.state.network_enabled() && self.state.address_plan().is_none() {
             self.configure_network(true, None)?;
@@ -76,21 +77,16 @@ impl Tx<'_> {
         Some(AddressPlan { range, node_prefix: AddressPlan::NODE_PREFIX })
     }
 
-    fn check_new_plan(&self, plan: AddressPlan) -> Result<(), Refusal> {
+    fn check_new_plan(&self, plan: AddressPlan) -> Result<(), RefusalReason> {
         let [example, ..] = AddressPlan::default_ranges(self.state.cluster_version());
-        plan.check(example).map_err(|message| Refusal::new(RefusalCode::Invalid, format!("cluster network: {message}")))?;
+        if plan.check(example).is_err() {
+            return Err(reason!(InvalidAddressPlan, range = plan.range, node_prefix = plan.node_prefix, example));
+        }
         if self.state.network.has_endpoints() {
-            return Err(Refusal::conflict(
-                "cluster network: range: instances use the current range; run `ring network disable`, restart them, and try again",
-            ));
+            return Err(reason!(RangeInUse));
         }
         let overlap = self.state.nodes().find_map(|node| Some((&node.name, node.info.network.as_ref()?.overlap(plan.range)?)));
-        overlap.map_or(Ok(()), |(node, used)| {
-            let range = plan.range;
-            Err(Refusal::conflict(format!(
-                "cluster network: range: {range} overlaps {used} of node '{node}'; choose another range"
-            )))
-        })
+        overlap.map_or(Ok(()), |(node, used)| Err(reason!(RangeOverlaps, range = plan.range, used, node)))
     }
 
     fn release_addresses(&mut self) {

@@ -4,21 +4,21 @@ use ring_types::DeploymentStatus;
 
 use super::rollouts::check_not_scheduled;
 use super::{CommandResult, Tx};
-use crate::{Refusal, RefusalCode, ReplaceDeployment};
+use crate::ReplaceDeployment;
+use crate::refusal::{name_of, reason};
 
 impl Tx<'_> {
     pub(super) fn rerun_failed(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let job = self.find_replaceable(request)?;
-        let name = format!("{}/{}", job.spec.namespace, job.spec.name);
-        let invalid = |problem: &str| Refusal::new(RefusalCode::Invalid, format!("deployment '{name}' {problem}"));
+        let deployment = name_of(&job.spec);
         check_not_scheduled(&job)?;
-        let progress = self.state.index_progress(job.id).ok_or_else(|| invalid("is not a parallel job: omit --failed"))?;
+        let progress = self.state.index_progress(job.id).ok_or_else(|| reason!(NotParallel, deployment))?;
         if job.status == DeploymentStatus::Completed {
-            return Err(invalid("has no failed index: omit --failed to repeat all indexes"));
+            return Err(reason!(NoFailedIndex, deployment));
         }
         // A process can return 0 after the stop signal, without having done its work.
         if job.is_replaced_run() {
-            return Err(invalid("was stopped for a later run: omit --failed to repeat all indexes"));
+            return Err(reason!(RunWasReplaced, deployment));
         }
         let completed = progress.completed_bits();
         let reply = self.restart_deployment(request)?;

@@ -6,22 +6,23 @@ use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentSpec, Deploy
 
 use super::deployments::{ApplyOptions, Pace};
 use super::{CommandResult, EventSubject, Tx};
+use crate::refusal::{name_of, reason};
 use crate::{
-    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, Refusal, RefusalCode,
-    ReplaceDeployment, Reply, RolloutPhase, Run, parent_replicas,
+    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason,
+    ReplaceDeployment, Reply, RolloutPhase, Run, Table, parent_replicas, released_texts,
 };
 
 impl Tx<'_> {
     pub(super) fn restart_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let current = self.find_replaceable(request)?;
-        let name = format!("deployment '{}/{}'", current.spec.namespace, current.spec.name);
+
         let is_job = current.spec.kind == Kind::Job;
         if is_job {
             check_not_scheduled(&current)?;
             self.check_job_finished(&current)?;
         }
         if current.is_rolling_out() || self.state.child_of(&current).is_some() {
-            return Err(Refusal::conflict(format!("{name} is being updated: wait until that is done, or roll it back")));
+            return Err(reason!(RestartDuringUpdate, deployment = name_of(&current.spec)));
         }
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = current.registry_password.clone();
@@ -37,15 +38,13 @@ impl Tx<'_> {
     }
 
     /// A job runs again only after it has ended, so that no attempt is interrupted.
-    fn check_job_finished(&self, job: &Deployment) -> Result<(), Refusal> {
-        let name = format!("{}/{}", job.spec.namespace, job.spec.name);
+    fn check_job_finished(&self, job: &Deployment) -> Result<(), RefusalReason> {
+        let deployment = name_of(&job.spec);
         if !self.state.supports_worker_recovery() {
-            // The stored reply must have the same text on control nodes of the previous release.
-            return Err(invalid(format!("deployment '{name}' is a job, which runs once: apply it with force to run it again")));
+            return Err(reason!(JobRunsOnce, deployment));
         }
         if !job.is_finished_job() {
-            let next = format!("wait for it with `ring deployment wait {name}`, or delete it");
-            return Err(invalid(format!("job '{name}' has not ended: {next}")));
+            return Err(reason!(JobNotEnded, deployment));
         }
         Ok(())
     }
@@ -59,9 +58,7 @@ impl Tx<'_> {
             return Ok(Reply::Deployments(vec![self.cancel_rollout(&child, &parent, None)]));
         }
         let Some(previous) = current.previous.clone() else {
-            let (namespace, name) = (&current.spec.namespace, &current.spec.name);
-            let message = format!("deployment '{namespace}/{name}' has no specification before this one: it was never changed");
-            return Err(invalid(message));
+            return Err(reason!(NoPreviousVersion, deployment = name_of(&current.spec)));
         };
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = previous.registry_password.clone();
@@ -71,16 +68,18 @@ impl Tx<'_> {
     }
 
     /// The deployment to replace, if it is the current one of its name.
-    pub(super) fn find_replaceable(&self, request: &ReplaceDeployment) -> Result<Arc<Deployment>, Refusal> {
+    pub(super) fn find_replaceable(&self, request: &ReplaceDeployment) -> Result<Arc<Deployment>, RefusalReason> {
         let found = self.state.deployment(request.id).filter(|d| !d.deleting).cloned();
-        let found = found.ok_or_else(|| Refusal::not_found(format!("deployment '{}'", request.id)))?;
+        let found = found.ok_or_else(|| RefusalReason::not_found(Table::Deployment, request.id))?;
         if found.has_failed_rollout() {
             let current = self.state.deployment_named(&found.spec.namespace, &found.spec.name);
-            let current = current.map_or_else(String::new, |d| format!(": {} stands", d.id));
-            return Err(Refusal::conflict(format!("deployment '{}' is an update that failed{current}", request.id)));
+            return Err(match current {
+                Some(current) => reason!(FailedUpdate, id = request.id, current = current.id),
+                None => reason!(FailedUpdateOnly, id = request.id),
+            });
         }
         if self.state.deployment(request.successor).is_some() {
-            return Err(Refusal::conflict(format!("deployment id {} is taken", request.successor)));
+            return Err(reason!(IdTaken, kind = Table::Deployment.object_name(), id = request.successor));
         }
         Ok(found)
     }
@@ -110,8 +109,8 @@ impl Tx<'_> {
         parent: &Arc<Deployment>,
         replicas: Option<u32>,
     ) -> DeploymentOutcome {
-        self.mark_deleting(child, &format!("its rolling update is called off; {} stays", parent.id));
-        let message = format!("the update to {} is called off", child.id);
+        self.mark_deleting(child, &released_texts::deleted_after_cancellation(parent.id));
+        let message = released_texts::update_cancelled(child.id);
         self.event(parent.id, EventLevel::Warning, EventKind::RolloutFailed, EventSubject::NONE, message);
         if let Some(replicas) = replicas {
             self.scale(parent, replicas);
@@ -252,16 +251,11 @@ impl Tx<'_> {
     }
 }
 
-pub(super) fn check_not_scheduled(job: &Deployment) -> Result<(), Refusal> {
+pub(super) fn check_not_scheduled(job: &Deployment) -> Result<(), RefusalReason> {
     if job.schedule.is_none() {
         return Ok(());
     }
-    let name = format!("{}/{}", job.spec.namespace, job.spec.name);
-    Err(invalid(format!("job '{name}' has a schedule: start a run with `ring schedule run {name}`")))
-}
-
-fn invalid(message: String) -> Refusal {
-    Refusal::new(RefusalCode::Invalid, message)
+    Err(reason!(RerunSchedule, deployment = name_of(&job.spec)))
 }
 
 /// The specification with this number of replicas, if that is valid.

@@ -1,15 +1,17 @@
 //! Commands and actions that start, skip and delete the runs of scheduled jobs.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use ring_types::{DeploymentId, DeploymentSpec, DeploymentStatus, EnvValue, Name, Overlap, Schedule, Timestamp};
 
 use super::deployments::Predecessor;
 use super::{CommandResult, EventSubject, Tx};
+use crate::refusal::{name_of, reason};
 use crate::{
-    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Refusal, RefusalCode, RejectedNodes,
-    RejectionReason, Reply, Run, RunSchedule, ScheduleProgress, limits,
+    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, RefusalReason, RejectedNodes,
+    RejectionReason, Reply, Run, RunSchedule, ScheduleProgress, Table, limits,
 };
 
 /// After this number of failed starts in a row, a run of an old version does not block a new version.
@@ -43,9 +45,9 @@ impl Tx<'_> {
             self.event(id, EventLevel::Warning, EventKind::RunSkipped, EventSubject::NONE, missed.to_owned());
         }
         if let Some(run) = run
-            && let Err(reason) = self.start_run(&job, &RunSchedule { id, run, environment: BTreeMap::new() }, Some(time))
+            && let Err(obstacle) = self.start_run(&job, &RunSchedule { id, run, environment: BTreeMap::new() }, Some(time))
         {
-            let message = format!("skipped the run of {}: {reason}", time.whole_seconds());
+            let message = format!("skipped the run of {}: {obstacle}", time.whole_seconds());
             self.event(id, EventLevel::Warning, EventKind::RunSkipped, EventSubject::NONE, message);
         }
         true
@@ -53,10 +55,7 @@ impl Tx<'_> {
 
     pub(super) fn run_schedule(&mut self, request: &RunSchedule) -> CommandResult {
         let (job, _) = self.find_schedule(request.id)?;
-        self.start_run(&job, request, None).map_err(|reason| {
-            let (namespace, name) = (&job.spec.namespace, &job.spec.name);
-            Refusal::conflict(format!("cannot start a run of '{namespace}/{name}': {reason}: wait, or delete the earlier run"))
-        })?;
+        self.start_run(&job, request, None).map_err(|obstacle| obstacle.into_reason(&job))?;
         Ok(Reply::Deployments(vec![DeploymentOutcome { id: request.run, outcome: DeploymentChange::Created }]))
     }
 
@@ -99,21 +98,17 @@ impl Tx<'_> {
         }
     }
 
-    fn find_schedule(&self, id: DeploymentId) -> Result<(Arc<Deployment>, ScheduleProgress), Refusal> {
+    fn find_schedule(&self, id: DeploymentId) -> Result<(Arc<Deployment>, ScheduleProgress), RefusalReason> {
         let found = self.state.deployment(id).filter(|d| !d.deleting);
-        let job = found.ok_or_else(|| Refusal::not_found(format!("deployment '{id}'")))?;
-        let progress = job.schedule.ok_or_else(|| {
-            let (namespace, name) = (&job.spec.namespace, &job.spec.name);
-            let message = format!("deployment '{namespace}/{name}' has no schedule: add the field schedule to its manifest");
-            Refusal::new(RefusalCode::Invalid, message)
-        })?;
+        let job = found.ok_or_else(|| RefusalReason::not_found(Table::Deployment, id))?;
+        let progress = job.schedule.ok_or_else(|| reason!(NoSchedule, deployment = name_of(&job.spec)))?;
         Ok((job.clone(), progress))
     }
 
     /// Creates a run, or returns the reason against it. A run without a time is manual.
-    fn start_run(&mut self, job: &Deployment, request: &RunSchedule, time: Option<Timestamp>) -> Result<(), String> {
+    fn start_run(&mut self, job: &Deployment, request: &RunSchedule, time: Option<Timestamp>) -> Result<(), RunObstacle> {
         if self.state.deployment(request.run).is_some() {
-            return Err(format!("deployment id {} is taken", request.run));
+            return Err(RunObstacle::IdTaken(request.run));
         }
         let (scheduled_at, manual) = (time.unwrap_or(self.at), time.is_none());
         let name = self.run_name(job, scheduled_at, manual)?;
@@ -140,7 +135,7 @@ impl Tx<'_> {
         self.edit_deployment(&job, |d| (d.run, d.order) = (Some(run), order));
     }
 
-    fn resolve_overlap(&mut self, job: &Deployment, overlap: Overlap) -> Result<(), String> {
+    fn resolve_overlap(&mut self, job: &Deployment, overlap: Overlap) -> Result<(), RunObstacle> {
         let runs = self.state.runs_of(&job.spec.namespace, &job.spec.name);
         let unfinished: Vec<_> = runs.filter(|run| self.state.is_unfinished(run)).cloned().collect();
         // Runs keep their specification. So a run with a wrong image would block the corrected version forever.
@@ -150,10 +145,10 @@ impl Tx<'_> {
         let (replaced, unfinished): (Vec<_>, Vec<_>) =
             unfinished.into_iter().partition(|run| replaces(run) && !run.is_replaced_run());
         if let Some(earlier) = unfinished.first().filter(|_| overlap == Overlap::Skip) {
-            return Err(format!("run '{}' has not ended, and overlap is skip", earlier.spec.name));
+            return Err(RunObstacle::Overlap(earlier.spec.name.clone()));
         }
         if unfinished.len() >= limits::UNFINISHED_RUNS {
-            return Err(format!("{} earlier runs have not ended, which is the limit", unfinished.len()));
+            return Err(RunObstacle::TooMany(unfinished.len()));
         }
         for earlier in &replaced {
             self.edit_deployment(earlier, |d| d.run = d.run.take().map(|run| Run { replaced: true, ..run }));
@@ -162,12 +157,44 @@ impl Tx<'_> {
     }
 
     /// Returns a free name such as `backup-20261218-013000`. The time is in UTC, so that no time repeats.
-    fn run_name(&self, job: &Deployment, time: Timestamp, manual: bool) -> Result<Name, String> {
+    fn run_name(&self, job: &Deployment, time: Timestamp, manual: bool) -> Result<Name, RunObstacle> {
         let time = time.whole_seconds().replace(['-', ':', 'Z'], "").replace('T', "-");
         let base = format!("{}-{time}{}", job.spec.name, if manual { "-manual" } else { "" });
         let candidates = std::iter::once(base.clone()).chain((2..u32::MAX).map(|number| format!("{base}-{number}")));
         let is_free = |name: &Name| self.state.deployments_named(&job.spec.namespace, name).next().is_none();
-        candidates.map_while(|text| Name::new(&text).ok()).find(is_free).ok_or_else(|| format!("'{base}' is not a valid name"))
+        candidates.map_while(|text| Name::new(&text).ok()).find(is_free).ok_or(RunObstacle::InvalidName(base))
+    }
+}
+
+/// Why a schedule cannot start a run.
+enum RunObstacle {
+    IdTaken(DeploymentId),
+    Overlap(Name),
+    TooMany(usize),
+    InvalidName(String),
+}
+
+impl RunObstacle {
+    fn into_reason(self, job: &Deployment) -> RefusalReason {
+        let deployment = name_of(&job.spec);
+        match self {
+            Self::IdTaken(id) => reason!(RunIdTaken, deployment, id),
+            Self::Overlap(run) => reason!(RunOverlaps, deployment, run),
+            Self::TooMany(count) => reason!(TooManyRuns, deployment, count),
+            Self::InvalidName(run) => reason!(InvalidRunName, deployment, run),
+        }
+    }
+}
+
+/// The event of a skipped run stores this text, so a change needs a cluster version.
+impl fmt::Display for RunObstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::IdTaken(id) => write!(f, "deployment id {id} is taken"),
+            Self::Overlap(run) => write!(f, "run '{run}' has not ended, and overlap is skip"),
+            Self::TooMany(count) => write!(f, "{count} earlier runs have not ended, which is the limit"),
+            Self::InvalidName(run) => write!(f, "'{run}' is not a valid name"),
+        }
     }
 }
 

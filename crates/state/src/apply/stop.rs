@@ -6,8 +6,9 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, NodeId, StartFailure, StopCause};
 
 use super::{CommandResult, EventSubject, Tx};
+use crate::refusal::{full_name, name_of, reason};
 use crate::{
-    Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, Refusal, RefusalCode, Reply, Row, SlotHome,
+    Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason, Reply, Row, SlotHome, Table,
     Volume, may_run,
 };
 
@@ -18,13 +19,12 @@ const EMPTY_START_OPTION: &str = "--empty";
 impl Tx<'_> {
     pub(super) fn stop_deployment(&mut self, id: DeploymentId) -> CommandResult {
         let current = self.current_version(id)?;
-        let name = full_name(&current);
+        let deployment = name_of(&current.spec);
         if current.schedule.is_some() {
-            return Err(invalid(format!("job '{name}' has a schedule: pause it with `ring schedule suspend {name}`")));
+            return Err(reason!(StopSchedule, deployment));
         }
         if current.is_rolling_out() {
-            let next = format!("wait for the update, or cancel it with `ring deployment rollback {name}`");
-            return Err(Refusal::conflict(format!("deployment '{name}' is being updated: {next}")));
+            return Err(reason!(StopDuringUpdate, deployment));
         }
         if current.stopped || current.is_finished_job() {
             return Ok(outcome(id, DeploymentChange::Unchanged));
@@ -39,33 +39,33 @@ impl Tx<'_> {
         if empty {
             self.start_empty(&current, slot)?;
         } else if current.spec.kind == Kind::Job {
-            let name = full_name(&current);
-            return Err(invalid(format!("deployment '{name}' is a job: run it again with `ring deployment rerun {name}`")));
+            return Err(reason!(StartJob, deployment = name_of(&current.spec)));
         }
         let started = self.amend(&current, &current.spec);
         Ok(outcome(id, if empty { DeploymentChange::Scaled } else { started.outcome }))
     }
 
-    fn current_version(&self, id: DeploymentId) -> Result<Arc<Deployment>, Refusal> {
-        let missing = || Refusal::not_found(format!("deployment '{id}'"));
+    fn current_version(&self, id: DeploymentId) -> Result<Arc<Deployment>, RefusalReason> {
+        let missing = || RefusalReason::not_found(Table::Deployment, id);
         let spec = &self.state.deployment(id).ok_or_else(missing)?.spec;
         let current = self.state.deployment_named(&spec.namespace, &spec.name).ok_or_else(missing)?;
         if current.id != id {
-            let name = full_name(current);
-            return Err(Refusal::conflict(format!("deployment '{name}': {id} is not the current version: use {}", current.id)));
+            return Err(reason!(OldVersion, deployment = name_of(spec), id, current = current.id));
         }
         Ok(current.clone())
     }
 
     /// Forgets the data of the slots that wait for it. Host folders and named volumes stay on their nodes.
-    fn start_empty(&mut self, deployment: &Arc<Deployment>, only: Option<u32>) -> Result<(), Refusal> {
+    fn start_empty(&mut self, deployment: &Arc<Deployment>, only: Option<u32>) -> Result<(), RefusalReason> {
         let selected = (0..deployment.desired_replicas().max(1)).filter(|slot| only.is_none_or(|only| only == *slot));
         let is_single = only.is_some() || deployment.desired_replicas() <= 1;
         let waiting: Vec<u32> = selected.filter(|slot| self.waits_for_data(deployment, *slot, is_single)).collect();
         if waiting.is_empty() {
-            let (name, slots) = (full_name(deployment), only.map_or("no slot".to_owned(), |slot| format!("no slot {slot}")));
-            let next = "if the node with the data will not return, declare it lost with `ring node lost NODE` first";
-            return Err(invalid(format!("deployment '{name}' has {slots} that waits for its data: {next}")));
+            let deployment = name_of(&deployment.spec);
+            return Err(match only {
+                Some(slot) => reason!(SlotDoesNotWait, deployment, slot),
+                None => reason!(NoSlotWaits, deployment),
+            });
         }
         self.forget_volume_data(deployment, waiting.iter().all(|slot| self.reports_missing_data(deployment, *slot)))?;
         for slot in waiting {
@@ -125,17 +125,14 @@ impl Tx<'_> {
     }
 
     /// Lets the named volumes be created again. With `on_same_node` they keep their node, which may still have some of them.
-    fn forget_volume_data(&mut self, deployment: &Deployment, on_same_node: bool) -> Result<(), Refusal> {
+    fn forget_volume_data(&mut self, deployment: &Deployment, on_same_node: bool) -> Result<(), RefusalReason> {
         for volume in self.state.local_volumes(deployment).cloned().collect::<Vec<_>>() {
             let stays = on_same_node && volume.node.is_some_and(|node| !self.is_leaving(node, deployment));
             let runs = |d: &Deployment| self.state.instances_of(d.id).any(|i| may_run(i) && !self.state.is_lost(i));
             let others = self.state.deployments_mounting(&volume).filter(|d| d.spec.name != deployment.spec.name && runs(d));
-            let others: BTreeSet<_> = others.map(|d| full_name(d)).collect();
+            let others: BTreeSet<_> = others.map(|d| name_of(&d.spec)).collect();
             if let Some(other) = others.first().filter(|_| !stays) {
-                let volume = format!("volume '{}/{}'", volume.namespace, volume.name);
-                return Err(Refusal::conflict(format!(
-                    "deployment '{other}' still uses {volume}: run `ring stop {other}` first"
-                )));
+                return Err(reason!(VolumeStillShared, deployment = other, volume = full_name(&volume.namespace, &volume.name)));
             }
             // The time stays, so that no failed start appears to have bound the volume.
             let (node, version) = (volume.node.filter(|_| stays), self.revision);
@@ -156,14 +153,6 @@ impl Tx<'_> {
     }
 }
 
-fn full_name(deployment: &Deployment) -> String {
-    format!("{}/{}", deployment.spec.namespace, deployment.spec.name)
-}
-
 fn outcome(id: DeploymentId, outcome: DeploymentChange) -> Reply {
     Reply::Deployments(vec![DeploymentOutcome { id, outcome }])
-}
-
-fn invalid(message: String) -> Refusal {
-    Refusal::new(RefusalCode::Invalid, message)
 }

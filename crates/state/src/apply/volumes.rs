@@ -5,7 +5,8 @@ use std::sync::Arc;
 use ring_types::{Feature, NodeId, VolumeDriver, VolumeId};
 
 use super::{CommandResult, Tx};
-use crate::{ApplyDeployment, CreateVolume, Deployment, Instance, Node, Refusal, RefusalCode, Reply, Row, RowKey, Volume};
+use crate::refusal::{full_name, reason};
+use crate::{ApplyDeployment, CreateVolume, Deployment, Instance, Node, RefusalReason, Reply, Row, RowKey, Table, Volume};
 
 impl Node {
     /// The agent can store volumes under their ids. Older agents use namespace and name.
@@ -18,15 +19,14 @@ impl Tx<'_> {
     pub(super) fn create_volume(&mut self, request: &CreateVolume) -> CommandResult {
         let (namespace, name) = (&request.namespace, &request.name);
         if self.state.volume_named(namespace, name).is_some() || self.state.volume(request.id).is_some() {
-            return Err(Refusal::conflict(format!("volume '{namespace}/{name}' exists already")));
+            return Err(RefusalReason::exists(Table::Volume, full_name(namespace, name)));
         }
         let local = request.driver == VolumeDriver::Local;
         if local == request.source.is_some() || (!local && request.node.is_some()) {
-            let message = format!("volume '{namespace}/{name}': nfs needs a source and no node, local has no source");
-            return Err(Refusal::new(RefusalCode::Invalid, message));
+            return Err(reason!(VolumeSourceMismatch, volume = full_name(namespace, name)));
         }
         if let Some(node) = request.node.filter(|node| self.state.node(*node).is_none()) {
-            return Err(Refusal::not_found(format!("node '{node}'")));
+            return Err(RefusalReason::not_found(Table::Node, node));
         }
         self.ensure_namespace(namespace);
         self.put_new_volume(request.clone());
@@ -114,13 +114,15 @@ impl Tx<'_> {
     }
 
     pub(super) fn delete_volume(&mut self, id: VolumeId, force: bool) -> CommandResult {
-        let volume = self.state.volume(id).cloned().ok_or_else(|| Refusal::not_found(format!("volume '{id}'")))?;
+        let volume = self.state.volume(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::Volume, id))?;
         let user = self.state.deployments_mounting(&volume).next().map(|d| (d.spec.name.clone(), d.deleting));
         if let Some((user, is_deleting)) = user.filter(|_| !force) {
-            let suffix = if is_deleting { ", which has not stopped yet" } else { "" };
-            let (namespace, name) = (&volume.namespace, &volume.name);
-            let message = format!("volume '{namespace}/{name}' is used by deployment '{user}'{suffix}; use force to delete it");
-            return Err(Refusal::conflict(message));
+            let volume = full_name(&volume.namespace, &volume.name);
+            return Err(if is_deleting {
+                reason!(VolumeInUseUntilStopped, volume, user)
+            } else {
+                reason!(VolumeInUse, volume, user)
+            });
         }
         self.delete(RowKey::Volume(id));
         Ok(Reply::Done)

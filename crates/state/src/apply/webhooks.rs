@@ -6,9 +6,10 @@ use ring_types::{HookKind, MemberId, WebhookId};
 
 use super::webhook_events::WebhookEvent;
 use super::{CommandResult, Tx};
+use crate::refusal::reason;
 use crate::{
-    Clock, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, Refusal, RefusalCode, Reply, Row,
-    RowKey, Webhook, limits,
+    Clock, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, RefusalReason, Reply, Row, RowKey,
+    Table, Webhook, limits,
 };
 
 impl Tx<'_> {
@@ -25,11 +26,10 @@ impl Tx<'_> {
 
     fn create_webhook(&mut self, request: &NewWebhook) -> CommandResult {
         if self.state.webhook(request.id).is_some() {
-            return Err(Refusal::conflict(format!("webhook '{}' exists already", request.id)));
+            return Err(reason!(IdExists, kind = Table::Webhook.object_name(), id = request.id));
         }
         if self.state.webhooks.len() >= limits::WEBHOOKS {
-            let message = format!("there are {} webhooks, and there may be no more; delete one first", limits::WEBHOOKS);
-            return Err(Refusal::new(RefusalCode::LimitReached, message));
+            return Err(reason!(TooManyWebhooks, limit = limits::WEBHOOKS));
         }
         self.check_key(request.key)?;
         let NewWebhook { id, url, events, sealed, key, created_by } = request.clone();
@@ -61,8 +61,8 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    fn find_webhook(&self, id: WebhookId) -> Result<Arc<Webhook>, Refusal> {
-        self.state.webhook(id).cloned().ok_or_else(|| Refusal::not_found(format!("webhook '{id}'")))
+    fn find_webhook(&self, id: WebhookId) -> Result<Arc<Webhook>, RefusalReason> {
+        self.state.webhook(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::Webhook, id))
     }
 
     fn test_webhook(&mut self, id: WebhookId) -> CommandResult {
@@ -83,10 +83,9 @@ impl Tx<'_> {
         };
         for number in numbers {
             let found = self.state.delivery(id, number).cloned();
-            let found = found.ok_or_else(|| Refusal::not_found(format!("delivery {number} of webhook '{id}'")))?;
+            let found = found.ok_or_else(|| reason!(DeliveryNotFound, webhook = id, number))?;
             if found.due.is_some() {
-                let message = format!("delivery '{}' is no dead letter: it is still to be made", found.id());
-                return Err(Refusal::new(RefusalCode::Invalid, message));
+                return Err(reason!(DeliveryPending, delivery = found.id()));
             }
             self.put_delivery(Delivery { attempts: 0, due: Some(self.at), ..Delivery::clone(&found) });
         }

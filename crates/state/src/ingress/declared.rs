@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ring_types::ingress::{Route, label_routes};
 use ring_types::{DeploymentId, DeploymentSpec, Name, Timestamp};
 
+use crate::refusal::full_name;
 use crate::{Deployment, State};
 
 /// Decides conflicts, together with the age of a route. The lowest rank wins. The fields are compared in this order.
@@ -61,8 +62,8 @@ impl DeclaredRoute {
     }
 
     /// The deployment, for messages.
-    pub(super) fn owner_text(&self) -> String {
-        format!("deployment '{}/{}'", self.namespace, self.name)
+    pub(super) fn owner_name(&self) -> String {
+        full_name(&self.namespace, &self.name)
     }
 
     /// The route is in the manifest of the current version.

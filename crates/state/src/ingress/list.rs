@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_types::ingress::{Route, RouteTls, label_routes};
 use ring_types::{DeploymentId, Name, NetworkMode};
 
-use super::conflicts::conflict;
+use super::conflicts::RouteConflict;
 use super::declared::DeclaredRoute;
 use super::index::Target;
 use crate::State;
@@ -70,7 +70,7 @@ impl State {
         } else if one.rank.outgoing {
             return None;
         } else {
-            (0, conflict(one, winner))
+            (0, RouteConflict::between(one, winner).map(|conflict| conflict.to_string()))
         };
         Some(ListedRoute {
             name: key.to_string(),

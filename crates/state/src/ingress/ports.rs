@@ -6,58 +6,56 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ring_types::ingress::RouteKey;
-use ring_types::{DeploymentSpec, Feature, Name, NodeId, Protocol};
+use ring_types::{DeploymentSpec, Feature, NodeId, Protocol};
 
 use super::declared::DeclaredRoute;
-use crate::{Deployment, DeploymentOutcome, Refusal, State};
+use crate::refusal::{name_of, reason};
+use crate::{Deployment, DeploymentOutcome, RefusalReason, State};
 
 impl State {
     /// Checks the ports that a command has added since `before`. A namespace keeps the ports that it already has, so neither an
     /// upgrade nor a new setting blocks its updates.
-    pub(crate) fn check_ports(&self, before: &Self, outcomes: &[DeploymentOutcome]) -> Result<(), Refusal> {
+    pub(crate) fn check_ports(&self, before: &Self, outcomes: &[DeploymentOutcome]) -> Result<(), RefusalReason> {
         if !self.has(Feature::RoutePorts) {
             return Ok(());
         }
         for version in outcomes.iter().filter_map(|outcome| self.deployment(outcome.id)) {
-            let spec = &*version.spec;
-            if let Some(problem) = self.check_listen(before, spec).or_else(|| self.check_published(before, version)) {
-                return Err(Refusal::conflict(format!("deployment '{}/{}': {problem}", spec.namespace, spec.name)));
+            if let Some(reason) = self.check_listen(before, &version.spec).or_else(|| self.check_published(before, version)) {
+                return Err(reason);
             }
         }
         Ok(())
     }
 
-    fn check_listen(&self, before: &Self, spec: &DeploymentSpec) -> Option<String> {
+    fn check_listen(&self, before: &Self, spec: &DeploymentSpec) -> Option<RefusalReason> {
         spec.routes.iter().enumerate().find_map(|(index, route)| {
             let port = route.listen.filter(|port| before.tcp_routes(*port).all(|old| old.namespace != spec.namespace))?;
-            Some(format!("routes[{index}].listen: {}", self.listen_problem(&spec.namespace, port)?))
+            self.listen_problem(spec, index, port)
         })
     }
 
-    fn listen_problem(&self, namespace: &Name, port: u16) -> Option<String> {
+    fn listen_problem(&self, spec: &DeploymentSpec, index: usize, port: u16) -> Option<RefusalReason> {
+        let deployment = name_of(spec);
         let allowed = self.meta()?.ingress.allowed_ports();
         if !allowed.contains(port) {
-            return Some(format!(
-                "port {port} is not among the ports for routes ({allowed}); choose one of them, or ask an administrator to add it \
-                 with `ring ingress configure --tcp-ports`"
-            ));
+            return Some(reason!(PortNotAllowed, deployment, index, port, allowed));
         }
         let mut addresses = self.members().flat_map(|member| [&member.address, &member.api_address]);
         if addresses.any(|address| address.parse::<SocketAddr>().is_ok_and(|address| address.port() == port)) {
-            return Some(format!("a control node uses port {port}; choose another port"));
+            return Some(reason!(PortOfControlNode, deployment, index, port));
         }
-        let other = &self.deployments().find(|other| other.spec.namespace != *namespace && self.publishes(other, port))?.spec;
-        Some(format!("deployment '{}/{}' publishes port {port}; choose another port", other.namespace, other.name))
+        let other = &self.deployments().find(|other| other.spec.namespace != spec.namespace && self.publishes(other, port))?.spec;
+        Some(reason!(PortPublished, deployment, index, port, owner = name_of(other)))
     }
 
-    fn check_published(&self, before: &Self, version: &Deployment) -> Option<String> {
+    fn check_published(&self, before: &Self, version: &Deployment) -> Option<RefusalReason> {
         let namespace = &version.spec.namespace;
         version.spec.ports.iter().enumerate().filter(|(_, port)| port.protocol == Protocol::Tcp).find_map(|(index, port)| {
             let port = port.published;
-            let owner = self.tcp_routes(port).find(|route| route.namespace != *namespace)?.owner_text();
+            let owner = self.tcp_routes(port).find(|route| route.namespace != *namespace)?.owner_name();
             let is_new =
                 self.publishes(version, port) && !before.deployments_in(namespace).any(|old| before.publishes(old, port));
-            is_new.then(|| format!("ports[{index}].published: {owner} has a route on port {port}; choose another port"))
+            is_new.then(|| reason!(PortRouted, deployment = name_of(&version.spec), index, port, owner))
         })
     }
 

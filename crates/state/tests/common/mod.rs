@@ -9,8 +9,9 @@ use ring_state::{
     JoinToken, NodeChange, Reply, State,
 };
 use ring_types::{
-    ClusterId, Cpu, DeploymentId, DeploymentSpec, Epoch, ExitStatus, InstanceId, InstanceState, JoinTokenId, Kind, Memory, Name,
-    NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId, Revision, RuntimeKind, RuntimeReport, Timestamp, UserId,
+    ClusterId, ClusterVersion, Cpu, DeploymentId, DeploymentSpec, Epoch, ExitStatus, InstanceId, InstanceState, JoinTokenId,
+    Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId, Revision, RuntimeKind, RuntimeReport, Timestamp,
+    UserId,
 };
 use uuid::Uuid;
 
@@ -62,6 +63,10 @@ pub fn worker(label: &str, replicas: u32) -> DeploymentSpec {
 
 impl World {
     pub fn new() -> Self {
+        Self::at_version(ring_state::SUPPORTED_VERSION)
+    }
+
+    pub fn at_version(level: ClusterVersion) -> Self {
         let mut world = Self { state: State::default(), now: 1_000, index: 0, last: None };
         let reply = world.run(Command::Bootstrap(Bootstrap {
             cluster: ClusterId(Uuid::from_u128(9)),
@@ -73,7 +78,7 @@ impl World {
             api_address: "127.0.0.1:3030".into(),
             admin: UserId(Uuid::from_u128(1)),
             admin_password_hash: "hash".into(),
-            level: ring_state::SUPPORTED_VERSION,
+            level,
         }));
         assert_eq!(reply, Reply::Done);
         world

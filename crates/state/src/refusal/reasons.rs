@@ -1,0 +1,239 @@
+//! All reasons for which the state machine rejects a command, with the texts that readers see.
+//!
+//! A row is `NUMBER Name { arguments } Code "text";`. The state stores the number, the arguments in this order, and the code, so
+//! these never change. A text can change in any release, because it is not stored. It names the object and the next step.
+//!
+//! A `deployment`, `owner`, `secret`, `config` or `volume` is `NAMESPACE/NAME`. An `owner` can be in a namespace that the caller
+//! may not read. The REST API hides it only in the form `deployment '{owner}'`, so no text may repeat it in a command.
+
+use std::fmt;
+
+use super::RefusalCode;
+use super::phrases::{contents, list_command, noun, other_certificate, plan_problem, taken_host, taken_route};
+
+macro_rules! reasons {
+    ($($number:literal $name:ident { $($argument:ident),* } $code:ident $text:literal $(, $value:expr)*;)*) => {
+        /// Why the state machine has rejected a command. `Display` gives the text for users, which must not enter the state.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        #[repr(u32)] // With discriminants, the compiler rejects a repeated number.
+        #[allow(missing_docs)]
+        pub enum RefusalReason {
+            $($name { $($argument: String),* } = $number,)*
+        }
+
+        impl RefusalReason {
+            /// The kind of the rejection.
+            pub const fn code(&self) -> RefusalCode {
+                match self {
+                    $(Self::$name { .. } => RefusalCode::$code,)*
+                }
+            }
+
+            /// The stored form: the number and the arguments.
+            pub fn to_parts(&self) -> (u32, Vec<String>) {
+                match self {
+                    $(Self::$name { $($argument),* } => ($number, vec![$($argument.clone()),*]),)*
+                }
+            }
+
+            /// Reads the stored form. None for an unknown number, or for another count of arguments.
+            pub fn from_parts(number: u32, arguments: &[String]) -> Option<Self> {
+                match (number, arguments) {
+                    $(($number, [$($argument),*]) => Some(Self::$name { $($argument: $argument.clone()),* }),)*
+                    _ => None,
+                }
+            }
+
+            /// One value of each reason. `argument` supplies the value for the name of an argument.
+            pub fn examples(argument: &dyn Fn(&str) -> String) -> Vec<Self> {
+                vec![$(Self::$name { $($argument: argument(stringify!($argument))),* }),*]
+            }
+        }
+
+        impl fmt::Display for RefusalReason {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                match self {
+                    $(Self::$name { $($argument),* } => write!(f, $text $(, $value)*),)*
+                }
+            }
+        }
+    };
+}
+
+reasons! {
+    // All kinds of objects. `kind` is `Table::object_name`.
+    1 NotFound { kind, name } NotFound "{} '{name}' not found; see `{}`", noun(kind), list_command(kind);
+    2 Exists { kind, name } Conflict "{} '{name}' exists already; use it, or choose another name", noun(kind);
+    3 IdTaken { kind, id } Conflict "{} id {id} is taken; send the request again with a new id", noun(kind);
+    4 IdExists { kind, id } Conflict "{} '{id}' exists already; see `{}`", noun(kind), list_command(kind);
+
+    // The cluster and its control nodes.
+    100 AlreadyInitialised {} Conflict "the cluster is already initialised; add further hosts with `ring cluster join`";
+    101 NotInitialised {} Invalid "the cluster is not initialised; run `ring cluster init` first";
+    102 GenerationNotNewer { generation } Invalid "the cluster already has generation {generation}; run the recovery again";
+    103 MemberIdReused { id } Invalid "the id {id} may already belong to another control node; run the recovery again";
+    104 MemberNotFound { id } NotFound "control node {id} not found; see `ring cluster members`";
+    105 JoinTokenUnknown {} Forbidden "the join token is not known to this cluster; create one with `ring cluster token create`";
+    106 JoinTokenRevoked {} Forbidden "the join token has been revoked; create one with `ring cluster token create`";
+    107 JoinTokenExpired { at } Forbidden "the join token expired at {at}; create one with `ring cluster token create`";
+    108 JoinTokenUsedUp {} Forbidden "the join token has been used up; create one with `ring cluster token create`";
+    109 JoinTokenForAgents {} Forbidden
+        "the join token admits agents only, not control nodes; create one with `ring cluster token create --role control`";
+    110 JoinTokenForControlNodes {} Forbidden
+        "the join token admits control nodes only, not agents; create one with `ring cluster token create --role agent`";
+    111 JoinTokenForOtherNode { node } Forbidden
+        "the join token cannot replace node {node}; create one with `ring cluster token create --replace {node}`";
+
+    // Nodes.
+    200 DrainedAndSchedulable { node } Invalid "node '{node}' cannot be drained and uncordoned at once; request one of the two";
+    201 NodeNotUnreachable { node } Conflict
+        "node '{node}' is not unreachable, so it cannot be declared lost; move its instances with `ring node drain {node}`";
+    202 OutdatedReport { node } Conflict
+        "the report is from an earlier registration of node {node}; the agent must register again";
+    203 RegistrationWithoutHost { node } Stale "the registration of node '{node}' names no host; the agent must register again";
+    204 NodeReplaced { node } Forbidden
+        "another host has replaced node '{node}'; empty the data directory of this host, and join with a new token";
+    205 DataDirectoryCopied { node } Conflict
+        "the data directory is a copy that may lack changes of node '{node}'; empty it and join with a new token, or continue as \
+         this node: ring cluster token create --replace {node}";
+    206 WaitsUntilUnreachable { node } Conflict
+        "node '{node}' is registered from another host or boot; waiting until it is unreachable";
+    207 WaitsUntilLost { node } Conflict "node '{node}' is registered from another host or boot; waiting until it is lost";
+    208 HostIsControlNode { node, member } Conflict
+        "the host of node '{node}' is still a control node; remove that role first: ring cluster remove {member}";
+    209 TooManyMigrations { limit } Invalid "a rebalance can move at most {limit} instances; split it into several requests";
+
+    // Users, keys and the certificate authority.
+    300 LastAdminDemoted { user } Conflict
+        "user '{user}' is the last admin and cannot be demoted; give another user the role admin first";
+    301 LastAdminDeleted { user } Conflict
+        "user '{user}' is the last admin and cannot be deleted; give another user the role admin first";
+    302 TokenExpired { token } Invalid "token '{token}' has expired; create a new one with `ring token create`";
+    303 ConcurrentKeyRotation {} Conflict "another request has just rotated the data key; see `ring secret rotate-key --status`";
+    304 TooManyDataKeys { count, limit } LimitReached
+        "{count} data keys are in use, and the limit is {limit}; wait until `ring secret rotate-key --status` shows that the \
+         rotation is complete";
+    305 DataKeyDeleted {} Stale "the data key was rotated during the request; send the request again";
+    306 CaRotationRunning {} Conflict
+        "a rotation of the certificate authority is in progress; `ring cluster status` lists the hosts that it waits for";
+    307 CaRotationAdvanced {} Conflict
+        "the rotation of the certificate authority has already left this phase; see its progress with `ring cluster status`";
+    308 CaRotationUnconfirmed { count } Invalid
+        "the rotation of the certificate authority still waits for {count} of the hosts; start those that `ring cluster status` \
+         lists, or exclude them with `ring cluster ca rotate --force`";
+
+    // Namespaces, secrets, configs and volumes. A `user` is a deployment in the same namespace.
+    400 NamespaceNotEmpty { namespace, counts } Conflict
+        "namespace '{namespace}' still has {}; delete those first", contents(counts);
+    401 SecretReplaced { secret } Conflict "another request has just created secret '{secret}'; send the request again";
+    402 SecretInUse { secret, user } Conflict "secret '{secret}' is used by deployment '{user}'; use force to delete it";
+    403 SecretUsedByIngress { secret } Conflict "secret '{secret}' is used by the ingress settings; use force to delete it";
+    404 ConfigInUse { config, user } Conflict "config '{config}' is used by deployment '{user}'; use force to delete it";
+    405 VolumeInUse { volume, user } Conflict "volume '{volume}' is used by deployment '{user}'; use force to delete it";
+    406 VolumeInUseUntilStopped { volume, user } Conflict
+        "volume '{volume}' is used by deployment '{user}', which has not stopped yet; use force to delete it";
+    407 VolumeSourceMismatch { volume } Invalid
+        "volume '{volume}': with the driver nfs, set a source and no node; with the driver local, set no source";
+
+    // Deployments.
+    500 TooManyDeployments { count, limit } LimitReached
+        "the manifest has {count} deployments, and the limit is {limit}; split it into several manifests";
+    501 DeploymentRepeated { deployment } Conflict "deployment '{deployment}' is in the manifest twice; remove or rename one";
+    502 DependencyCycle { names } Conflict "these deployments wait for each other: {names}; remove one entry of depends_on";
+    503 RestartDuringUpdate { deployment } Conflict
+        "deployment '{deployment}' is being updated: wait for the update, or cancel it with `ring deployment \
+         rollback {deployment}`";
+    504 StopDuringUpdate { deployment } Conflict
+        "deployment '{deployment}' is being updated: wait for the update, or cancel it with `ring deployment \
+         rollback {deployment}`";
+    505 NoPreviousVersion { deployment } Invalid
+        "deployment '{deployment}' has no previous version, because it was never changed; apply the manifest that you want";
+    506 FailedUpdate { id, current } Conflict "deployment '{id}' is an update that failed; use the current version {current}";
+    507 FailedUpdateOnly { id } Conflict "deployment '{id}' is an update that failed; apply its manifest again";
+    508 ScaleOldVersion { deployment, id, current } Conflict
+        "deployment '{deployment}': {id} is not the current version: scale {current} instead";
+    509 OldVersion { deployment, id, current } Conflict
+        "deployment '{deployment}': {id} is not the current version: use {current}";
+    510 ScaleJob { deployment } Invalid
+        "deployment '{deployment}' is a job, which has no replicas: set completions and parallelism in its manifest";
+    511 ScaleAutoscaled { deployment } Invalid
+        "deployment '{deployment}': autoscaling sets its replicas: change autoscale in its manifest";
+    512 NoSlotWaits { deployment } Invalid
+        "deployment '{deployment}' has no slot that waits for its data: if the node with the data will not return, declare it \
+         lost with `ring node lost NODE` first";
+    513 SlotDoesNotWait { deployment, slot } Invalid
+        "deployment '{deployment}' has no slot {slot} that waits for its data: if the node with the data will not return, \
+         declare it lost with `ring node lost NODE` first";
+    514 VolumeStillShared { deployment, volume } Conflict
+        "deployment '{deployment}' still uses volume '{volume}': run `ring stop {deployment}` first";
+
+    // Jobs and schedules.
+    600 JobRunsOnce { deployment } Invalid
+        "deployment '{deployment}' is a job, which runs once: apply it with force to run it again";
+    601 JobNotEnded { deployment } Invalid
+        "job '{deployment}' has not ended: wait for it with `ring deployment wait {deployment}`, or delete it";
+    602 RerunSchedule { deployment } Invalid
+        "job '{deployment}' has a schedule: start a run with `ring schedule run {deployment}`";
+    603 StopSchedule { deployment } Invalid
+        "job '{deployment}' has a schedule: pause it with `ring schedule suspend {deployment}`";
+    604 StartJob { deployment } Invalid
+        "deployment '{deployment}' is a job: run it again with `ring deployment rerun {deployment}`";
+    605 NotParallel { deployment } Invalid "deployment '{deployment}' is not a parallel job: omit --failed";
+    606 NoFailedIndex { deployment } Invalid "deployment '{deployment}' has no failed index: omit --failed to repeat all indexes";
+    607 RunWasReplaced { deployment } Invalid
+        "deployment '{deployment}' was stopped for a later run: omit --failed to repeat all indexes";
+    608 NoSchedule { deployment } Invalid "deployment '{deployment}' has no schedule: add the field schedule to its manifest";
+    609 RunOverlaps { deployment, run } Conflict
+        "cannot start a run of job '{deployment}': run '{run}' has not ended, and overlap is skip: wait, or \
+         delete the earlier run";
+    610 TooManyRuns { deployment, count } Conflict
+        "cannot start a run of job '{deployment}': {count} earlier runs have not ended, which is the limit: wait, or delete some";
+    611 RunIdTaken { deployment, id } Conflict
+        "cannot start a run of job '{deployment}': deployment id {id} is taken; send the request again with a new id";
+    612 InvalidRunName { deployment, run } Conflict
+        "cannot start a run of job '{deployment}': '{run}' is not a valid name; give the job a shorter name";
+
+    // The cluster network.
+    700 InvalidAddressPlan { range, node_prefix, example } Invalid
+        "cluster network: {}", plan_problem(range, node_prefix, example);
+    701 RangeInUse {} Conflict
+        "cluster network: range: instances use the current range; run `ring network disable`, restart them, and try again";
+    702 RangeOverlaps { range, used, node } Conflict
+        "cluster network: range: {range} overlaps {used} of node '{node}'; choose another range";
+
+    // The ingress. An `index` is the position in the list of the manifest.
+    800 IngressAgentTooOld { node } Conflict
+        "node '{node}': ingress: the agent is too old or has not registered; start it with the current release";
+    801 CertificateChanged { host } Stale "certificate '{host}' has changed; read it again";
+    802 CertificateWithoutRoute { host } NotFound
+        "certificate '{host}' not found: no route with TLS has this host; see `ring certificate list`";
+    803 CertificateFromSecret { host, secret } Invalid "certificate '{host}' comes from secret '{secret}'; update that secret";
+    804 HostTaken { deployment, index, host, owner } Conflict
+        "deployment '{deployment}': routes[{index}]: {}", taken_host(host, owner);
+    805 RouteTaken { deployment, index, route, owner } Conflict
+        "deployment '{deployment}': routes[{index}]: {}", taken_route(route, owner);
+    806 OtherCertificate { deployment, index, host, owner } Conflict
+        "deployment '{deployment}': routes[{index}]: {}", other_certificate(host, owner);
+    807 TooManyRoutes { deployment, limit } LimitReached
+        "deployment '{deployment}': routes: a cluster can have at most {limit} routes; remove unused routes";
+    808 TooManyTcpRoutes { deployment, limit } LimitReached
+        "deployment '{deployment}': routes: a cluster can have at most {limit} TCP routes; remove unused routes";
+    809 PortNotAllowed { deployment, index, port, allowed } Conflict
+        "deployment '{deployment}': routes[{index}].listen: port {port} is not among the ports for routes ({allowed}); choose \
+         one of them, or ask an administrator to add it with `ring ingress configure --tcp-ports`";
+    810 PortOfControlNode { deployment, index, port } Conflict
+        "deployment '{deployment}': routes[{index}].listen: a control node uses port {port}; choose another port";
+    811 PortPublished { deployment, index, port, owner } Conflict
+        "deployment '{deployment}': routes[{index}].listen: deployment '{owner}' publishes port {port}; choose another port";
+    812 PortRouted { deployment, index, port, owner } Conflict
+        "deployment '{deployment}': ports[{index}].published: deployment '{owner}' has a route on port {port}; \
+         choose another port";
+
+    // Webhooks.
+    900 TooManyWebhooks { limit } LimitReached
+        "a cluster can have at most {limit} webhooks; delete one with `ring webhook delete`";
+    901 DeliveryNotFound { webhook, number } NotFound
+        "delivery {number} of webhook '{webhook}' not found; see `ring webhook deliveries {webhook}`";
+    902 DeliveryPending { delivery } Invalid
+        "delivery '{delivery}' is still pending; repeat it only after it has become a dead letter";
+}
