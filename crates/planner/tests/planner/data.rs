@@ -174,7 +174,7 @@ fn one_command_starts_a_waiting_slot_without_its_data() {
     for (spec, leave) in databases("v1").into_iter().flat_map(|spec| leave.map(|leave| (spec.clone(), leave))) {
         let mut world = started(spec);
         let node = world.data()[&0].0;
-        assert!(world.start_empty(None).unwrap_err().message.contains("no slot that waits for its data"));
+        assert!(world.start_empty(None).unwrap_err().to_string().contains("no slot that waits for its data"));
         leave(&mut world, node);
         world.run_for(3);
         world.start_empty(None).unwrap();

@@ -163,7 +163,11 @@ fn the_history_has_the_latest_runs_and_is_deleted_with_the_schedule() {
     world.restart_or_rollback(runs(&world)[0].id, Command::RestartDeployment).unwrap();
     assert_eq!(hours_at(&mut world, 4 * HOUR), [4, 3]);
     assert!(
-        world.restart_or_rollback(id, Command::RestartDeployment).unwrap_err().message.contains("ring schedule run ns/backup")
+        world
+            .restart_or_rollback(id, Command::RestartDeployment)
+            .unwrap_err()
+            .to_string()
+            .contains("ring schedule run ns/backup")
     );
     world.delete(id);
     world.finish_jobs();
