@@ -9,3 +9,4 @@ mod language;
 mod lock_files;
 mod purity;
 mod size;
+mod versions;

@@ -6,7 +6,7 @@ use ring_api::model::{self, CreateVolume, ObjectReply, RevisionReply};
 use ring_api::query;
 use ring_ca::ids;
 use ring_dispatcher::AgentRequestError;
-use ring_state::{Command, DATA_SAFETY, HostCommand, State, Volume};
+use ring_state::{Command, HostCommand, State, Volume};
 use ring_types::{NodeId, Rule, Violation, VolumeDriver, VolumeId, is_export};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -125,7 +125,7 @@ async fn delete_volume(
         if let Some(volume) = current.volume(id) {
             delete_data(&app, &current, volume).await?;
         }
-        if current.cluster_version() >= DATA_SAFETY {
+        if current.has(ring_types::Feature::NodeHosts) {
             command = Command::Host(HostCommand::DeleteEmptyVolume { id, force });
         }
     }

@@ -82,7 +82,7 @@ impl Tx<'_> {
         }
     }
 
-    /// Records the data that exists when the cluster reaches [`crate::DATA_SAFETY`]. No instance restarts.
+    /// Records the data that exists when the cluster reaches [`ring_types::Feature::DataSafety`]. No instance restarts.
     pub(super) fn adopt_existing_data(&mut self) {
         let mut deployments: Vec<_> = self.state.deployments().filter(|d| !d.deleting && !d.has_failed_rollout()).collect();
         // During an update the old version has the data, so it comes last.

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterVersion, RuntimeKind};
+use crate::{ClusterVersion, Feature, RuntimeKind};
 
 /// The prefix length of a subnet. A subnet belongs to one namespace and one runtime on one node.
 pub const SUBNET_PREFIX: u8 = 27;
@@ -43,7 +43,7 @@ impl AddressPlan {
 
     /// The ranges from which a cluster with this version selects.
     pub fn default_ranges(version: ClusterVersion) -> [Ipv4Net; 3] {
-        if version < ClusterVersion(5) { Self::EARLIER_RANGES } else { Self::DEFAULT_RANGES }
+        if version.has(Feature::SmallerNetworkRanges) { Self::DEFAULT_RANGES } else { Self::EARLIER_RANGES }
     }
 
     /// Checks the plan. `example` is the range that a message recommends.
