@@ -56,10 +56,6 @@ impl SlotHome {
     pub fn key(&self) -> SlotKey {
         SlotKey { namespace: self.namespace.clone(), name: self.name.clone(), owner: self.owner, slot: self.slot }
     }
-
-    pub(crate) fn row_key(&self) -> Box<SlotKey> {
-        Box::new(self.key())
-    }
 }
 
 impl SlotKey {

@@ -63,7 +63,7 @@ tables! {
         22 Level => ClusterVersionRow, level: [ClusterVersion];
         23 Certificate(host: String) => Arc<Certificate>, certificates: Map, since Ingress;
         // The box keeps all keys small.
-        24 SlotHome(key: Box<SlotKey> = SlotHome::row_key) => Arc<SlotHome>, slot_homes: [OrdMap<SlotKey, Arc<SlotHome>>],
+        24 SlotHome(key: Box<SlotKey> = SlotHome::key) => Arc<SlotHome>, slot_homes: [OrdMap<SlotKey, Arc<SlotHome>>],
             indexes(index_slot_home, unindex_slot_home), since DataSafety;
     }
 

@@ -123,8 +123,8 @@ macro_rules! tables {
             pub(crate) fn put(&mut self, row: Row) -> bool {
                 match row {
                     $(Row::$table(new) => {
-                        let key = &($($(key_part!(new, $part $(, $compute)?)),+)?);
-                        let old = Storage::put(&mut self.$field, key, Clone::clone(&new));
+                        $($(let $part: $part_type = key_part!(new, $part $(, $compute)?);)+)?
+                        let old = Storage::put(&mut self.$field, &($($($part),+)?), Clone::clone(&new));
                         $(self.$index(old.as_deref(), &new);)?
                         old.is_some()
                     })*
@@ -176,7 +176,8 @@ macro_rules! key_part {
         Clone::clone(&$object.$field)
     };
     ($object:ident, $field:ident, $compute:path) => {
-        $compute(&$object)
+        // The function returns the plain value, also for a boxed part.
+        $compute(&$object).into()
     };
 }
 
