@@ -58,7 +58,6 @@ pub enum Control {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Started {
     /// The instance.
-    #[schema(value_type = String)]
     pub instance: InstanceId,
     /// Name of the node.
     pub node: String,
@@ -72,8 +71,10 @@ pub struct Started {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TerminalSize {
     /// Lines.
+    #[schema(maximum = 65535)]
     pub rows: u16,
     /// Columns.
+    #[schema(maximum = 65535)]
     pub columns: u16,
 }
 

@@ -20,6 +20,7 @@ pub struct Problem {
     pub title: String,
     /// The HTTP status.
     #[serde(default)]
+    #[schema(minimum = 400, maximum = 599)]
     pub status: u16,
     /// The problem and the object that it concerns.
     #[serde(default)]
@@ -32,7 +33,6 @@ pub struct Problem {
     pub hint: Option<String>,
     /// All violated rules. Only with status 422.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schema(value_type = Vec<Object>)]
     pub violations: Vec<Violation>,
     /// Unreachable control nodes. Only with the code `cluster.no_quorum`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

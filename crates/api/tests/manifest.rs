@@ -1,5 +1,8 @@
 //! Tests of every field of the manifest and every validation rule.
 
+mod ignored;
+mod ranges;
+mod round_trip;
 mod routes;
 
 use crate::validator;

@@ -9,7 +9,8 @@ const OPENING: &str = "# Manifest
 Generated with `RING_UPDATE_DOCS=1 cargo test -p ring-api reference::`. Do not edit.
 
 `ring apply -f FILE` reads a manifest in YAML or JSON, in UTF-8 or UTF-16. `-f -` reads standard input. An unknown field is an error. The
-message contains its line and the most similar field. ring reports all errors together, and applies nothing if there is an error.
+message contains its line and the most similar field. ring reports all errors together, and applies nothing if there is an error. A
+field that has no effect beside the other fields is a warning.
 
 Editors complete and check manifests with the [JSON schema](manifest.schema.json). `ring schema` prints it. For editors with the YAML
 language server, write this line at the top of a manifest:
@@ -42,13 +43,46 @@ In a `command`, a variable stays as it is written if the deployment sets it in `
 parallel jobs, and to `RING_SCHEDULED_TIME` in scheduled jobs.
 
 An env file has the syntax of Compose: `NAME=value` lines, comments after white space, quoted values with several lines, and `${NAME}` in
-values. Unlike in Compose, a `$` without a brace is a normal character.
+values. Unlike in Compose, a `$` without a brace is a normal character. Lines can end with LF, CR LF or CR.
 
 Durations are numbers with `ms`, `s`, `m`, `h` or `d`: `500ms`, `1m30s`.";
 
+const CRON: &str = "## Cron expressions
+
+An expression has five fields: minute (0 to 59), hour (0 to 23), day (1 to 31), month (1 to 12, or `JAN` to `DEC`) and weekday (0 to 7, or
+`SUN` to `SAT`; 0 and 7 are Sunday). With six fields, the first one is the second.
+
+| form | field | meaning |
+|---|---|---|
+| `*` | all | every value; `?` means the same in the day and the weekday |
+| `1,15` and `9-17` | all | a list, and a range from the lower to the higher value |
+| `*/15`, `10-40/15` | all | every 15th value of the field or range |
+| `5/15` | all | every 15th value from 5 on; ring stores it as `5-59/15` in the minute |
+| `L` | day | the last day of the month |
+| `15W`, `LW` | day | the day from Monday to Friday that is nearest to the 15th, and the last such day of the month |
+| `FRI#2` | weekday | the second Friday of the month |
+| `FRIL`, `5#L` | weekday | the last Friday of the month |
+
+**Steps** start again in each hour, day, month or year. So `*/90` in the minute matches only minute 0, and `*/45` matches 0 and 45. ring
+warns about such steps. A step gives equal intervals only if it divides the number of values.
+
+**Day and weekday.** If one of them is `*` or `?`, the other one decides. Otherwise a match of either one starts a run: `0 0 13 * FRI` runs
+on each 13th and on each Friday. This also applies to a step such as `*/2`. With `+` before the weekday, both have to match:
+`0 0 13 * +FRI` runs only on a Friday the 13th.
+
+| name | expression |
+|---|---|
+| `@hourly` | `0 * * * *` |
+| `@daily`, `@midnight` | `0 0 * * *` |
+| `@weekly` | `0 0 * * SUN` |
+| `@monthly` | `0 0 1 * *` |
+| `@yearly`, `@annually` | `0 0 1 1 *` |
+
+`@reboot` and `@every` are errors. [Schedules](../how-to/schedules.md#daylight-saving-time) describes the changes of daylight saving time.";
+
 fn page() -> String {
     let sections = SECTIONS.iter().map(|section| self::section(section));
-    let parts: Vec<_> = std::iter::once(OPENING.to_owned()).chain(sections).chain([refused()]).collect();
+    let parts: Vec<_> = std::iter::once(OPENING.to_owned()).chain(sections).chain([CRON.to_owned(), refused()]).collect();
     parts.join("\n\n") + "\n"
 }
 

@@ -7,6 +7,7 @@
 //! croner has another rule, so it searches only local times. This module visits the periods between two changes of the offset.
 //! Private functions count seconds since 1970: a `time` in UTC, and a `local` time on the clock of the zone.
 
+mod steps;
 #[cfg(test)]
 mod tests;
 mod zone;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::Memory;
 
@@ -33,7 +34,7 @@ pub struct ContainerOptions {
 }
 
 /// A device of the host in a container.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Device {
     /// Path on the host.
     pub source: String,
@@ -44,10 +45,12 @@ pub struct Device {
 }
 
 /// A resource limit of a process. -1 means unlimited.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Ulimit {
     /// The initial limit.
+    #[schema(minimum = -1)]
     pub soft: i64,
     /// The highest limit that the process can set.
+    #[schema(minimum = -1)]
     pub hard: i64,
 }

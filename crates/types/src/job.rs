@@ -4,12 +4,14 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::status::words;
 use crate::{Name, Span};
 
 /// The times at which a job starts. Each start creates a run, which is a separate job.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ScheduleSpec)]
 pub struct Schedule {
     /// Cron expression with five fields, or with six if the first one is the second.
     pub cron: String,
@@ -20,6 +22,7 @@ pub struct Schedule {
     /// Maximum age of a missed run that still starts.
     pub catch_up: Span,
     /// Number of finished runs to keep.
+    #[schema(minimum = 1, maximum = 1000)]
     pub keep: u32,
 }
 
@@ -97,10 +100,11 @@ pub enum IndexStatus {
 words!(IndexStatus { Pending = "pending", Active = "active", Completed = "completed", Failed = "failed" });
 
 /// A limit for the jobs of one group in a namespace.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Concurrency {
     /// Name of the group.
     pub group: Name,
     /// Maximum number of jobs of the group that run together with this one, including itself.
+    #[schema(minimum = 1, maximum = 10000)]
     pub limit: u32,
 }

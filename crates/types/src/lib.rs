@@ -16,12 +16,15 @@ mod incarnation;
 pub mod ingress;
 mod job;
 pub mod metrics;
+mod mount;
 mod name;
 pub mod network;
 mod node;
 mod quantity;
+mod schemas;
 mod security;
 mod spec;
+pub mod spec_limits;
 mod spec_parts;
 mod status;
 mod time;
@@ -42,6 +45,7 @@ pub use id::{
 };
 pub use incarnation::{ClusterIncarnation, ClusterIncarnationError};
 pub use job::{Concurrency, IndexStatus, Overlap, Parallel, Schedule};
+pub use mount::{Permission, Volume, VolumeDriver, VolumeKind, is_export};
 pub use name::{Name, NameError, invisible};
 pub use node::{NodeCapacity, NodeInfo, NodeStatus, RuntimeReport};
 pub use quantity::{Cpu, Memory, QuantityError};
@@ -49,8 +53,7 @@ pub use security::{HostPaths, SecurityLevel, export_violation, security_violatio
 pub use spec::{DeploymentSpec, Kind, NetworkMode, OnNodeLoss, RuntimeKind};
 pub use spec_parts::{
     Autoscale, CheckAction, CheckKind, Constraint, Dependency, DependencyCondition, EnvValue, HealthCheck, ImageConfig,
-    Permission, Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, Spread, UserConfig, Volume,
-    VolumeDriver, VolumeKind, is_export,
+    Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, Spread, UserConfig,
 };
 pub use status::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
 pub use time::{Span, SpanError, Timestamp};

@@ -48,6 +48,9 @@ fn shown(c: char) -> String {
 }
 
 impl Name {
+    /// A regular expression for all names.
+    pub const PATTERN: &str = "^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$";
+
     /// Checks `text` and converts it to a name.
     ///
     /// # Errors

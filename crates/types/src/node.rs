@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::network::NodeNetwork;
 use crate::status::words;
@@ -28,7 +29,7 @@ pub enum NodeStatus {
 words!(NodeStatus { Joining = "joining", Ready = "ready", Unreachable = "unreachable", Lost = "lost" });
 
 /// CPU and memory of a node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeCapacity {
     /// CPU.
     pub cpu: Cpu,
@@ -37,7 +38,7 @@ pub struct NodeCapacity {
 }
 
 /// The state of one runtime on a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RuntimeReport {
     /// The runtime.
     pub kind: RuntimeKind,

@@ -27,6 +27,16 @@ pub enum QuantityError {
     Memory(String),
 }
 
+impl Cpu {
+    /// A regular expression for the text form.
+    pub const PATTERN: &str = r"^[0-9]+(m|\.[0-9]{1,3})?$";
+}
+
+impl Memory {
+    /// A regular expression for the text form.
+    pub const PATTERN: &str = r"^[0-9]+((\.[0-9]{1,9})? ?[KMGT]i?)?$";
+}
+
 impl FromStr for Cpu {
     type Err = QuantityError;
 

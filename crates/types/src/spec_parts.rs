@@ -5,9 +5,10 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::status::words;
-use crate::{Cpu, Memory, Name, Span};
+use crate::{Cpu, Memory, Span};
 
 /// Value of an environment variable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,11 +54,13 @@ pub enum Protocol {
 words!(Protocol { Tcp = "tcp", Udp = "udp" });
 
 /// A port of the host that is forwarded to the instance.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Port {
     /// Port on the host.
+    #[schema(minimum = 1, maximum = 65535)]
     pub published: u16,
     /// Port in the instance.
+    #[schema(minimum = 1, maximum = 65535)]
     pub target: u16,
     /// Address of the host on which the port is published.
     pub host_ip: String,
@@ -65,119 +68,8 @@ pub struct Port {
     pub protocol: Protocol,
 }
 
-/// The source type of a mount.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum VolumeKind {
-    /// A path on the host.
-    Bind,
-    /// A named or anonymous volume.
-    Volume,
-    /// One key of a config.
-    Config,
-    /// A secret.
-    Secret,
-}
-
-words!(VolumeKind { Bind = "bind", Volume = "volume", Config = "config", Secret = "secret" });
-
-/// Access to a mount.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Permission {
-    /// `rw`: read and write.
-    #[default]
-    #[serde(rename = "rw")]
-    ReadWrite,
-    /// `ro`: read only.
-    #[serde(rename = "ro")]
-    ReadOnly,
-}
-
-words!(Permission { ReadWrite = "rw", ReadOnly = "ro" });
-
-/// Where the data of a named volume is stored.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum VolumeDriver {
-    /// On one node.
-    #[default]
-    Local,
-    /// On an NFS server.
-    Nfs,
-}
-
-words!(VolumeDriver { Local = "local", Nfs = "nfs" });
-
-/// A mount.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Volume {
-    /// Source type.
-    #[serde(rename = "type")]
-    pub kind: VolumeKind,
-    /// Path, or name of the volume, config or secret. Empty for an anonymous volume.
-    pub source: String,
-    /// Absolute path in the instance.
-    pub destination: String,
-    /// The mounted key of a config.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub key: Option<String>,
-    /// Storage of a named volume.
-    pub driver: VolumeDriver,
-    /// Read-write or read-only.
-    pub permission: Permission,
-    /// Restart the deployment when the mounted config changes: `on_change: rollout`. Requires cluster version 4.
-    #[serde(default, rename = "on_change", skip_serializing_if = "std::ops::Not::not", with = "on_change")]
-    pub rollout_on_change: bool,
-    /// All nodes share this host folder, so it ties no slot to a node. Requires cluster version 5.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub shared: bool,
-}
-
-/// The manifest values `ignore` and `rollout`.
-mod on_change {
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    #[derive(Serialize, Deserialize)]
-    #[serde(rename_all = "snake_case")]
-    enum OnChange {
-        Ignore,
-        Rollout,
-    }
-
-    #[allow(clippy::trivially_copy_pass_by_ref)] // serde requires this signature.
-    pub(super) fn serialize<S: Serializer>(rollout: &bool, serializer: S) -> Result<S::Ok, S::Error> {
-        if *rollout { OnChange::Rollout } else { OnChange::Ignore }.serialize(serializer)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
-        OnChange::deserialize(deserializer).map(|value| matches!(value, OnChange::Rollout))
-    }
-}
-
-impl Volume {
-    /// The NFS export `server:/path` if the mount names one directly.
-    pub fn export(&self) -> Option<&str> {
-        let direct = self.kind == VolumeKind::Volume && self.driver == VolumeDriver::Nfs && is_export(&self.source);
-        direct.then_some(self.source.as_str())
-    }
-
-    /// The name of the mounted volume. `None` for an anonymous volume, an NFS export and other mounts.
-    pub fn object(&self) -> Option<Name> {
-        let named = self.kind == VolumeKind::Volume && self.export().is_none();
-        named.then(|| Name::new(&self.source).ok()).flatten()
-    }
-}
-
-/// True if the text is an NFS export: `server:/path`.
-pub fn is_export(text: &str) -> bool {
-    let parts = text.split_once(":/");
-    parts.is_some_and(|(server, path)| {
-        !server.is_empty() && !text.contains(|c: char| c.is_whitespace() || c.is_control() || c == ',') && !path.starts_with('/')
-    })
-}
-
 /// Amounts of CPU and memory.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ResourceAmounts {
     /// CPU.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -188,7 +80,7 @@ pub struct ResourceAmounts {
 }
 
 /// Limits and requests of an instance.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Resources {
     /// Maximum usage. The runtime enforces it.
     pub limits: ResourceAmounts,
@@ -206,12 +98,13 @@ impl Resources {
 }
 
 /// The method of a health check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum CheckKind {
     /// A TCP connection to a port has to succeed.
     Tcp {
         /// Port in the instance.
+        #[schema(minimum = 1, maximum = 65535)]
         port: u16,
     },
     /// A GET request has to return a 2xx status.
@@ -253,7 +146,7 @@ pub enum CheckAction {
 words!(CheckAction { Restart = "restart", Stop = "stop", Alert = "alert" });
 
 /// A health check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HealthCheck {
     /// Method.
     #[serde(flatten)]
@@ -263,6 +156,7 @@ pub struct HealthCheck {
     /// Maximum time of a probe.
     pub timeout: Span,
     /// Number of failures in a row after which the check has failed.
+    #[schema(minimum = 1)]
     pub threshold: u32,
     /// The reaction to a failed check.
     pub on_failure: CheckAction,
@@ -290,7 +184,7 @@ pub enum PullPolicy {
 words!(PullPolicy { Always = "Always", IfNotPresent = "IfNotPresent", Never = "Never" });
 
 /// The user that runs the process.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UserConfig {
     /// User id.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -303,7 +197,7 @@ pub struct UserConfig {
 }
 
 /// Image pull settings and the user of the process. A registry password is not included: it is stored encrypted.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ImageConfig {
     /// When the image is pulled.
     pub image_pull_policy: PullPolicy,
@@ -323,13 +217,16 @@ pub struct ImageConfig {
 }
 
 /// Autoscaling by processor load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Autoscale {
     /// Minimum number of instances.
+    #[schema(minimum = 1, maximum = 10000)]
     pub min: u32,
     /// Maximum number of instances.
+    #[schema(minimum = 1, maximum = 10000)]
     pub max: u32,
     /// Target load, in percent of the requested CPU.
+    #[schema(minimum = 1, maximum = 99)]
     pub target_cpu: u32,
 }
 
@@ -422,7 +319,7 @@ impl From<Spread> for String {
 }
 
 /// Which nodes may run instances.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Placement {
     /// Allowed nodes. Empty: all.
     pub nodes: Vec<String>,
@@ -432,13 +329,14 @@ pub struct Placement {
     pub spread: Spread,
     /// Maximum number of instances on one node.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1)]
     pub max_per_node: Option<u32>,
 }
 
 /// Restart policy of a worker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RestartPolicy {
-    /// Maximum number of restarts of a slot without a healthy period. [`Self::UNLIMITED`] disables the limit.
+    /// Maximum number of restarts of a slot without a healthy period. The highest value disables the limit.
     pub max: u32,
     /// First delay. It doubles with each restart.
     pub backoff: Span,
@@ -477,7 +375,7 @@ pub enum DependencyCondition {
 words!(DependencyCondition { Completed = "completed", Running = "running" });
 
 /// A deployment that has to complete or run first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Dependency {
     /// Name of a deployment in the same namespace.
     pub deployment: String,

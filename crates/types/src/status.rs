@@ -11,6 +11,9 @@ macro_rules! words {
             /// Every value, in declaration order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),*];
 
+            /// The names of all values, in declaration order.
+            pub const WORDS: &'static [&'static str] = &[$($word),*];
+
             /// The name of the value in the API, in manifests and in output.
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $word),* }

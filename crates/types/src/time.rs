@@ -43,7 +43,9 @@ impl FromStr for Timestamp {
 
 impl Serialize for Timestamp {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
+        // A huge duration in a request gives a time outside of RFC 3339. No client could read a list that contains it.
+        let (year_one, last) = (-62_135_596_800_000, jiff::Timestamp::MAX.as_second() * 1000);
+        serializer.collect_str(&Self(self.0.clamp(year_one, last)))
     }
 }
 
@@ -79,6 +81,9 @@ pub struct Span(pub u64);
 pub struct SpanError(pub String);
 
 impl Span {
+    /// A regular expression for the text form.
+    pub const PATTERN: &str = "^([0-9]+ ?(ms|s|m|h|d) ?)+$";
+
     /// No time.
     pub const ZERO: Self = Self(0);
 
@@ -158,6 +163,14 @@ mod tests {
         assert_eq!("30d".parse::<Span>().unwrap(), Span(30 * 86_400_000));
         for bad in ["", "10", "s", "10x", "-1s", "99999999999999999999s"] {
             assert!(bad.parse::<Span>().is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn every_timestamp_in_json_is_readable() {
+        for (time, year) in [(Timestamp(i64::MIN), "\"0001-"), (Timestamp(0) + Span(u64::MAX), "\"9999-")] {
+            let json = serde_json::to_string(&time).unwrap();
+            assert!(json.starts_with(year) && serde_json::from_str::<Timestamp>(&json).is_ok(), "{json}");
         }
     }
 

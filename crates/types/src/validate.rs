@@ -7,6 +7,7 @@ mod request_rules;
 
 use std::collections::BTreeSet;
 
+use crate::spec_limits::{MAX_DEPENDENCIES, MAX_REPLICAS, MAX_RETRIES};
 use crate::{
     CheckKind, DeploymentSpec, EnvValue, Kind, Name, NetworkMode, Permission, Rule, RuntimeKind, Span, Violation, Volume,
     VolumeDriver, VolumeKind, invisible,
@@ -58,9 +59,6 @@ fn image(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
         found.push(Violation::new("command", "deployment.command", Rule::Required, message));
     }
 }
-
-/// A higher number in one deployment is usually a mistake.
-const MAX_REPLICAS: u32 = 10_000;
 
 fn replicas(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     if spec.replicas > MAX_REPLICAS {
@@ -265,9 +263,6 @@ fn disconnect(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     found.push(Violation::new("stop_on_disconnect", "deployment.stop_on_disconnect", Rule::Range, message));
 }
 
-/// The state keeps all attempts of a job and their output.
-const MAX_RETRIES: u32 = 100;
-
 fn job_only(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     if spec.kind == Kind::Job {
         if spec.timeout.is_some_and(|timeout| timeout.0 == 0) {
@@ -296,9 +291,6 @@ fn job_only(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
         ));
     }
 }
-
-/// A higher number is usually a mistake.
-const MAX_DEPENDENCIES: usize = 100;
 
 fn dependencies(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     if spec.depends_on.len() > MAX_DEPENDENCIES {

@@ -1,9 +1,10 @@
 //! Violations of validation rules and their stable codes.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// One broken rule.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct Violation {
     /// The path of the field, such as `deployments.web.ports[1].published`.
     pub property_path: String,

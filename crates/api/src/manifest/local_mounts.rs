@@ -2,9 +2,9 @@
 
 use ring_types::{Rule, Violation};
 
-use super::reader::{FieldPath, Reader};
-use super::tree::{Entry, Node, Value};
-use super::{documents, short_forms};
+use super::compat::short_forms;
+use super::syntax::{Entry, Node, Value, documents};
+use super::table::{FieldPath, Reader};
 
 /// End of the name of a generated config.
 const SUFFIX: &str = "-local-files";

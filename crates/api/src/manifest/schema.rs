@@ -1,17 +1,21 @@
-//! The JSON schema of a manifest. Editors use it for completion and checks.
-//!
-//! It is generated from the table of the fields. The type column of the table has a small grammar: alternatives after `, or `,
-//! `list of …`, `map of …`, links to sections, and words in backticks.
+//! The JSON schemas of a manifest, from the shapes of its fields.
 
 use serde_json::{Map, Value, json};
 
-use super::fields::SECTIONS;
-use super::reader::EXTENSIBLE_SECTIONS;
-use super::table::{Field, Section};
+use super::fields::{DEPLOYMENT, LAYOUTS, MANIFEST};
+use super::table::{EXTENSIBLE_SECTIONS, Field, Layout, REQUIRED, Row, Shape};
 
-/// The JSON schema of a manifest, draft 2020-12.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Target {
+    /// A file in an editor. Any value can be a text with a variable.
+    File,
+    /// The body of a request in the OpenAPI document. The client has replaced the variables.
+    Request,
+}
+
+/// The JSON schema of a manifest file, draft 2020-12. Editors use it for completion and checks.
 pub fn schema() -> Value {
-    let mut definitions: Map<_, _> = SECTIONS.iter().map(|section| (anchor(section.title), section_schema(section))).collect();
+    let mut definitions = Target::File.definitions();
     let variable = json!({ "type": "string", "pattern": "\\$", "description": "A text with a variable, such as $NAME." });
     definitions.insert("variable".to_owned(), variable);
     let requires = |names: [&str; 3]| -> Value { names.iter().map(|name| json!({ "required": [name] })).collect() };
@@ -28,36 +32,113 @@ pub fn schema() -> Value {
     })
 }
 
-/// The name of a section in links.
-fn anchor(title: &str) -> String {
-    title.to_lowercase().replace(' ', "-")
+/// The schemas of the body of `POST /deployments`, as components of an OpenAPI document. `ApplyRequest` is the body. The other
+/// names start with `Manifest`.
+pub fn request_schemas() -> Map<String, Value> {
+    let mut all = Target::Request.definitions();
+    let forms = [MANIFEST.shape(), DEPLOYMENT.shape()].map(|shape| Target::Request.value(shape));
+    all.insert("ApplyRequest".to_owned(), json!({ "description": "A manifest, or a single deployment.", "anyOf": forms }));
+    all
 }
 
-fn section_schema(section: &Section) -> Value {
-    let properties: Map<_, _> = section.fields.iter().map(|field| (field.name.to_owned(), field_schema(field))).collect();
-    let required: Vec<_> = section.fields.iter().filter(|field| field.default.is_empty()).map(|field| field.name).collect();
-    let mut schema = json!({ "type": "object", "properties": properties, "additionalProperties": false });
-    if !section.about.is_empty() {
-        schema["description"] = without_links(section.about).into();
+impl Target {
+    fn definitions(self) -> Map<String, Value> {
+        LAYOUTS.iter().map(|layout| (self.name(layout), self.section(layout))).collect()
     }
-    if !required.is_empty() {
-        schema["required"] = required.into();
+
+    fn name(self, layout: &Layout) -> String {
+        let title = layout.section.title;
+        match self {
+            Self::File => title.to_lowercase().replace(' ', "-"),
+            Self::Request => {
+                let words = title.split(' ').filter(|word| *word != "Manifest");
+                words.fold("Manifest".to_owned(), |name, word| name + &word[..1].to_uppercase() + &word[1..].to_lowercase())
+            }
+        }
     }
-    if EXTENSIBLE_SECTIONS.contains(&section.title) {
-        schema["patternProperties"] = json!({ "^x-": true });
+
+    fn section(self, layout: &Layout) -> Value {
+        let section = &layout.section;
+        let properties: Map<_, _> = layout.fields().map(|(field, row)| (field.name.to_owned(), self.field(field, row))).collect();
+        let required: Vec<_> = section.fields.iter().filter(|field| field.default == REQUIRED).map(|field| field.name).collect();
+        let mut schema =
+            json!({ "title": section.title, "type": "object", "properties": properties, "additionalProperties": false });
+        if !section.about.is_empty() {
+            schema["description"] = without_links(section.about).into();
+        }
+        if !required.is_empty() {
+            schema["required"] = required.into();
+        }
+        // Clients remove these fields before they send a manifest.
+        if self == Self::File && EXTENSIBLE_SECTIONS.contains(&section.title) {
+            schema["patternProperties"] = json!({ "^x-": true });
+        }
+        schema
     }
-    schema
+
+    fn field(self, field: &Field, row: &Row) -> Value {
+        let mut schema = self.value(row.shape);
+        let default = match field.default {
+            REQUIRED | "none" => String::new(),
+            text => format!("Default: {text}."),
+        };
+        let about = format!("{} {default}", without_links(field.about));
+        if !about.trim().is_empty() {
+            schema["description"] = about.trim().into();
+        }
+        if let (Some(feature), None) = (row.feature, row.condition) {
+            schema["x-cluster-version"] = feature.version().0.into();
+        }
+        schema
+    }
+
+    fn value(self, shape: Shape) -> Value {
+        match shape {
+            Shape::Nothing => json!({ "type": "null" }),
+            Shape::Boolean => self.or_variable(json!({ "type": "boolean" })),
+            Shape::Words(words) => self.or_variable(json!({ "type": "string", "enum": words })),
+            Shape::Integer(least, most) if self == Self::Request => {
+                json!({ "type": "integer", "minimum": least, "maximum": most })
+            }
+            Shape::Integer(least, most) => {
+                let digits = if least < 0 { "^-?[0-9]+$|\\$" } else { "^[0-9]+$|\\$" };
+                json!({ "type": ["integer", "string"], "minimum": least, "maximum": most, "pattern": digits })
+            }
+            Shape::Text(format, examples) => {
+                let mut schema =
+                    if let [only] = format.types { json!({ "type": only }) } else { json!({ "type": format.types }) };
+                if let Some(pattern) = format.pattern {
+                    schema["pattern"] = format!("{pattern}{}", if self == Self::File { "|\\$" } else { "" }).into();
+                }
+                if !examples.is_empty() {
+                    schema["examples"] = examples.into();
+                }
+                schema
+            }
+            Shape::Content => json!({ "description": "Any value." }),
+            Shape::List(items, limit) => {
+                limited(json!({ "type": "array", "items": self.value(Shape::any_of(items)) }), "maxItems", limit)
+            }
+            Shape::Map(_, values, limit) => {
+                let schema = json!({ "type": "object", "additionalProperties": self.value(Shape::any_of(values)) });
+                limited(schema, "maxProperties", limit)
+            }
+            Shape::Object(layout) => {
+                let folder = if self == Self::File { "#/$defs" } else { "#/components/schemas" };
+                json!({ "$ref": format!("{folder}/{}", self.name(layout)) })
+            }
+            Shape::Either(shapes) => json!({ "anyOf": shapes.iter().map(|shape| self.value(*shape)).collect::<Value>() }),
+        }
+    }
+
+    fn or_variable(self, schema: Value) -> Value {
+        if self == Self::File { json!({ "anyOf": [schema, { "$ref": "#/$defs/variable" }] }) } else { schema }
+    }
 }
 
-fn field_schema(field: &Field) -> Value {
-    let mut schema = type_schema(field.kind).unwrap_or_else(|| json!({}));
-    let default = match field.default {
-        "" | "none" => String::new(),
-        text => format!("Default: {text}."),
-    };
-    let about = format!("{} {default}", without_links(field.about));
-    if !about.trim().is_empty() {
-        schema["description"] = about.trim().into();
+fn limited(mut schema: Value, keyword: &str, limit: Option<usize>) -> Value {
+    if let Some(limit) = limit {
+        schema[keyword] = limit.into();
     }
     schema
 }
@@ -74,88 +155,24 @@ fn without_links(text: &str) -> String {
     out + rest
 }
 
-/// The schema of a type in the reference. `None` if the type is unknown.
-fn type_schema(kind: &str) -> Option<Value> {
-    any_of(kind.split(", or ").map(part_schema))
-}
-
-fn part_schema(part: &str) -> Option<Value> {
-    if let Some(items) = part.strip_prefix("list of ") {
-        return Some(json!({ "type": "array", "items": any_of(items.split(" or ").map(item_schema))? }));
-    }
-    let Some(items) = part.strip_prefix("map of ") else { return item_schema(part) };
-    let (values, null) = match items.split_once(" to ") {
-        // An empty value is an empty text.
-        Some((_, values)) => (values, Some(Some(json!({ "type": "null" })))),
-        None => (items, None),
-    };
-    Some(json!({ "type": "object", "additionalProperties": any_of(values.split(" or ").map(item_schema).chain(null))? }))
-}
-
-fn any_of(schemas: impl Iterator<Item = Option<Value>>) -> Option<Value> {
-    let mut all = schemas.collect::<Option<Vec<_>>>()?;
-    if all.len() == 1 { all.pop() } else { Some(json!({ "anyOf": all })) }
-}
-
-fn item_schema(item: &str) -> Option<Value> {
-    if let Some((_, target)) = item.split_once("](#") {
-        return Some(json!({ "$ref": format!("#/$defs/{}", target.trim_end_matches(')')) }));
-    }
-    if item.starts_with('`') {
-        let words: Vec<_> = item.split('`').skip(1).step_by(2).collect();
-        // These words are patterns, such as `NAME=value`.
-        let schema = if item.contains('=') { json!({ "type": "string", "examples": words }) } else { json!({ "enum": words }) };
-        return Some(or_variable(schema));
-    }
-    let (noun, examples) = item.split_once(" such as ").unwrap_or((item, ""));
-    let mut schema = noun_schema(noun).or_else(|| range_schema(noun))?;
-    if !examples.is_empty() {
-        schema["examples"] = examples.split('`').skip(1).step_by(2).collect();
-    }
-    Some(schema)
-}
-
-fn noun_schema(noun: &str) -> Option<Value> {
-    Some(match noun {
-        "nothing" => json!({ "type": "null" }),
-        "boolean" => or_variable(json!({ "type": "boolean" })),
-        "whole number" => number_schema(0, u32::MAX),
-        "integer" => json!({ "type": ["integer", "string"], "pattern": "^-?[0-9]+$|\\$" }),
-        "duration" => json!({ "type": "string", "pattern": "^([0-9]+(ms|s|m|h|d))+$|\\$" }),
-        "name" | "names" => json!({ "type": ["string", "number"], "pattern": "^[A-Za-z0-9][A-Za-z0-9._-]*$|\\$" }),
-        "text" | "texts" | "a text" | "a label" | "amount" => json!({ "type": ["string", "number", "boolean"] }),
-        "a JSON object as text" | "path" | "base64" | "URL" | "IP address" | "absolute path" => json!({ "type": "string" }),
-        "content" => json!({ "type": ["string", "number", "boolean", "object", "array"] }),
-        "one-key maps" => {
-            json!({ "type": "object", "additionalProperties": { "type": ["string", "number", "boolean", "null"] } })
-        }
-        _ => return None,
-    })
-}
-
-/// The schema of a range such as `1 to 65535`.
-fn range_schema(noun: &str) -> Option<Value> {
-    let (least, limit) = noun.split_once(" to ")?;
-    Some(number_schema(least.parse().ok()?, limit.parse().ok()?))
-}
-
-/// A number can also be a text, because it can come from a variable.
-fn number_schema(least: u32, limit: u32) -> Value {
-    json!({ "type": ["integer", "string"], "minimum": least, "maximum": limit, "pattern": "^[0-9]+$|\\$" })
-}
-
-fn or_variable(schema: Value) -> Value {
-    json!({ "anyOf": [schema, { "$ref": "#/$defs/variable" }] })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn every_type_of_the_reference_has_a_schema() {
-        for field in SECTIONS.iter().flat_map(|section| section.fields) {
-            assert!(type_schema(field.kind).is_some(), "{}: the type '{}' has no schema", field.name, field.kind);
+        let (file, request) = (schema(), Value::from(request_schemas()));
+        for (all, definitions) in [(&file, &file["$defs"]), (&request, &request)] {
+            for reference in all.to_string().split("\"$ref\":\"").skip(1) {
+                let name = reference.split('"').next().unwrap().rsplit('/').next().unwrap();
+                assert!(definitions[name].is_object(), "add the table of {name} to LAYOUTS");
+            }
+        }
+        for layout in LAYOUTS {
+            for (field, _) in layout.fields() {
+                let schema = &file["$defs"][Target::File.name(layout)]["properties"][field.name];
+                assert!(["type", "anyOf", "$ref"].iter().any(|key| !schema[key].is_null()), "{} has no type", field.name);
+            }
         }
     }
 

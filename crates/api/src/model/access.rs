@@ -29,7 +29,6 @@ pub struct LoginReply {
     pub token: String,
     /// Time when the token expires.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub expires_at: Option<Timestamp>,
     /// The user who logged in.
     pub user: User,
@@ -60,7 +59,6 @@ words!(Role { Viewer = "viewer", Operator = "operator", Admin = "admin" });
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct User {
     /// Id.
-    #[schema(value_type = String)]
     pub id: UserId,
     /// User name.
     pub username: String,
@@ -68,11 +66,9 @@ pub struct User {
     pub role: Role,
     /// Creation time.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Time of the last change.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub updated_at: Option<Timestamp>,
     /// Revision of the last change.
     #[serde(default)]
@@ -149,7 +145,6 @@ pub struct ChangePassword {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Token {
     /// Id. It is not secret.
-    #[schema(value_type = String)]
     pub id: TokenId,
     /// Name.
     pub name: String,
@@ -166,15 +161,12 @@ pub struct Token {
     pub user: String,
     /// Creation time.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Time when the token expires. Null: never.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub expires_at: Option<Timestamp>,
     /// Time of the last use, accurate to about two minutes. Null: never used.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub last_used_at: Option<Timestamp>,
     /// Revision of the last change.
     #[serde(default)]
@@ -194,6 +186,5 @@ pub struct CreateToken {
     pub namespaces: Vec<String>,
     /// Lifetime, such as `30d`. Absent: the token does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub expires_in: Option<Span>,
 }

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use super::words;
 
 /// Body of `POST /deployments`: a manifest as JSON. The keys of the maps are labels.
-// This type only documents the structure. `Manifest::from_json` reads the body.
+// `Manifest::from_json` reads the body, and `manifest::request_schemas` replaces this schema in the OpenAPI document.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ApplyRequest {
     /// Namespaces, by label.
@@ -55,7 +55,6 @@ pub struct Applied {
     /// Key of the deployment in the manifest.
     pub label: String,
     /// Id of the deployment.
-    #[schema(value_type = String)]
     pub id: DeploymentId,
     /// Namespace.
     pub namespace: String,

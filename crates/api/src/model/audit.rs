@@ -39,18 +39,15 @@ pub struct AuditObject {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AuditEntry {
     /// Time of the action. For combined actions, the time of their recording.
-    #[schema(value_type = String)]
     pub at: Timestamp,
     /// User name at that time. Empty if the user was not authenticated.
     #[serde(default)]
     pub user: String,
     /// Id of the user.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub user_id: Option<UserId>,
     /// Id of the API token or login session.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub token_id: Option<TokenId>,
     /// Name of the API token. Empty for a login session.
     #[serde(default)]

@@ -41,19 +41,15 @@ pub struct Certificate {
     /// The certificate authority.
     pub issuer: Option<String>,
     /// Start of the validity.
-    #[schema(value_type = Option<String>)]
     pub not_before: Option<Timestamp>,
     /// End of the validity.
-    #[schema(value_type = Option<String>)]
     pub not_after: Option<Timestamp>,
     /// Time of the next automatic renewal.
-    #[schema(value_type = Option<String>)]
     pub renew_at: Option<Timestamp>,
     /// The last error.
     pub error: Option<String>,
     /// The action that the certificate needs from a user.
     pub next_step: Option<String>,
     /// Time of the next attempt after an error.
-    #[schema(value_type = Option<String>)]
     pub retry_at: Option<Timestamp>,
 }

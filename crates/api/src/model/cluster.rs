@@ -12,10 +12,8 @@ use super::{NetworkNode, words};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Drain {
     /// Start time.
-    #[schema(value_type = String)]
     pub since: Timestamp,
     /// Time when the remaining instances are stopped.
-    #[schema(value_type = String)]
     pub deadline: Timestamp,
     /// The agent requested the drain because it stops. The drain ends when the agent returns.
     #[serde(default)]
@@ -46,12 +44,10 @@ pub struct NodeGpus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Node {
     /// Id.
-    #[schema(value_type = String)]
     pub id: NodeId,
     /// Name.
     pub name: String,
     /// Status: `joining`, `ready`, `unreachable` or `lost`.
-    #[schema(value_type = String)]
     pub status: NodeStatus,
     /// Loss suppression: the grace period is over, but the node does not become lost because too many nodes are unreachable.
     #[serde(default)]
@@ -71,11 +67,9 @@ pub struct Node {
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
     /// CPU and memory of the node.
-    #[schema(value_type = Object)]
     pub capacity: NodeCapacity,
     /// CPU and memory that instances reserve.
     #[serde(default)]
-    #[schema(value_type = Object)]
     pub reserved: NodeCapacity,
     /// GPUs. Absent if the node has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -88,7 +82,6 @@ pub struct Node {
     pub instances: u32,
     /// Installed runtimes.
     #[serde(default)]
-    #[schema(value_type = Vec<Object>)]
     pub runtimes: Vec<RuntimeReport>,
     /// Address for other hosts.
     #[serde(default)]
@@ -104,11 +97,9 @@ pub struct Node {
     pub agent_version: String,
     /// Time when the node joined.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Time of the last status change.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub status_since: Option<Timestamp>,
     /// Revision of the last change.
     #[serde(default)]
@@ -140,7 +131,6 @@ pub struct DrainRequest {
     /// Time after which the remaining instances are stopped, such as `30m`. `0s` stops all of them immediately. The default is 1
     /// hour, the maximum 30 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub deadline: Option<Span>,
 }
 
@@ -197,7 +187,6 @@ pub struct NodeCounts {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterStatus {
     /// Id of the cluster.
-    #[schema(value_type = String)]
     pub id: ClusterId,
     /// Id of the control node that answers.
     #[schema(value_type = u64)]
@@ -246,7 +235,6 @@ pub struct AuthorityRotation {
     /// Fingerprint of the new certificate authority.
     pub next: String,
     /// Start time.
-    #[schema(value_type = String)]
     pub started_at: Timestamp,
     /// Names of the hosts that have not completed the phase, at most 100.
     pub missing: Vec<String>,
@@ -294,10 +282,10 @@ pub struct CreateJoinToken {
     pub role: JoinRole,
     /// Lifetime, such as `2h`. The default is 1 day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub expires_in: Option<Span>,
     /// Maximum number of uses. Absent: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1)]
     pub uses: Option<u32>,
 }
 
@@ -305,7 +293,6 @@ pub struct CreateJoinToken {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct JoinToken {
     /// Id. It is not secret.
-    #[schema(value_type = String)]
     pub id: JoinTokenId,
     /// Role of the joining host.
     pub role: JoinRole,
@@ -317,14 +304,12 @@ pub struct JoinToken {
     pub join_command: Option<String>,
     /// Time when the token expires.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub expires_at: Option<Timestamp>,
     /// Number of remaining uses. Null: no limit.
     #[serde(default)]
     pub uses_left: Option<u32>,
     /// Creation time.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Revision of the last change.
     #[serde(default)]

@@ -30,7 +30,6 @@ words!(RolloutPhase { Progressing = "progressing", Completed = "completed", Fail
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Network {
     /// `bridge` or `host`.
-    #[schema(value_type = String)]
     pub mode: NetworkMode,
 }
 
@@ -39,6 +38,7 @@ pub struct Network {
 #[serde(deny_unknown_fields)]
 pub struct ScaleDeployment {
     /// Number of instances, at most 10,000.
+    #[schema(maximum = 10000)]
     pub replicas: u32,
 }
 
@@ -66,16 +66,12 @@ impl StartDeployment {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Deployment {
     /// Id. Each changed version has a new one.
-    #[schema(value_type = String)]
     pub id: DeploymentId,
     /// Creation time.
-    #[schema(value_type = String)]
     pub created_at: Timestamp,
     /// Time of the last change.
-    #[schema(value_type = String)]
     pub updated_at: Timestamp,
     /// Status.
-    #[schema(value_type = String)]
     pub status: DeploymentStatus,
     /// A short code for the reason of the status, such as `timeout`, `node_lost` or `oom_killed`.
     #[serde(default)]
@@ -85,7 +81,6 @@ pub struct Deployment {
     pub message: Option<String>,
     /// Further conditions.
     #[serde(default)]
-    #[schema(value_type = Vec<String>)]
     pub conditions: Vec<Condition>,
     /// No node can run the missing instances until something changes. For example, a port is in use, or no node satisfies the
     /// constraints.
@@ -99,10 +94,8 @@ pub struct Deployment {
     /// Name.
     pub name: String,
     /// `worker` or `job`.
-    #[schema(value_type = String)]
     pub kind: Kind,
     /// The runtime of the instances: `docker`, `podman`, `cloud-hypervisor` or `process`.
-    #[schema(value_type = String)]
     pub runtime: RuntimeKind,
     /// Image reference.
     pub image: String,
@@ -118,33 +111,28 @@ pub struct Deployment {
     #[serde(default)]
     pub ready_replicas: Option<u32>,
     /// Number of requested instances.
+    #[schema(maximum = 10000)]
     pub desired_replicas: u32,
     /// Published ports.
     #[serde(default)]
-    #[schema(value_type = Vec<Object>)]
     pub ports: Vec<Port>,
     /// Labels.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
     /// Environment variables. Secrets appear as references.
     #[serde(default)]
-    #[schema(value_type = Object)]
     pub environment: BTreeMap<String, EnvValue>,
     /// Mounts.
     #[serde(default)]
-    #[schema(value_type = Vec<Object>)]
     pub volumes: Vec<Volume>,
     /// Requests and limits.
     #[serde(default)]
-    #[schema(value_type = Object)]
     pub resources: Resources,
     /// Health checks.
     #[serde(default)]
-    #[schema(value_type = Vec<Object>)]
     pub health_checks: Vec<HealthCheck>,
     /// Image pull settings and the user of the process. A password is never included.
     #[serde(default)]
-    #[schema(value_type = Object)]
     pub config: ImageConfig,
     /// Network mode.
     #[serde(default)]
@@ -158,38 +146,31 @@ pub struct Deployment {
     pub virtual_ip: Option<Ipv4Addr>,
     /// Autoscaling.
     #[serde(default)]
-    #[schema(value_type = Option<Object>)]
     pub autoscale: Option<Autoscale>,
     /// Allowed nodes and spread.
     #[serde(default)]
-    #[schema(value_type = Object)]
     pub placement: Placement,
     /// Restart policy of a worker.
     #[serde(default)]
-    #[schema(value_type = Object)]
     pub restart: RestartPolicy,
     /// Maximum run time of a job.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub timeout: Option<Span>,
     /// Retries of a job after its first attempt.
     #[serde(default)]
+    #[schema(maximum = 100)]
     pub retries: u32,
     /// Deployments that have to complete or run first.
     #[serde(default)]
-    #[schema(value_type = Vec<Object>)]
     pub depends_on: Vec<Dependency>,
     /// Reaction to the loss of a node.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub on_node_loss: Option<OnNodeLoss>,
     /// Time between SIGTERM and SIGKILL.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub stop_grace: Option<Span>,
     /// Time without contact to a control node after which the node stops the instances.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub stop_on_disconnect: Option<Span>,
     /// Optional fields of jobs and containers.
     #[serde(flatten)]
@@ -202,7 +183,6 @@ pub struct Deployment {
     pub indexes: Option<IndexCounts>,
     /// In a rolling update, the id of the deployment that this one replaces.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub parent_id: Option<DeploymentId>,
     /// Phase of the rolling update. Null if the deployment was created without one.
     #[serde(default)]

@@ -63,6 +63,5 @@ pub struct PrunedImage {
     /// Size, including layers that other images share.
     pub size_bytes: u64,
     /// Time of the last use. Null if the node has no record that ring pulled the image.
-    #[schema(value_type = Option<String>)]
     pub last_used: Option<Timestamp>,
 }

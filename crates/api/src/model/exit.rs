@@ -14,10 +14,8 @@ pub struct ExitStatus {
     /// The kernel ended the process because it exceeded its memory limit.
     pub oom_killed: bool,
     /// Time when the process started.
-    #[schema(value_type = Option<String>)]
     pub started_at: Option<Timestamp>,
     /// Time when the instance ended.
-    #[schema(value_type = Option<String>)]
     pub finished_at: Option<Timestamp>,
     /// Name of the node.
     pub node: Option<String>,

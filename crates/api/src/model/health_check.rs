@@ -28,10 +28,8 @@ pub struct HealthCheckResult {
     /// Id. It is the same in every reply.
     pub id: String,
     /// Id of the deployment.
-    #[schema(value_type = String)]
     pub deployment_id: DeploymentId,
     /// Id of the instance.
-    #[schema(value_type = String)]
     pub instance: InstanceId,
     /// Name of the node.
     #[serde(default)]
@@ -45,12 +43,9 @@ pub struct HealthCheckResult {
     /// Details of the result.
     pub message: Option<String>,
     /// Time when the node recorded the result. Null with the status `unreachable`.
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Start time, by the clock of the node. Null with the status `unreachable`.
-    #[schema(value_type = Option<String>)]
     pub started_at: Option<Timestamp>,
     /// End time, by the clock of the node. Null with the status `unreachable`.
-    #[schema(value_type = Option<String>)]
     pub finished_at: Option<Timestamp>,
 }

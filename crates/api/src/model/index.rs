@@ -10,12 +10,16 @@ use super::ExitStatus;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IndexCounts {
     /// Indexes that have not started.
+    #[schema(maximum = 10000)]
     pub pending: u32,
     /// Indexes that start, run or wait for their next attempt.
+    #[schema(maximum = 10000)]
     pub active: u32,
     /// Indexes that returned 0.
+    #[schema(maximum = 10000)]
     pub completed: u32,
     /// Indexes whose last allowed attempt failed.
+    #[schema(maximum = 10000)]
     pub failed: u32,
 }
 
@@ -35,14 +39,13 @@ impl IndexCounts {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct JobIndex {
     /// The index, from 0.
+    #[schema(maximum = 9999)]
     pub index: u32,
     /// `pending`, `active`, `completed` or `failed`.
-    #[schema(value_type = String)]
     pub status: IndexStatus,
     /// Number of attempts in this job.
     pub attempts: u32,
     /// The attempt that completed, or else the latest one. Null if the index is pending or completed before a rerun.
-    #[schema(value_type = Option<String>)]
     pub instance_id: Option<InstanceId>,
     /// Name of the node of this instance.
     pub node: Option<String>,

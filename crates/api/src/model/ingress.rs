@@ -80,7 +80,6 @@ impl From<IngressSettings> for FullIngressSettings {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IngressNode {
     /// Node id.
-    #[schema(value_type = String)]
     pub id: NodeId,
     /// Node name.
     pub name: String,
@@ -171,8 +170,10 @@ pub struct ListedRoute {
     /// Path prefix. Null for TCP.
     pub path: Option<String>,
     /// Port of the ingress nodes. Only TCP routes have it.
+    #[schema(minimum = 1, maximum = 65535)]
     pub listen: Option<u16>,
     /// Port of the instances. Null for a redirect.
+    #[schema(minimum = 1, maximum = 65535)]
     pub port: Option<u16>,
     /// `http`, `h2c` or `tcp`.
     pub protocol: Option<String>,
@@ -185,7 +186,6 @@ pub struct ListedRoute {
     /// Name of the deployment.
     pub deployment: String,
     /// Id of the deployment.
-    #[schema(value_type = String)]
     pub deployment_id: DeploymentId,
     /// `manifest` or `labels`.
     pub source: String,

@@ -10,16 +10,13 @@ use super::ExitStatus;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Instance {
     /// Id.
-    #[schema(value_type = String)]
     pub id: InstanceId,
     /// Name of the node. Null if the instance has no node yet.
     pub node: Option<String>,
     /// Id of the node.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub node_id: Option<NodeId>,
     /// State of the instance.
-    #[schema(value_type = String)]
     pub status: InstanceState,
     /// The instance is running and has passed its readiness checks.
     #[serde(default)]
@@ -37,16 +34,13 @@ pub struct Instance {
     pub gpus: Vec<String>,
     /// Creation time.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Time when the process started.
-    #[schema(value_type = Option<String>)]
     pub started_at: Option<Timestamp>,
     /// How the instance ended.
     pub exit_status: Option<ExitStatus>,
     /// Why the instance was stopped, such as `timed_out` or `scaled_down`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub stop_cause: Option<StopCause>,
     /// Last message of the node about the instance.
     #[serde(default)]

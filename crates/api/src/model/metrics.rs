@@ -8,7 +8,6 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DeploymentMetrics {
     /// Id of the deployment.
-    #[schema(value_type = String)]
     pub deployment_id: DeploymentId,
     /// CPU usage of all measured instances, in thousandths of a processor.
     pub cpu_millis: u64,
@@ -22,7 +21,6 @@ pub struct DeploymentMetrics {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct InstanceMetrics {
     /// Id of the instance.
-    #[schema(value_type = String)]
     pub instance: InstanceId,
     /// Name of the node.
     pub node: String,
@@ -39,7 +37,6 @@ pub struct InstanceMetrics {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Usage {
     /// Time of the measurement, by the clock of the node.
-    #[schema(value_type = String)]
     pub at: Timestamp,
     /// CPU usage over the last seconds, in thousandths of a processor.
     pub cpu_millis: u64,

@@ -11,7 +11,6 @@ pub struct Namespace {
     pub name: String,
     /// Creation time.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Number of deployments.
     #[serde(default)]
@@ -27,11 +26,9 @@ pub struct Namespace {
     pub volumes: u32,
     /// Security level of the namespace. Null: the default of the control nodes.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub security: Option<SecurityLevel>,
     /// Effective security level. Null if a control node of an earlier release answers.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub effective_security: Option<SecurityLevel>,
     /// Revision of the last change.
     #[serde(default)]
@@ -51,7 +48,6 @@ pub struct CreateNamespace {
 #[serde(deny_unknown_fields)]
 pub struct NamespaceSecurity {
     /// `privileged`, `baseline` or `restricted`. Null: the default of the control nodes.
-    #[schema(value_type = Option<String>)]
     pub level: Option<SecurityLevel>,
 }
 
@@ -69,7 +65,6 @@ pub struct Prune {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PruneReply {
     /// Ids of the deleted deployments. With `dry_run=true`, of those that would be deleted.
-    #[schema(value_type = Vec<String>)]
     pub deleted: Vec<DeploymentId>,
     /// Names of these deployments, in the same order. Empty if a control node of an earlier release answers.
     #[serde(default)]

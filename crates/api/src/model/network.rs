@@ -16,6 +16,7 @@ pub struct NetworkStatus {
     #[schema(value_type = Option<String>)]
     pub range: Option<Ipv4Net>,
     /// Prefix length of the block of each node.
+    #[schema(minimum = 16, maximum = 24)]
     pub node_prefix: Option<u16>,
     /// The part of the range with the virtual IPs.
     #[schema(value_type = Option<String>)]
@@ -30,7 +31,6 @@ pub struct NetworkStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NetworkNode {
     /// Node id.
-    #[schema(value_type = String)]
     pub id: NodeId,
     /// Node name.
     pub name: String,
@@ -38,14 +38,15 @@ pub struct NetworkNode {
     #[schema(value_type = Option<String>)]
     pub block: Option<Ipv4Net>,
     /// UDP port of the tunnel. Null without a tunnel.
+    #[schema(maximum = 65535)]
     pub port: Option<u16>,
     /// Addresses at which other nodes may reach the port.
     #[schema(value_type = Vec<String>)]
     pub endpoints: Vec<SocketAddr>,
     /// The largest packet inside the tunnel, in bytes.
+    #[schema(maximum = 65535)]
     pub mtu: Option<u16>,
     /// The runtimes that can attach instances.
-    #[schema(value_type = Vec<String>)]
     pub runtimes: Vec<RuntimeKind>,
     /// The reason why the node cannot attach instances, with the next step.
     pub problem: Option<String>,
@@ -75,10 +76,8 @@ pub struct MissingAddresses {
     /// Name of the deployment.
     pub deployment: String,
     /// `worker` or `job`.
-    #[schema(value_type = String)]
     pub kind: Kind,
     /// Runtime of the deployment.
-    #[schema(value_type = String)]
     pub runtime: RuntimeKind,
     /// Number of instances.
     pub instances: u32,
@@ -95,6 +94,7 @@ pub struct ConfigureNetwork {
     /// A private IPv4 network from /8 to /18, such as `10.56.0.0/13`.
     pub range: Option<String>,
     /// Prefix length of the block of each node, from 16 to 24.
+    #[schema(minimum = 16, maximum = 24)]
     pub node_prefix: Option<u16>,
 }
 
@@ -112,6 +112,7 @@ pub struct Tunnels {
     /// `kernel` or `userspace`. Null if the node has no tunnel or does not answer.
     pub device: Option<String>,
     /// Local UDP port.
+    #[schema(maximum = 65535)]
     pub port: Option<u16>,
     /// A problem of the node, with the next step.
     pub problem: Option<String>,
@@ -123,17 +124,16 @@ pub struct Tunnels {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TunnelPeer {
     /// Node id.
-    #[schema(value_type = String)]
     pub node: NodeId,
     /// Node name.
     pub name: String,
     /// UDP port of the peer on its own host.
+    #[schema(maximum = 65535)]
     pub port: u16,
     /// The address that receives the packets for the peer.
     #[schema(value_type = Option<String>)]
     pub endpoint: Option<SocketAddr>,
     /// Time of the last handshake.
-    #[schema(value_type = Option<String>)]
     pub last_handshake: Option<Timestamp>,
     /// The peer answers the probes of this node.
     pub outbound: bool,
@@ -142,7 +142,6 @@ pub struct TunnelPeer {
     /// The peer answers a probe of the full MTU. Null without a test.
     pub large_packets: Option<bool>,
     /// Round-trip time of the last answered probe.
-    #[schema(value_type = Option<String>)]
     pub round_trip: Option<Span>,
     /// Bytes from the peer.
     pub received: u64,

@@ -49,7 +49,6 @@ pub struct NodeProblem {
     pub runtime: Option<String>,
     /// Start time, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub since: Option<Timestamp>,
 }
 

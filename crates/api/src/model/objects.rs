@@ -12,7 +12,6 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Secret {
     /// Id.
-    #[schema(value_type = String)]
     pub id: SecretId,
     /// Namespace.
     pub namespace: String,
@@ -20,11 +19,9 @@ pub struct Secret {
     pub name: String,
     /// Creation time.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Time of the last change.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub updated_at: Option<Timestamp>,
     /// Revision of the last change.
     #[serde(default)]
@@ -38,7 +35,6 @@ pub struct KeyRotation {
     pub key: u64,
     /// Creation time of the key.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// All values are encrypted with the current key, and the older keys are deleted.
     pub done: bool,
@@ -117,7 +113,6 @@ impl std::fmt::Debug for PutSecret {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Config {
     /// Id.
-    #[schema(value_type = String)]
     pub id: ConfigId,
     /// Namespace.
     pub namespace: String,
@@ -134,11 +129,9 @@ pub struct Config {
     pub labels: BTreeMap<String, String>,
     /// Creation time.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Time of the last change.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub updated_at: Option<Timestamp>,
     /// Revision of the last change.
     #[serde(default)]

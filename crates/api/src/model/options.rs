@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{Concurrency, DeploymentSpec, Device, Memory, Schedule, Ulimit};
+use ring_types::{Concurrency, Device, Memory, Schedule, Ulimit};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -13,31 +13,31 @@ use super::RouteSpec;
 pub struct DeploymentOptions {
     /// The routes of the manifest, without those from labels.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schema(value_type = Vec<Object>)]
     pub routes: Vec<RouteSpec>,
     /// The times at which the job creates a run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Object>)]
     pub schedule: Option<Schedule>,
     /// Number of indexes of a parallel job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 10000)]
     pub completions: Option<u32>,
     /// Maximum number of active indexes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 10000)]
     pub parallelism: Option<u32>,
     /// No further index starts when more than this number have failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(maximum = 10000)]
     pub max_failed: Option<u32>,
     /// Concurrency group and its limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Object>)]
     pub concurrency: Option<Concurrency>,
     /// Number of GPUs for each instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(maximum = 64)]
     pub gpus: Option<u32>,
     /// Devices of the host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schema(value_type = Vec<Object>)]
     pub devices: Vec<Device>,
     /// Additional capabilities.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -47,11 +47,9 @@ pub struct DeploymentOptions {
     pub cap_drop: Vec<String>,
     /// Resource limits by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schema(value_type = Object)]
     pub ulimits: BTreeMap<String, Ulimit>,
     /// Size of `/dev/shm`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub shm_size: Option<Memory>,
     /// Kernel parameters.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -65,29 +63,4 @@ pub struct DeploymentOptions {
     /// The root file system is read-only.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_only: bool,
-}
-
-impl From<&DeploymentSpec> for DeploymentOptions {
-    fn from(spec: &DeploymentSpec) -> Self {
-        let container = spec.container.as_deref().cloned().unwrap_or_default();
-        let mount = |(path, options): (String, String)| if options.is_empty() { path } else { format!("{path}:{options}") };
-        Self {
-            routes: spec.routes.iter().map(RouteSpec::from).collect(),
-            schedule: spec.schedule.clone(),
-            completions: spec.parallel.map(|parallel| parallel.completions),
-            parallelism: spec.parallel.map(|parallel| parallel.parallelism),
-            max_failed: spec.parallel.and_then(|parallel| parallel.max_failed),
-            concurrency: spec.concurrency.clone(),
-            gpus: (container.gpus > 0).then_some(container.gpus),
-            devices: container.devices,
-            cap_add: container.cap_add,
-            cap_drop: container.cap_drop,
-            ulimits: container.ulimits,
-            shm_size: container.shm_size,
-            sysctls: container.sysctls,
-            extra_hosts: container.extra_hosts,
-            tmpfs: container.tmpfs.into_iter().map(mount).collect(),
-            read_only: container.read_only,
-        }
-    }
 }

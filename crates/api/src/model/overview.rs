@@ -18,7 +18,6 @@ pub struct OverviewUpdate {
     /// New and changed deployments, and those with changed instances.
     pub deployments: Vec<OverviewRow>,
     /// Ids of the deployments that no longer exist.
-    #[schema(value_type = Vec<String>)]
     pub removed: Vec<DeploymentId>,
     /// All nodes by name. Absent if none has changed, or without the permission `nodes:read`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -29,22 +28,18 @@ pub struct OverviewUpdate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OverviewRow {
     /// Id.
-    #[schema(value_type = String)]
     pub id: DeploymentId,
     /// Namespace.
     pub namespace: String,
     /// Name.
     pub name: String,
     /// `worker` or `job`.
-    #[schema(value_type = String)]
     pub kind: Kind,
     /// Runtime.
-    #[schema(value_type = String)]
     pub runtime: RuntimeKind,
     /// Image. Empty for a process.
     pub image: String,
     /// Status. It is `deleted` while the instances of a deleted version stop.
-    #[schema(value_type = String)]
     pub status: DeploymentStatus,
     /// A short code for the reason of the status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,6 +50,7 @@ pub struct OverviewRow {
     /// Number of ready instances.
     pub ready: u32,
     /// Requested number of instances.
+    #[schema(maximum = 10000)]
     pub desired: u32,
     /// Number of restarts since the last healthy period.
     pub restarts: u32,
@@ -63,11 +59,9 @@ pub struct OverviewRow {
     pub exit_code: Option<i32>,
     /// The previous version, if a rolling update created this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub parent_id: Option<DeploymentId>,
     /// For a run, the current version of its schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub schedule_id: Option<DeploymentId>,
     /// The deployment is a job with a schedule.
     pub is_schedule: bool,
@@ -76,9 +70,7 @@ pub struct OverviewRow {
     /// Number of live instances by node name.
     pub nodes: BTreeMap<String, u32>,
     /// Creation time.
-    #[schema(value_type = String)]
     pub created_at: Timestamp,
     /// Time of the last change.
-    #[schema(value_type = String)]
     pub updated_at: Timestamp,
 }

@@ -16,10 +16,8 @@ pub struct FieldChange {
     /// Path of the field, such as `environment.LOG_LEVEL` or `ports[0].published`.
     pub path: String,
     /// Current value. Null if it is not set.
-    #[schema(value_type = Object)]
     pub from: serde_json::Value,
     /// New value. Null if it would be removed.
-    #[schema(value_type = Object)]
     pub to: serde_json::Value,
 }
 
@@ -87,7 +85,6 @@ pub struct PlannedDeployment {
     /// Name.
     pub name: String,
     /// `worker` or `job`.
-    #[schema(value_type = String)]
     pub kind: Kind,
     /// Planned result.
     pub outcome: ApplyOutcome,
@@ -96,7 +93,6 @@ pub struct PlannedDeployment {
     pub how: Option<Manner>,
     /// Id of the current deployment with this name.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub current_id: Option<DeploymentId>,
     /// Changed fields. For a new deployment: all fields without their default value.
     #[serde(default)]

@@ -37,14 +37,12 @@ words!(MoveState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Move {
     /// Id of the deployment.
-    #[schema(value_type = String)]
     pub deployment: DeploymentId,
     /// Namespace of the deployment.
     pub namespace: String,
     /// Name of the deployment.
     pub name: String,
     /// Id of the instance.
-    #[schema(value_type = String)]
     pub instance: InstanceId,
     /// Name of the current node.
     pub from: String,
@@ -75,6 +73,5 @@ pub struct Rebalance {
 pub struct RebalanceRequest {
     /// Time after which the remaining migrations are cancelled, such as `30m`. The default is 1 hour, the maximum 1 day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub deadline: Option<Span>,
 }

@@ -3,9 +3,10 @@
 use ring_types::Span;
 use ring_types::ingress::{Route, RouteProtocol, RouteTls};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// One entry of `routes` in a manifest. Absent fields have their default, or do not apply to the route.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RouteSpec {
     /// DNS name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -15,12 +16,14 @@ pub struct RouteSpec {
     pub path: Option<String>,
     /// Port of the instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 65535)]
     pub port: Option<u16>,
     /// Protocol of the instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<RouteProtocol>,
     /// Port of the ingress nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 65535)]
     pub listen: Option<u16>,
     /// The host gets a certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -48,19 +51,22 @@ pub struct RouteSpec {
 impl From<&Route> for RouteSpec {
     fn from(route: &Route) -> Self {
         let default = Route::default();
+        // The pattern has no `..`, so that a new field of a route does not compile without its place here.
+        let Route { host, path, port, protocol, listen, tls, https_redirect, redirect, strip_path, proxy_protocol, timeout } =
+            route.clone();
         Self {
-            host: (!route.host.is_empty()).then(|| route.host.clone()),
-            path: (route.path != default.path).then(|| route.path.clone()),
-            port: (route.port != 0).then_some(route.port),
-            protocol: (route.protocol != default.protocol).then_some(route.protocol),
-            listen: route.listen,
-            tls: (route.tls == RouteTls::Off && route.protocol != RouteProtocol::Tcp).then_some(false),
-            certificate: if let RouteTls::Secret(name) = &route.tls { Some(name.clone()) } else { None },
-            https_redirect: (!route.https_redirect).then_some(false),
-            redirect: route.redirect.clone(),
-            strip_path: route.strip_path.then_some(true),
-            proxy_protocol: route.proxy_protocol.then_some(true),
-            timeout: (route.timeout != default.timeout).then_some(route.timeout),
+            host: (!host.is_empty()).then_some(host),
+            path: (path != default.path).then_some(path),
+            port: (port != 0).then_some(port),
+            protocol: (protocol != default.protocol).then_some(protocol),
+            listen,
+            tls: (tls == RouteTls::Off && protocol != RouteProtocol::Tcp).then_some(false),
+            certificate: if let RouteTls::Secret(name) = tls { Some(name) } else { None },
+            https_redirect: (!https_redirect).then_some(false),
+            redirect,
+            strip_path: strip_path.then_some(true),
+            proxy_protocol: proxy_protocol.then_some(true),
+            timeout: (timeout != default.timeout).then_some(timeout),
         }
     }
 }

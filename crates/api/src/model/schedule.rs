@@ -12,7 +12,6 @@ use super::ExitStatus;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Schedule {
     /// Id of the scheduled job.
-    #[schema(value_type = String)]
     pub id: DeploymentId,
     /// Namespace.
     pub namespace: String,
@@ -23,12 +22,10 @@ pub struct Schedule {
     /// Time zone of the cron expression.
     pub timezone: String,
     /// `skip`, `allow`, `replace` or `queue`.
-    #[schema(value_type = String)]
     pub overlap: Overlap,
     /// Only manual runs start.
     pub suspended: bool,
     /// The next scheduled time. Null if the schedule is suspended or has no further time.
-    #[schema(value_type = Option<String>)]
     pub next_run_at: Option<Timestamp>,
     /// Runs, newest first.
     pub runs: Vec<ScheduleRun>,
@@ -38,17 +35,14 @@ pub struct Schedule {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ScheduleRun {
     /// Id of the deployment.
-    #[schema(value_type = String)]
     pub id: DeploymentId,
     /// Name of the deployment.
     pub name: String,
     /// The scheduled time, or the time of the request for a manual run.
-    #[schema(value_type = String)]
     pub scheduled_at: Timestamp,
     /// A user requested the run.
     pub manual: bool,
     /// Status.
-    #[schema(value_type = String)]
     pub status: DeploymentStatus,
     /// A short code for the reason of the status.
     pub reason: Option<String>,
@@ -62,7 +56,6 @@ pub struct RunOrigin {
     /// Name of the scheduled job.
     pub schedule: String,
     /// The scheduled time, or the time of the request for a manual run.
-    #[schema(value_type = String)]
     pub scheduled_at: Timestamp,
     /// A user requested the run.
     pub manual: bool,

@@ -23,14 +23,12 @@ words!(LogStream { Stdout = "stdout", Stderr = "stderr" });
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LogLine {
     /// Id of the instance.
-    #[schema(value_type = String)]
     pub instance: InstanceId,
     /// Name of the node.
     #[serde(default)]
     pub node: String,
     /// Time of the line, as the runtime recorded it.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub timestamp: Option<Timestamp>,
     /// Output stream.
     #[serde(default)]
@@ -60,7 +58,6 @@ const fn is_false(value: &bool) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LogGap {
     /// Id of the instance.
-    #[schema(value_type = String)]
     pub instance: InstanceId,
     /// Name of the node.
     pub node: String,
@@ -156,10 +153,8 @@ pub struct DeploymentEvent {
     /// Id. It increases with each event of the deployment.
     pub id: u64,
     /// Id of the deployment.
-    #[schema(value_type = String)]
     pub deployment_id: DeploymentId,
     /// Time of the event.
-    #[schema(value_type = String)]
     pub timestamp: Timestamp,
     /// Severity.
     #[serde(default)]
@@ -170,7 +165,6 @@ pub struct DeploymentEvent {
     pub message: String,
     /// Id of the instance, if the event concerns one.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub instance: Option<InstanceId>,
     /// Name of the node, if the event concerns one.
     #[serde(default)]

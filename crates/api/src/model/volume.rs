@@ -10,14 +10,12 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Volume {
     /// Id.
-    #[schema(value_type = String)]
     pub id: VolumeId,
     /// Namespace.
     pub namespace: String,
     /// Name.
     pub name: String,
     /// `local` or `nfs`.
-    #[schema(value_type = String)]
     pub driver: VolumeDriver,
     /// NFS export, `server:/path`. Only with driver `nfs`.
     #[serde(default)]
@@ -31,7 +29,6 @@ pub struct Volume {
     pub node: Option<String>,
     /// Id of the node.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub node_id: Option<NodeId>,
     /// The node stores the data by volume id, so that a later volume of the same name cannot access it. Otherwise, the data is
     /// stored by namespace and name.
@@ -42,11 +39,9 @@ pub struct Volume {
     pub used_by: Vec<String>,
     /// Creation time.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Time of the last change.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub updated_at: Option<Timestamp>,
     /// Revision of the last change.
     #[serde(default)]
@@ -63,7 +58,6 @@ pub struct CreateVolume {
     pub name: String,
     /// `local` or `nfs`. The default is `local`. `backend_type` is an alias.
     #[serde(default, alias = "backend_type")]
-    #[schema(value_type = String)]
     pub driver: VolumeDriver,
     /// NFS export, `server:/path`. Required by driver `nfs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

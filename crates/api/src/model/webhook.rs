@@ -10,7 +10,6 @@ use super::words;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Webhook {
     /// Id.
-    #[schema(value_type = String)]
     pub id: WebhookId,
     /// Address that receives the events.
     pub url: String,
@@ -24,14 +23,12 @@ pub struct Webhook {
     pub created_by: String,
     /// Creation time.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub created_at: Option<Timestamp>,
     /// Number of successful deliveries.
     #[serde(default)]
     pub delivered: u64,
     /// Time of the last successful delivery.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub delivered_at: Option<Timestamp>,
     /// Number of pending deliveries.
     #[serde(default)]
@@ -44,7 +41,6 @@ pub struct Webhook {
     pub dropped: u64,
     /// Time of the last dropped event.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub dropped_at: Option<Timestamp>,
     /// Revision of the last change.
     #[serde(default)]
@@ -102,17 +98,14 @@ impl HookObject {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HookPayload {
     /// Id of the delivery. All retries have the same id, so that the receiver can detect duplicates.
-    #[schema(value_type = String)]
     pub delivery: DeliveryId,
     /// Number of the event. It increases over the whole cluster and shows the order.
     pub number: u64,
     /// Kind of the event, such as `deployment.status_changed`.
     pub kind: String,
     /// Time of the event.
-    #[schema(value_type = String)]
     pub at: Timestamp,
     /// Id of the cluster.
-    #[schema(value_type = String)]
     pub cluster: ClusterId,
     /// Object of the event.
     pub object: HookObject,
@@ -130,11 +123,9 @@ pub struct HookPayload {
     pub message: String,
     /// Id of the instance, if the event concerns one.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub instance: Option<InstanceId>,
     /// Id of the node, if the event concerns one.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub node: Option<NodeId>,
 }
 
@@ -154,7 +145,6 @@ words!(DeliveryState { Pending = "pending", Dead = "dead" });
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Delivery {
     /// Id, as the receiver sees it.
-    #[schema(value_type = String)]
     pub id: DeliveryId,
     /// Number of the event.
     pub number: u64,
@@ -163,7 +153,6 @@ pub struct Delivery {
     /// Kind of the event.
     pub kind: String,
     /// Time of the event.
-    #[schema(value_type = String)]
     pub at: Timestamp,
     /// Object of the event.
     pub object: HookObject,
@@ -171,14 +160,12 @@ pub struct Delivery {
     pub attempts: u32,
     /// Time of the last failed attempt.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub failed_at: Option<Timestamp>,
     /// Reason of the last failure. Empty before the first attempt.
     #[serde(default)]
     pub error: String,
     /// Time of the next attempt. Null for a dead letter.
     #[serde(default)]
-    #[schema(value_type = Option<String>)]
     pub next_at: Option<Timestamp>,
 }
 

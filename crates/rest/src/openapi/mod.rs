@@ -1,11 +1,15 @@
 //! The OpenAPI document, generated from routes and types.
 
-use ring_api::{model, problem};
+use ring_api::{manifest, model, problem};
+use serde_json::Value;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::{Modify, OpenApi};
 
+mod ranges;
 mod reference;
 mod rules;
+#[cfg(test)]
+mod type_tests;
 
 pub use reference::rest_reference;
 use rules::Rules;
@@ -37,9 +41,15 @@ impl Modify for Bearer {
 }
 
 /// Creates the OpenAPI document from the routes.
-pub(super) fn document() -> utoipa::openapi::OpenApi {
+pub(super) fn document() -> Value {
     let mut document = Description::openapi().merge_from(routes::all().into_openapi());
     Rules.modify(&mut document);
+    // The schemas of the manifest are JSON, so the last steps use this form.
+    let mut document = serde_json::to_value(document).unwrap_or_default();
+    ranges::complete(&mut document);
+    for (name, schema) in manifest::request_schemas() {
+        document["components"]["schemas"][name] = schema;
+    }
     document
 }
 
@@ -52,7 +62,7 @@ mod tests {
 
     #[test]
     fn the_routes_and_the_permission_table_are_the_same() {
-        let document = serde_json::to_value(document()).unwrap();
+        let document = document();
         let paths = document["paths"].as_object().unwrap();
         let mut described: Vec<_> = paths
             .iter()

@@ -24,9 +24,12 @@ Requests and replies are JSON. Times are RFC 3339 in UTC. Requests have the head
 - **Streams.** `follow=true` returns server-sent events. After a disconnect, send the same request with `Last-Event-ID` to any control
   node.";
 
+/// The start of the names of the schemas that `manifest.md` describes.
+const MANIFEST: &str = "Manifest";
+
 /// Generates the page.
 pub fn rest_reference() -> String {
-    let document = serde_json::to_value(document()).unwrap_or_default();
+    let document = document();
     let mut parts = vec![OPENING.to_owned()];
     let mut tags: Vec<(String, Vec<String>)> = Vec::new();
     for (path, item) in object(&document["paths"]) {
@@ -44,7 +47,8 @@ pub fn rest_reference() -> String {
         parts.extend(sections);
     }
     parts.push("## Objects".to_owned());
-    parts.extend(object(&document["components"]["schemas"]).map(|(name, schema)| self::schema(name, schema)));
+    let objects = object(&document["components"]["schemas"]).filter(|(name, _)| !name.starts_with(MANIFEST));
+    parts.extend(objects.map(|(name, schema)| self::schema(name, schema)));
     parts.join("\n\n") + "\n"
 }
 
@@ -99,7 +103,11 @@ fn replies(responses: &Value) -> String {
 /// A short name of a type, with a link if the page describes it.
 fn kind(schema: &Value) -> String {
     if let Some(name) = schema["$ref"].as_str().and_then(|link| link.rsplit('/').next()) {
-        return format!("[{name}](#{})", name.to_lowercase());
+        return match name.strip_prefix(MANIFEST) {
+            Some("") => "[manifest](manifest.md)".to_owned(),
+            Some(section) => format!("[{0}](manifest.md#{0})", section.to_lowercase()),
+            None => format!("[{name}](#{})", name.to_lowercase()),
+        };
     }
     if let Some(any) = schema["oneOf"].as_array().or_else(|| schema["anyOf"].as_array()) {
         let kinds: Vec<_> = any.iter().filter(|one| one["type"] != "null").map(kind).collect();
@@ -116,6 +124,15 @@ fn kind(schema: &Value) -> String {
         Some(&"array") => format!("list of {}", kind(&schema["items"])),
         Some(&"object") if schema["additionalProperties"].is_object() => {
             format!("map to {}", kind(&schema["additionalProperties"]))
+        }
+        Some(&"object") if schema["properties"].is_object() => {
+            let fields: Vec<_> =
+                object(&schema["properties"]).map(|(name, field)| format!("`{name}`: {}", kind(field))).collect();
+            format!("{{{}}}", fields.join(", "))
+        }
+        // The limits of the number type say nothing to a reader.
+        Some(&"integer") if schema["maximum"].as_u64().is_some_and(|most| most <= u16::MAX.into()) => {
+            format!("{} to {}", schema["minimum"], schema["maximum"])
         }
         Some(kind) => match schema["enum"].as_array() {
             Some(words) => words.iter().map(|word| format!("`{}`", text(word))).collect::<Vec<_>>().join(", "),
@@ -151,7 +168,9 @@ fn schema(name: &str, schema: &Value) -> String {
 }
 
 fn row(field: &str, schema: &Value, required: bool) -> String {
-    let about = text(&schema["description"]).replace('\n', " ").replace('|', "\\|");
+    // An optional reference has its description in the alternative that is not null.
+    let described = list(&schema["oneOf"]).iter().find(|one| one["description"].is_string()).unwrap_or(schema);
+    let about = text(&described["description"]).replace('\n', " ").replace('|', "\\|");
     let required = if required { "always" } else { "" };
     format!("| `{field}` | {} | {required} | {about} |", kind(schema))
 }

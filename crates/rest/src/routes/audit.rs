@@ -25,7 +25,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 
 /// Audit log of a namespace, oldest record first. The log remains after the namespace is deleted.
 #[utoipa::path(get, path = "/namespaces/{name}/audit", tag = "namespaces",
-    params(("name" = String, Path), ("limit" = Option<u32>, Query), ("since" = Option<String>, Query), ("user" = Option<String>, Query),
+    params(("name" = String, Path), ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000),
+        ("since" = Option<String>, Query), ("user" = Option<String>, Query),
         ("action" = Option<String>, Query), ("outcome" = Option<String>, Query)),
     responses((status = 200, body = Vec<model::AuditEntry>), (status = 404, body = ring_api::problem::Problem)))]
 async fn get_namespace_audit(
@@ -46,7 +47,8 @@ async fn get_namespace_audit(
 
 /// Audit log of the cluster and of all visible namespaces, oldest record first.
 #[utoipa::path(get, path = "/cluster/audit", tag = "cluster",
-    params(("limit" = Option<u32>, Query), ("since" = Option<String>, Query), ("user" = Option<String>, Query),
+    params(("limit" = Option<u32>, Query, minimum = 1, maximum = 1000),
+        ("since" = Option<String>, Query), ("user" = Option<String>, Query),
         ("action" = Option<String>, Query), ("outcome" = Option<String>, Query)),
     responses((status = 200, body = Vec<model::AuditEntry>)))]
 async fn get_cluster_audit(caller: Caller, view: StateView, Query(query): Query) -> Result<Json<Vec<model::AuditEntry>>> {

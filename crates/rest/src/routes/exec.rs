@@ -49,8 +49,10 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
         `input_window` input messages without a `taken` message. With `window`, the server sends at most this number of output \
         messages without `taken`.",
     params(("id" = String, Path), ("command" = Vec<String>, Query), ("container" = Option<String>, Query),
-        ("stdin" = Option<bool>, Query), ("tty" = Option<bool>, Query), ("rows" = Option<u16>, Query),
-        ("columns" = Option<u16>, Query), ("window" = Option<u32>, Query)),
+        ("stdin" = Option<bool>, Query), ("tty" = Option<bool>, Query),
+        ("rows" = Option<u16>, Query, minimum = 1, maximum = 65535),
+        ("columns" = Option<u16>, Query, minimum = 1, maximum = 65535),
+        ("window" = Option<u32>, Query, minimum = 1, maximum = 64)),
     responses((status = 101, body = ring_api::exec::Control, description = "The command has started."),
         (status = 400, body = ring_api::problem::Problem), (status = 403, body = ring_api::problem::Problem),
         (status = 404, body = ring_api::problem::Problem), (status = 409, body = ring_api::problem::Problem),

@@ -91,6 +91,35 @@ fn other_expressions_follow_the_real_clock() {
     ]);
 }
 
+#[test]
+fn days_and_names_mean_what_the_reference_says() {
+    for (cron, days) in [
+        ("0 0 10 * FRI", "06-06 06-10 06-13"),
+        ("0 0 */10 * FRI", "06-01 06-06 06-11 06-13"),
+        ("0 0 13 * +FRI", "06-13"),
+        ("0 0 ? * 7", "06-01 06-08"),
+        ("0 0 L * *", "06-30 07-31"),
+        ("0 0 LW * *", "06-30 07-31 08-29"),
+        ("0 0 15W * *", "06-16 07-15"),
+        ("0 0 * * FRI#2", "06-13 07-11"),
+        ("0 0 * * FRIL", "06-27 07-25"),
+        ("0 0 * * 5#L", "06-27 07-25"),
+        ("@midnight", "06-01 06-02"),
+        ("@weekly", "06-01 06-08"),
+        ("@monthly", "06-01 07-01"),
+    ] {
+        let calendar = schedule(cron, "UTC").calendar().unwrap();
+        let mut time = at("2025-05-31T12:00Z");
+        for day in days.split(' ') {
+            time = calendar.next_after(time).unwrap();
+            assert_eq!(time, at(&format!("2025-{day}T00:00Z")), "{cron}");
+        }
+    }
+    for name in ["@yearly", "@annually"] {
+        assert_eq!(schedule(name, "UTC").calendar().unwrap().next_after(at("2025-05-31T12:00Z")), Some(at("2026-01-01T00:00Z")));
+    }
+}
+
 /// An expression, whether it has fixed times, and its meaning without a parser.
 type Reference = (&'static str, bool, fn(DateTime) -> bool);
 

@@ -1,6 +1,6 @@
 //! Creates the tree of the manifest, and reads values of the Compose file.
 
-use super::super::tree::{Entry, Node, Value};
+use crate::manifest::syntax::{Entry, Node, Value};
 
 /// A map of the manifest.
 #[derive(Clone, Debug, Default)]

@@ -1,10 +1,10 @@
 //! The section `deploy` of a service: replicas, resources, restarts and placement.
 
-use super::super::tree::{Entry, Node, Value};
-use super::Converter;
 use super::build::{Object, field, text, texts};
+use super::converter::Converter;
 use super::health::duration;
 use super::{devices, reasons};
+use crate::manifest::syntax::{Entry, Node, Value};
 
 pub(super) fn convert(work: &mut Converter<'_>, path: &str, is_job: bool, deploy: &Node, out: &mut Object) {
     for entry in deploy.entries().unwrap_or_default() {

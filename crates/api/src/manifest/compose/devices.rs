@@ -1,8 +1,8 @@
 //! Devices and GPUs of a service.
 
-use super::super::tree::{Node, Value};
-use super::Converter;
 use super::build::{Object, field, text, texts};
+use super::converter::Converter;
+use crate::manifest::syntax::{Node, Value};
 
 /// Keeps the devices that are paths.
 pub(super) fn convert(work: &mut Converter<'_>, path: &str, node: &Node, out: &mut Object) {

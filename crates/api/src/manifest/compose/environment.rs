@@ -4,20 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::env_file::assignments;
-use super::super::expand::interpolate_text;
-use super::super::tree::{Node, Value};
-use super::super::variables::Variables;
-use super::Converter;
 use super::build::{Object, field, pairs, text};
-
-/// All env files of the services, with their variables.
-#[derive(Default)]
-pub(super) struct EnvFiles {
-    /// Path and line of the first use.
-    files: BTreeMap<String, u32>,
-    values: BTreeMap<String, String>,
-}
+use super::converter::{Converter, EnvFiles};
+use crate::manifest::syntax::{Node, Value};
+use crate::manifest::variables::Variables;
+use crate::manifest::variables::assignments;
+use crate::manifest::variables::interpolate_text;
 
 /// Variables that a shell sets. They would replace the values of an env file.
 const SHELL_VARIABLES: [&str; 10] = ["HOME", "HOSTNAME", "LANG", "LOGNAME", "PATH", "PWD", "SHELL", "TERM", "TZ", "USER"];

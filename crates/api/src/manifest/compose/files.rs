@@ -1,8 +1,8 @@
 //! Configs and secrets, and their mounts.
 
-use super::super::tree::{Node, Value};
-use super::Converter;
 use super::build::{Object, field, text};
+use super::converter::Converter;
+use crate::manifest::syntax::{Node, Value};
 
 /// Converts the top-level configs. Their files stay files.
 pub(super) fn configs(work: &mut Converter<'_>, definitions: &Node) {

@@ -2,9 +2,9 @@
 
 use ring_types::Span;
 
-use super::super::tree::{Node, Value};
-use super::Converter;
 use super::build::{Object, field, text, texts};
+use super::converter::Converter;
+use crate::manifest::syntax::{Node, Value};
 
 /// Converts a health check. Returns `None` if the service disables it or only changes its times.
 pub(super) fn convert(work: &mut Converter<'_>, path: &str, is_job: bool, check: &Node) -> Option<Value> {

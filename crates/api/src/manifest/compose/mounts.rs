@@ -2,11 +2,11 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use super::super::short_forms::is_path;
-use super::super::tree::{Node, Value};
-use super::Converter;
 use super::build::{Object, field, split_at_colons, text};
+use super::converter::Converter;
 use super::files;
+use crate::manifest::compat::short_forms::is_path;
+use crate::manifest::syntax::{Node, Value};
 
 /// Reports the settings of top-level volumes that ring does not have.
 pub(super) fn volumes(work: &mut Converter<'_>, definitions: &Node) {

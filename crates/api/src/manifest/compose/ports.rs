@@ -1,8 +1,8 @@
 //! Published ports of a service.
 
-use super::super::tree::{Node, Value};
-use super::Converter;
 use super::build::{Object, field, split_at_colons, text};
+use super::converter::Converter;
+use crate::manifest::syntax::{Node, Value};
 
 /// The reason for a port that Compose publishes on a free port of the host.
 const NO_PORT: &str =

@@ -1,10 +1,11 @@
 //! Converts a service to a deployment.
 
-use super::super::documents::is_extension;
-use super::super::fields::DEPLOYMENT;
-use super::super::tree::{Entry, Node, Value};
 use super::build::{Object, field, pairs, split_at_colons, text, texts};
-use super::{Converter, deploy, devices, environment, files, health, mounts, ports, reasons};
+use super::converter::Converter;
+use super::{deploy, devices, environment, files, health, mounts, ports, reasons};
+use crate::manifest::fields::DEPLOYMENT;
+use crate::manifest::syntax::documents::is_extension;
+use crate::manifest::syntax::{Entry, Node, Value};
 
 /// A service with its position in the Compose file.
 struct Service<'a> {
@@ -47,7 +48,7 @@ pub(super) fn convert(work: &mut Converter<'_>, entry: &Entry) -> Option<Object>
     }
     out.set_filled("volumes", all_mounts);
     set_image(work, &service, &mut out);
-    out.sort(&DEPLOYMENT.section.names());
+    out.sort(&DEPLOYMENT.layout.section.names());
     Some(out)
 }
 

@@ -1,10 +1,11 @@
 //! Tests of the conversion, from the Compose file to the specification.
 
 use std::io;
+use std::path::Path;
 
 use ring_types::{CheckKind, DependencyCondition, EnvValue, Kind, Permission, VolumeKind};
 
-use super::super::{Manifest, Variables, interpolate};
+use super::super::{Manifest, Node, Variables, interpolate};
 use super::*;
 
 /// The files of the project.

@@ -3,6 +3,7 @@
 use clap::Args;
 use ring_api::client::{Client, ClientError};
 use ring_api::errors::ErrorCode;
+pub(super) use ring_api::manifest::reply_to_manifest as specification;
 use ring_api::model::{ApplyReply, Deployment};
 use ring_types::{DeploymentStatus, Kind, Span};
 use serde_json::{Map, Value};
@@ -94,74 +95,11 @@ pub(crate) async fn rerun_job(client: &Client, job: &Deployment) -> Result<Apply
     Ok(client.apply(&manifest(job), true).await?)
 }
 
-/// The manifest fields that `rerun` and `scale` copy: all except `replicas` and `autoscale`.
-const FIELDS: &[&str] = &[
-    "name",
-    "namespace",
-    "image",
-    "runtime",
-    "kind",
-    "command",
-    "environment",
-    "ports",
-    "routes",
-    "volumes",
-    "labels",
-    "resources",
-    "health_checks",
-    "config",
-    "network",
-    "placement",
-    "restart",
-    "timeout",
-    "retries",
-    "depends_on",
-    "on_node_loss",
-    "stop_grace",
-    "stop_on_disconnect",
-    "schedule",
-    "completions",
-    "parallelism",
-    "max_failed",
-    "concurrency",
-    "gpus",
-    "devices",
-    "cap_add",
-    "cap_drop",
-    "ulimits",
-    "shm_size",
-    "sysctls",
-    "extra_hosts",
-    "tmpfs",
-    "read_only",
-];
-
 /// Creates a manifest with only this job.
 fn manifest(job: &Deployment) -> Value {
     let mut deployments = Map::new();
     deployments.insert(job.name.clone(), specification(job).into());
     serde_json::json!({ "deployments": deployments })
-}
-
-/// The specification of a deployment as in a manifest, without `replicas` and `autoscale`.
-pub(super) fn specification(deployment: &Deployment) -> Map<String, Value> {
-    let Ok(Value::Object(mut object)) = serde_json::to_value(deployment) else { return Map::new() };
-    // The image of a process is empty, which a manifest does not allow.
-    object.retain(|field, value| FIELDS.contains(&field.as_str()) && value != "");
-    if let Some(network) = object.get_mut("network").filter(|_| !deployment.allow_from.is_empty()) {
-        network["allow_from"] = deployment.allow_from.clone().into();
-    }
-    match without_null(Value::Object(object)) {
-        Value::Object(fields) => fields,
-        _ => Map::new(),
-    }
-}
-
-/// Removes fields without a value.
-fn without_null(value: Value) -> Value {
-    let Value::Object(fields) = value else { return value };
-    let set = fields.into_iter().filter(|(_, value)| !value.is_null());
-    Value::Object(set.map(|(name, value)| (name, without_null(value))).collect())
 }
 
 #[cfg(test)]

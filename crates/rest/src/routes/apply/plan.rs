@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::manifest::{ConfigEntry, DeploymentEntry, Manifest};
+use ring_api::manifest::{ConfigEntry, DeploymentEntry, Manifest, to_manifest};
 use ring_api::model::{
-    ApplyOutcome, DeploymentOptions, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment,
-    PlannedInstance, PlannedNamespace,
+    ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance, PlannedNamespace,
 };
 use ring_planner::{Preview, preview};
 use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, Reply, State};
@@ -118,9 +117,15 @@ fn fields(current: Option<&Deployment>, then: Option<&Deployment>, entry: &Deplo
         let (namespace, name) = (spec.namespace.clone(), spec.name.clone());
         let plain = DeploymentSpec::new(namespace, name, spec.kind, spec.runtime, "");
         let new = |change: FieldChange| FieldChange { from: Value::Null, ..change };
-        return changes(&shape(&plain), &shape(spec)).into_iter().map(new).collect();
+        return changes(&to_manifest(&plain), &to_manifest(spec)).into_iter().map(new).collect();
     };
-    let mut found = changes(&shape(&current.spec), &shape(spec));
+    // A manifest omits the default of `on_node_loss`. Writing it is a change only with data, which the comparison below finds.
+    let compared = |spec: &DeploymentSpec| {
+        let mut fields = to_manifest(spec);
+        fields["on_node_loss"] = spec.on_node_loss.as_str().into();
+        fields
+    };
+    let mut found = changes(&compared(&current.spec), &compared(spec));
     found.extend(then.and_then(|then| password(current, then)));
     let policies = then.map(|then| (view::on_node_loss(current), view::on_node_loss(then)));
     if let Some((from, to)) = policies.filter(|(from, to)| from != to && current.spec.on_node_loss == spec.on_node_loss)
@@ -129,24 +134,6 @@ fn fields(current: Option<&Deployment>, then: Option<&Deployment>, entry: &Deplo
         found.push(FieldChange { path: "on_node_loss".to_owned(), from: serde_json::json!(from), to: serde_json::json!(to) });
     }
     found
-}
-
-/// The specification in the form of a manifest.
-fn shape(spec: &DeploymentSpec) -> Value {
-    let mut value = serde_json::to_value(spec).unwrap_or_default();
-    if let Some(network) = value.get_mut("network") {
-        *network = serde_json::json!({ "mode": network.take(), "allow_from": spec.allow_from });
-    }
-    if let (Some(fields), Ok(Value::Object(options))) =
-        (value.as_object_mut(), serde_json::to_value(DeploymentOptions::from(spec)))
-    {
-        fields.remove("parallel");
-        fields.remove("container");
-        fields.remove("allow_from");
-        fields.remove("reschedule_with_data");
-        fields.extend(options);
-    }
-    value
 }
 
 /// Reports that the registry password changes, without its value.

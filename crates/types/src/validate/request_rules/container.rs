@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
 
+use crate::spec_limits::{MAX_CONTAINER_ENTRIES as MAX_ENTRIES, MAX_GPUS};
 use crate::{ContainerOptions, DeploymentSpec, NetworkMode, Rule, RuntimeKind, Violation};
 
-const MAX_GPUS: usize = 64;
-/// Maximum number of entries in each list or map.
-const MAX_ENTRIES: usize = 100;
 /// Maximum length of a path or value in bytes.
 const MAX_TEXT: usize = 4096;
 const MAX_HOST_NAME: usize = 253;
@@ -56,7 +54,7 @@ fn is_one_of(word: &str, words: &str) -> bool {
 
 fn counts(runtime: RuntimeKind, options: &ContainerOptions, found: &mut Vec<Violation>) {
     for (field, count, limit) in [
-        ("gpus", options.gpus as usize, MAX_GPUS),
+        ("gpus", options.gpus as usize, MAX_GPUS as usize),
         ("devices", options.devices.len(), MAX_ENTRIES),
         ("cap_add", options.cap_add.len(), MAX_ENTRIES),
         ("cap_drop", options.cap_drop.len(), MAX_ENTRIES),

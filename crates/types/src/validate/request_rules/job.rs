@@ -2,10 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use crate::spec_limits::MAX_GROUP_LIMIT;
 use crate::{CalendarError, DeploymentSpec, Kind, Parallel, Rule, Schedule, Violation};
-
-/// A higher limit of a group is usually a mistake.
-const MAX_GROUP_LIMIT: u32 = 10_000;
 
 pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     let fields = [

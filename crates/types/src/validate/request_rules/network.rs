@@ -1,9 +1,9 @@
 //! Rules for `network.allow_from`.
 
 use crate::network::ALL_NAMESPACES;
+use crate::spec_limits::MAX_ALLOW_FROM;
 use crate::{DeploymentSpec, Name, NetworkMode, Rule, Violation};
 
-const MAX_ALLOWED: usize = 100;
 const PATH: &str = "network.allow_from";
 const FIELD: &str = "deployment.network.allow_from";
 
@@ -13,8 +13,8 @@ pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
         let message = "network mode host does not use the cluster network: remove allow_from, or use mode bridge";
         found.push(Violation::new(PATH, FIELD, Rule::Ambiguous, message));
     }
-    if count > MAX_ALLOWED {
-        let message = format!("allow_from has {count} entries: list at most {MAX_ALLOWED} namespaces, or '*' for all");
+    if count > MAX_ALLOW_FROM {
+        let message = format!("allow_from has {count} entries: list at most {MAX_ALLOW_FROM} namespaces, or '*' for all");
         found.push(Violation::new(PATH, FIELD, Rule::TooMany, message));
         return;
     }

@@ -1,0 +1,157 @@
+//! The fields of a deployment.
+
+use ring_types::ingress::MAX_ROUTES;
+use ring_types::spec_limits::{MAX_CONTAINER_ENTRIES, MAX_DEPENDENCIES, MAX_GPUS, MAX_REPLICAS, MAX_RETRIES};
+use ring_types::{ContainerOptions, DeploymentSpec, Kind, Name, OnNodeLoss, Parallel, RuntimeKind};
+use serde_json::Value as Json;
+
+use super::command::read_command;
+use super::container::{self, DEVICE, GPU_REQUEST, LIMIT, ULIMIT};
+use super::environment::{ENVIRONMENT, LABELS};
+use super::health_check::HEALTH_CHECK;
+use super::image::{IMAGE_CONFIG, ImageFields};
+use super::job::{CONCURRENCY, ParallelFields, SCHEDULE};
+use super::lifecycle::{DEPENDENCY, RESTART};
+use super::mount::MOUNT;
+use super::network::{NETWORK, NetworkFields, PORT};
+use super::placement::{AUTOSCALE, PLACEMENT, RESOURCES};
+use super::route::ROUTE;
+use crate::manifest::table::Shape::{Boolean, Either, Words};
+use crate::manifest::table::shape::{ABSOLUTE_PATH, ASSIGNMENT, DURATION, NAME, SIZE, TEXT, TEXT_OR_EMPTY, integer, list, map};
+use crate::manifest::table::{Shape, table, unless_default};
+
+/// The fields of a deployment as they are written.
+pub(crate) struct DeploymentFields {
+    pub(super) name: Option<Name>,
+    pub(super) namespace: Option<Name>,
+    pub(super) config: ImageFields,
+    pub(super) network: NetworkFields,
+    pub(super) on_node_loss: Option<OnNodeLoss>,
+    pub(super) parallel: ParallelFields,
+    pub(super) container: ContainerOptions,
+    /// All other fields. It has a placeholder for the namespace and the name, so that an invalid name does not prevent the other
+    /// checks.
+    pub(super) spec: DeploymentSpec,
+}
+
+table! {
+    DEPLOYMENT: DeploymentFields = DeploymentFields {
+        name, namespace, config, network, on_node_loss,
+        parallel: ParallelFields { completions, parallelism, max_failed },
+        container: ContainerOptions {
+            gpus, devices, cap_add, cap_drop, ulimits, shm_size, sysctls, extra_hosts, tmpfs, read_only,
+        },
+        spec: DeploymentSpec {
+            image, runtime, kind, replicas, command, environment, ports, routes, volumes, labels, resources, health_checks,
+            autoscale, placement, restart, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, concurrency,
+            // The bindings above stand for these fields. Add no other field to this list.
+            name: _, namespace: _, config: _, network: _, allow_from: _, on_node_loss: _, reschedule_with_data: _,
+            parallel: _, container: _,
+        },
+    },
+    "Deployment",
+    "A worker or a job. The fields from `gpus` to `read_only` require the runtime `docker` or `podman`.";
+    "name": NAME, "the key", "Unique in its namespace. Required without `deployments:`.", name;
+    "namespace": NAME, "`default`",
+        "Created if it does not exist. This requires the permission `namespaces:write`. `ring apply` takes the default from `-n` or the context.", namespace;
+    "image": TEXT, "required, except for `process`",
+        "Image reference. The runtime `process` uses none.", image, write unless_default;
+    "runtime": Words(RuntimeKind::WORDS), "`docker`",
+        "The software that runs the instances. With `process`, each instance is a process on the node.", runtime;
+    "kind": Words(Kind::WORDS), "`worker`", "ring keeps a worker running. A job runs once.", kind;
+    "replicas": integer(0, MAX_REPLICAS), "1", "Number of instances. Jobs use `completions` instead.", replicas;
+    "command": Either(&[list(&[TEXT]), TEXT]), "the image's own",
+        "A text is split at spaces outside of quotes. Shell operators, comments and line breaks are errors. Required by the runtime `process`.", command, read read_command;
+    "environment": ENVIRONMENT, "none", "Names cannot contain `=` or NUL. Numbers and booleans keep their spelling.", environment;
+    "ports": list(&[PORT.shape(), TEXT.such_as(&["8080:80"])]), "none", "", ports;
+    "routes": list(&[ROUTE.shape()]).at_most(MAX_ROUTES), "none", "Only for workers.", routes, since Routes;
+    "volumes": list(&[MOUNT.shape(), TEXT.such_as(&["/srv/app:/app:ro"])]), "none", "", volumes;
+    "labels": LABELS, "none", "Also set on containers. `ring deployment list -l` filters by them.", labels;
+    "resources": RESOURCES.shape(), "none", "", resources;
+    "health_checks": list(&[HEALTH_CHECK.shape()]), "none", "", health_checks;
+    "config": IMAGE_CONFIG.shape(), "none", "", config;
+    "network": NETWORK.shape(), "`bridge`", "", network;
+    "autoscale": AUTOSCALE.shape(), "none", "Only for workers.", autoscale;
+    "placement": PLACEMENT.shape(), "spread over nodes", "", placement;
+    "restart": Either(&[RESTART.shape(), Words(&["always", "unless-stopped", "no"])]), "no limit, with growing delays",
+        "A job uses only the delays, between the attempts that `retries` allows.", restart;
+    "timeout": DURATION, "none", "Only for jobs. ring stops a job after this time, and the job has failed.", timeout;
+    "retries": integer(0, MAX_RETRIES), "0", "Only for jobs. Number of further attempts after a failure.", retries;
+    "depends_on": list(&[DEPENDENCY.shape()]).at_most(MAX_DEPENDENCIES), "none",
+        "Deployments that have to complete or run first. They must not form a cycle.", depends_on;
+    "on_node_loss": Words(OnNodeLoss::WORDS), "workers `reschedule`, jobs `fail`",
+        "Reaction when a node or its runtime does not return within the grace period. A slot with data waits for its node. If you write `reschedule` yourself, it starts elsewhere without its host folders and anonymous volumes.", on_node_loss, since RescheduleWithData if moves_worker;
+    "stop_grace": DURATION, "`10s`", "Time between SIGTERM and SIGKILL.", stop_grace;
+    "stop_on_disconnect": DURATION, "none",
+        "A disconnected node [stops its instances](../how-to/nodes.md#stop-instances-on-disconnect) after this time. At least `10s`.", stop_on_disconnect, since StopOnDisconnect;
+    "schedule": Either(&[SCHEDULE.shape(), TEXT.such_as(&["30 2 * * *"])]), "none",
+        "Only for jobs. ring creates a run at each scheduled time. The name of the job has at most 60 characters.", schedule, since Schedules;
+    "completions": integer(1, Parallel::MAX_COMPLETIONS), "none",
+        "Only for jobs. Number of indexes. Each instance gets `RING_INDEX`, from 0, and `RING_COMPLETIONS`.", completions, since ParallelJobs;
+    "parallelism": integer(1, Parallel::MAX_COMPLETIONS), "1",
+        "Maximum number of active indexes. Requires `completions`.", parallelism, since ParallelJobs;
+    "max_failed": integer(0, Parallel::MAX_COMPLETIONS), "no limit",
+        "No further index starts when more than this number have failed. Requires `completions`.", max_failed, since ParallelJobs;
+    "concurrency": Either(&[CONCURRENCY.shape(), NAME]), "none",
+        "Only for jobs. The job waits for earlier jobs of its group.", concurrency, since ConcurrencyGroups;
+    "gpus": Either(&[integer(0, MAX_GPUS), list(&[GPU_REQUEST.shape()])]), "0",
+        "Number of GPUs that each instance uses exclusively.", gpus, read container::gpus, write unless_default, since ContainerOptions;
+    "devices": list(&[DEVICE.shape(), TEXT.such_as(&["/dev/fuse"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
+        "", devices, since ContainerOptions;
+    "cap_add": list(&[TEXT.such_as(&["NET_ADMIN", "ALL"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
+        "Additional capabilities. Lower case and the prefix `CAP_` are also valid.", cap_add, read container::capabilities, since ContainerOptions;
+    "cap_drop": list(&[TEXT.such_as(&["NET_RAW", "ALL"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
+        "Removed capabilities.", cap_drop, read container::capabilities, since ContainerOptions;
+    "ulimits": map("name", &[LIMIT, ULIMIT.shape()]).at_most(MAX_CONTAINER_ENTRIES), "none",
+        "Resource limits, such as `nofile`. A number sets the soft and the hard limit.", ulimits, read container::ulimits, since ContainerOptions;
+    "shm_size": SIZE.such_as(&["256Mi", "1gb"]), "the runtime's own",
+        "Size of `/dev/shm`, from `64Ki` to `1024Ti`. All units are powers of 1024, as in Compose.", shm_size, read container::shm_size, since ContainerOptions;
+    "sysctls": Either(&[TEXT_MAP, list(&[ASSIGNMENT]).at_most(MAX_CONTAINER_ENTRIES)]), "none",
+        "Kernel parameters of the container, such as `net.*`, `fs.mqueue.*` and `kernel.shm*`. Network mode `host` allows no `net.*`.", sysctls, read container::sysctls, since ContainerOptions;
+    "extra_hosts": Either(&[TEXT_MAP, list(&[TEXT.such_as(&["NAME=address", "NAME:address"])]).at_most(MAX_CONTAINER_ENTRIES)]), "none",
+        "Entries for `/etc/hosts`. Each name has one IP address, or `host-gateway` for the node.", extra_hosts, read container::extra_hosts, since ContainerOptions;
+    "tmpfs": Either(&[map("path", &[TEXT_OR_EMPTY]).at_most(MAX_CONTAINER_ENTRIES), list(&[TMPFS]).at_most(MAX_CONTAINER_ENTRIES), ABSOLUTE_PATH]), "none",
+        "File systems in memory. Mount options can follow each absolute path.", tmpfs, read container::tmpfs, write container::write_tmpfs, since ContainerOptions;
+    "read_only": Boolean, "`false`",
+        "The root file system is read-only.", read_only, write unless_default, since ContainerOptions;
+}
+
+const TEXT_MAP: Shape = map("name", &[TEXT]).at_most(MAX_CONTAINER_ENTRIES);
+const TMPFS: Shape = TEXT.such_as(&["/run:size=64m,mode=1777"]);
+
+fn moves_worker(deployment: &Json) -> bool {
+    deployment["kind"] == Kind::Worker.as_str() && deployment["on_node_loss"] == OnNodeLoss::Reschedule.as_str()
+}
+
+impl DeploymentFields {
+    /// The fields before any is read. `spec` provides the defaults.
+    pub(super) fn new(spec: DeploymentSpec) -> Self {
+        Self {
+            name: None,
+            namespace: None,
+            config: ImageFields::default(),
+            network: NetworkFields::default(),
+            on_node_loss: None,
+            parallel: ParallelFields::default(),
+            container: ContainerOptions::default(),
+            spec,
+        }
+    }
+}
+
+impl From<&DeploymentSpec> for DeploymentFields {
+    fn from(spec: &DeploymentSpec) -> Self {
+        // A written `reschedule` lets a worker start without its data, so the default must stay unwritten.
+        let is_default = spec.kind == Kind::Worker && spec.on_node_loss == OnNodeLoss::Reschedule && !spec.reschedule_with_data;
+        Self {
+            name: Some(spec.name.clone()),
+            namespace: Some(spec.namespace.clone()),
+            config: ImageFields { config: spec.config.clone(), password: None },
+            network: NetworkFields { mode: spec.network, allow_from: spec.allow_from.clone() },
+            on_node_loss: (!is_default).then_some(spec.on_node_loss),
+            parallel: spec.parallel.map(ParallelFields::from).unwrap_or_default(),
+            container: spec.container.as_deref().cloned().unwrap_or_default(),
+            spec: spec.clone(),
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! The tables of all fields, each beside the code for its special values. A table uses only the tables of its own fields.
+
+mod command;
+mod config;
+mod container;
+mod deployment;
+mod deployment_table;
+mod environment;
+mod health_check;
+mod ignored;
+mod image;
+mod job;
+mod lifecycle;
+mod mount;
+mod name;
+mod network;
+mod placement;
+mod root;
+mod route;
+
+pub(crate) use config::parse_json_object;
+pub(crate) use deployment::read_deployment;
+pub(crate) use deployment_table::{DEPLOYMENT, DeploymentFields};
+pub use root::SECTIONS;
+pub(crate) use root::{LAYOUTS, MANIFEST};

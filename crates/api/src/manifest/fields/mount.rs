@@ -1,0 +1,103 @@
+//! Mounts of a deployment.
+
+use ring_types::{Permission, Rule, Volume, VolumeDriver, VolumeKind};
+use serde_json::Value as Json;
+
+use crate::manifest::syntax::{Node, truncate};
+use crate::manifest::table::Shape::{Boolean, Words};
+use crate::manifest::table::shape::{ABSOLUTE_PATH, TEXT};
+use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, ToJson, table, unless_default};
+
+/// The fields of a mount as they are written.
+#[derive(Default)]
+pub(crate) struct MountFields {
+    kind: Option<VolumeKind>,
+    source: String,
+    destination: String,
+    key: Option<String>,
+    driver: VolumeDriver,
+    permission: Option<Permission>,
+    /// True for `rollout`.
+    on_change: bool,
+    shared: bool,
+}
+
+table! {
+    MOUNT: MountFields = MountFields { kind, source, destination, key, driver, permission, on_change, shared },
+    "Mount",
+    "A file or directory in the instance. Each mount of a deployment needs its own destination. The short form is `SOURCE:DESTINATION`, \
+     with `:ro` for read-only access. An absolute source is a path of the node. `ring apply` uploads a relative, read-only source \
+     as a config: `./conf:/etc/app:ro`. Other sources are volumes: `data:/data`.";
+    "type": Words(VolumeKind::WORDS), REQUIRED, "A path of the node, a volume, a key of a config, or a secret.", kind;
+    "source": TEXT, "none",
+        "Path, or name of the volume, config or secret. A `volume` without a source is anonymous: it survives restarts of its slot, but an update starts with an empty one. With driver `nfs`, `server:/path` is also valid.", source;
+    "destination": ABSOLUTE_PATH, REQUIRED,
+        "Path in the instance. For `config` and `secret`, this is the path of the file.", destination;
+    "key": TEXT, "none", "Only for `config`, which requires it: the key whose content is the file.", key;
+    "driver": Words(VolumeDriver::WORDS), "`local`",
+        "Only for `volume`. With `local`, the instances run on the node with the data. With `nfs`, they can run on any node.", driver;
+    "permission": Words(Permission::WORDS), "`rw`", "`config` and `secret` are always read-only.", permission;
+    "on_change": Words(&["ignore", "rollout"]), "`ignore`",
+        "Only for `config`. `rollout` restarts the deployment when the config changes.", on_change, read read_on_change, write write_on_change, since RolloutOnChange;
+    "shared": Boolean, "`false`",
+        "Only for `bind`. All nodes share this folder, and several versions may write to it. Otherwise a slot with a writable folder stays on its node, and an update stops its old instance first.", shared, write unless_default, since SharedMounts;
+}
+
+impl FromNode for Volume {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        let mut read = MountFields::default();
+        let fields = MOUNT.read(reader, node, at, &mut read)?;
+        let kind = read.kind?;
+        let read_only = matches!(kind, VolumeKind::Config | VolumeKind::Secret);
+        if read_only && read.permission == Some(Permission::ReadWrite) {
+            reader.warn(format!("{}: a {kind} is always mounted read-only, so permission: rw is ignored: remove it", at.path));
+        }
+        if read.key.is_some() && kind != VolumeKind::Config {
+            let mounted =
+                if kind == VolumeKind::Secret { "the file contains the whole secret" } else { "the whole source is mounted" };
+            reader.warn(format!("{}: only configs have keys, so key is ignored and {mounted}: remove key", at.path));
+        }
+        if read.driver != VolumeDriver::Local && kind != VolumeKind::Volume {
+            let driver = read.driver;
+            reader.warn(format!(
+                "{}: a {kind} mount has no driver, so driver: {driver} is ignored: remove it, or use type volume",
+                at.path
+            ));
+        }
+        if let Some((node, at)) = fields.get("on_change").filter(|_| kind != VolumeKind::Config) {
+            let message = format!("on_change is only for config mounts, but this is a {kind} mount: remove it");
+            reader.fail(&at, node.line, Rule::NotOfType, message);
+        }
+        if let Some((node, at)) = fields.get("shared").filter(|_| read.shared && kind != VolumeKind::Bind) {
+            let message = format!("shared is only for bind mounts, but this is a {kind} mount: remove it, or use driver nfs");
+            reader.fail(&at, node.line, Rule::NotOfType, message);
+        }
+        let permission = if read_only { Permission::ReadOnly } else { read.permission.unwrap_or_default() };
+        let MountFields { source, destination, key, driver, on_change, shared, .. } = read;
+        Some(Self { kind, source, destination, key, driver, permission, rollout_on_change: on_change, shared })
+    }
+}
+
+impl ToJson for Volume {
+    fn to_json(&self) -> Json {
+        let Self { kind, source, destination, key, driver, permission, rollout_on_change: on_change, shared } = self.clone();
+        MountFields { kind: Some(kind), source, destination, key, driver, permission: Some(permission), on_change, shared }
+            .to_json()
+    }
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "the table passes a reference")]
+fn write_on_change(rollout: &bool) -> Json {
+    rollout.then_some("rollout").into()
+}
+
+fn read_on_change(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<bool> {
+    let word = reader.text(node, at)?;
+    let value = match word.as_str() {
+        "rollout" => Ok(true),
+        "ignore" => Ok(false),
+        "live" => Err("ring does not change files of running instances: write rollout to restart them".to_owned()),
+        other => Err(format!("'{}' is not one of ignore, rollout", truncate(other))),
+    };
+    reader.ok_or_fail(value, node, at)
+}

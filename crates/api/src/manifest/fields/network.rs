@@ -1,0 +1,51 @@
+//! Published ports and the network of a deployment.
+
+use ring_types::spec_limits::MAX_ALLOW_FROM;
+use ring_types::{NetworkMode, Port, Protocol};
+
+use crate::manifest::syntax::Node;
+use crate::manifest::table::Shape::Words;
+use crate::manifest::table::shape::{IP_ADDRESS, PORT_NUMBER, TEXT, list};
+use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table};
+
+table! {
+    PORT: Port = Port { published, target, host_ip, protocol },
+    "Port",
+    "A port of the node that is forwarded to the instance. The short form is `PUBLISHED:TARGET`. An address can precede it, and `/udp` can \
+     follow it: `127.0.0.1:8080:80/udp`.";
+    "published": PORT_NUMBER, REQUIRED, "Port on the node.", published;
+    "target": PORT_NUMBER, REQUIRED, "Port in the instance.", target;
+    "host_ip": IP_ADDRESS, "`0.0.0.0`", "Address of the node on which the port is published.", host_ip;
+    "protocol": Words(Protocol::WORDS), "`tcp`", "", protocol;
+}
+
+impl FromNode for Port {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        PORT.parse(
+            Self { published: 0, target: 0, host_ip: "0.0.0.0".to_owned(), protocol: Protocol::default() },
+            reader,
+            node,
+            at,
+        )
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct NetworkFields {
+    pub(super) mode: NetworkMode,
+    pub(super) allow_from: Vec<String>,
+}
+
+table! {
+    NETWORK: NetworkFields = NetworkFields { mode, allow_from }, "Network", "";
+    "mode": Words(NetworkMode::WORDS), "`bridge`",
+        "`host` uses the network of the node. It allows no `ports` and only one replica.", mode;
+    "allow_from": list(&[TEXT.such_as(&["shop", "*"])]).at_most(MAX_ALLOW_FROM), "none",
+        "Other namespaces that may connect through the cluster network. `\"*\"` allows all. Not with mode `host`.", allow_from, since AllowFrom;
+}
+
+impl FromNode for NetworkFields {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        NETWORK.parse(Self::default(), reader, node, at)
+    }
+}

@@ -1,0 +1,60 @@
+//! The top level of a manifest, and the list of all tables.
+
+use super::{
+    config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, mount, network, placement,
+    route,
+};
+use crate::manifest::entries::Manifest;
+use crate::manifest::syntax::MAX_DEPLOYMENTS;
+use crate::manifest::table::Shape::Nothing;
+use crate::manifest::table::shape::map;
+use crate::manifest::table::{Layout, Section, table};
+
+table! {
+    input MANIFEST: Manifest = Manifest { namespaces, configs, deployments },
+    "Manifest",
+    "The keys of the maps are labels for the reader. An object is identified by its namespace and name. A single deployment without \
+     `deployments:` is also valid. Several YAML documents are merged. In the manifest, namespaces, configs and deployments, fields that \
+     start with `x-` are ignored.";
+    "namespaces": map("label", &[config::NAMESPACE.shape(), Nothing]), "none",
+        "Created first. Existing namespaces do not change.", namespaces, read config::namespaces;
+    "configs": map("label", &[config::CONFIG.shape()]), "none",
+        "Created or updated before the deployments.", configs, read config::configs;
+    "deployments": map("label", &[deployment_table::DEPLOYMENT.shape()]).at_most(MAX_DEPLOYMENTS), "none",
+        "Workers and jobs.", deployments, read deployment::deployments;
+}
+
+macro_rules! sections {
+    ($($table:expr),+ $(,)?) => {
+        pub(crate) static LAYOUTS: &[&Layout] = &[$($table.layout),+];
+
+        /// All sections in the order of the reference.
+        pub static SECTIONS: &[&Section] = &[$(&$table.layout.section),+];
+    };
+}
+
+sections!(
+    MANIFEST,
+    config::NAMESPACE,
+    config::CONFIG,
+    deployment_table::DEPLOYMENT,
+    environment::SECRET_REF,
+    network::PORT,
+    route::ROUTE,
+    mount::MOUNT,
+    placement::RESOURCES,
+    placement::AMOUNTS,
+    health_check::HEALTH_CHECK,
+    image::IMAGE_CONFIG,
+    image::USER,
+    network::NETWORK,
+    placement::AUTOSCALE,
+    placement::PLACEMENT,
+    lifecycle::RESTART,
+    lifecycle::DEPENDENCY,
+    job::SCHEDULE,
+    job::CONCURRENCY,
+    container::GPU_REQUEST,
+    container::DEVICE,
+    container::ULIMIT
+);

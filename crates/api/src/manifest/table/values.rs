@@ -1,0 +1,147 @@
+//! Reads and writes the values that have no table: texts, numbers, words, lists and maps.
+
+use std::collections::BTreeMap;
+
+use ring_types::{
+    CheckAction, Constraint, Cpu, DependencyCondition, Kind, Memory, Name, NetworkMode, OnNodeLoss, Overlap, Permission,
+    Protocol, PullPolicy, RuntimeKind, Span, Spread, VolumeDriver, VolumeKind,
+};
+use serde_json::Value as Json;
+
+use super::reader::{FieldPath, Reader};
+use crate::manifest::syntax::{Node, truncate};
+
+/// A value that a manifest can contain.
+pub(crate) trait FromNode: Sized {
+    /// Reads the value and reports its errors.
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self>;
+}
+
+/// A value in the form that [`FromNode`] reads. Null means that the field is absent.
+pub(crate) trait ToJson {
+    fn to_json(&self) -> Json;
+}
+
+impl FromNode for String {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        reader.text(node, at)
+    }
+}
+
+impl FromNode for bool {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        reader.boolean(node, at)
+    }
+}
+
+impl FromNode for u16 {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        reader.integer(node, at, Self::MAX.into())
+    }
+}
+
+impl FromNode for u32 {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        reader.integer(node, at, Self::MAX.into())
+    }
+}
+
+impl FromNode for Name {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        let text = reader.text(node, at)?;
+        reader.ok_or_fail(parse_name(&text), node, at)
+    }
+}
+
+/// Converts a text to a name. The error contains the text.
+pub(crate) fn parse_name(text: &str) -> Result<Name, String> {
+    Name::new(text).map_err(|error| format!("'{}' is not a name: it {error}", truncate(text)))
+}
+
+impl FromNode for Spread {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        reader.text(node, at).map(Self::from)
+    }
+}
+
+impl<T: FromNode> FromNode for Option<T> {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        T::from_node(reader, node, at).map(Some)
+    }
+}
+
+impl<T: FromNode> FromNode for Vec<T> {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        Some(reader.list(node, at, T::from_node))
+    }
+}
+
+macro_rules! parsed {
+    ($($type:ty),+) => {$(
+        impl FromNode for $type {
+            fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+                reader.parse(node, at)
+            }
+        }
+
+        impl ToJson for $type {
+            fn to_json(&self) -> Json {
+                self.to_string().into()
+            }
+        }
+    )+};
+}
+
+parsed!(
+    CheckAction,
+    Constraint,
+    Cpu,
+    DependencyCondition,
+    Kind,
+    Memory,
+    NetworkMode,
+    OnNodeLoss,
+    Overlap,
+    Permission,
+    Protocol,
+    PullPolicy,
+    RuntimeKind,
+    Span,
+    VolumeDriver,
+    VolumeKind
+);
+
+macro_rules! serialized {
+    ($($type:ty),+) => {$(
+        impl ToJson for $type {
+            fn to_json(&self) -> Json {
+                serde_json::json!(self)
+            }
+        }
+    )+};
+}
+
+serialized!(String, bool, u16, u32, i64, Name, Spread);
+
+impl<T: ToJson> ToJson for Option<T> {
+    fn to_json(&self) -> Json {
+        self.as_ref().map_or(Json::Null, T::to_json)
+    }
+}
+
+impl<T: ToJson> ToJson for Vec<T> {
+    fn to_json(&self) -> Json {
+        self.iter().map(T::to_json).collect()
+    }
+}
+
+impl<T: ToJson> ToJson for BTreeMap<String, T> {
+    fn to_json(&self) -> Json {
+        self.iter().map(|(key, value)| (key.clone(), value.to_json())).collect()
+    }
+}
+
+/// Omits a default. A server that does not know a field rejects it with any value.
+pub(crate) fn unless_default<T: ToJson + Default + PartialEq>(value: &T) -> Json {
+    if *value == T::default() { Json::Null } else { value.to_json() }
+}

@@ -1,0 +1,63 @@
+//! Converts specifications and replies to the form of a manifest.
+
+use std::collections::BTreeSet;
+
+use ring_types::{DeploymentSpec, Feature, Kind};
+use serde_json::{Map, Value as Json};
+
+use super::fields::{DEPLOYMENT, DeploymentFields};
+use super::table::{Shape, ToJson, present};
+use crate::model::{Deployment, DeploymentOptions};
+
+/// A specification as one deployment of a manifest. Reading the result gives the same specification.
+///
+/// Fields that need a cluster version appear only if the specification uses them, so servers of earlier releases accept the
+/// result. A specification has no registry password: a caller has to add `config.password` beside `config.username`.
+pub fn to_manifest(spec: &DeploymentSpec) -> Json {
+    DeploymentFields::from(spec).to_json()
+}
+
+/// The features of the cluster that the manifest of a specification needs.
+pub fn required_features(spec: &DeploymentSpec) -> BTreeSet<Feature> {
+    let mut found = BTreeSet::new();
+    add_features(&to_manifest(spec), DEPLOYMENT.shape(), &mut found);
+    found
+}
+
+fn add_features(value: &Json, shape: Shape, found: &mut BTreeSet<Feature>) {
+    for item in value.as_array().into_iter().flatten() {
+        add_features(item, shape.of_items(), found);
+    }
+    for (key, entry) in value.as_object().into_iter().flatten() {
+        let row = shape.layout().and_then(|layout| layout.row(key));
+        found.extend(row.filter(|row| row.condition.is_none_or(|holds| holds(value))).and_then(|row| row.feature));
+        add_features(entry, shape.of_entry(key), found);
+    }
+}
+
+/// The deployment in a reply of the server as one deployment of a manifest, without its state and its registry password.
+pub fn reply_to_manifest(deployment: &Deployment) -> Map<String, Json> {
+    // A reply has the names and forms of a manifest, with the following exceptions.
+    let mut reply = serde_json::json!(deployment);
+    let has_fixed_size = deployment.kind == Kind::Worker && deployment.autoscale.is_none();
+    reply["replicas"] = has_fixed_size.then_some(deployment.desired_replicas).into();
+    reply["image"] = Some(deployment.image.as_str()).filter(|image| !image.is_empty()).into();
+    if !deployment.allow_from.is_empty() {
+        reply["network"]["allow_from"] = deployment.allow_from.to_json();
+    }
+    match present(DEPLOYMENT.layout.fields().map(|(field, _)| (field.name, reply[field.name].take()))) {
+        Json::Object(fields) => fields,
+        _ => Map::new(),
+    }
+}
+
+impl From<&DeploymentSpec> for DeploymentOptions {
+    fn from(spec: &DeploymentSpec) -> Self {
+        // Each of these fields needs a feature. The check keeps lists of thousands of plain deployments fast.
+        if spec.features().next().is_none() {
+            return Self::default();
+        }
+        // The type ignores the other fields. The round-trip test shows that it reads all values of its own.
+        serde_json::from_value(to_manifest(spec)).unwrap_or_default()
+    }
+}

@@ -1,0 +1,111 @@
+//! Tests that the JSON schema has the types and the ranges that the parser enforces.
+
+use ring_api::manifest::{Manifest, Node, schema};
+use serde_json::Value;
+
+use crate::validator::Schema;
+
+/// Each number of a manifest, and fields that contain it as `N`.
+const NUMBERS: &[(&str, &str)] = &[
+    ("autoscale.max", "autoscale: {min: 1, max: N, target_cpu: 50}"),
+    ("autoscale.min", "autoscale: {min: N, max: 10000, target_cpu: 50}"),
+    ("autoscale.target_cpu", "autoscale: {min: 1, max: 1, target_cpu: N}"),
+    ("concurrency.limit", "kind: job, concurrency: {group: g, limit: N}"),
+    ("deployment.completions", "kind: job, completions: N"),
+    ("deployment.gpus", "gpus: N"),
+    ("deployment.max_failed", "kind: job, completions: 1, max_failed: N"),
+    ("deployment.parallelism", "kind: job, completions: 1, parallelism: N"),
+    ("deployment.replicas", "replicas: N"),
+    ("deployment.retries", "kind: job, retries: N"),
+    ("deployment.ulimits", "ulimits: {core: N}"),
+    ("gpu-request.count", "gpus: [{count: N}]"),
+    ("health-check.port", "health_checks: [{type: tcp, port: N}]"),
+    ("health-check.threshold", "health_checks: [{type: tcp, port: 1, threshold: N}]"),
+    ("placement.max_per_node", "placement: {max_per_node: N}"),
+    ("port.published", "ports: [{published: N, target: 1}]"),
+    ("port.target", "ports: [{published: 1, target: N}]"),
+    ("restart.max", "restart: {max: N}"),
+    ("route.listen", "routes: [{protocol: tcp, port: 1, listen: N}]"),
+    ("route.port", "routes: [{host: a.test, port: N}]"),
+    ("schedule.keep", "kind: job, schedule: {cron: '@daily', keep: N}"),
+    ("ulimit.hard", "ulimits: {core: {soft: N, hard: N}}"),
+    ("ulimit.soft", "ulimits: {core: {soft: N, hard: -1}}"),
+    ("user.group", "config: {user: {group: N}}"),
+    ("user.id", "config: {user: {id: N}}"),
+];
+
+/// A schema and all its alternatives, items and values.
+fn parts(schema: &Value) -> Vec<&Value> {
+    let inner = schema["anyOf"].as_array().into_iter().flatten().chain([&schema["items"], &schema["additionalProperties"]]);
+    std::iter::once(schema).chain(inner.filter(|one| one.is_object()).flat_map(parts)).collect()
+}
+
+/// All schemas of all fields, by names such as `port.target`.
+fn fields(schema: &Value) -> Vec<(String, &Value)> {
+    let mut found = Vec::new();
+    for (section, definition) in schema["$defs"].as_object().unwrap() {
+        for (name, field) in definition["properties"].as_object().into_iter().flatten() {
+            found.extend(parts(field).into_iter().map(|part| (format!("{section}.{name}"), part)));
+        }
+    }
+    found.sort_by(|a, b| a.0.cmp(&b.0));
+    found
+}
+
+fn manifest(fields: &str) -> String {
+    format!("deployments: {{w: {{image: i, {fields}}}}}")
+}
+
+fn is_valid(fields: &str) -> bool {
+    Manifest::from_tree(&Node::from_yaml(&manifest(fields)).unwrap()).is_ok()
+}
+
+#[test]
+fn the_parser_accepts_exactly_the_range_of_each_number() {
+    let schema = schema();
+    let mut numbers = fields(&schema);
+    numbers.retain(|(_, field)| field["type"][0] == "integer" || field["type"] == "integer");
+    let names: Vec<_> = numbers.iter().map(|(name, _)| name.as_str()).collect();
+    assert_eq!(names, NUMBERS.iter().map(|(name, _)| *name).collect::<Vec<_>>());
+    for ((name, field), (_, written)) in numbers.iter().zip(NUMBERS) {
+        let [least, most] = ["minimum", "maximum"].map(|key| i128::from(field[key].as_i64().unwrap()));
+        let accepted = [least - 1, least, most, most + 1].map(|number| is_valid(&written.replace('N', &number.to_string())));
+        assert_eq!(accepted, [false, true, true, false], "{name}: {least} to {most}");
+    }
+}
+
+#[test]
+fn only_the_contents_of_configs_have_no_structure() {
+    let schema = schema();
+    let is_bare = |field: &Value| {
+        let is_any = ["type", "anyOf", "$ref"].iter().all(|key| field[key].is_null());
+        is_any || (field["type"] == "object" && !field["additionalProperties"].is_object())
+    };
+    let bare: Vec<_> = fields(&schema).into_iter().filter(|(_, field)| is_bare(field)).map(|(name, _)| name).collect();
+    assert_eq!(bare, ["config.data"]);
+}
+
+#[test]
+fn the_schema_and_the_parser_agree_about_texts_and_lists() {
+    let schema = Schema::new();
+    let namespaces = |count: usize| format!("network: {{allow_from: [{}]}}", "a, ".repeat(count));
+    for (written, valid) in [
+        ("resources: {limits: {cpu: 500m, memory: 0.5Gi}}", true),
+        ("resources: {limits: {cpu: lots}}", false),
+        ("resources: {limits: {memory: 4GB}}", false),
+        ("shm_size: 1gb", true),
+        ("shm_size: big", false),
+        ("stop_grace: 1m 30s", true),
+        ("volumes: [{type: volume, destination: data}]", false),
+        ("ports: [{published: 1, target: 1, host_ip: localhost}]", false),
+        ("health_checks: [{type: http, url: localhost}]", false),
+        ("placement: {constraints: [zone]}", false),
+        ("environment: [A]", false),
+        (&format!("name: {}", "a".repeat(100)), true),
+        (&format!("name: {}", "a".repeat(101)), false),
+        (&namespaces(100), true),
+        (&namespaces(101), false),
+    ] {
+        assert_eq!((is_valid(written), schema.errors(&manifest(written)).is_empty()), (valid, valid), "{written}");
+    }
+}

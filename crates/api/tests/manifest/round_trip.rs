@@ -1,0 +1,106 @@
+//! Tests that a specification survives its conversion to a manifest. The specifications combine the examples of all fields.
+
+use std::collections::BTreeSet;
+
+use proptest::prelude::*;
+use ring_api::manifest::{Manifest, Node, required_features, to_manifest};
+use ring_api::model::DeploymentOptions;
+use ring_types::{DeploymentSpec, EnvValue, Feature};
+use serde_json::{Value, json};
+
+use super::{ROWS, deployment};
+use crate::validator::Schema;
+
+fn read(deployment: &Value) -> Option<DeploymentSpec> {
+    Some(Manifest::from_json(deployment.to_string().as_bytes()).ok()?.deployments.remove(0).spec)
+}
+
+/// Lists are joined and maps are merged, so that the fields of one map also occur together.
+fn merge(all: &mut Value, more: Value) {
+    match (all, more) {
+        (Value::Array(all), Value::Array(more)) => all.extend(more),
+        (Value::Object(all), Value::Object(more)) => {
+            for (key, value) in more {
+                merge(all.entry(key).or_insert(Value::Null), value);
+            }
+        }
+        (all, more) => *all = more,
+    }
+}
+
+/// Adds each example that keeps the deployment valid.
+fn combine(examples: Vec<&str>) -> DeploymentSpec {
+    let mut all = json!({ "name": "w", "namespace": "n", "image": "i:1" });
+    for example in examples {
+        let mut larger = all.clone();
+        merge(&mut larger, Node::from_yaml(&format!("{{{example}}}")).unwrap().to_json());
+        (larger["name"], larger["namespace"]) = ("w".into(), "n".into());
+        if read(&larger).is_some() {
+            all = larger;
+        }
+    }
+    read(&all).unwrap()
+}
+
+fn specs() -> impl Strategy<Value = DeploymentSpec> {
+    let examples = ROWS.iter().map(|row| row.2).chain(["on_node_loss: reschedule"; 5]).filter(|written| !written.is_empty());
+    let examples = prop::collection::vec(prop::sample::select(examples.collect::<Vec<_>>()), 0..30);
+    (examples, "[^\\x00]{0,8}|true|null|1\\.10|\\$A").prop_map(|(examples, text)| {
+        let mut spec = combine(examples);
+        spec.command.push(text.clone());
+        spec.labels.insert("any".to_owned(), text.clone());
+        spec.environment.insert("ANY".to_owned(), EnvValue::Plain(text));
+        spec
+    })
+}
+
+fn assert_round_trip(spec: &DeploymentSpec) {
+    let mut written = to_manifest(spec);
+    if spec.config.username.is_some() {
+        written["config"]["password"] = "p".into();
+    }
+    assert_eq!(read(&written).as_ref(), Some(spec), "{written}");
+    assert_eq!(required_features(spec), spec.features().collect(), "{written}");
+
+    // A client puts the options of a reply into a manifest again.
+    let options = json!(DeploymentOptions::from(spec));
+    let mut again = json!({ "name": "w", "image": "i", "kind": spec.kind });
+    merge(&mut again, options);
+    let again = read(&again).unwrap();
+    assert_eq!((&again.routes, &again.schedule, &again.container), (&spec.routes, &spec.schedule, &spec.container));
+    assert_eq!((again.parallel, &again.concurrency), (spec.parallel, &spec.concurrency));
+}
+
+proptest! {
+    #[test]
+    fn combined_fields_survive_with_their_features(spec in specs()) {
+        assert_round_trip(&spec);
+    }
+}
+
+#[test]
+fn each_example_survives_and_its_manifest_matches_the_schema() {
+    let schema = Schema::new();
+    let mut features = BTreeSet::new();
+    for written in ROWS.iter().map(|row| row.2).chain(["on_node_loss: reschedule", "kind: job, on_node_loss: reschedule"]) {
+        let spec = deployment(written).spec;
+        assert_round_trip(&spec);
+        assert_eq!(schema.errors(&to_manifest(&spec).to_string()), [""; 0], "{written}");
+        features.extend(required_features(&spec));
+    }
+    assert!(features.contains(&Feature::SharedMounts) && features.contains(&Feature::RescheduleWithData), "{features:?}");
+}
+
+/// Servers of earlier releases reject unknown fields, and a written `reschedule` would let a worker start without its data.
+#[test]
+fn unused_features_are_not_written() {
+    let written = to_manifest(&deployment("volumes: ['/srv/db:/data'], gpus: 0, read_only: false").spec);
+    let expected = json!({
+        "name": "w", "namespace": "n", "image": "i:1", "runtime": "docker", "kind": "worker", "replicas": 1, "retries": 0,
+        "volumes": [{ "type": "bind", "source": "/srv/db", "destination": "/data", "driver": "local", "permission": "rw" }],
+        "config": { "image_pull_policy": "Always", "use_host_auth": false, "user": { "privileged": false } },
+        "network": { "mode": "bridge" }, "placement": { "spread": "node" }, "stop_grace": "10s",
+        "restart": { "max": u32::MAX, "backoff": "1s", "max_backoff": "1m" },
+    });
+    assert_eq!(written, expected);
+}

@@ -1,0 +1,123 @@
+//! The mounts of a specification.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::Name;
+use crate::status::words;
+
+/// The source type of a mount.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum VolumeKind {
+    /// A path on the host.
+    Bind,
+    /// A named or anonymous volume.
+    Volume,
+    /// One key of a config.
+    Config,
+    /// A secret.
+    Secret,
+}
+
+words!(VolumeKind { Bind = "bind", Volume = "volume", Config = "config", Secret = "secret" });
+
+/// Access to a mount.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Permission {
+    /// `rw`: read and write.
+    #[default]
+    #[serde(rename = "rw")]
+    ReadWrite,
+    /// `ro`: read only.
+    #[serde(rename = "ro")]
+    ReadOnly,
+}
+
+words!(Permission { ReadWrite = "rw", ReadOnly = "ro" });
+
+/// Where the data of a named volume is stored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum VolumeDriver {
+    /// On one node.
+    #[default]
+    Local,
+    /// On an NFS server.
+    Nfs,
+}
+
+words!(VolumeDriver { Local = "local", Nfs = "nfs" });
+
+/// A mount.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = Mount)]
+pub struct Volume {
+    /// Source type.
+    #[serde(rename = "type")]
+    pub kind: VolumeKind,
+    /// Path, or name of the volume, config or secret. Empty for an anonymous volume.
+    pub source: String,
+    /// Absolute path in the instance.
+    pub destination: String,
+    /// The mounted key of a config.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// Storage of a named volume.
+    pub driver: VolumeDriver,
+    /// Read-write or read-only.
+    pub permission: Permission,
+    /// With `on_change: rollout`, the deployment restarts when the mounted config changes.
+    #[serde(default, rename = "on_change", skip_serializing_if = "std::ops::Not::not", with = "on_change")]
+    #[schema(value_type = on_change::OnChange)]
+    pub rollout_on_change: bool,
+    /// All nodes share this host folder, so it ties no slot to a node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shared: bool,
+}
+
+/// The manifest values `ignore` and `rollout`.
+mod on_change {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize, Deserialize, utoipa::ToSchema)]
+    #[serde(rename_all = "snake_case")]
+    pub(super) enum OnChange {
+        Ignore,
+        Rollout,
+    }
+
+    #[allow(clippy::trivially_copy_pass_by_ref)] // serde requires this signature.
+    pub(super) fn serialize<S: Serializer>(rollout: &bool, serializer: S) -> Result<S::Ok, S::Error> {
+        if *rollout { OnChange::Rollout } else { OnChange::Ignore }.serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+        OnChange::deserialize(deserializer).map(|value| matches!(value, OnChange::Rollout))
+    }
+}
+
+impl Volume {
+    /// The NFS export `server:/path` if the mount names one directly.
+    pub fn export(&self) -> Option<&str> {
+        let direct = self.kind == VolumeKind::Volume && self.driver == VolumeDriver::Nfs && is_export(&self.source);
+        direct.then_some(self.source.as_str())
+    }
+
+    /// The name of the mounted volume. `None` for an anonymous volume, an NFS export and other mounts.
+    pub fn object(&self) -> Option<Name> {
+        let named = self.kind == VolumeKind::Volume && self.export().is_none();
+        named.then(|| Name::new(&self.source).ok()).flatten()
+    }
+}
+
+/// True if the text is an NFS export: `server:/path`.
+pub fn is_export(text: &str) -> bool {
+    let parts = text.split_once(":/");
+    parts.is_some_and(|(server, path)| {
+        !server.is_empty() && !text.contains(|c: char| c.is_whitespace() || c.is_control() || c == ',') && !path.starts_with('/')
+    })
+}

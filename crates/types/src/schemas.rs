@@ -1,0 +1,96 @@
+//! The OpenAPI schemas of types whose JSON form is a text or a number. Other types derive their schema.
+
+use std::borrow::Cow;
+
+use utoipa::openapi::schema::{AnyOfBuilder, KnownFormat, ObjectBuilder, SchemaFormat, Type};
+use utoipa::openapi::{RefOr, Schema};
+use utoipa::{PartialSchema, ToSchema};
+
+use crate::ingress::RouteProtocol;
+use crate::{
+    CheckAction, ClusterId, Condition, ConfigId, Constraint, Cpu, DeliveryId, DependencyCondition, DeploymentId,
+    DeploymentStatus, EnvValue, IndexStatus, InstanceId, InstanceState, JoinTokenId, Kind, Memory, Name, NetworkMode, NodeId,
+    NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy, RuntimeKind, SecretId, SecurityLevel, Span, Spread,
+    StopCause, Timestamp, TokenId, UserId, VolumeDriver, VolumeId, VolumeKind, WebhookId,
+};
+
+fn text(description: &str) -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::String).description(Some(description))
+}
+
+fn formatted(description: &str, format: KnownFormat) -> ObjectBuilder {
+    text(description).format(Some(SchemaFormat::KnownFormat(format)))
+}
+
+/// A row is `Type, Type => "name in the document", schema;`.
+macro_rules! schemas {
+    ($($($type:ty),+ => $name:expr, $schema:expr;)+) => {$($(
+        impl PartialSchema for $type {
+            fn schema() -> RefOr<Schema> {
+                $schema.into()
+            }
+        }
+
+        impl ToSchema for $type {
+            fn name() -> Cow<'static, str> {
+                Cow::Borrowed($name)
+            }
+        }
+    )+)+};
+}
+
+schemas! {
+    ClusterId, ConfigId, DeliveryId, DeploymentId, InstanceId, JoinTokenId, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId
+        => "Id", formatted("A UUID.", KnownFormat::Uuid);
+    Timestamp => "Timestamp", formatted("A time in the form of RFC 3339, in UTC.", KnownFormat::DateTime);
+    Span => "Duration", text("A duration such as `250ms`, `10s` or `1m30s`.").pattern(Some(Span::PATTERN));
+    Cpu => "Cpu", text("A number of processors, or thousandths of a processor with `m`.").pattern(Some(Cpu::PATTERN));
+    Memory => "Memory", text("Bytes, or a number with a unit, such as `512Mi`.").pattern(Some(Memory::PATTERN));
+    Name => "Name", text("1 to 100 letters, digits, `-`, `_` and `.`.").pattern(Some(Name::PATTERN));
+    Constraint => "Constraint", text("`label==value` or `label!=value`.").pattern(Some("[=!]="));
+    Spread => "Spread", text("`node`, or the name of a node label.");
+    EnvValue => "EnvValue", env_value();
+}
+
+fn env_value() -> Schema {
+    let secret =
+        ObjectBuilder::new().property("secretRef", text("Name of a secret in the same namespace.")).required("secretRef");
+    Schema::AnyOf(AnyOfBuilder::new().item(text("A plain value.")).item(secret).build())
+}
+
+macro_rules! word_schemas {
+    ($($type:ident),+ $(,)?) => {
+        schemas! {
+            $($type => stringify!($type), ObjectBuilder::new().schema_type(Type::String).enum_values(Some($type::WORDS.iter().copied()));)+
+        }
+
+        #[cfg(test)]
+        #[test]
+        fn the_words_of_the_schemas_are_the_json_values() {
+            $(assert_eq!(serde_json::json!($type::ALL), serde_json::json!($type::WORDS));)+
+        }
+    };
+}
+
+word_schemas!(
+    CheckAction,
+    Condition,
+    DependencyCondition,
+    DeploymentStatus,
+    IndexStatus,
+    InstanceState,
+    Kind,
+    NetworkMode,
+    NodeStatus,
+    OnNodeLoss,
+    Overlap,
+    Permission,
+    Protocol,
+    PullPolicy,
+    RouteProtocol,
+    RuntimeKind,
+    SecurityLevel,
+    StopCause,
+    VolumeDriver,
+    VolumeKind
+);
