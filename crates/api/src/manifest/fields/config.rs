@@ -19,7 +19,8 @@ use crate::manifest::table::{FieldPath, Reader, parse_name, table};
 table! {
     input NAMESPACE: Option<Name> = name,
     "Namespace",
-    "Without fields, the key is the name. Missing namespaces of deployments and configs are created even if they are not listed here.";
+    "Without fields, the key is the name. Missing namespaces of deployments and configs are created even if they are not \
+     listed here.";
     "name": NAME, "the key", "1 to 100 letters, digits, `-`, `_` and `.`. The first character is a letter or digit.", name;
 }
 
@@ -63,7 +64,8 @@ table! {
     "data": Either(&[map("key", &[Content]), JSON_OBJECT]), "none",
         "Keys with their contents. A map or list as content is converted to JSON.", data, read read_data;
     "files": map("key", &[PATH]), "none",
-        "Files that the command line reads. Paths are relative to the manifest. The contents can be binary.", ignored, read reject_files;
+        "Files that the command line reads. Paths are relative to the manifest. The contents can be binary.",
+        ignored, read reject_files;
     "binary": map("key", &[BASE64]), "none", "Contents that are not UTF-8 text.", binary, read read_binary, since BinaryConfigs;
     "interpolate": Boolean, "`data` yes, `files` no",
         "`true` also replaces variables in `files`. `false` replaces none, not even in `data`.", ignored, read ignore;

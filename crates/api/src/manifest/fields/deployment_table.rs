@@ -53,7 +53,8 @@ table! {
     "A worker or a job. The fields from `gpus` to `read_only` require the runtime `docker` or `podman`.";
     "name": NAME, "the key", "Unique in its namespace. Required without `deployments:`.", name;
     "namespace": NAME, "`default`",
-        "Created if it does not exist. This requires the permission `namespaces:write`. `ring apply` takes the default from `-n` or the context.", namespace;
+        "Created if it does not exist. This requires the permission `namespaces:write`. `ring apply` takes the default from \
+         `-n` or the context.", namespace;
     "image": TEXT, "required, except for `process`",
         "Image reference. The runtime `process` uses none.", image, write unless_default;
     "runtime": Words(RuntimeKind::WORDS), "`docker`",
@@ -61,7 +62,8 @@ table! {
     "kind": Words(Kind::WORDS), "`worker`", "ring keeps a worker running. A job runs once.", kind;
     "replicas": integer(0, MAX_REPLICAS), "1", "Number of instances. Jobs use `completions` instead.", replicas;
     "command": Either(&[list(&[TEXT]), TEXT]), "the image's own",
-        "A text is split at spaces outside of quotes. Shell operators, comments and line breaks are errors. Required by the runtime `process`.", command, read read_command;
+        "A text is split at spaces outside of quotes. Shell operators, comments and line breaks are errors. Required by the \
+         runtime `process`.", command, read read_command;
     "environment": ENVIRONMENT, "none", "Names cannot contain `=` or NUL. Numbers and booleans keep their spelling.", environment;
     "ports": list(&[PORT.shape(), TEXT.such_as(&["8080:80"])]), "none", "", ports;
     "routes": list(&[ROUTE.shape()]).at_most(MAX_ROUTES), "none", "Only for workers.", routes, since Routes;
@@ -80,14 +82,19 @@ table! {
     "depends_on": list(&[DEPENDENCY.shape()]).at_most(MAX_DEPENDENCIES), "none",
         "Deployments that have to complete or run first. They must not form a cycle.", depends_on;
     "on_node_loss": Words(OnNodeLoss::WORDS), "workers `reschedule`, jobs `fail`",
-        "Reaction when a node or its runtime does not return within the grace period. A slot with data waits for its node. If you write `reschedule` yourself, it starts elsewhere without its host folders and anonymous volumes.", on_node_loss, since RescheduleWithData if moves_worker;
+        "Reaction when a node or its runtime does not return within the grace period. A slot with data waits for its node. If \
+         you write `reschedule` yourself, it starts elsewhere without its host folders and anonymous volumes.",
+        on_node_loss, since RescheduleWithData if moves_worker;
     "stop_grace": DURATION, "`10s`", "Time between SIGTERM and SIGKILL.", stop_grace;
     "stop_on_disconnect": DURATION, "none",
-        "A disconnected node [stops its instances](../how-to/nodes.md#stop-instances-on-disconnect) after this time. At least `10s`.", stop_on_disconnect, since StopOnDisconnect;
+        "A disconnected node [stops its instances](../how-to/nodes.md#stop-instances-on-disconnect) after this time. At least \
+         `10s`.", stop_on_disconnect, since StopOnDisconnect;
     "schedule": Either(&[SCHEDULE.shape(), TEXT.such_as(&["30 2 * * *"])]), "none",
-        "Only for jobs. ring creates a run at each scheduled time. The name of the job has at most 60 characters.", schedule, since Schedules;
+        "Only for jobs. ring creates a run at each scheduled time. The name of the job has at most 60 characters.",
+        schedule, since Schedules;
     "completions": integer(1, Parallel::MAX_COMPLETIONS), "none",
-        "Only for jobs. Number of indexes. Each instance gets `RING_INDEX`, from 0, and `RING_COMPLETIONS`.", completions, since ParallelJobs;
+        "Only for jobs. Number of indexes. Each instance gets `RING_INDEX`, from 0, and `RING_COMPLETIONS`.",
+        completions, since ParallelJobs;
     "parallelism": integer(1, Parallel::MAX_COMPLETIONS), "1",
         "Maximum number of active indexes. Requires `completions`.", parallelism, since ParallelJobs;
     "max_failed": integer(0, Parallel::MAX_COMPLETIONS), "no limit",
@@ -95,28 +102,37 @@ table! {
     "concurrency": Either(&[CONCURRENCY.shape(), NAME]), "none",
         "Only for jobs. The job waits for earlier jobs of its group.", concurrency, since ConcurrencyGroups;
     "gpus": Either(&[integer(0, MAX_GPUS), list(&[GPU_REQUEST.shape()])]), "0",
-        "Number of GPUs that each instance uses exclusively.", gpus, read container::gpus, write unless_default, since ContainerOptions;
+        "Number of GPUs that each instance uses exclusively.",
+        gpus, read container::gpus, write unless_default, since ContainerOptions;
     "devices": list(&[DEVICE.shape(), TEXT.such_as(&["/dev/fuse"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
         "", devices, since ContainerOptions;
     "cap_add": list(&[TEXT.such_as(&["NET_ADMIN", "ALL"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
-        "Additional capabilities. Lower case and the prefix `CAP_` are also valid.", cap_add, read container::capabilities, since ContainerOptions;
+        "Additional capabilities. Lower case and the prefix `CAP_` are also valid.",
+        cap_add, read container::capabilities, since ContainerOptions;
     "cap_drop": list(&[TEXT.such_as(&["NET_RAW", "ALL"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
         "Removed capabilities.", cap_drop, read container::capabilities, since ContainerOptions;
     "ulimits": map("name", &[LIMIT, ULIMIT.shape()]).at_most(MAX_CONTAINER_ENTRIES), "none",
-        "Resource limits, such as `nofile`. A number sets the soft and the hard limit.", ulimits, read container::ulimits, since ContainerOptions;
+        "Resource limits, such as `nofile`. A number sets the soft and the hard limit.",
+        ulimits, read container::ulimits, since ContainerOptions;
     "shm_size": SIZE.such_as(&["256Mi", "1gb"]), "the runtime's own",
-        "Size of `/dev/shm`, from `64Ki` to `1024Ti`. All units are powers of 1024, as in Compose.", shm_size, read container::shm_size, since ContainerOptions;
+        "Size of `/dev/shm`, from `64Ki` to `1024Ti`. All units are powers of 1024, as in Compose.",
+        shm_size, read container::shm_size, since ContainerOptions;
     "sysctls": Either(&[TEXT_MAP, list(&[ASSIGNMENT]).at_most(MAX_CONTAINER_ENTRIES)]), "none",
-        "Kernel parameters of the container, such as `net.*`, `fs.mqueue.*` and `kernel.shm*`. Network mode `host` allows no `net.*`.", sysctls, read container::sysctls, since ContainerOptions;
-    "extra_hosts": Either(&[TEXT_MAP, list(&[TEXT.such_as(&["NAME=address", "NAME:address"])]).at_most(MAX_CONTAINER_ENTRIES)]), "none",
-        "Entries for `/etc/hosts`. Each name has one IP address, or `host-gateway` for the node.", extra_hosts, read container::extra_hosts, since ContainerOptions;
-    "tmpfs": Either(&[map("path", &[TEXT_OR_EMPTY]).at_most(MAX_CONTAINER_ENTRIES), list(&[TMPFS]).at_most(MAX_CONTAINER_ENTRIES), ABSOLUTE_PATH]), "none",
-        "File systems in memory. Mount options can follow each absolute path.", tmpfs, read container::tmpfs, write container::write_tmpfs, since ContainerOptions;
+        "Kernel parameters of the container, such as `net.*`, `fs.mqueue.*` and `kernel.shm*`. Network mode `host` allows no \
+         `net.*`.", sysctls, read container::sysctls, since ContainerOptions;
+    "extra_hosts": Either(&[TEXT_MAP, list(&[HOST]).at_most(MAX_CONTAINER_ENTRIES)]), "none",
+        "Entries for `/etc/hosts`. Each name has one IP address, or `host-gateway` for the node.",
+        extra_hosts, read container::extra_hosts, since ContainerOptions;
+    "tmpfs": Either(&[TMPFS_MAP, list(&[TMPFS]).at_most(MAX_CONTAINER_ENTRIES), ABSOLUTE_PATH]), "none",
+        "File systems in memory. Mount options can follow each absolute path.",
+        tmpfs, read container::tmpfs, write container::write_tmpfs, since ContainerOptions;
     "read_only": Boolean, "`false`",
         "The root file system is read-only.", read_only, write unless_default, since ContainerOptions;
 }
 
 const TEXT_MAP: Shape = map("name", &[TEXT]).at_most(MAX_CONTAINER_ENTRIES);
+const HOST: Shape = TEXT.such_as(&["NAME=address", "NAME:address"]);
+const TMPFS_MAP: Shape = map("path", &[TEXT_OR_EMPTY]).at_most(MAX_CONTAINER_ENTRIES);
 const TMPFS: Shape = TEXT.such_as(&["/run:size=64m,mode=1777"]);
 
 fn moves_worker(deployment: &Json) -> bool {

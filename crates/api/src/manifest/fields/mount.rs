@@ -25,22 +25,26 @@ pub(crate) struct MountFields {
 table! {
     MOUNT: MountFields = MountFields { kind, source, destination, key, driver, permission, on_change, shared },
     "Mount",
-    "A file or directory in the instance. Each mount of a deployment needs its own destination. The short form is `SOURCE:DESTINATION`, \
-     with `:ro` for read-only access. An absolute source is a path of the node. `ring apply` uploads a relative, read-only source \
-     as a config: `./conf:/etc/app:ro`. Other sources are volumes: `data:/data`.";
+    "A file or directory in the instance. Each mount of a deployment needs its own destination. The short form is \
+     `SOURCE:DESTINATION`, with `:ro` for read-only access. An absolute source is a path of the node. `ring apply` uploads a \
+     relative, read-only source as a config: `./conf:/etc/app:ro`. Other sources are volumes: `data:/data`.";
     "type": Words(VolumeKind::WORDS), REQUIRED, "A path of the node, a volume, a key of a config, or a secret.", kind;
     "source": TEXT, "none",
-        "Path, or name of the volume, config or secret. A `volume` without a source is anonymous: it survives restarts of its slot, but an update starts with an empty one. With driver `nfs`, `server:/path` is also valid.", source;
+        "Path, or name of the volume, config or secret. A `volume` without a source is anonymous: it survives restarts of its \
+         slot, but an update starts with an empty one. With driver `nfs`, `server:/path` is also valid.", source;
     "destination": ABSOLUTE_PATH, REQUIRED,
         "Path in the instance. For `config` and `secret`, this is the path of the file.", destination;
     "key": TEXT, "none", "Only for `config`, which requires it: the key whose content is the file.", key;
     "driver": Words(VolumeDriver::WORDS), "`local`",
-        "Only for `volume`. With `local`, the instances run on the node with the data. With `nfs`, they can run on any node.", driver;
+        "Only for `volume`. With `local`, the instances run on the node with the data. With `nfs`, they can run on any node.",
+        driver;
     "permission": Words(Permission::WORDS), "`rw`", "`config` and `secret` are always read-only.", permission;
     "on_change": Words(&["ignore", "rollout"]), "`ignore`",
-        "Only for `config`. `rollout` restarts the deployment when the config changes.", on_change, read read_on_change, write write_on_change, since RolloutOnChange;
+        "Only for `config`. `rollout` restarts the deployment when the config changes.",
+        on_change, read read_on_change, write write_on_change, since RolloutOnChange;
     "shared": Boolean, "`false`",
-        "Only for `bind`. All nodes share this folder, and several versions may write to it. Otherwise a slot with a writable folder stays on its node, and an update stops its old instance first.", shared, write unless_default, since SharedMounts;
+        "Only for `bind`. All nodes share this folder, and several versions may write to it. Otherwise a slot with a writable \
+         folder stays on its node, and an update stops its old instance first.", shared, write unless_default, since SharedMounts;
 }
 
 impl FromNode for Volume {

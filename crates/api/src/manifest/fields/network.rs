@@ -11,8 +11,8 @@ use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table};
 table! {
     PORT: Port = Port { published, target, host_ip, protocol },
     "Port",
-    "A port of the node that is forwarded to the instance. The short form is `PUBLISHED:TARGET`. An address can precede it, and `/udp` can \
-     follow it: `127.0.0.1:8080:80/udp`.";
+    "A port of the node that is forwarded to the instance. The short form is `PUBLISHED:TARGET`. An address can precede it, \
+     and `/udp` can follow it: `127.0.0.1:8080:80/udp`.";
     "published": PORT_NUMBER, REQUIRED, "Port on the node.", published;
     "target": PORT_NUMBER, REQUIRED, "Port in the instance.", target;
     "host_ip": IP_ADDRESS, "`0.0.0.0`", "Address of the node on which the port is published.", host_ip;
@@ -41,7 +41,8 @@ table! {
     "mode": Words(NetworkMode::WORDS), "`bridge`",
         "`host` uses the network of the node. It allows no `ports` and only one replica.", mode;
     "allow_from": list(&[TEXT.such_as(&["shop", "*"])]).at_most(MAX_ALLOW_FROM), "none",
-        "Other namespaces that may connect through the cluster network. `\"*\"` allows all. Not with mode `host`.", allow_from, since AllowFrom;
+        "Other namespaces that may connect through the cluster network. `\"*\"` allows all. Not with mode `host`.",
+        allow_from, since AllowFrom;
 }
 
 impl FromNode for NetworkFields {

@@ -13,9 +13,9 @@ use crate::manifest::table::{Layout, Section, table};
 table! {
     input MANIFEST: Manifest = Manifest { namespaces, configs, deployments },
     "Manifest",
-    "The keys of the maps are labels for the reader. An object is identified by its namespace and name. A single deployment without \
-     `deployments:` is also valid. Several YAML documents are merged. In the manifest, namespaces, configs and deployments, fields that \
-     start with `x-` are ignored.";
+    "The keys of the maps are labels for the reader. An object is identified by its namespace and name. A single deployment \
+     without `deployments:` is also valid. Several YAML documents are merged. In the manifest, namespaces, configs and \
+     deployments, fields that start with `x-` are ignored.";
     "namespaces": map("label", &[config::NAMESPACE.shape(), Nothing]), "none",
         "Created first. Existing namespaces do not change.", namespaces, read config::namespaces;
     "configs": map("label", &[config::CONFIG.shape()]), "none",
