@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use utoipa::openapi::schema::{AnyOfBuilder, KnownFormat, ObjectBuilder, SchemaFormat, Type};
+use utoipa::openapi::schema::{AnyOfBuilder, ObjectBuilder, SchemaFormat, Type};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
@@ -18,8 +18,8 @@ fn text(description: &str) -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::String).description(Some(description))
 }
 
-fn formatted(description: &str, format: KnownFormat) -> ObjectBuilder {
-    text(description).format(Some(SchemaFormat::KnownFormat(format)))
+fn formatted(description: &str, format: &str) -> ObjectBuilder {
+    text(description).format(Some(SchemaFormat::Custom(format.to_owned())))
 }
 
 /// A row is `Type, Type => "name in the document", schema;`.
@@ -41,8 +41,8 @@ macro_rules! schemas {
 
 schemas! {
     ClusterId, ConfigId, DeliveryId, DeploymentId, InstanceId, JoinTokenId, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId
-        => "Id", formatted("A UUID.", KnownFormat::Uuid);
-    Timestamp => "Timestamp", formatted("A time in the form of RFC 3339, in UTC.", KnownFormat::DateTime);
+        => "Id", formatted("A UUID.", "uuid");
+    Timestamp => "Timestamp", formatted("A time in the form of RFC 3339, in UTC.", "date-time");
     Span => "Duration", text("A duration such as `250ms`, `10s` or `1m30s`.").pattern(Some(Span::PATTERN));
     Cpu => "Cpu", text("A number of processors, or thousandths of a processor with `m`.").pattern(Some(Cpu::PATTERN));
     Memory => "Memory", text("Bytes, or a number with a unit, such as `512Mi`.").pattern(Some(Memory::PATTERN));
@@ -58,10 +58,14 @@ fn env_value() -> Schema {
     Schema::AnyOf(AnyOfBuilder::new().item(text("A plain value.")).item(secret).build())
 }
 
+fn one_of(words: &[&str]) -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(words.iter().copied()))
+}
+
 macro_rules! word_schemas {
     ($($type:ident),+ $(,)?) => {
         schemas! {
-            $($type => stringify!($type), ObjectBuilder::new().schema_type(Type::String).enum_values(Some($type::WORDS.iter().copied()));)+
+            $($type => stringify!($type), one_of($type::WORDS);)+
         }
 
         #[cfg(test)]

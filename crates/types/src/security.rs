@@ -12,7 +12,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::spec_parts::is_export;
+use crate::mount::is_export;
 use crate::status::words;
 use crate::{CheckKind, DeploymentSpec, NetworkMode, Rule, RuntimeKind, Violation, VolumeKind};
 

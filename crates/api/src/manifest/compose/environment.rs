@@ -2,7 +2,7 @@
 //!
 //! The manifest refers to variables of env files instead of containing their values, because these are often secrets.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::build::{Object, field, pairs, text};
 use super::converter::{Converter, EnvFiles};
