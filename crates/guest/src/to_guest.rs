@@ -67,6 +67,14 @@ pub enum ToGuest {
         /// Number of bytes.
         bytes: u32,
     },
+    /// Like [`Self::Start`], for an image that declares volumes. It is a separate message, because the host adopts guests with an
+    /// older init, so the encoding of the others must not change.
+    StartWithImageVolumes {
+        /// Its mounts do not contain the volumes.
+        workload: Box<WorkloadSpec>,
+        /// Whole, writable shares. The guest fills a new one with the files of the image at its destination.
+        volumes: Vec<Mount>,
+    },
 }
 
 /// Reply to [`crate::Hello`].

@@ -3,5 +3,6 @@
 
 mod command;
 mod common;
+mod image_volumes;
 mod surroundings;
 mod workload;

@@ -98,8 +98,13 @@ impl VmRuntime {
         let resources = Arc::new(VmResources::new(Arc::clone(&instances), config.timeouts, devices));
         let (files, vms) = (Arc::clone(&instances), Arc::clone(&resources));
         let machines = Arc::new(Machines::new(files, vms, config.timeouts.guest, shutdown.clone()));
-        let preparer =
-            Preparer { host: config.host, rootfs, instances: Arc::clone(&instances), resources: Arc::clone(&resources) };
+        let preparer = Preparer {
+            host: config.host,
+            shares: config.shares.clone(),
+            rootfs,
+            instances: Arc::clone(&instances),
+            resources: Arc::clone(&resources),
+        };
         let starter = Arc::new(Starter {
             config: Arc::clone(&config),
             probe: Arc::clone(&probe),

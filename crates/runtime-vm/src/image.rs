@@ -208,6 +208,23 @@ impl Images {
         cached.ok_or_else(|| failed(&io::Error::other("the file system was deleted during its creation")))
     }
 
+    /// Asks the source of a cached image for its volumes. None if no source answers: the image must still run without them.
+    async fn fetch_volumes(&self, workload: &Workload, root: &RootImage) -> Option<Vec<String>> {
+        let image = workload.image();
+        if let Some(local) = self.engine.find(&image).await.filter(|local| local.digest == root.digest) {
+            return Some(local.volumes);
+        }
+        if !root.from_registry || workload.spec.config.image_pull_policy == PullPolicy::Never {
+            return None;
+        }
+        // The tag may have moved to another image.
+        let reference = image.parse::<Reference>().ok()?.clone_with_digest(root.digest.clone());
+        let login = login(workload, reference.registry(), HostClient::Docker, self.config.logins.as_deref()).await.ok()?;
+        let remote = RemoteImage::new(&image, reference, login, &self.config.plain_http).ok()?;
+        let manifest = remote.fetch_manifest(SHORT_REGISTRY_TIMEOUT).await.ok()?;
+        ImageConfig::parse(&manifest.config).ok().map(|config| config.run.volumes())
+    }
+
     fn file_system_error(&self, image: &str, error: &io::Error) -> RuntimeError {
         let dir = self.config.dir.display();
         refuse(StartFailure::FileSystem, format!("image '{image}': cannot create its root file system in {dir}: {error}"))
@@ -255,14 +272,23 @@ impl RootfsProvider for Images {
         let login = login(workload, reference.registry(), HostClient::Docker, file).await?;
         let known = login.is_some();
         let remote = || RemoteImage::new(image, reference, login, &self.config.plain_http);
-        match workload.spec.config.image_pull_policy {
+        let mut root = match workload.spec.config.image_pull_policy {
             PullPolicy::Always if workload.image_digest.is_none() => self.pull_always(image, &remote()?, known).await,
             policy => match (self.find_local(image).await, policy) {
                 (Some(local), _) => self.load_local(image, local).await,
                 (None, PullPolicy::Never) => Err(missing_local_image(image)),
                 (None, _) => self.pull(image, &remote()?, REGISTRY_TIMEOUT).await.map_err(|refused| refused.error),
             },
+        }?;
+        if root.volumes.is_none()
+            && let Some(volumes) = self.fetch_volumes(workload, &root).await
+        {
+            root.volumes = Some(volumes);
+            if let Err(error) = self.cache.update(&root) {
+                tracing::warn!(image, %error, "cannot save the volumes of an image");
+            }
         }
+        Ok(root)
     }
 }
 
@@ -314,5 +340,6 @@ fn root_image(config: &ImageConfig) -> RootImage {
         user: some(run.user),
         working_dir: some(run.working_dir),
         stop_signal: some(run.stop_signal),
+        volumes: Some(config.run.volumes()),
     }
 }

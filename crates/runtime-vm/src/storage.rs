@@ -2,4 +2,5 @@
 
 pub mod config_disk;
 pub(crate) mod disk;
+pub(crate) mod image_volumes;
 pub mod shares;

@@ -133,6 +133,7 @@ fn to_guest() -> impl Strategy<Value = ToGuest> {
         any::<(u32, u64)>().prop_map(|(version, offset)| ToGuest::Welcome(Welcome { version, offset })),
         start().prop_map(|start| ToGuest::Start(Box::new(start))),
         any::<u64>().prop_map(|offset| ToGuest::OutputAck { offset }),
+        start().prop_map(|start| ToGuest::StartWithImageVolumes { volumes: start.mounts.clone(), workload: Box::new(start) }),
         Just(ToGuest::ExitAck),
         any::<i32>().prop_map(|signal| ToGuest::Stop { signal }),
         Just(ToGuest::Kill),

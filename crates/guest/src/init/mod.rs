@@ -6,11 +6,13 @@
 //!
 //! All threads share the state in [`guest`]. The init executes programs through a copy of itself ([`exec_stub`]).
 
+mod copy_tree;
 mod exec;
 mod exec_stub;
 mod files;
 mod guest;
 mod hosts_file;
+mod image_volumes;
 mod mounts;
 mod network;
 mod options;

@@ -49,7 +49,7 @@ pub(super) fn apply(world: &InitContext, start: &WorkloadSpec) -> Result<(), Str
     })
 }
 
-fn mount_share(world: &InitContext, request: &Mount, at: &Path) -> io::Result<()> {
+pub(super) fn mount_share(world: &InitContext, request: &Mount, at: &Path) -> io::Result<()> {
     let path = Path::new(&request.path);
     if !path.components().all(|part| matches!(part, Component::Normal(_))) {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the path in the share must be relative, without . or .."));

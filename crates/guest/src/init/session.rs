@@ -100,7 +100,8 @@ fn receive_messages(guest: &Arc<Guest>, session: u64, mut from: &File) -> io::Re
 fn handle_message(guest: &Arc<Guest>, session: u64, message: ToGuest) {
     match message {
         ToGuest::Welcome(_) => {}
-        ToGuest::Start(start) => workload::start(guest, start),
+        ToGuest::Start(start) => workload::start(guest, start, Vec::new()),
+        ToGuest::StartWithImageVolumes { workload, volumes } => workload::start(guest, workload, volumes),
         ToGuest::OutputAck { offset } => guest.change(|inner| inner.output.acknowledge(offset)),
         ToGuest::ExitAck => guest.change(|inner| {
             inner.exit_acknowledged = matches!(inner.phase, Phase::Ended(_) | Phase::Failed(_));

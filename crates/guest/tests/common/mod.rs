@@ -59,6 +59,11 @@ impl Guest {
 
     /// Runs a shell command in the namespaces first.
     pub(crate) fn start_after(before: &str, shares: &[(&str, &Path)]) -> Option<Self> {
+        Self::start_with_image(|_| (), before, shares)
+    }
+
+    /// `change` gets the root directory of the image.
+    pub(crate) fn start_with_image(change: fn(&Path), before: &str, shares: &[(&str, &Path)]) -> Option<Self> {
         if !rustix::process::geteuid().is_root() {
             // The test harness hides the normal output of successful tests.
             let _ = std::io::stderr().write_all(b"\nSKIPPED: init of micro-VMs: the tests need root to create namespaces\n");
@@ -67,6 +72,7 @@ impl Guest {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("root");
         image(&root);
+        change(&root);
         let listener = UnixListener::bind(dir.path().join("host.sock")).unwrap();
         let mut command = Command::new("unshare");
         command

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_guest::{SecretFile, WorkloadSpec};
+use ring_guest::{SecretFile, ToGuest, WorkloadSpec};
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_types::{InstanceId, StartFailure, UserConfig};
 
@@ -48,6 +48,14 @@ pub(crate) fn workload_spec(
         files: contents.files.into_iter().map(file).collect(),
         network: devices.network.clone(),
     })
+}
+
+/// Returns the message that starts a workload.
+pub(crate) fn message(record: &InstanceRecord, mut workload: WorkloadSpec) -> ToGuest {
+    let of_image = &record.image_volumes.destinations;
+    let volumes: Vec<_> = workload.mounts.extract_if(.., |mount| of_image.contains(&mount.destination)).collect();
+    let workload = Box::new(workload);
+    if volumes.is_empty() { ToGuest::Start(workload) } else { ToGuest::StartWithImageVolumes { workload, volumes } }
 }
 
 /// Error if the secrets of a prepared instance are missing, after a restart of the host or without a tmpfs.
@@ -124,6 +132,7 @@ mod tests {
             cpus: 1,
             memory: Memory(1),
             volume_ids: Default::default(),
+            image_volumes: Default::default(),
         }
     }
 

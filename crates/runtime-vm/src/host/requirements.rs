@@ -218,7 +218,7 @@ async fn virtiofsd(config: &SharesConfig) -> Requirement {
         Ok(path) => config.versions.get(&path).await.map(|version| format!("{version}, {}", path.display())),
         Err(reason) => Err(reason),
     };
-    let without = "micro-VMs have no volumes or bind mounts";
+    let without = "micro-VMs have no volumes or bind mounts, and a restart loses the files in a VOLUME of an image";
     let remedy = "apt install virtiofsd (Debian 13), or cargo install virtiofsd; for another path, set \
                   server.runtime.cloud_hypervisor.virtiofsd_path";
     Requirement::new("virtiofsd", found, Severity::Optional, without, remedy).configured(config.program.is_some())

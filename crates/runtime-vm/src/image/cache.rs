@@ -106,8 +106,17 @@ impl Cache {
         if read::<NameRecord>(&path).as_ref() == Some(&seen) {
             return Ok(());
         }
+        self.replace(&path, &seen)
+    }
+
+    /// Stores changed settings of a file system from [`Self::find`].
+    pub(super) fn update(&self, root: &RootImage) -> io::Result<()> {
+        self.replace(&root.disk.with_file_name(CONFIG), root)
+    }
+
+    fn replace(&self, path: &Path, content: &impl Serialize) -> io::Result<()> {
         let mut file = tempfile::NamedTempFile::new_in(self.temp_dir())?;
-        file.write_all(&serde_json::to_vec(&seen)?)?;
+        file.write_all(&serde_json::to_vec(content)?)?;
         file.as_file().sync_all()?;
         file.persist(path)?;
         Ok(())

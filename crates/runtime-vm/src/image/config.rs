@@ -1,5 +1,7 @@
 //! Parses the configuration of an image.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 
 use super::layer::digest_of;
@@ -23,6 +25,14 @@ pub(super) struct RunConfig {
     pub(super) user: Option<String>,
     pub(super) working_dir: Option<String>,
     pub(super) stop_signal: Option<String>,
+    /// A set of paths, written as an object with empty values.
+    volumes: Option<BTreeMap<String, serde_json::Value>>,
+}
+
+impl RunConfig {
+    pub(super) fn volumes(&self) -> Vec<String> {
+        self.volumes.iter().flat_map(BTreeMap::keys).cloned().collect()
+    }
 }
 
 #[derive(Deserialize)]

@@ -55,6 +55,7 @@ pub(super) struct EngineImage {
     pub(super) id: String,
     /// Digest of the registry, or the id if there is none.
     pub(super) digest: String,
+    pub(super) volumes: Vec<String>,
 }
 
 impl EngineImage {
@@ -103,7 +104,8 @@ impl Engine {
         let id = found.id?;
         let digests = found.repo_digests.unwrap_or_default();
         let display_digest = digests.iter().find_map(|digest| Some(digest.split_once('@')?.1.to_owned()));
-        Some(EngineImage { digest: display_digest.unwrap_or_else(|| id.clone()), id })
+        let volumes = found.config.and_then(|config| config.volumes).unwrap_or_default();
+        Some(EngineImage { digest: display_digest.unwrap_or_else(|| id.clone()), id, volumes })
     }
 
     /// Saves an image to a file. Returns its configuration and the positions of its layers in the file.

@@ -28,6 +28,9 @@ pub struct RootImage {
     pub working_dir: Option<String>,
     /// Name or number of the stop signal. None means SIGTERM.
     pub stop_signal: Option<String>,
+    /// The paths of `VOLUME`, as the image spells them. None means unknown: earlier releases cached images without them.
+    #[serde(default)]
+    pub volumes: Option<Vec<String>>,
 }
 
 /// Provides the root file system for the image of a workload.

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::image::rootfs::RootImage;
 use crate::net::ClusterGuest;
+use crate::storage::image_volumes::ImageVolumes;
 use crate::vmm::ExitBehaviour;
 
 /// Data of a prepared instance, without secrets, which must never be on disk.
@@ -19,7 +20,7 @@ use crate::vmm::ExitBehaviour;
 pub(crate) struct InstanceRecord {
     pub(crate) deployment: DeploymentId,
     pub(crate) generation: Generation,
-    /// Does not contain the environment and registry credentials.
+    /// Does not contain the environment and registry credentials. Its last mounts are those of `image_volumes`.
     pub(crate) spec: DeploymentSpec,
     pub(crate) boot: BootSource,
     /// Number of virtual processors.
@@ -31,6 +32,8 @@ pub(crate) struct InstanceRecord {
     /// None for an instance outside of the cluster network.
     #[serde(default)]
     pub(crate) cluster: Option<ClusterGuest>,
+    #[serde(default)]
+    pub(crate) image_volumes: ImageVolumes,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,13 +46,23 @@ pub(crate) enum BootSource {
 }
 
 impl InstanceRecord {
-    pub(crate) fn new(workload: &Workload, boot: BootSource, cpus: u32, memory: Memory) -> Self {
+    pub(crate) fn new(workload: &Workload, boot: BootSource, image_volumes: ImageVolumes, (cpus, memory): (u32, Memory)) -> Self {
         let mut spec = (*workload.spec).clone();
         spec.environment.clear();
         spec.config = ImageConfig { user: spec.config.user, ..ImageConfig::default() };
         let volume_ids = workload.volume_ids.clone();
         let cluster = workload.network.as_ref().map(|attachment| ClusterGuest::new(attachment, &spec.namespace));
-        Self { deployment: workload.deployment, generation: workload.generation, spec, boot, cpus, memory, volume_ids, cluster }
+        Self {
+            deployment: workload.deployment,
+            generation: workload.generation,
+            spec,
+            boot,
+            cpus,
+            memory,
+            volume_ids,
+            cluster,
+            image_volumes,
+        }
     }
 }
 

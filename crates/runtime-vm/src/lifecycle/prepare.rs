@@ -18,12 +18,15 @@ use crate::instance::observe::InstanceState;
 use crate::instance::record::{self, BootSource, InstanceRecord};
 use crate::instance::secret_files::SecretContents;
 use crate::storage::disk;
+use crate::storage::image_volumes::ImageVolumes;
+use crate::storage::shares::SharesConfig;
 
 /// Image names with this prefix are paths of disk images.
 const DISK_IMAGE_PREFIX: char = '/';
 
 pub(crate) struct Preparer {
     pub(crate) host: HostResources,
+    pub(crate) shares: SharesConfig,
     pub(crate) rootfs: Arc<dyn RootfsProvider>,
     pub(crate) instances: Arc<Instances>,
     pub(crate) resources: Arc<VmResources>,
@@ -41,10 +44,17 @@ impl Preparer {
         check_files(workload)?;
         let boot = self.resolve_image(workload).await?;
         let prepared = prepared(&boot);
-        let record = InstanceRecord::new(workload, boot, cpus, memory);
+        let image_volumes = match &boot {
+            BootSource::Image(image) => ImageVolumes::plan(&self.shares, workload, image).await?,
+            BootSource::Disk(_) => ImageVolumes::default(),
+        };
+        let with_volumes = image_volumes.add_to(workload);
+        let record = InstanceRecord::new(&with_volumes, boot, image_volumes, (cpus, memory));
         let dir = self.instances.dir(workload.instance);
-        let (storage, owned) = (self.instances.storage(), workload.clone());
-        blocking(move || create_files(&dir, &record, || storage.link_slot_volumes(&owned))).await.map_err(file_system_error)?;
+        let storage = self.instances.storage();
+        blocking(move || create_files(&dir, &record, || storage.link_slot_volumes(&with_volumes)))
+            .await
+            .map_err(file_system_error)?;
         self.instances.secret_files.store(workload.instance, SecretContents::of(workload));
         Ok(prepared)
     }

@@ -106,6 +106,10 @@ impl Starter {
         }
         api.create(&machine_config::vm_config(payload, &record, &devices, &dir)).await.map_err(failed)?;
         let log_file = self.open_log(instance, &record.boot).await?;
+        if let Some(warning) = &record.image_volumes.warning {
+            tracing::warn!(%instance, "{warning}");
+            log_file.add_note(ring_runtime::now(), warning.clone()).await;
+        }
         match &record.boot {
             BootSource::Image(_) => {
                 // The machine must listen before the guest can connect.

@@ -74,7 +74,7 @@ impl Machine {
         }
         let start = if hello.state == WorkloadState::Waiting {
             match start_request::workload_spec(self.instance, &self.record, &self.vmm.wiring, self.read_secrets().await) {
-                Ok(start) => Some(start),
+                Ok(workload) => Some(start_request::message(&self.record, workload)),
                 Err(error) => return Some(MachineEnd::StartFailed(StartFailure::Config, error.message)),
             }
         } else {
@@ -86,7 +86,7 @@ impl Machine {
         self.hello_received = true;
         self.send(&ToGuest::Welcome(Welcome { version: VERSION, offset: self.log_file.written() }));
         if let Some(start) = start {
-            self.send(&ToGuest::Start(Box::new(start)));
+            self.send(&start);
         }
         if let Some(signal) = self.pending_signal.take() {
             self.send(&signal);

@@ -9,6 +9,7 @@
 //! | `bind` of a file | a directory with only this file, in the namespace of `virtiofsd` | remains |
 //! | `volume` with a name | a directory of its own, see [`ring_runtime::StoredVolume::dir`] | remains |
 //! | `volume` without a source | `volumes/NUMBER` of the instance | see [`ring_runtime_host::storage`] |
+//! | `VOLUME` of the image | the same; the guest mounts its subdirectory `data` | the same |
 //! | `volume` with driver `nfs` | rejected | |
 //!
 //! Each `virtiofsd` has its own mount namespace. A read-only share is a read-only mount in this namespace, so even a compromised
@@ -32,12 +33,13 @@ use std::time::Duration;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_types::{DeploymentSpec, InstanceId, StartFailure, VolumeId};
+use rustix::thread::{CapabilitySet, capabilities};
 use serde::{Deserialize, Serialize};
 
 use crate::host::which::{find_program, is_program};
 
-/// Paths of `virtiofsd` in distributions, in addition to `$PATH`.
-const DEFAULT_PATHS: [&str; 3] = ["/usr/libexec/virtiofsd", "/usr/lib/virtiofsd", "/usr/lib/qemu/virtiofsd"];
+/// Distributions install `virtiofsd` outside of `$PATH`.
+const DEFAULT_SEARCH: [&str; 4] = ["virtiofsd", "/usr/libexec/virtiofsd", "/usr/lib/virtiofsd", "/usr/lib/qemu/virtiofsd"];
 
 /// Maximum length of the path of a Unix socket in bytes.
 const MAX_SOCKET_PATH: usize = 107;
@@ -45,8 +47,10 @@ const MAX_SOCKET_PATH: usize = 107;
 /// Configuration of volumes and bind mounts.
 #[derive(Clone, Debug)]
 pub struct SharesConfig {
-    /// Path of `virtiofsd`. None searches `$PATH`, and then the default paths of distributions.
+    /// Path of `virtiofsd`. None uses the first entry of `search` that exists.
     pub program: Option<PathBuf>,
+    /// Paths, and names to look up in `$PATH`.
+    pub search: Vec<PathBuf>,
     /// Directory of the named volumes.
     pub volumes: PathBuf,
     /// Isolation of `virtiofsd`.
@@ -62,6 +66,7 @@ impl SharesConfig {
     pub fn new(volumes: PathBuf) -> Self {
         Self {
             program: None,
+            search: DEFAULT_SEARCH.map(PathBuf::from).into(),
             volumes,
             sandbox: Sandbox::default(),
             start_timeout: Duration::from_secs(10),
@@ -165,6 +170,14 @@ pub fn check(
     served.map_err(|message| refuse(instance, &message))
 }
 
+/// Checks whether this host can share any directory. The error contains the next step.
+pub(crate) async fn check_host(config: &SharesConfig) -> Result<(), String> {
+    config.versions.get(&find_virtiofsd(config)?).await?;
+    // Each process gets its own mount namespace.
+    let may_mount = capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::SYS_ADMIN));
+    if may_mount { Ok(()) } else { Err("volumes need the capability CAP_SYS_ADMIN; run the agent as root".to_owned()) }
+}
+
 /// Stops all `virtiofsd` processes of an instance, and deletes their sockets and records. Succeeds if there are none.
 pub async fn stop(places: ShareDirs<'_>, instance: InstanceId) -> Result<(), RuntimeError> {
     daemon::stop_all(places).await.map_err(|error| {
@@ -190,13 +203,14 @@ pub fn needs_virtiofsd(spec: &DeploymentSpec) -> bool {
 /// Returns the path of `virtiofsd`, or an error with installation instructions.
 pub(crate) fn find_virtiofsd(config: &SharesConfig) -> Result<PathBuf, String> {
     const GET: &str = "install it: 'apt install virtiofsd' (Debian 13), or 'cargo install virtiofsd'";
-    if let Some(path) = &config.program {
-        let reason = |reason: &str| format!("virtiofsd: the configured '{}' {reason}; {GET}", path.display());
+    let locate = |path: &PathBuf| {
         let found = if path.components().count() > 1 { Some(path.clone()) } else { find_program(&path.to_string_lossy()) };
-        return found.filter(|path| is_program(path)).ok_or_else(|| reason("is not executable"));
+        found.filter(|path| is_program(path))
+    };
+    if let Some(path) = &config.program {
+        return locate(path).ok_or_else(|| format!("virtiofsd: the configured '{}' is not executable; {GET}", path.display()));
     }
-    let usual = DEFAULT_PATHS.iter().map(PathBuf::from).filter(|path| is_program(path));
-    let found = find_program("virtiofsd").into_iter().chain(usual).next();
+    let found = config.search.iter().find_map(locate);
     found.ok_or_else(|| format!("volumes and bind mounts need virtiofsd, which is missing on this host; {GET}"))
 }
 

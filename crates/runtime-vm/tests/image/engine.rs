@@ -76,7 +76,8 @@ impl Drop for Daemon {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_image_of_the_engine_becomes_a_file_system() {
     let Some(daemon) = Daemon::start() else { return };
-    let import = ["import", "--change", "CMD [\"/bin/app\"]", "--change", "ENV A=1", "-", "ring-test/app:v1"];
+    let import =
+        ["import", "--change", "CMD [\"/bin/app\"]", "--change", "ENV A=1", "--change", "VOLUME /data", "-", "ring-test/app:v1"];
     let (imported, id) = daemon.docker(&import, &tar(&[("bin/app", "by hand"), ("etc/x", "x")]));
     assert!(imported);
     let config = ImagesConfig {
@@ -90,6 +91,9 @@ async fn an_image_of_the_engine_becomes_a_file_system() {
     assert!(root.env.contains(&"A=1".to_owned()));
     assert_eq!(debugfs(&root, "cat /bin/app"), "by hand");
     assert_eq!(images.ensure(&never).await.unwrap(), root, "the file system was created again");
+    assert_eq!(root.volumes, Some(vec!["/data".to_owned()]));
+    super::forget_volumes(&root);
+    assert_eq!(images.ensure(&never).await.unwrap(), root, "the engine knows the volumes of a cached image");
     // The image of the engine has priority after a new build with the same name.
     let (imported, _) = daemon.docker(&["import", "-", "ring-test/app:v1"], &tar(&[("bin/app", "again")]));
     assert!(imported);

@@ -128,6 +128,31 @@ async fn an_image_of_a_registry_becomes_a_file_system_once() {
     assert_eq!(place.registry.layers_asked(&app), 2);
 }
 
+/// Changes the cached settings to those of the releases that did not store volumes.
+fn forget_volumes(root: &RootImage) {
+    let path = root.disk.with_file_name("image.json");
+    let mut stored: serde_json::Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    stored.as_object_mut().unwrap().remove("volumes").unwrap();
+    std::fs::write(path, stored.to_string()).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_volumes_of_an_image_are_added_to_an_old_cache() {
+    let place = TestStore::new();
+    let database = image(&json!({"Volumes": {"/data": {}, "/logs": null}}), &[&[("bin/app", "x")]]);
+    place.registry.put("team/app", "1", &database);
+    let images = place.images();
+    let ensure = async |policy| images.ensure(&place.job("1", policy, None)).await.unwrap();
+    let root = ensure(PullPolicy::IfNotPresent).await;
+    assert_eq!(root.volumes, Some(vec!["/data".to_owned(), "/logs".to_owned()]));
+    forget_volumes(&root);
+    assert_eq!(ensure(PullPolicy::Never).await, RootImage { volumes: None, ..root.clone() });
+    place.registry.put("team/app", "1", &app());
+    assert_eq!(ensure(PullPolicy::IfNotPresent).await, root, "the volumes must be those of the cached image");
+    assert_eq!(ensure(PullPolicy::Never).await, root, "the volumes were not stored");
+    assert_eq!(place.registry.layers_asked(&database), 1);
+}
+
 #[tokio::test]
 async fn a_token_server_with_a_fault_is_no_wrong_login() {
     let place = TestStore::new();

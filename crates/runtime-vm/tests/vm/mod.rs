@@ -6,6 +6,7 @@ mod disk;
 mod faults;
 mod given;
 mod guest;
+mod image_volumes;
 mod real;
 mod restart;
 mod rollout;

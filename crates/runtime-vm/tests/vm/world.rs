@@ -43,16 +43,18 @@ pub(crate) enum Boots {
 pub(crate) struct World {
     pub(crate) dir: tempfile::TempDir,
     pub(crate) config: VmConfig,
+    /// The volumes that the image declares to the next runtime.
+    pub(crate) image_volumes: Option<Vec<String>>,
 }
 
 /// Uses one root file system for all images.
-struct OneRoot(PathBuf);
+struct OneRoot(PathBuf, Option<Vec<String>>);
 
 #[async_trait]
 impl RootfsProvider for OneRoot {
     async fn ensure(&self, _: &Workload) -> Result<RootImage, RuntimeError> {
-        let digest = "sha256:0000".to_owned();
-        Ok(RootImage { disk: self.0.clone(), digest, env: vec!["PATH=/bin".to_owned()], ..RootImage::default() })
+        let (digest, volumes) = ("sha256:0000".to_owned(), self.1.clone());
+        Ok(RootImage { disk: self.0.clone(), digest, volumes, env: vec!["PATH=/bin".to_owned()], ..RootImage::default() })
     }
 }
 
@@ -86,7 +88,7 @@ impl World {
             ..VmConfig::new(dir.path().join("data"))
         };
         file("root.ext4");
-        let world = Self { dir, config };
+        let world = Self { dir, config, image_volumes: Some(Vec::new()) };
         world.install(boots, faults);
         let virtiofsd = format!("#!/bin/sh\nexec {} --standin-virtiofsd \"$@\"\n", env!("CARGO_BIN_EXE_ring-vm-standin"));
         world.program("virtiofsd.sh", &virtiofsd);
@@ -119,7 +121,7 @@ impl World {
     }
 
     pub(crate) async fn open(&self) -> VmRuntime {
-        let roots = Arc::new(OneRoot(self.dir.path().join("root.ext4")));
+        let roots = Arc::new(OneRoot(self.dir.path().join("root.ext4"), self.image_volumes.clone()));
         VmRuntime::with_roots(self.config.clone(), roots).await.unwrap()
     }
 

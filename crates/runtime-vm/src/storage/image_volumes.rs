@@ -1,0 +1,122 @@
+//! Turns each `VOLUME` of an image into an anonymous volume.
+//!
+//! The instance gets an additional `volume` mount without a source, so shares and storage treat both kinds alike. Only the guest
+//! distinguishes them, because it fills the volumes of the image.
+
+use std::collections::BTreeSet;
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
+use ring_types::{Kind, Permission, StartFailure, Volume, VolumeDriver, VolumeKind};
+use serde::{Deserialize, Serialize};
+
+use super::shares::{self, SharesConfig};
+use crate::image::rootfs::RootImage;
+
+/// The guest mounts its own file systems here. Images with systemd declare `/sys/fs/cgroup`.
+const KERNEL_DIRS: [&str; 3] = ["/dev", "/proc", "/sys"];
+
+/// The volumes that an instance has because of its image.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ImageVolumes {
+    pub(crate) destinations: Vec<String>,
+    /// Tells the user that a restart can lose data. It becomes the first line of the output.
+    pub(crate) warning: Option<String>,
+}
+
+impl ImageVolumes {
+    /// A host that cannot share directories runs the image with a warning, because many images declare only caches. It fails
+    /// if the slot already has such a volume, or if the configuration names a `virtiofsd`.
+    pub(crate) async fn plan(config: &SharesConfig, workload: &Workload, image: &RootImage) -> Result<Self, RuntimeError> {
+        let declared = image.volumes.iter().flatten();
+        // The volumes of the slot count too, because the declarations of a cached image can be unknown.
+        let destinations = uncovered(declared.chain(workload.data.slot_volumes.keys()), &workload.spec.volumes);
+        let name = &workload.spec.image;
+        // The volumes of a job end with its instance anyway.
+        let without_volumes =
+            |warning| Self { destinations: Vec::new(), warning: (workload.spec.kind == Kind::Worker).then_some(warning) };
+        if destinations.is_empty() && image.volumes.is_none() {
+            return Ok(without_volumes(format!(
+                "this node has cached image '{name}' without its list of volumes, and cannot fetch the list, so a restart \
+                 loses the files in a VOLUME of the image; mount a volume there, or make the image available to the node again"
+            )));
+        }
+        if destinations.is_empty() {
+            return Ok(Self::default());
+        }
+        let Err(reason) = shares::check_host(config).await else { return Ok(Self { destinations, warning: None }) };
+        let paths = destinations.join(", ");
+        if config.program.is_some() || destinations.iter().any(|path| workload.slot_volume(path).is_some()) {
+            let message = format!("cannot mount the VOLUME {paths} of image '{name}': {reason}");
+            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message));
+        }
+        Ok(without_volumes(format!(
+            "the VOLUME {paths} of image '{name}' is in the memory of the guest, so a restart loses its files: {reason}"
+        )))
+    }
+
+    /// Appends the mounts, so that those of the specification keep their numbers.
+    pub(crate) fn add_to(&self, workload: &Workload) -> Workload {
+        let mut workload = workload.clone();
+        Arc::make_mut(&mut workload.spec).volumes.extend(self.destinations.iter().map(|path| anonymous_mount(path)));
+        workload
+    }
+}
+
+fn anonymous_mount(destination: &str) -> Volume {
+    Volume {
+        kind: VolumeKind::Volume,
+        source: String::new(),
+        destination: destination.to_owned(),
+        key: None,
+        driver: VolumeDriver::Local,
+        permission: Permission::ReadWrite,
+        rollout_on_change: false,
+        shared: false,
+    }
+}
+
+/// A mount of a parent directory covers a path too, unlike on Docker. It can hold data at this path, which a new volume would hide.
+fn uncovered<'a>(paths: impl Iterator<Item = &'a String>, mounts: &[Volume]) -> Vec<String> {
+    let mounted = mounts.iter().map(|mount| normalize(&mount.destination));
+    let covers: Vec<PathBuf> = mounted.chain(KERNEL_DIRS.map(PathBuf::from)).collect();
+    let is_needed = |path: &PathBuf| path.parent().is_some() && !covers.iter().any(|cover| path.starts_with(cover));
+    let paths: BTreeSet<PathBuf> = paths.map(|path| normalize(path)).filter(is_needed).collect();
+    paths.iter().map(|path| path.to_string_lossy().into_owned()).collect()
+}
+
+/// An image can declare any text, such as `data/`.
+fn normalize(path: &str) -> PathBuf {
+    let mut normal = PathBuf::from("/");
+    for part in Path::new(path).components() {
+        if let Component::Normal(name) = part {
+            normal.push(name);
+        } else if part == Component::ParentDir {
+            normal.pop();
+        }
+    }
+    normal
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_paths_without_a_mount_get_a_volume() {
+        let cases: [(&[&str], &[&str], &[&str]); 6] = [
+            (&["/data/", "data", "/x/../data", "/a//b"], &[], &["/a/b", "/data"]),
+            (&["/data"], &["/data/"], &[]),
+            (&["/var/lib/db/data"], &["/var/lib/db"], &[]),
+            (&["/data"], &["/data/logs", "/dat"], &["/data"]),
+            (&["/a/b", "/a"], &[], &["/a", "/a/b"]),
+            (&["/", "", "/..", "/sys/fs/cgroup", "/dev/shm", "/system"], &[], &["/system"]),
+        ];
+        for (declared, mounted, expected) in cases {
+            let declared: Vec<String> = declared.iter().map(ToString::to_string).collect();
+            let mounts: Vec<Volume> = mounted.iter().map(|path| anonymous_mount(path)).collect();
+            assert_eq!(uncovered(declared.iter(), &mounts), expected, "{declared:?} with {mounted:?}");
+        }
+    }
+}
