@@ -5,11 +5,9 @@
 
 mod cgroups;
 mod conntrack;
-mod forwarding;
 mod hairpin;
 mod iptables;
 mod overlap;
-mod program;
 mod rules;
 mod table;
 #[cfg(test)]
@@ -18,11 +16,12 @@ mod tests;
 use std::io;
 use std::path::Path;
 
+use ring_host_network::forwarding::{Forwarding, User};
+use ring_host_network::nft;
 use ring_types::NodeId;
 use ring_types::network::{Endpoint, LocalNetwork, NetworkView};
 
 pub(crate) use cgroups::{process_cgroup, supports_processes};
-use forwarding::Forwarding;
 pub(crate) use overlap::find_overlap;
 use rules::Backends;
 use table::Table;
@@ -32,9 +31,7 @@ pub(crate) fn check_requirements() -> Result<(), String> {
     if !rustix::process::geteuid().is_root() {
         return Err("the cluster network needs root: run ring as root, or set server.network.enabled = false".to_owned());
     }
-    program::find("nft")
-        .map(drop)
-        .ok_or_else(|| "the cluster network needs the program nft: install the package nftables".to_owned())
+    nft::path().map(drop).ok_or_else(|| "the cluster network needs the program nft: install the package nftables".to_owned())
 }
 
 /// The packet filter of this host. The rules stay in effect after a drop.
@@ -53,7 +50,14 @@ pub(crate) struct Filter {
 impl Filter {
     /// Changes nothing on the host. `dir` stores the record of IP forwarding.
     pub(crate) fn new(dir: &Path, node: NodeId) -> Self {
-        Self { node, forwarding: Forwarding::new(dir), table: None, host: None, backends: None, removed: false }
+        Self {
+            node,
+            forwarding: Forwarding::new(dir, User::ClusterNetwork),
+            table: None,
+            host: None,
+            backends: None,
+            removed: false,
+        }
     }
 
     /// Applies a view. Starts no program if nothing changed.
@@ -69,7 +73,7 @@ impl Filter {
 
     /// Applies a view, and restores the rules and settings that other programs removed.
     pub(crate) async fn repair(&mut self, view: &NetworkView) -> io::Result<()> {
-        if self.table.is_some() && !program::forward_chain_drops(table::NAME).await {
+        if self.table.is_some() && !nft::forward_chain_drops(table::NAME).await {
             tracing::warn!("another program removed the rules of the cluster network; restoring them");
             self.table = None;
             self.backends = None;
@@ -86,9 +90,9 @@ impl Filter {
         (self.table, self.host, self.backends) = (None, None, None);
         // The exceptions are safe only while the table exists.
         iptables::remove().await?;
-        program::nft(&table::deletion(table::NAME)).await?;
+        nft::apply(&nft::deletion(table::NAME)).await?;
         cgroups::remove_unused(self.node, &cgroups::Cgroups::new());
-        self.forwarding.restore().await?;
+        self.forwarding.release().await?;
         self.removed = true;
         Ok(())
     }
@@ -101,12 +105,12 @@ impl Filter {
         }
         let updated = match self.table.take().and_then(|old| table.changes_since(&old)) {
             Some(script) => {
-                program::nft(&script).await.inspect_err(|error| tracing::warn!(%error, "replacing the nft table")).is_ok()
+                nft::apply(&script).await.inspect_err(|error| tracing::warn!(%error, "replacing the nft table")).is_ok()
             }
             None => false,
         };
         if !updated {
-            program::nft(&table.replacement()).await?;
+            nft::apply(&table.replacement()).await?;
         }
         self.table = Some(table);
         cgroups::remove_unused(self.node, &cgroups);

@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use ring_types::network::{INTERFACE, Ipv4Net, LocalNetwork, NodeNetwork, NodeTunnel};
+use ring_host_network::interfaces::InterfaceKind;
+use ring_types::network::{Ipv4Net, LocalNetwork, NodeNetwork, NodeTunnel};
 
 use crate::settings::Settings;
 
@@ -29,12 +30,7 @@ impl Interface {
 
     /// Whether this is the tunnel, a bridge of an engine or a tap of a micro-VM.
     fn serves_instances(&self) -> bool {
-        let hex = |text: &str, length: usize| text.len() == length && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        match self.name.split('-').collect::<Vec<_>>()[..] {
-            ["br", id] => hex(id, 12),
-            [_, .., namespace, slot] if hex(namespace, 4) && hex(slot, 4) => true,
-            _ => [INTERFACE, "docker", "podman", "cni-podman"].iter().any(|prefix| self.name.starts_with(*prefix)),
-        }
+        matches!(InterfaceKind::of(&self.name), InterfaceKind::Tunnel | InterfaceKind::EngineBridge | InterfaceKind::Tap)
     }
 }
 

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
+use ring_host_network::program::{find_program, is_program};
 use ring_types::Memory;
 
-use crate::host::which::{find_program, is_program};
 use crate::image::ImagesConfig;
 use crate::net::NetworkConfig;
 use crate::storage::shares::SharesConfig;

@@ -6,4 +6,3 @@ pub(crate) mod probe;
 pub(crate) mod punch_hole;
 pub mod requirements;
 pub(crate) mod spawn;
-pub(crate) mod which;

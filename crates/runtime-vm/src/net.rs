@@ -33,7 +33,6 @@ mod attach;
 mod blocked_networks;
 mod cluster;
 mod dns_relay;
-mod forwarding;
 mod host;
 mod ports;
 mod range;
@@ -49,6 +48,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::Ipv4Net;
+use ring_host_network::forwarding::{Forwarding, User};
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_types::{InstanceId, Name, Port, StartFailure};
 use serde::{Deserialize, Serialize};
@@ -80,6 +80,8 @@ pub enum PacketFilter {
 pub struct NetworkConfig {
     /// Directory of the records. Nothing else may use it. The runtime creates it if it is missing.
     pub dir: PathBuf,
+    /// Directory of the record of IP forwarding. On a host with the cluster network, it is the directory of the network process.
+    pub forwarding_dir: PathBuf,
     /// Private network for the addresses of guests, from /8 to /30. None uses the first default network that the host does not
     /// use.
     pub range: Option<Ipv4Net>,
@@ -100,6 +102,7 @@ impl NetworkConfig {
     /// Returns the default configuration with records in `dir`.
     pub fn new(dir: PathBuf) -> Self {
         Self {
+            forwarding_dir: dir.clone(),
             dir,
             range: None,
             prefix: "rvm".to_owned(),
@@ -143,6 +146,7 @@ pub struct Traffic {
 pub struct Network {
     config: NetworkConfig,
     files: RecordFiles,
+    forwarding: Forwarding,
     state: Mutex<State>,
     published: Mutex<HashMap<InstanceId, Listeners>>,
 }
@@ -191,7 +195,8 @@ impl Network {
         let (network, records) = files.open().map_err(|error| other(format!("network of micro-VMs: {error}")))?;
         let last = records.values().map(|record| record.slot).max().unwrap_or(0);
         let state = Mutex::new(State { network, records, bound: BTreeSet::new(), last_slot: last, applied: None });
-        Ok(Self { config, files, state, published: Mutex::default() })
+        let forwarding = Forwarding::new(&config.forwarding_dir, User::MicroVms);
+        Ok(Self { config, files, forwarding, state, published: Mutex::default() })
     }
 
     /// Creates a tap, addresses and packet filter rules for an instance, and records its published ports. Returns the same result

@@ -6,11 +6,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use ring_host_network::nft;
 use ring_types::network::{Ipv4Net, instance_addresses};
 use ring_types::{NodeId, RuntimeKind};
 use rustix::fs::Access;
-
-use super::program;
 
 /// The depth of `ring/net-<node>/<address>`.
 const LEVEL: u8 = 3;
@@ -33,7 +32,7 @@ pub(crate) async fn supports_processes() -> bool {
     let Some(mount) = mount().filter(|mount| rustix::fs::access(mount.as_path(), Access::WRITE_OK).is_ok()) else { return false };
     let rule = format!("socket wildcard 1 {} accept", expression(&mount));
     let script = format!("table ip ring_check {{\nchain output {{\ntype filter hook output priority 0;\n{rule}\n}}\n}}\n");
-    program::run("nft", &["--check", "-f", "-"], &script).await.is_ok()
+    nft::accepts(&script).await
 }
 
 /// Creates the missing cgroups of the subnets.

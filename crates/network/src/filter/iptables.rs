@@ -4,9 +4,9 @@
 
 use std::io;
 
+use ring_host_network::iptables::{self, list};
 use ring_types::network::{INTERFACE, Ipv4Net, LocalNetwork, node_address};
 
-use super::program;
 use crate::dns::LISTEN_PORT;
 
 struct Chain {
@@ -45,7 +45,7 @@ impl Exceptions {
 
     /// Writes only the differences. A host without iptables needs no exceptions.
     pub(super) async fn apply(&self) -> io::Result<()> {
-        if program::find("iptables").is_none() {
+        if iptables::path().is_none() {
             return Ok(());
         }
         let listing = list(FORWARD.table).await?;
@@ -112,16 +112,12 @@ fn rules_of<'a>(listing: &'a str, chain: &str) -> Vec<&'a str> {
     listing.lines().filter(|line| line.starts_with(&start)).collect()
 }
 
-async fn list(table: &str) -> io::Result<String> {
-    program::run("iptables", &["-w", "5", "-t", table, "-S"], "").await
-}
-
 async fn commit(table: &str, lines: Vec<String>) -> io::Result<()> {
     if lines.is_empty() {
         return Ok(());
     }
     let script = format!("*{table}\n{}\nCOMMIT\n", lines.join("\n"));
-    program::run("iptables-restore", &["-w", "5", "--noflush"], &script).await.map(drop)
+    iptables::restore(&script).await
 }
 
 #[cfg(test)]

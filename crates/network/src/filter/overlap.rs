@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
+use ring_host_network::nft;
 use ring_types::network::NetworkView;
 
-use super::{program, table};
+use super::table;
 
 /// The number of addresses in a message.
 const NAMED: usize = 3;
 
 /// Describes the overlap, with the next step. None if the packet filter has seen no such host in the last ten minutes.
 pub(crate) async fn find_overlap(view: &NetworkView) -> Option<String> {
-    let listing = program::run("nft", &["list", "set", "ip", table::NAME, "outsiders"], "").await.ok()?;
+    let listing = nft::list("set", table::NAME, "outsiders").await.ok()?;
     describe(view, &addresses(&listing))
 }
 

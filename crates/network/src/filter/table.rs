@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ring_host_network::nft::deletion;
+
 pub(super) const NAME: &str = "ring";
 
 /// A set or a map.
@@ -86,11 +88,6 @@ impl Table {
         lines.extend(only_in(&old.sets, &self.sets).map(|(name, set)| format!("delete {} ip {NAME} {name}\n", set.keyword())));
         lines.concat()
     }
-}
-
-/// The script that deletes a table, if it exists.
-pub(super) fn deletion(name: &str) -> String {
-    format!("add table ip {name}\ndelete table ip {name}\n")
 }
 
 fn only_in<'a, T>(these: &'a BTreeMap<String, T>, others: &'a BTreeMap<String, T>) -> impl Iterator<Item = (&'a String, &'a T)> {

@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use ring_host_network::program::{find_program, is_program};
+use ring_host_network::{forwarding, iptables, nft};
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::config::VmConfig;
-use crate::host::which::{find_program, is_program};
 use crate::storage::shares::{self, SharesConfig};
 
 /// Longest wait for a program to print its version.
@@ -193,19 +194,17 @@ fn current_user() -> String {
 }
 
 fn packet_filter() -> Requirement {
-    let iptables = find_program("iptables").filter(|_| find_program("iptables-restore").is_some());
-    let found = iptables.or_else(|| find_program("nft")).map(|path| path.display().to_string());
+    let found = iptables::path().or_else(nft::path).map(|path| path.display().to_string());
     let found = found.ok_or_else(|| "neither iptables nor nft found".to_owned());
     Requirement::new("packet filter", found, Severity::Required, "micro-VMs have no network", "apt install nftables")
 }
 
 /// The first micro-VM enables forwarding. So it is only missing if the agent cannot enable it.
 fn forwarding() -> Requirement {
-    const SETTING: &str = "/proc/sys/net/ipv4/ip_forward";
-    let found = match std::fs::read_to_string(SETTING) {
-        Ok(value) if value.trim() != "0" => Ok("on".to_owned()),
-        Ok(_) => match std::fs::OpenOptions::new().write(true).open(SETTING) {
-            Ok(_) => Ok("off; the first micro-VM enables it".to_owned()),
+    let found = match forwarding::is_enabled() {
+        Ok(true) => Ok("on".to_owned()),
+        Ok(false) => match forwarding::check_writable() {
+            Ok(()) => Ok("off; the first micro-VM enables it".to_owned()),
             Err(error) => Err(format!("IP forwarding is disabled, and {} cannot enable it: {error}", current_user())),
         },
         Err(error) => Err(error.to_string()),

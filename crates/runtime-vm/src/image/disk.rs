@@ -6,9 +6,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use ring_host_network::program::find_program;
 use tokio::process::Command;
-
-use crate::host::which::find_program;
 
 /// Block size in bytes.
 const BLOCK: u64 = 4096;

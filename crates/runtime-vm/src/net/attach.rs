@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::Ipv4Addr;
 
-use ring_types::network::INTERFACE;
 use ring_types::{InstanceId, Name, Port};
 
-use super::forwarding;
 use super::host::{HostNetwork, UsedNetwork};
 use super::range::{self, Addresses};
 use super::record::{NetworkRecord, TapRecord};
 use super::resolver::{self, Resolver};
-use super::rules::{FilterProgram, PublishedPort, Rules};
+use super::rules::{PublishedPort, Rules};
 use super::{ClusterGuest, Network, NetworkAttachment, PacketFilter, State, mac};
 
 impl Network {
@@ -45,6 +43,7 @@ impl Network {
                 .map_err(|error| with_context(&format!("tap {name}"), &error))?;
         }
         self.apply_rules(state).await?;
+        self.forwarding.enable().await?;
         Ok(self.attached(instance, &record, addresses))
     }
 
@@ -58,10 +57,8 @@ impl Network {
         if HostNetwork::open()?.interface(&name).await?.is_none() {
             return Err(io::Error::other(format!("tap {name} not found")));
         }
-        if state.network.as_ref().is_some_and(|network| network.switched_on.is_some()) && !forwarding::is_enabled()? {
-            forwarding::set_enabled(true)?;
-        }
         self.apply_rules(state).await?;
+        self.forwarding.enable().await?;
         Ok(self.attached(instance, record, addresses))
     }
 
@@ -125,29 +122,27 @@ impl Network {
         found
     }
 
-    /// Chooses the address range for the first guest, and enables forwarding on the host.
+    /// Chooses the address range for the first guest, and reserves it.
     async fn prepare_host(&self, state: &mut State, host: &HostNetwork, used: &[UsedNetwork]) -> io::Result<()> {
-        let ours = self.interfaces(host).await?;
+        self.hand_over_forwarding(state).await?;
         if state.records.is_empty() || state.network.is_none() {
-            let stored = state.network.as_ref().and_then(|network| network.switched_on.clone());
-            let range = self.choose_range(used, &ours)?;
-            let switched_on = match stored {
-                Some(stored) => Some(stored),
-                None if forwarding::is_enabled()? => None,
-                None => Some(forwarding::interfaces(host, &self.config.prefix).await?),
-            };
-            let network = NetworkRecord { range, switched_on };
+            let range = self.choose_range(used, &self.interfaces(host).await?)?;
+            let network = NetworkRecord { range, switched_on: None };
             // The record is written first, so that the changes are always reverted.
             self.files.save_network(Some(&network))?;
             state.network = Some(network);
         }
         let Some(network) = &state.network else { return Ok(()) };
-        host.reserve(network.range).await?;
-        if network.switched_on.is_some() {
-            // The filter rules must exist before the host forwards packets.
-            self.apply_rules(state).await?;
-            forwarding::set_enabled(true)?;
-        }
+        host.reserve(network.range).await
+    }
+
+    /// Moves the forwarding that an earlier release has enabled to the shared record.
+    async fn hand_over_forwarding(&self, state: &mut State) -> io::Result<()> {
+        let Some(NetworkRecord { range, switched_on: Some(interfaces) }) = state.network.clone() else { return Ok(()) };
+        self.forwarding.adopt(interfaces).await?;
+        let network = NetworkRecord { range, switched_on: None };
+        self.files.save_network(Some(&network))?;
+        state.network = Some(network);
         Ok(())
     }
 
@@ -210,7 +205,6 @@ impl Network {
             prefix: self.config.prefix.clone(),
             range: network.range,
             namespaces: state.records.values().map(|record| record.number).collect(),
-            host_interfaces: network.switched_on.clone().unwrap_or_default(),
             cluster: state.records.values().filter_map(|record| record.cluster.clone()).collect(),
             blocked: self.config.blocked.clone(),
             dns: self.resolver().servers,
@@ -218,10 +212,9 @@ impl Network {
         })
     }
 
-    fn filter(&self) -> io::Result<FilterProgram> {
+    fn filter(&self) -> io::Result<PacketFilter> {
         let configured = self.config.filter;
-        let mut all =
-            FilterProgram::all().into_iter().filter(|filter| configured.is_none_or(|configured| filter.kind() == configured));
+        let mut all = PacketFilter::installed().filter(|filter| configured.is_none_or(|configured| *filter == configured));
         all.next().ok_or_else(|| {
             let missing = configured.map_or("neither iptables nor nft", |configured| match configured {
                 PacketFilter::Iptables => "no iptables",
@@ -233,6 +226,8 @@ impl Network {
 
     /// Applies the packet filter rules if they are missing or have changed.
     async fn apply_rules(&self, state: &mut State) -> io::Result<()> {
+        // The new rules replace those with which an earlier release has kept the host from routing.
+        self.hand_over_forwarding(state).await?;
         let Some(rules) = self.rules(state) else { return Ok(()) };
         let filter = self.filter()?;
         if state.applied.as_ref() == Some(&rules) && filter.is_applied(&rules).await? {
@@ -246,25 +241,18 @@ impl Network {
 
     /// Reverts all changes of the host after the last instance was removed.
     async fn restore_host(&self, state: &mut State) -> io::Result<()> {
-        let Some(rules) = self.rules(state) else { return Ok(()) };
-        let host = HostNetwork::open()?;
-        let Some(network) = state.network.clone() else { return Ok(()) };
-        host.release(network.range).await?;
-        state.applied = None;
-        if let Some(before) = &network.switched_on {
-            let now = forwarding::interfaces(&host, &self.config.prefix).await?;
-            if now.contains(INTERFACE) || !now.is_subset(before) {
-                tracing::warn!("IP forwarding stays enabled, because the cluster network or new interfaces may need it");
-                return self.apply_rules(state).await;
+        self.hand_over_forwarding(state).await?;
+        if let Some(rules) = self.rules(state) {
+            HostNetwork::open()?.release(rules.range).await?;
+            state.applied = None;
+            for filter in PacketFilter::installed() {
+                filter.remove(&rules).await?;
             }
-            forwarding::set_enabled(false)?;
+            self.files.save_network(None)?;
+            state.network = None;
         }
-        for filter in FilterProgram::all() {
-            filter.remove(&rules).await?;
-        }
-        self.files.save_network(None)?;
-        state.network = None;
-        Ok(())
+        // Without a record, forwarding can still be enabled for an interface that has disappeared since.
+        self.forwarding.release().await
     }
 }
 

@@ -13,7 +13,7 @@ use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage,
 use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
-use tokio_tun::TunBuilder;
+use tun_rs::{DeviceBuilder, Layer};
 
 /// Default packet size. Most uplinks do not support more.
 const DEFAULT_MTU: u32 = 1500;
@@ -115,8 +115,8 @@ impl HostNetwork {
 
     /// Creates a persistent tap with the address of the host, and enables it.
     pub(super) async fn make_tap(&self, name: &str, address: Ipv4Net, mtu: u32) -> io::Result<()> {
-        // Closes the file. The persistent tap remains.
-        drop(TunBuilder::new().name(name).tap().persist().build().map_err(io::Error::other)?);
+        // The file is closed at once, and the persistent tap remains. It stays down until it has no IPv6.
+        DeviceBuilder::new().name(name).layer(Layer::L2).enable(false).build_sync()?.persist()?;
         // IPv6 is disabled. Otherwise, guests could reach services of the host through link-local addresses, without any packet
         // filter rule.
         write_sysctl(&format!("ipv6/conf/{name}/disable_ipv6"), "1")?;
@@ -176,7 +176,7 @@ fn unreachable(network: Ipv4Net) -> RouteMessage {
 }
 
 /// Writes a kernel parameter of this network namespace. Ignores parameters that the kernel does not have.
-pub(super) fn write_sysctl(name: &str, value: &str) -> io::Result<()> {
+fn write_sysctl(name: &str, value: &str) -> io::Result<()> {
     let path = format!("/proc/sys/net/{name}");
     match std::fs::write(&path, value) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! <dir>/
-//!     host              address range, and other changes of the host
+//!     host              address range
 //!     <instance id>     record of an instance with a tap
 //! ```
 
@@ -42,7 +42,7 @@ pub(super) struct TapRecord {
 pub(super) struct NetworkRecord {
     /// Range of all guest addresses.
     pub(super) range: Ipv4Net,
-    /// Interfaces that existed when ring enabled forwarding. None if forwarding was already enabled.
+    /// Interfaces that existed when an earlier release enabled forwarding. None after they have moved to the shared record.
     pub(super) switched_on: Option<BTreeSet<String>>,
 }
 

@@ -20,7 +20,6 @@
 //! | from a tap to other networks | accepted, with the address of the host as source |
 //! | to a tap, as a reply | accepted |
 //! | to a tap, otherwise | dropped, because the agent forwards published ports |
-//! | between two interfaces that existed before ring enabled forwarding | dropped, so that the host does not become a router |
 //! | from a tap to the host: reply, published port, or DNS of a configured name server | decided by the rules of the host |
 //! | from a tap to the host, within the cluster network: DNS, or the address of a process | decided by the table `ring` |
 //! | from a tap to the host, otherwise | dropped |
@@ -28,30 +27,18 @@
 //! If a firewall of the host uses `nft` and drops forwarded packets, it must accept the taps, because a drop in nftables is
 //! final.
 
+mod install;
 mod iptables;
 mod nft;
 
 use std::collections::BTreeSet;
-use std::io;
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
-use futures::future::try_join_all;
 use ipnet::Ipv4Net;
-use ring_types::network::{INTERFACE, SUBNET_PREFIX};
+use ring_types::network::SUBNET_PREFIX;
 use ring_types::{Port, Protocol};
-use tokio::io::AsyncWriteExt;
-use tokio::process::Command;
 
-use super::{ClusterGuest, PacketFilter};
-use crate::host::which::find_program;
-
-/// Bridges of container engines and other VMs. Their own rules decide whether guests can reach them.
-const FOREIGN_BRIDGES: [&str; 6] = ["docker0", "docker_gwbridge", "br-", "podman", "cni", "virbr"];
-
-/// The first entries of [`FOREIGN_BRIDGES`] are complete names. The others are prefixes.
-const EXACT_NAMES: usize = 2;
+use super::ClusterGuest;
 
 /// Input rules see a query to the name server of the cluster after its redirection.
 const CLUSTER_DNS: u16 = ring_runtime::ClusterAttachment::DNS_PORT;
@@ -71,8 +58,6 @@ pub(super) struct Rules {
     pub(super) range: Ipv4Net,
     /// Numbers of the namespaces with guests on this host.
     pub(super) namespaces: BTreeSet<u16>,
-    /// Interfaces between which the host must not forward packets.
-    pub(super) host_interfaces: BTreeSet<String>,
     /// Guests in the cluster network.
     pub(super) cluster: Vec<ClusterGuest>,
     /// Networks that guests cannot reach.
@@ -105,83 +90,6 @@ impl PublishedPort {
     }
 }
 
-/// Program that changes the packet filter.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum FilterProgram {
-    Iptables { iptables: PathBuf, restore: PathBuf },
-    Nft(PathBuf),
-}
-
-impl FilterProgram {
-    /// Returns the available programs in order of preference.
-    pub(super) fn all() -> Vec<Self> {
-        let iptables = find_program("iptables").zip(find_program("iptables-restore"));
-        let iptables = iptables.map(|(iptables, restore)| Self::Iptables { iptables, restore });
-        iptables.into_iter().chain(find_program("nft").map(Self::Nft)).collect()
-    }
-
-    pub(super) fn kind(&self) -> PacketFilter {
-        match self {
-            Self::Iptables { .. } => PacketFilter::Iptables,
-            Self::Nft(_) => PacketFilter::Nft,
-        }
-    }
-
-    /// Applies the rules.
-    pub(super) async fn apply(&self, rules: &Rules) -> io::Result<()> {
-        match self {
-            Self::Iptables { iptables, restore } => {
-                let mut missing = Vec::new();
-                for jump in rules.jumps() {
-                    if !jump_exists(iptables, &jump).await? {
-                        missing.push(jump);
-                    }
-                }
-                run_with_input(restore, &["-w", "5", "--noflush"], &rules.for_iptables(&missing)).await
-            }
-            Self::Nft(nft) => run_with_input(nft, &["-f", "-"], &rules.for_nft()).await,
-        }
-    }
-
-    /// Returns whether the applied rules still exist. Other programs can flush the packet filter.
-    pub(super) async fn is_applied(&self, rules: &Rules) -> io::Result<bool> {
-        match self {
-            Self::Iptables { iptables, .. } => {
-                let found = try_join_all(rules.jumps().iter().map(|jump| jump_exists(iptables, jump))).await?;
-                Ok(found.into_iter().all(|exists| exists))
-            }
-            Self::Nft(nft) => succeeds(nft, &["list", "table", "ip", &rules.table()]).await,
-        }
-    }
-
-    /// Removes all rules of ring. Succeeds if there are none.
-    pub(super) async fn remove(&self, rules: &Rules) -> io::Result<()> {
-        match self {
-            Self::Iptables { iptables, .. } => {
-                for jump in rules.jumps() {
-                    // Each call deletes one rule. A lost reply can have created a duplicate.
-                    while jump_exists(iptables, &jump).await? {
-                        run(iptables, &jump.arguments("-D")).await?;
-                    }
-                }
-                for (table, chain) in rules.chains() {
-                    if succeeds(iptables, &["-w", "5", "-t", table, "-n", "-L", &chain]).await? {
-                        run(iptables, &words(&["-w", "5", "-t", table, "-F", &chain])).await?;
-                        run(iptables, &words(&["-w", "5", "-t", table, "-X", &chain])).await?;
-                    }
-                }
-                Ok(())
-            }
-            Self::Nft(nft) => {
-                if succeeds(nft, &["list", "table", "ip", &rules.table()]).await? {
-                    run(nft, &words(&["delete", "table", "ip", &rules.table()])).await?;
-                }
-                Ok(())
-            }
-        }
-    }
-}
-
 /// Jump from a chain of the kernel to a chain of ring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Jump {
@@ -191,9 +99,8 @@ struct Jump {
 }
 
 impl Jump {
-    fn arguments(&self, verb: &str) -> Vec<String> {
-        let comment = ["-m", "comment", "--comment", "ring micro-VMs"];
-        [words(&["-w", "5", "-t", self.table, verb, self.from]), words(&comment), words(&["-j", &self.to])].concat()
+    fn rule(&self) -> [&str; 7] {
+        [self.from, "-m", "comment", "--comment", "ring micro-VMs", "-j", &self.to]
     }
 }
 
@@ -202,6 +109,7 @@ impl Rules {
         format!("RING-{}", self.prefix.to_uppercase())
     }
 
+    /// Only earlier releases create this chain, so it is only removed.
     fn host_chain(&self) -> String {
         format!("{}-HOST", self.chain())
     }
@@ -270,57 +178,6 @@ impl Rules {
     fn taps_of(&self, namespace: u16) -> String {
         format!("{}-{namespace:04x}-", self.prefix)
     }
-
-    /// Skips the tunnel, and names with special characters, which could change the meaning of a rule. Normal interfaces have none.
-    fn guarded(&self) -> impl Iterator<Item = &String> {
-        let plain = |name: &&String| name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '@'));
-        self.host_interfaces.iter().filter(plain).filter(|name| !name.starts_with('-') && name.as_str() != INTERFACE)
-    }
-}
-
-fn words(all: &[&str]) -> Vec<String> {
-    all.iter().map(|&word| word.to_owned()).collect()
-}
-
-async fn jump_exists(iptables: &Path, jump: &Jump) -> io::Result<bool> {
-    let arguments = jump.arguments("-C");
-    succeeds(iptables, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).await
-}
-
-async fn succeeds(program: &Path, arguments: &[&str]) -> io::Result<bool> {
-    let mut command = command(program);
-    Ok(command.args(arguments).stderr(Stdio::null()).status().await?.success())
-}
-
-async fn run(program: &Path, arguments: &[String]) -> io::Result<()> {
-    let output = command(program).args(arguments).stderr(Stdio::piped()).output().await?;
-    check_output(program, output.status.success(), &output.stderr)
-}
-
-async fn run_with_input(program: &Path, arguments: &[&str], input: &str) -> io::Result<()> {
-    let mut child = command(program).args(arguments).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    if let Some(mut stdin) = child.stdin.take() {
-        // A program that does not read its input reports the reason when it exits.
-        let _ = stdin.write_all(input.as_bytes()).await;
-    }
-    let output = child.wait_with_output().await?;
-    check_output(program, output.status.success(), &output.stderr)
-}
-
-/// Creates a command without the environment of the agent, except for a fixed `PATH`.
-fn command(program: &Path) -> Command {
-    let mut command = Command::new(program);
-    command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
-    command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
-    command
-}
-
-fn check_output(program: &Path, success: bool, stderr: &[u8]) -> io::Result<()> {
-    if success {
-        return Ok(());
-    }
-    let reason = String::from_utf8_lossy(stderr);
-    Err(io::Error::other(format!("{}: {}", program.display(), reason.trim())))
 }
 
 #[cfg(test)]
@@ -337,7 +194,6 @@ mod tests {
             prefix: "rvm".to_owned(),
             range: "10.214.0.0/16".parse().expect("a network"),
             namespaces: BTreeSet::from([1, 10]),
-            host_interfaces: BTreeSet::from(["eth0".to_owned(), "we\"ird".to_owned()]),
             cluster: Vec::new(),
             blocked: default_networks(),
             dns: vec![SERVER, CLOUD],
@@ -407,8 +263,6 @@ mod tests {
         assert!(at("-A RING-RVM -i rvm-0001-+ -o rvm-0001-+ -j ACCEPT") < strangers);
         assert!(at("-A RING-RVM -i rvm-000a-+ -o rvm-000a-+ -j ACCEPT") < strangers);
         assert!(at("-A RING-RVM -i rvm-+ -o br-+ -j RETURN") < at("-A RING-RVM -i rvm-+ -j ACCEPT"));
-        assert!(at("-A RING-RVM-HOST -o eth0 -j DROP") > strangers);
-        assert!(!text.contains("weird") && !text.contains("we\"ird"));
         assert_eq!(text.matches("-I ").count(), 1);
         at("-I FORWARD -m comment --comment \"ring micro-VMs\" -j RING-RVM");
     }
@@ -417,7 +271,6 @@ mod tests {
     fn an_nft_table_is_replaced_whole() {
         let text = rules().for_nft();
         assert!(text.starts_with("add table ip ring_rvm\ndelete table ip ring_rvm\ntable ip ring_rvm {\n"), "{text}");
-        assert!(text.contains("iifname { \"eth0\" } oifname { \"eth0\" } drop"), "{text}");
         assert_eq!(text.matches('{').count(), text.matches('}').count());
     }
 }

@@ -31,12 +31,11 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use ring_host_network::program::{find_program, is_program};
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_types::{DeploymentSpec, InstanceId, StartFailure, VolumeId};
 use rustix::thread::{CapabilitySet, capabilities};
 use serde::{Deserialize, Serialize};
-
-use crate::host::which::{find_program, is_program};
 
 /// Distributions install `virtiofsd` outside of `$PATH`.
 const DEFAULT_SEARCH: [&str; 4] = ["virtiofsd", "/usr/libexec/virtiofsd", "/usr/lib/virtiofsd", "/usr/lib/qemu/virtiofsd"];

@@ -3,6 +3,7 @@
 mod closed;
 mod cluster;
 mod filter;
+mod forwarding;
 mod life;
 mod ports;
 mod world;

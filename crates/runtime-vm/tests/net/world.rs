@@ -11,10 +11,11 @@ use std::time::Duration;
 use ring_runtime_vm::net::{Network, NetworkAttachment, NetworkConfig};
 use ring_types::{InstanceId, Name, Port, Protocol};
 use rustix::thread::UnshareFlags;
-use tokio::runtime::Handle;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 use tokio::sync::{mpsc, oneshot};
-use tokio_tun::{Tun, TunBuilder};
 use tokio_util::task::AbortOnDropHandle;
+use tun_rs::{DeviceBuilder, Layer, SyncDevice};
 
 /// Longest wait for any event.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
@@ -148,12 +149,11 @@ pub(crate) async fn guest(network: &Network, id: InstanceId, namespace: &str, po
 /// Connects a guest to an existing tap.
 pub(crate) async fn connect_guest(given: NetworkAttachment) -> Guest {
     let space = NetworkNamespace::new().expect("a second namespace");
-    let outer = TunBuilder::new().name(&given.tap).tap().build().expect("the tap is there").remove(0);
-    let (reactor, card) = (Handle::current(), given.clone());
-    let inner: Tun = space
+    let outer = open_tap(&given.tap);
+    let card = given.clone();
+    let inner = space
         .run(move || async move {
-            let _here = reactor.enter();
-            let inner = TunBuilder::new().name("eth0").tap().build().expect("a card").remove(0);
+            let inner = open_tap("eth0");
             ip("link set lo up");
             ip(&format!("link set eth0 address {} mtu {} up", card.mac, card.mtu));
             ip(&format!("addr add {} dev eth0", card.guest));
@@ -161,17 +161,29 @@ pub(crate) async fn connect_guest(given: NetworkAttachment) -> Guest {
             inner
         })
         .await;
-    let (outer, inner) = (Arc::new(outer), Arc::new(inner));
+    let [outer, inner] = [outer, inner].map(watched);
     let wires = [copy_frames(Arc::clone(&outer), Arc::clone(&inner)), copy_frames(inner, outer)];
     Guest { space, given, _wires: wires }
 }
 
-fn copy_frames(from: Arc<Tun>, to: Arc<Tun>) -> AbortOnDropHandle<()> {
+/// Creates the tap if it is missing, and leaves it up or down.
+fn open_tap(name: &str) -> SyncDevice {
+    let tap = DeviceBuilder::new().name(name).layer(Layer::L2).inherit_enable_state().build_sync().expect("a tap");
+    tap.set_nonblocking(true).expect("a tap that does not block");
+    tap
+}
+
+#[expect(deprecated, reason = "the replacement is unsafe and requires a guarantee that the device already gives")]
+fn watched(tap: SyncDevice) -> Arc<AsyncFd<SyncDevice>> {
+    Arc::new(AsyncFd::new(tap).expect("the tap can be polled"))
+}
+
+fn copy_frames(from: Arc<AsyncFd<SyncDevice>>, to: Arc<AsyncFd<SyncDevice>>) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
         let mut frame = vec![0; 65_536];
-        while let Ok(length) = from.recv(&mut frame).await {
+        while let Ok(length) = from.async_io(Interest::READABLE, |tap| tap.recv(&mut frame)).await {
             // A disabled device rejects packets.
-            let _ = to.send(&frame[..length]).await;
+            let _ = to.async_io(Interest::WRITABLE, |tap| tap.send(&frame[..length])).await;
         }
     }))
 }

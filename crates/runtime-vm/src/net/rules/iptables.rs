@@ -2,7 +2,9 @@
 
 use std::fmt::Write as _;
 
-use super::{CLUSTER_DNS, DNS_PROTOCOLS, EXACT_NAMES, FOREIGN_BRIDGES, Jump, Rules, SUBNET_HOST_MASK};
+use ring_host_network::interfaces::bridge_prefixes;
+
+use super::{CLUSTER_DNS, DNS_PROTOCOLS, Jump, Rules, SUBNET_HOST_MASK};
 use crate::net::dns_relay::PORT as DNS;
 
 impl Rules {
@@ -17,8 +19,7 @@ impl Rules {
         let mut text = String::new();
         self.write_raw(&mut text);
         jumps(&mut text, "raw");
-        let _ =
-            writeln!(text, "*filter\n:{} - [0:0]\n:{} - [0:0]\n:{} - [0:0]", self.chain(), self.host_chain(), self.input_chain());
+        let _ = writeln!(text, "*filter\n:{} - [0:0]\n:{} - [0:0]", self.chain(), self.input_chain());
         self.write_forward(&mut text);
         self.write_input(&mut text);
         jumps(&mut text, "filter");
@@ -42,7 +43,7 @@ impl Rules {
     }
 
     fn write_forward(&self, text: &mut String) {
-        let (chain, guard, taps) = (self.chain(), self.host_chain(), self.taps());
+        let (chain, taps) = (self.chain(), self.taps());
         for network in &self.blocked {
             let _ = writeln!(text, "-A {chain} -i {taps}+ -d {network} -j DROP");
         }
@@ -56,16 +57,13 @@ impl Rules {
             let _ = writeln!(text, "-A {chain} -i {peers}+ -o {peers}+ -j ACCEPT");
         }
         let _ = writeln!(text, "-A {chain} -i {taps}+ -o {taps}+ -j DROP");
-        for (number, bridge) in FOREIGN_BRIDGES.into_iter().enumerate() {
-            let many = if number < EXACT_NAMES { "" } else { "+" };
-            let _ = writeln!(text, "-A {chain} -i {taps}+ -o {bridge}{many} -j RETURN");
+        // The owner of a bridge decides whether guests can reach it.
+        for bridge in bridge_prefixes() {
+            let _ = writeln!(text, "-A {chain} -i {taps}+ -o {bridge}+ -j RETURN");
         }
         let _ = writeln!(text, "-A {chain} -i {taps}+ -j ACCEPT");
         let _ = writeln!(text, "-A {chain} -o {taps}+ -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT");
         let _ = writeln!(text, "-A {chain} -o {taps}+ -j DROP");
-        for interface in self.guarded() {
-            let _ = writeln!(text, "-A {chain} -i {interface} -j {guard}\n-A {guard} -o {interface} -j DROP");
-        }
     }
 
     fn write_input(&self, text: &mut String) {

@@ -2,15 +2,17 @@
 
 use std::fmt::{Display, Write as _};
 
+use ring_host_network::nft::deletion;
+
 use super::{CLUSTER_DNS, Rules, SUBNET_HOST_MASK};
 use crate::net::ClusterGuest;
 use crate::net::dns_relay::PORT as DNS;
 
 impl Rules {
-    /// Returns the complete input. It adds the table first, so that the deletion always succeeds.
+    /// Returns the script that replaces the table.
     pub(super) fn for_nft(&self) -> String {
         let table = self.table();
-        let mut text = format!("add table ip {table}\ndelete table ip {table}\ntable ip {table} {{\n");
+        let mut text = format!("{}table ip {table} {{\n", deletion(&table));
         text.push_str("comment \"ring micro-VMs\"\n");
         self.write_nft_raw(&mut text);
         self.write_nft_forward(&mut text);
@@ -58,9 +60,6 @@ impl Rules {
         }
         let _ = writeln!(text, "iifname \"{taps}*\" oifname \"{taps}*\" drop");
         let _ = writeln!(text, "oifname \"{taps}*\" ct state established,related accept\noifname \"{taps}*\" drop");
-        if let Some(guarded) = set(self.guarded().map(|name| format!("\"{name}\""))) {
-            let _ = writeln!(text, "iifname {guarded} oifname {guarded} drop");
-        }
         text.push_str("}\n");
     }
 

@@ -1,0 +1,10 @@
+//! The parts of the network of a host that the cluster network and micro-VMs share: IP forwarding, the programs of the packet
+//! filter, and the meaning of interface names. See docs/design/0047-host-forwarding.md.
+//!
+//! All functions act on the network namespace of the calling thread.
+
+pub mod forwarding;
+pub mod interfaces;
+pub mod iptables;
+pub mod nft;
+pub mod program;
