@@ -123,6 +123,7 @@ fn a_collector_receives_traces_metrics_and_logs_without_secrets() {
     assert!(received.headers.iter().all(|headers| headers["x-key"] == API_KEY));
     let mut bytes = received.bodies;
     assert!(SearchText::new("public", "control node started").occurs_in(&bytes));
+    assert!(SearchText::new("public", "ring.cluster.id").occurs_in(&bytes));
     assert!(!SearchText::new("header", API_KEY).occurs_in(&bytes));
     bytes.extend(format!("{:?}", received.headers).into_bytes());
     for secret in [PRIVATE, PASSWORD, cluster.token(), &join_token] {

@@ -60,7 +60,7 @@ pub(crate) async fn propose(store: &Store, request: RequestId, command: Command)
 /// Exports the metrics of a control node, and traces the starts of instances. Returns at once if both are disabled.
 pub async fn export_telemetry(app: App) {
     let Some(telemetry) = Telemetry::current() else { return };
-    telemetry.set_node_name(&app.name);
+    telemetry.set_identity(app.cluster, &app.name);
     let starts = follow_starts(app.store.clone());
     let metrics = telemetry.export_metrics(move || {
         let app = app.clone();

@@ -1,5 +1,7 @@
 //! Trace ids, the header `traceparent`, and sampling.
 
+const RANDOM_IDS: u64 = 1 << 56;
+
 /// Identifies a span, for its children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SpanContext {
@@ -33,8 +35,9 @@ impl SpanContext {
 /// Selects the exported traces.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Sampler {
-    follows_parent: bool,
-    ratio: f64,
+    pub(crate) follows_parent: bool,
+    /// From 0 to 1.
+    pub(crate) ratio: f64,
 }
 
 impl Sampler {
@@ -54,7 +57,9 @@ impl Sampler {
     pub(crate) fn selects(self, parent: Option<SpanContext>) -> bool {
         match parent {
             Some(parent) if self.follows_parent => parent.sampled,
-            _ => rand::random::<f64>() < self.ratio,
+            // W3C Trace Context puts the random part of a trace id into its last seven bytes.
+            Some(parent) => (parent.trace as u64) & (RANDOM_IDS - 1) < (self.ratio * RANDOM_IDS as f64) as u64,
+            None => rand::random::<f64>() < self.ratio,
         }
     }
 }
@@ -72,6 +77,13 @@ mod tests {
         assert_eq!(header("01", 10, 2, "02-x"), Some(SpanContext { trace: 10, span: 2, sampled: false }));
         assert_eq!([header("ff", 1, 1, "01"), header("00", 0, 1, "01"), header("00", 1, 0, "01")], [None; 3]);
         assert_eq!(["", "+1", "0A", "01-x", "é"].map(|rest| header("00", 1, 1, rest)), [None; 5]);
+    }
+
+    #[test]
+    fn a_ratio_without_the_parent_depends_only_on_the_trace_id() {
+        let half = Sampler { follows_parent: false, ratio: 0.5 };
+        let selects = |trace| half.selects(Some(SpanContext { trace, span: 1, sampled: false }));
+        assert_eq!([1, u128::MAX << 56, 1 << 55, u128::MAX].map(selects), [true, true, false, false]);
     }
 
     #[test]

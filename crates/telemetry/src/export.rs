@@ -1,5 +1,8 @@
 //! The thread that sends the queues to their collectors.
 
+#[cfg(test)]
+mod tests;
+
 use std::cell::{Cell, RefCell};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
@@ -7,13 +10,14 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::queue::Queue;
-use crate::transport::{Failure, Transport};
+use crate::response::Failure;
+use crate::transport::{Identity, Transport};
 
 /// Time in which items accumulate for a batch. It doubles after each failure.
 const BATCH_DELAY: Duration = Duration::from_millis(250);
 const MAX_DELAY: Duration = Duration::from_secs(8);
-/// Shortest time between two notes about dropped items.
-const DROP_NOTE_INTERVAL: Duration = Duration::from_mins(10);
+/// Shortest time between two notes about lost items.
+const NOTE_INTERVAL: Duration = Duration::from_mins(10);
 
 thread_local! {
     static IS_EXPORT_THREAD: Cell<bool> = const { Cell::new(false) };
@@ -26,7 +30,7 @@ pub(crate) fn is_export_thread() -> bool {
 /// The data that the process shares with the export thread.
 #[derive(Default)]
 pub(crate) struct Control {
-    pub(crate) node: OnceLock<String>,
+    pub(crate) identity: OnceLock<Identity>,
     /// Cancelled when the name of the node is known, or when the process ends.
     pub(crate) begin: CancellationToken,
     pub(crate) stop: CancellationToken,
@@ -34,6 +38,25 @@ pub(crate) struct Control {
 
 /// The subject of the current warning of each signal. Signals with the same collector share one warning.
 type Outages = RefCell<[Option<String>; 3]>;
+
+/// Sums up lost items, so that a lasting problem causes few log lines.
+#[derive(Default)]
+struct Note {
+    count: u64,
+    last: Option<Instant>,
+}
+
+impl Note {
+    /// Returns the sum if a line is due.
+    fn add(&mut self, count: u64, now: Instant) -> Option<u64> {
+        self.count = self.count.saturating_add(count);
+        if self.count == 0 || self.last.is_some_and(|last| now < last + NOTE_INTERVAL) {
+            return None;
+        }
+        self.last = Some(now);
+        Some(std::mem::take(&mut self.count))
+    }
+}
 
 /// Exports one signal.
 pub(crate) struct Exporter {
@@ -61,7 +84,7 @@ pub(crate) fn spawn(exporters: Vec<Exporter>, control: Arc<Control>) -> std::io:
 impl Exporter {
     async fn run(&self, control: &Control, outages: &Outages) {
         control.begin.cancelled().await;
-        let (mut delay, mut next_note) = (BATCH_DELAY, Instant::now());
+        let (mut delay, mut notes) = (BATCH_DELAY, [Note::default(), Note::default()]);
         loop {
             control.stop.run_until_cancelled(self.wait_batch(delay)).await;
             let batch = self.queue.batch();
@@ -69,10 +92,10 @@ impl Exporter {
             if count == 0 {
                 return;
             }
-            match self.transport.send(control.node.get().map(String::as_str), batch).await {
-                Ok(()) => {
+            match self.transport.send(control.identity.get(), batch).await {
+                Ok(accepted) => {
                     self.queue.remove(count);
-                    self.log_success(outages, &mut next_note);
+                    self.log_success(outages, accepted.rejected, &mut notes);
                     delay = BATCH_DELAY;
                 }
                 Err(_) if control.stop.is_cancelled() => return,
@@ -81,7 +104,7 @@ impl Exporter {
                         self.queue.remove(count);
                     }
                     self.log_failure(outages, &failure);
-                    delay = (delay * 2).min(MAX_DELAY);
+                    delay = (delay * 2).min(MAX_DELAY).max(failure.retry_after.unwrap_or_default());
                 }
             }
         }
@@ -94,15 +117,16 @@ impl Exporter {
         }
     }
 
-    fn log_success(&self, outages: &Outages, next_note: &mut Instant) {
+    fn log_success(&self, outages: &Outages, rejected: u64, [drops, rejections]: &mut [Note; 2]) {
         let signal = self.transport.settings.signal;
         if outages.borrow_mut()[signal as usize].take().is_some() {
             tracing::info!("the collector accepts {} again", signal.name());
         }
-        let dropped = if Instant::now() < *next_note { 0 } else { self.queue.take_dropped() };
-        if dropped > 0 {
+        if let Some(dropped) = drops.add(self.queue.take_dropped(), Instant::now()) {
             tracing::info!(dropped, "the export queue for {} was full", signal.name());
-            *next_note = Instant::now() + DROP_NOTE_INTERVAL;
+        }
+        if let Some(rejected) = rejections.add(rejected, Instant::now()) {
+            tracing::warn!(rejected, "the collector has rejected a part of the {}; see its log for the reason", signal.name());
         }
     }
 

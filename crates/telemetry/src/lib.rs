@@ -8,12 +8,15 @@ mod logs;
 mod metrics;
 mod queue;
 mod request;
+mod response;
 mod settings;
+mod signal;
 mod starts;
 mod telemetry;
 mod tracer;
 mod transport;
 mod values;
+mod variables;
 
 pub use logs::LogLayer;
 /// The OTLP messages, for receivers in tests.

@@ -59,7 +59,7 @@ mod tests {
     use prost::Message;
 
     use super::*;
-    use crate::settings::Signal;
+    use crate::signal::Signal;
 
     #[test]
     fn a_family_larger_than_a_batch_loses_no_sample() {

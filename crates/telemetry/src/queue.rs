@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use prost::Message;
 use tokio::sync::Notify;
 
-use crate::settings::Signal;
+use crate::signal::Signal;
 
 /// Bytes of all items in a request. By default, a gRPC server accepts 4 MiB.
 const MAX_BATCH: usize = 1 << 20;

@@ -1,5 +1,6 @@
 //! Reads the settings of a signal. Errors never contain a value, because endpoints and headers can contain passwords.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -8,33 +9,12 @@ use reqwest::Url;
 use rustls::pki_types::CertificateDer;
 
 use crate::context::Sampler;
+use crate::signal::Signal;
+use crate::variables::Variables;
 
 const SAMPLERS: &str = "always_on, always_off, parent_based_always_on, parent_based_always_off, or ratio:N with N from 0 to 1";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Signal {
-    Traces,
-    Metrics,
-    Logs,
-}
-
-impl Signal {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Traces => "traces",
-            Self::Metrics => "metrics",
-            Self::Logs => "logs",
-        }
-    }
-
-    fn grpc_service(self) -> &'static str {
-        match self {
-            Self::Traces => "trace.v1.TraceService",
-            Self::Metrics => "metrics.v1.MetricsService",
-            Self::Logs => "logs.v1.LogsService",
-        }
-    }
-}
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The sources of the settings. The environment has priority.
 pub struct Sources<'a> {
@@ -54,7 +34,10 @@ pub(crate) struct Settings {
     pub(crate) url: Url,
     pub(crate) headers: HeaderMap,
     pub(crate) authorities: Vec<CertificateDer<'static>>,
-    pub(crate) service_name: String,
+    /// Attributes of the resource, including `service.name`. They replace those that ring sets.
+    pub(crate) attributes: BTreeMap<String, String>,
+    pub(crate) timeout: Duration,
+    pub(crate) uses_gzip: bool,
     pub(crate) sampler: Sampler,
     pub(crate) interval: Duration,
 }
@@ -69,12 +52,14 @@ impl Given {
 }
 
 impl Sources<'_> {
-    /// Returns `None` for a disabled signal.
-    pub(crate) fn read(&self, signal: Signal) -> Result<Option<Settings>, String> {
+    /// Returns `None` for a disabled signal. Adds a warning for each ignored variable.
+    pub(crate) fn read(&self, signal: Signal, warnings: &mut BTreeSet<String>) -> Result<Option<Settings>, String> {
         let enabled = (self.configured)(signal.name(), "enabled").is_some_and(|text| text == "true");
-        if !enabled || (!self.is_control_node && signal != Signal::Logs) {
+        let mut variables = Variables { signal, lookup: self.variable, warnings };
+        if !enabled || (!self.is_control_node && signal != Signal::Logs) || variables.is_disabled() {
             return Ok(None);
         }
+        variables.warn_about_unsupported();
         let protocol = |text: &str| matches!(text, "grpc" | "http/protobuf").then_some(text == "grpc");
         let is_grpc = self.given(signal, "protocol", "PROTOCOL").parse("grpc or http/protobuf", protocol)?.unwrap_or(true);
         let headers = self.given(signal, "headers", "HEADERS").parse("NAME=VALUE pairs, separated by commas", parse_headers)?;
@@ -82,29 +67,49 @@ impl Sources<'_> {
         let authorities =
             self.given(signal, "ca_file", "CERTIFICATE").parse("a readable file with PEM certificates", read_pem)?;
         let seconds = self.key(signal, "interval_seconds").parse("a whole number", |text| text.parse::<u32>().ok())?;
-        let name = (self.variable)("OTEL_SERVICE_NAME").or_else(|| (self.configured)(signal.name(), "service_name"));
-        let default_name = if self.is_control_node { "ring-server" } else { "ring-agent" };
+        let interval = variables.metric_interval().unwrap_or(Duration::from_secs(seconds.unwrap_or(15).into()));
+        let sampler = self.key(signal, "sampler").parse(SAMPLERS, Sampler::parse)?;
         Ok(Some(Settings {
             signal,
             is_grpc,
-            url: self.url(signal, is_grpc)?,
+            url: self.url(&mut variables, is_grpc)?,
             headers: headers.unwrap_or_default(),
             authorities: authorities.unwrap_or_default(),
-            service_name: name.unwrap_or_else(|| default_name.to_owned()),
-            sampler: self.key(signal, "sampler").parse(SAMPLERS, Sampler::parse)?.unwrap_or(Sampler::DEFAULT),
-            interval: Duration::from_secs(u64::from(seconds.unwrap_or(15).max(1))),
+            attributes: self.attributes(&mut variables),
+            timeout: variables.timeout().unwrap_or(DEFAULT_TIMEOUT),
+            uses_gzip: variables.uses_gzip(),
+            sampler: variables.sampler().or(sampler).unwrap_or(Sampler::DEFAULT),
+            interval: interval.max(MIN_INTERVAL),
         }))
     }
 
-    fn url(&self, signal: Signal, is_grpc: bool) -> Result<Url, String> {
+    fn attributes(&self, variables: &mut Variables<'_>) -> BTreeMap<String, String> {
+        let mut attributes = variables.resource_attributes();
+        let name = (self.variable)("OTEL_SERVICE_NAME")
+            .or_else(|| attributes.remove("service.name"))
+            .or_else(|| (self.configured)(variables.signal.name(), "service_name"));
+        let default = if self.is_control_node { "ring-server" } else { "ring-agent" };
+        attributes.insert("service.name".to_owned(), name.unwrap_or_else(|| default.to_owned()));
+        attributes
+    }
+
+    fn url(&self, variables: &mut Variables<'_>, is_grpc: bool) -> Result<Url, String> {
+        let signal = variables.signal;
         let default = if is_grpc { "http://127.0.0.1:4317" } else { "http://127.0.0.1:4318" };
-        let (source, text) = self.given(signal, "endpoint", "ENDPOINT").0.unwrap_or_else(|| (String::new(), default.to_owned()));
+        let (source, mut text) =
+            self.given(signal, "endpoint", "ENDPOINT").0.unwrap_or_else(|| (String::new(), default.to_owned()));
+        if is_grpc && is_host_and_port(text.trim()) {
+            // OpenTelemetry specifies TLS as the default, which also keeps the headers secret.
+            text = format!("{}://{}", if variables.is_insecure() { "http" } else { "https" }, text.trim());
+        }
         let url = Url::parse(&text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let mut url = url.ok_or_else(|| format!("{source} is invalid: use a URL that starts with http:// or https://"))?;
+        let other_form = if is_grpc { ", or HOST:PORT" } else { "" };
+        let mut url =
+            url.ok_or_else(|| format!("{source} is invalid: use a URL that starts with http:// or https://{other_form}"))?;
         let (base, suffix) = (url.path().trim_end_matches('/').to_owned(), format!("/v1/{}", signal.name()));
         if is_grpc {
             url.set_path(&format!("/opentelemetry.proto.collector.{}/Export", signal.grpc_service()));
-        } else if source != signal_variable(signal, "ENDPOINT") && !base.ends_with(&suffix) {
+        } else if source != signal.exporter_variables("ENDPOINT")[0] && !base.ends_with(&suffix) {
             url.set_path(&format!("{base}{suffix}"));
         }
         Ok(url)
@@ -112,7 +117,7 @@ impl Sources<'_> {
 
     /// Reads the variable of the signal, or else the common variable, or else the key.
     fn given(&self, signal: Signal, key: &str, suffix: &str) -> Given {
-        let names = [signal_variable(signal, suffix), format!("OTEL_EXPORTER_OTLP_{suffix}")];
+        let names = signal.exporter_variables(suffix);
         let found = names.into_iter().find_map(|name| (self.variable)(&name).map(|text| (name, text)));
         Given(found.or_else(|| self.key(signal, key).0))
     }
@@ -122,8 +127,8 @@ impl Sources<'_> {
     }
 }
 
-fn signal_variable(signal: Signal, suffix: &str) -> String {
-    format!("OTEL_EXPORTER_OTLP_{}_{suffix}", signal.name().to_uppercase())
+fn is_host_and_port(text: &str) -> bool {
+    !text.contains('/') && text.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
 }
 
 fn parse_headers(text: &str) -> Option<HeaderMap> {
@@ -141,10 +146,96 @@ fn parse_headers(text: &str) -> Option<HeaderMap> {
 mod tests {
     use super::*;
 
-    fn read(values: &[(&str, &str)]) -> Result<Settings, String> {
+    fn read_with_warnings(values: &[(&str, &str)]) -> (Result<Option<Settings>, String>, Vec<String>) {
         let variable = |name: &str| values.iter().find(|pair| pair.0 == name).map(|pair| pair.1.to_owned());
         let configured = |_: &str, key: &str| if key == "enabled" { Some("true".to_owned()) } else { variable(key) };
-        Sources { configured: &configured, variable: &variable, is_control_node: true }.read(Signal::Logs).map(Option::unwrap)
+        let mut warnings = BTreeSet::new();
+        let read =
+            Sources { configured: &configured, variable: &variable, is_control_node: true }.read(Signal::Logs, &mut warnings);
+        (read, warnings.into_iter().collect())
+    }
+
+    fn read(values: &[(&str, &str)]) -> Result<Settings, String> {
+        let (read, warnings) = read_with_warnings(values);
+        assert!(warnings.is_empty(), "{warnings:?}");
+        read.map(Option::unwrap)
+    }
+
+    #[test]
+    fn variables_disable_a_signal() {
+        let cases = [
+            ("OTEL_SDK_DISABLED", "TRUE", false),
+            ("OTEL_SDK_DISABLED", "false", true),
+            ("OTEL_LOGS_EXPORTER", "none", false),
+            ("OTEL_LOGS_EXPORTER", "console,otlp", true),
+            ("OTEL_TRACES_EXPORTER", "none", true),
+        ];
+        for (name, value, exports) in cases {
+            let (read, warnings) = read_with_warnings(&[(name, value)]);
+            assert_eq!((read.unwrap().is_some(), warnings.len()), (exports, 0), "{name}={value}");
+        }
+    }
+
+    #[test]
+    fn a_grpc_endpoint_without_a_scheme_uses_tls_unless_it_is_insecure() {
+        let origin = |values: &[(&str, &str)]| read(values).map(|settings| settings.url.origin().ascii_serialization());
+        let insecure = ("OTEL_EXPORTER_OTLP_INSECURE", "true");
+        assert_eq!(origin(&[("endpoint", "a.test:4317")]).unwrap(), "https://a.test:4317");
+        assert_eq!(origin(&[("OTEL_EXPORTER_OTLP_ENDPOINT", "[::1]:4317"), insecure]).unwrap(), "http://[::1]:4317");
+        assert_eq!(origin(&[("endpoint", "https://a.test:4317"), insecure]).unwrap(), "https://a.test:4317");
+        assert!(origin(&[("endpoint", "a.test:4318"), ("protocol", "http/protobuf")]).is_err());
+    }
+
+    #[test]
+    fn the_sampler_of_the_environment_has_priority() {
+        let cases = [
+            ("always_on", false, 1.0),
+            ("parentbased_always_off", true, 0.0),
+            ("traceidratio", false, 0.25),
+            ("ParentBased_TraceIdRatio", true, 0.25),
+        ];
+        for (name, follows_parent, ratio) in cases {
+            let values = [("sampler", "ratio:0.5"), ("OTEL_TRACES_SAMPLER", name), ("OTEL_TRACES_SAMPLER_ARG", "0.25")];
+            assert_eq!(read(&values).unwrap().sampler, Sampler { follows_parent, ratio }, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_most_specific_service_name_and_times_have_priority() {
+        let names = [("service_name", "a"), ("OTEL_RESOURCE_ATTRIBUTES", "service.name=b"), ("OTEL_SERVICE_NAME", "c")];
+        for (count, name) in ["ring-server", "a", "b", "c"].into_iter().enumerate() {
+            assert_eq!(read(&names[..count]).unwrap().attributes["service.name"], name);
+        }
+        let times = [
+            ("interval_seconds", "5"),
+            ("OTEL_METRIC_EXPORT_INTERVAL", "2500"),
+            ("OTEL_EXPORTER_OTLP_TIMEOUT", "100"),
+            ("OTEL_EXPORTER_OTLP_LOGS_TIMEOUT", "200"),
+        ];
+        let settings = read(&times).unwrap();
+        assert_eq!((settings.interval.as_millis(), settings.timeout.as_millis()), (2500, 200));
+    }
+
+    #[test]
+    fn an_unsupported_variable_or_value_causes_a_warning_and_the_export_continues() {
+        let names = [
+            "OTEL_SDK_DISABLED",
+            "OTEL_LOGS_EXPORTER",
+            "OTEL_RESOURCE_ATTRIBUTES",
+            "OTEL_TRACES_SAMPLER",
+            "OTEL_METRIC_EXPORT_INTERVAL",
+            "OTEL_PROPAGATORS",
+            "OTEL_BSP_MAX_QUEUE_SIZE",
+            "OTEL_EXPORTER_OTLP_TIMEOUT",
+            "OTEL_EXPORTER_OTLP_COMPRESSION",
+            "OTEL_EXPORTER_OTLP_LOGS_CLIENT_KEY",
+        ];
+        for name in names {
+            let (read, warnings) = read_with_warnings(&[(name, "hidden")]);
+            assert!(read.unwrap().is_some(), "{name}");
+            let [warning] = &warnings[..] else { panic!("{name}: {warnings:?}") };
+            assert!(warning.starts_with(&format!("{name} is ignored: ")) && !warning.contains("hidden"), "{warning}");
+        }
     }
 
     #[test]

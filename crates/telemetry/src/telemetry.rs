@@ -1,14 +1,16 @@
 //! Starts and stops the telemetry of this process.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
+use ring_types::ClusterId;
 use ring_types::metrics::MetricFamily;
 
 use crate::export::{self, Control, Exporter};
 use crate::queue::Queue;
-use crate::settings::Signal;
-use crate::transport::Transport;
+use crate::signal::Signal;
+use crate::transport::{Identity, Transport};
 use crate::{LogLayer, Sources, Tracer, metrics, values};
 
 /// Longest wait for the last export.
@@ -40,15 +42,18 @@ impl Drop for ExportGuard {
 }
 
 impl Telemetry {
-    /// Starts the enabled signals, once for a process. Returns a warning for each signal that cannot start.
+    /// Starts the enabled signals, once for a process. Returns a warning for each signal that cannot start,
+    /// and for each ignored variable.
     pub fn start(sources: &Sources<'_>) -> (Option<ExportGuard>, Vec<String>) {
         let (mut telemetry, mut exporters, mut warnings) = (Self::default(), Vec::new(), Vec::new());
+        let mut ignored = BTreeSet::new();
         for signal in [Signal::Traces, Signal::Metrics, Signal::Logs] {
-            match sources.read(signal).and_then(|settings| settings.map(Transport::new).transpose()) {
+            match sources.read(signal, &mut ignored).and_then(|settings| settings.map(Transport::new).transpose()) {
                 Ok(transport) => exporters.extend(transport.map(|transport| telemetry.add(transport))),
                 Err(reason) => warnings.push(format!("the export of {} is disabled: {reason}", signal.name())),
             }
         }
+        warnings.extend(ignored);
         if exporters.is_empty() {
             return (None, warnings);
         }
@@ -75,9 +80,9 @@ impl Telemetry {
         CURRENT.get()
     }
 
-    /// Sets the name of this host in the cluster. The export waits for it, and the first name stays.
-    pub fn set_node_name(&self, name: &str) {
-        self.control.node.get_or_init(|| name.to_owned());
+    /// Names this host and its cluster. The export waits for this call, and only the first one counts.
+    pub fn set_identity(&self, cluster: ClusterId, node: &str) {
+        self.control.identity.get_or_init(|| Identity { cluster: cluster.to_string(), node: node.to_owned() });
         self.control.begin.cancel();
     }
 

@@ -1,22 +1,25 @@
 //! Sends one batch with gRPC or HTTP.
 
+use std::collections::BTreeMap;
+use std::io::{self, Write};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use http::header::{CONTENT_TYPE, TE};
-use http_body_util::{BodyExt, Limited};
+use http_body_util::{BodyExt, Collected, Limited};
 use prost::Message;
 use reqwest::Client;
 use ring_api::tls::{System, Verifier};
 
 use crate::otlp::common::v1::InstrumentationScope;
 use crate::otlp::resource::v1::Resource;
+use crate::response::{self, Accepted, Failure, MAX_BODY};
 use crate::settings::Settings;
 use crate::values::text;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Largest response body, in bytes.
-const MAX_BODY: usize = 64 << 10;
+const PING_INTERVAL: Duration = Duration::from_secs(30);
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The export requests of all signals have this structure. It embeds items that are already encoded.
@@ -42,21 +45,10 @@ struct ScopeItems {
     items: Vec<Vec<u8>>,
 }
 
-/// A failed export. It contains no text of the collector, which could repeat a header.
-pub(crate) struct Failure {
-    pub(crate) reason: String,
-    /// The collector may accept the same batch later.
-    pub(crate) is_temporary: bool,
-}
-
-impl Failure {
-    /// Uses only the root cause, because the outer error contains the URL.
-    fn of_connection(mut error: &dyn std::error::Error) -> Self {
-        while let Some(source) = error.source() {
-            error = source;
-        }
-        Self { reason: error.to_string(), is_temporary: true }
-    }
+/// Names the sender in the attributes of the resource.
+pub(crate) struct Identity {
+    pub(crate) cluster: String,
+    pub(crate) node: String,
 }
 
 /// The connection to the collector of one signal.
@@ -78,24 +70,28 @@ impl Transport {
         let mut builder = Client::builder()
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
-            .timeout(REQUEST_TIMEOUT)
+            .timeout(settings.timeout)
             .user_agent(format!("ring/{VERSION}"))
             .default_headers(settings.headers.clone());
         if settings.is_grpc {
             tls.alpn_protocols = vec![b"h2".to_vec()];
             // Without pings, all retries would use a dead connection.
-            builder = builder.http2_prior_knowledge().http2_keep_alive_interval(REQUEST_TIMEOUT * 3);
+            builder = builder.http2_prior_knowledge().http2_keep_alive_interval(PING_INTERVAL);
         }
         let client = builder.tls_backend_preconfigured(tls).build().map_err(|error| error.to_string())?;
         Ok(Self { client, settings })
     }
 
-    pub(crate) async fn send(&self, node: Option<&str>, items: Vec<Vec<u8>>) -> Result<(), Failure> {
-        let message = self.encode(node, items);
-        let request = self.client.post(self.settings.url.clone());
+    pub(crate) async fn send(&self, identity: Option<&Identity>, items: Vec<Vec<u8>>) -> Result<Accepted, Failure> {
+        let mut message = self.encode(identity, items);
+        let mut request = self.client.post(self.settings.url.clone());
+        if self.settings.uses_gzip {
+            message = compress(&message).map_err(|error| Failure::of_connection(&error))?;
+            request = request.header(if self.settings.is_grpc { "grpc-encoding" } else { "content-encoding" }, "gzip");
+        }
         let request = if self.settings.is_grpc {
             // A gRPC message starts with a compression flag and its length.
-            let mut framed = vec![0_u8];
+            let mut framed = vec![u8::from(self.settings.uses_gzip)];
             framed.extend((message.len() as u32).to_be_bytes());
             framed.extend(message);
             request.header(CONTENT_TYPE, "application/grpc").header(TE, "trailers").body(framed)
@@ -105,30 +101,34 @@ impl Transport {
         let response = request.send().await.map_err(|error| Failure::of_connection(&error.without_url()))?;
         let (head, body) = http::Response::<reqwest::Body>::from(response).into_parts();
         if !head.status.is_success() {
-            let is_temporary = matches!(head.status.as_u16(), 429 | 502..=504);
-            return Err(Failure { reason: format!("HTTP status {}", head.status), is_temporary });
+            return Err(Failure::of_http(head.status, &head.headers, SystemTime::now()));
         }
         let body = Limited::new(body, MAX_BODY).collect().await;
         if !self.settings.is_grpc {
-            return Ok(());
+            // The status has confirmed the batch, so an unreadable body must not cause a retry.
+            return Ok(response::accepted(&body.map(Collected::to_bytes).unwrap_or_default()));
         }
         let body = body.map_err(|error| Failure::of_connection(&*error))?;
-        let status = body.trailers().unwrap_or(&head.headers).get("grpc-status");
-        match status.and_then(|status| status.to_str().ok()?.parse::<u8>().ok()) {
-            Some(0) => Ok(()),
-            // OTLP allows a retry after CANCELLED, DEADLINE_EXCEEDED, ABORTED, OUT_OF_RANGE, UNAVAILABLE and DATA_LOSS.
-            Some(code) => {
-                Err(Failure { reason: format!("gRPC status {code}"), is_temporary: matches!(code, 1 | 4 | 10 | 11 | 14 | 15) })
-            }
-            None => Err(Failure { reason: "the response has no gRPC status".to_owned(), is_temporary: false }),
-        }
+        // A response without a message has its status in the headers.
+        let trailers = body.trailers().cloned().unwrap_or(head.headers);
+        response::of_grpc(&trailers, &body.to_bytes())
     }
 
-    fn encode(&self, node: Option<&str>, items: Vec<Vec<u8>>) -> Vec<u8> {
-        let mut attributes = vec![text("service.name", &self.settings.service_name), text("service.version", VERSION)];
-        attributes.extend(node.map(|name| text("service.instance.id", name)));
+    fn encode(&self, identity: Option<&Identity>, items: Vec<Vec<u8>>) -> Vec<u8> {
+        let mut attributes = BTreeMap::from([("service.version", VERSION)]);
+        if let Some(Identity { cluster, node }) = identity {
+            attributes.extend([("ring.cluster.id", cluster.as_str()), ("service.instance.id", node.as_str())]);
+        }
+        attributes.extend(self.settings.attributes.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+        let attributes = attributes.into_iter().map(|(key, value)| text(key, value)).collect();
         let resource = Some(Resource { attributes, ..Resource::default() });
         let scope = Some(InstrumentationScope { name: "ring".to_owned(), ..InstrumentationScope::default() });
         ExportRequest { content: Some(ResourceItems { resource, content: Some(ScopeItems { scope, items }) }) }.encode_to_vec()
     }
+}
+
+pub(crate) fn compress(message: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(message)?;
+    encoder.finish()
 }

@@ -9,7 +9,7 @@ use ring_agent::{ConnectError, ControlConnector};
 use ring_ca::pki::{ExpectedMember, Fingerprint, HostFiles, HostRecord};
 use ring_ca::tls::{Dialer, HostTls, run_renewal};
 use ring_state::HostFingerprint;
-use ring_types::NodeId;
+use ring_types::{ClusterId, NodeId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
@@ -22,6 +22,8 @@ use super::rotation::{AnnouncedAuthorities, follow_rotation};
 /// The data that the agent of this host needs to start.
 #[derive(Clone)]
 pub struct AgentHost {
+    /// The cluster that the host has joined.
+    pub cluster: ClusterId,
     /// The id of the node.
     pub node: NodeId,
     /// The name of the node.
@@ -109,6 +111,7 @@ impl AgentHost {
         announced: watch::Sender<AnnouncedAuthorities>,
     ) -> Option<Self> {
         Some(Self {
+            cluster: record.cluster,
             node: record.node?,
             name: record.name.clone(),
             data_dir: files.data_dir().join(Self::DIR),

@@ -1,0 +1,203 @@
+//! Interprets the response of a collector, as the OTLP specification requires.
+//!
+//! No result contains a text of the collector, because it could repeat a header of the request.
+
+use std::io::Read;
+use std::time::{Duration, SystemTime};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use flate2::read::GzDecoder;
+use http::header::RETRY_AFTER;
+use http::{HeaderMap, StatusCode};
+use prost::Message;
+
+/// Largest response body, in bytes.
+pub(crate) const MAX_BODY: usize = 64 << 10;
+
+/// A wrong delay must not stop the export for long.
+const MAX_RETRY_AFTER: Duration = Duration::from_mins(5);
+
+/// The gRPC codes CANCELLED, DEADLINE_EXCEEDED, ABORTED, OUT_OF_RANGE, UNAVAILABLE and DATA_LOSS.
+const TEMPORARY_CODES: [u8; 6] = [1, 4, 10, 11, 14, 15];
+/// Temporary only with a delay, because it also means that a request is too large.
+const RESOURCE_EXHAUSTED: u8 = 8;
+
+/// A gRPC message starts with a compression flag and its length.
+const GRPC_PREFIX: usize = 5;
+
+/// The collector has processed the batch, so it must not be sent again.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Accepted {
+    /// Number of items that the collector has discarded.
+    pub(crate) rejected: u64,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Failure {
+    pub(crate) reason: String,
+    /// The collector may accept the same batch later.
+    pub(crate) is_temporary: bool,
+    /// The shortest delay that the collector has asked for.
+    pub(crate) retry_after: Option<Duration>,
+}
+
+impl Failure {
+    /// Uses only the root cause, because the outer error contains the URL.
+    pub(crate) fn of_connection(mut error: &dyn std::error::Error) -> Self {
+        while let Some(source) = error.source() {
+            error = source;
+        }
+        Self::new(error.to_string(), true, None)
+    }
+
+    pub(crate) fn of_http(status: StatusCode, headers: &HeaderMap, now: SystemTime) -> Self {
+        let until = |date: &str| httpdate::parse_http_date(date).ok()?.duration_since(now).ok();
+        let header = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+        let delay = header.and_then(|text| text.parse().ok().map(Duration::from_secs).or_else(|| until(text)));
+        Self::new(format!("HTTP status {status}"), matches!(status.as_u16(), 429 | 502..=504), delay)
+    }
+
+    fn new(reason: String, is_temporary: bool, delay: Option<Duration>) -> Self {
+        Self { reason, is_temporary, retry_after: delay.filter(|_| is_temporary).map(|delay| delay.min(MAX_RETRY_AFTER)) }
+    }
+}
+
+/// The responses of all signals have this structure.
+#[derive(Message)]
+struct ExportResponse {
+    #[prost(message, optional, tag = "1")]
+    partial_success: Option<PartialSuccess>,
+}
+
+#[derive(Message)]
+struct PartialSuccess {
+    #[prost(int64, tag = "1")]
+    rejected: i64,
+}
+
+/// The needed parts of `google.rpc.Status`, `google.protobuf.Any`, `google.rpc.RetryInfo` and `google.protobuf.Duration`.
+#[derive(Message)]
+struct Status {
+    #[prost(message, repeated, tag = "3")]
+    details: Vec<Detail>,
+}
+
+#[derive(Message)]
+struct Detail {
+    #[prost(string, tag = "1")]
+    type_url: String,
+    #[prost(bytes = "vec", tag = "2")]
+    value: Vec<u8>,
+}
+
+#[derive(Message)]
+struct RetryInfo {
+    #[prost(message, optional, tag = "1")]
+    delay: Option<Delay>,
+}
+
+#[derive(Message)]
+struct Delay {
+    #[prost(int64, tag = "1")]
+    seconds: i64,
+    #[prost(int32, tag = "2")]
+    nanos: i32,
+}
+
+/// Reads the body of a successful response. Some collectors send none, or JSON.
+pub(crate) fn accepted(message: &[u8]) -> Accepted {
+    let partial = ExportResponse::decode(message).ok().and_then(|response| response.partial_success);
+    Accepted { rejected: partial.and_then(|partial| u64::try_from(partial.rejected).ok()).unwrap_or(0) }
+}
+
+pub(crate) fn of_grpc(trailers: &HeaderMap, body: &[u8]) -> Result<Accepted, Failure> {
+    match trailers.get("grpc-status").and_then(|status| status.to_str().ok()?.parse::<u8>().ok()) {
+        Some(0) => Ok(accepted(&grpc_message(body))),
+        Some(code) => {
+            let delay = grpc_delay(trailers);
+            let is_temporary = TEMPORARY_CODES.contains(&code) || (code == RESOURCE_EXHAUSTED && delay.is_some());
+            Err(Failure::new(format!("gRPC status {code}"), is_temporary, delay))
+        }
+        None => Err(Failure::new("the response has no gRPC status".to_owned(), false, None)),
+    }
+}
+
+/// A server can compress its response like the request.
+fn grpc_message(body: &[u8]) -> Vec<u8> {
+    let message = body.get(GRPC_PREFIX..).unwrap_or_default();
+    if body.first() != Some(&1) {
+        return message.to_vec();
+    }
+    let mut plain = Vec::new();
+    // The batch is accepted even if the rest of the response is unreadable.
+    let _ = GzDecoder::new(message).take(MAX_BODY as u64).read_to_end(&mut plain);
+    plain
+}
+
+fn grpc_delay(trailers: &HeaderMap) -> Option<Duration> {
+    // gRPC allows binary headers with and without padding.
+    let encoded = trailers.get("grpc-status-details-bin")?.to_str().ok()?.trim_end_matches('=');
+    let status = Status::decode(STANDARD_NO_PAD.decode(encoded).ok()?.as_slice()).ok()?;
+    let detail = status.details.iter().find(|detail| detail.type_url.ends_with("/google.rpc.RetryInfo"))?;
+    let Some(delay) = RetryInfo::decode(detail.value.as_slice()).ok()?.delay else { return Some(Duration::ZERO) };
+    Some(Duration::from_secs(delay.seconds.try_into().ok()?) + Duration::from_nanos(delay.nanos.try_into().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::engine::general_purpose::STANDARD;
+
+    use super::*;
+    use crate::otlp::collector::logs::v1::{ExportLogsPartialSuccess, ExportLogsServiceResponse};
+
+    fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
+        pairs.iter().map(|(name, value)| (http::HeaderName::from_static(name), value.parse().unwrap())).collect()
+    }
+
+    #[test]
+    fn retry_after_is_a_number_or_a_date_and_has_a_limit() {
+        let cases = [
+            (429, "30", Some(30)),
+            (503, "Thu, 01 Jan 1970 00:01:00 GMT", Some(50)),
+            (503, "Thu, 01 Jan 1970 00:00:01 GMT", None),
+            (503, "99999999999", Some(300)),
+            (503, "soon", None),
+            (400, "30", None),
+        ];
+        for (status, value, seconds) in cases {
+            let now = SystemTime::UNIX_EPOCH + Duration::from_secs(10);
+            let failure = Failure::of_http(StatusCode::from_u16(status).unwrap(), &headers(&[("retry-after", value)]), now);
+            assert_eq!((failure.retry_after, failure.is_temporary), (seconds.map(Duration::from_secs), status != 400), "{value}");
+        }
+    }
+
+    #[test]
+    fn exhausted_resources_are_temporary_only_with_retry_info() {
+        // A status with the code 8, and a delay of 7 seconds.
+        let status = b"\x08\x08\x1a\x30\x0a\x28type.googleapis.com/google.rpc.RetryInfo\x12\x04\x0a\x02\x08\x07";
+        let delay = Some(Duration::from_secs(7));
+        let cases = [
+            ("8", STANDARD.encode(status), true, delay),
+            ("14", STANDARD_NO_PAD.encode(status), true, delay),
+            ("3", STANDARD.encode(status), false, None),
+            ("8", String::new(), false, None),
+            ("14", "?".to_owned(), true, None),
+        ];
+        for (code, details, is_temporary, retry_after) in cases {
+            let failure = of_grpc(&headers(&[("grpc-status", code), ("grpc-status-details-bin", &details)]), &[]).unwrap_err();
+            assert_eq!(failure, Failure { reason: format!("gRPC status {code}"), is_temporary, retry_after });
+        }
+    }
+
+    #[test]
+    fn a_partial_rejection_is_counted() {
+        let partial = ExportLogsPartialSuccess { rejected_log_records: 3, error_message: "too old".to_owned() };
+        let message = ExportLogsServiceResponse { partial_success: Some(partial) }.encode_to_vec();
+        let framed = [&[0, 0, 0, 0, message.len() as u8], message.as_slice()].concat();
+        assert_eq!(of_grpc(&headers(&[("grpc-status", "0")]), &framed), Ok(Accepted { rejected: 3 }));
+        let compressed = [&[1, 0, 0, 0, 0], crate::transport::compress(&message).unwrap().as_slice()].concat();
+        assert_eq!(of_grpc(&headers(&[("grpc-status", "0")]), &compressed), Ok(Accepted { rejected: 3 }));
+        assert_eq!([message.as_slice(), b"", b"{}"].map(|body| accepted(body).rejected), [3, 0, 0]);
+    }
+}
