@@ -27,7 +27,7 @@ pub(super) async fn start(settings: &NodeSettings, args: &AgentStart, joined: bo
     let control_nodes: Vec<String> = args.control_nodes.iter().map(ToString::to_string).collect();
     let host = AgentHost::load(&settings.paths.data_dir, &control_nodes, stop.clone())?;
     if let Some(telemetry) = Telemetry::current() {
-        telemetry.set_node_name(&host.name);
+        telemetry.set_identity(host.cluster, &host.name);
     }
     run(settings, host, joined, stop).await
 }

@@ -16,7 +16,11 @@ const DIR: &str = "vm";
 /// The configuration of micro-VMs for an agent with this data directory. `None` if the host does not use micro-VMs.
 pub(super) fn config(section: &RuntimeSection, agent_dir: &Path) -> Result<Option<VmConfig>, SettingError> {
     let settings = settings(section);
-    let config = settings.config(&agent_dir.join(DIR))?;
+    let mut config = settings.config(&agent_dir.join(DIR))?;
+    if let Some(network) = &mut config.network {
+        // With one record, neither the guests nor the cluster network disable IP forwarding for the other.
+        network.forwarding_dir = agent_dir.join(super::network::DIR);
+    }
     Ok(settings.is_enabled(&config).then_some(config))
 }
 
