@@ -11,7 +11,7 @@ use crate::commands::{
     volume, webhook,
 };
 use crate::completion::{NamesOf, names};
-use crate::context::env_var;
+use crate::env::env_var;
 use crate::format::{ListArgs, OutputArgs};
 use crate::globals::Globals;
 use crate::namespace_option;
@@ -43,15 +43,6 @@ pub(crate) fn parse(line: &[OsString]) -> Result<Cli, clap::Error> {
     let moved = namespace_option::move_to_command(&tree, line);
     let matches = tree.try_get_matches_from_mut(moved.as_deref().unwrap_or(line))?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut tree))
-}
-
-/// Position of the command in the words after the program. Only global options can precede it.
-pub(crate) fn command_index(words: &[String]) -> usize {
-    let mut at = 0;
-    while let Some(option) = words.get(at).filter(|word| word.starts_with('-')) {
-        at += if matches!(option.as_str(), "-c" | "--context" | "--config" | "-n" | "--namespace") { 2 } else { 1 };
-    }
-    at.min(words.len())
 }
 
 /// `ring status`

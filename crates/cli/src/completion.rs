@@ -13,10 +13,9 @@ use clap_complete::env::{CompleteEnv, EnvCompleter};
 use ring_api::client::Client;
 use ring_api::query::DeploymentQuery;
 
-use crate::args::{command, command_index};
 use crate::context::{Context, single_attempt};
 use crate::error::CliError;
-use crate::globals::Globals;
+use crate::globals::{Globals, command_index};
 use crate::resolve::Named;
 
 /// The environment variable with the name of the shell.
@@ -25,11 +24,12 @@ const VARIABLE: &str = "RING_COMPLETE";
 /// Maximum time for the names. A user notices longer delays.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The words of the command line that a shell completes.
+/// The words of the command line that a shell completes. They are global, because clap gives a completer only the current word.
 static WORDS: OnceLock<Vec<OsString>> = OnceLock::new();
 
 /// Prints the candidates for a shell. Returns false if this process has to run a normal command.
-pub(crate) fn answer(line: &[OsString]) -> bool {
+/// The caller passes the tree of commands, because the commands in it use this module.
+pub(crate) fn answer(line: &[OsString], command: fn() -> clap::Command) -> bool {
     if std::env::var_os(VARIABLE).is_none() {
         return false;
     }

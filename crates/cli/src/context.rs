@@ -8,8 +8,8 @@ use ring_api::client::{BY_HOST, Client, ClientTimeouts, Hosts, Trust};
 use ring_api::manifest::Defaults;
 use ring_types::Name;
 
-use crate::config::{ApiSection, ConfigFile, Credential, Credentials, Paths};
-use crate::control_nodes::ControlNodes;
+use crate::config::{ApiSection, ConfigFile, ControlNodes, Credential, Credentials, Paths};
+use crate::env::env_var;
 use crate::error::CliError;
 use crate::globals::Globals;
 
@@ -168,11 +168,6 @@ impl Context {
 /// Returns whether `RING_HOST` is set.
 pub(crate) fn has_env_hosts() -> bool {
     env_var("RING_HOST").is_some()
-}
-
-/// Reads a non-empty environment variable, and removes the white space that files and pipes add.
-pub(crate) fn env_var(name: &str) -> Option<String> {
-    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
 /// The fingerprints or the file of the trusted authority, from the environment.

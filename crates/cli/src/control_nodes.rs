@@ -1,4 +1,4 @@
-//! The other control nodes of a cluster, which commands use when the configured ones do not answer.
+//! Requests the list of all control nodes from the cluster.
 //!
 //! `ring login` requests the list, and later commands refresh it.
 
@@ -9,11 +9,10 @@ use futures::future::join_all;
 use ring_api::API_PORT;
 use ring_api::client::{BY_HOST, Client, ClientError, ClientTimeouts, Hosts, Trust};
 use ring_api::model::ClusterStatus;
-use ring_types::{Span, Timestamp};
-use serde::{Deserialize, Serialize};
+use ring_types::Span;
 use url::{Host, Url};
 
-use crate::config::Credentials;
+use crate::config::{ControlNodes, Credential, Credentials};
 use crate::context::{Context, Target, has_env_hosts, single_attempt};
 use crate::error::CliError;
 use crate::time::now;
@@ -23,44 +22,6 @@ const REFRESH_AFTER: Span = Span::seconds(3600);
 
 /// Timeouts for each control node while a command creates the list.
 const TIMEOUTS: ClientTimeouts = single_attempt(Duration::from_secs(2));
-
-/// The control nodes of a cluster, as the cluster reported them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ControlNodes {
-    /// URLs of the configured hosts. The list is valid only for them.
-    named: String,
-    /// URLs of all control nodes.
-    urls: Vec<String>,
-    /// Fingerprint of the authority of these control nodes, if the configured hosts use plain HTTP.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    authority: Option<String>,
-    /// Time of the request.
-    asked_at: Timestamp,
-}
-
-impl ControlNodes {
-    /// Returns whether the list belongs to these hosts.
-    fn is_valid_for(&self, named: &Hosts) -> bool {
-        self.named == named.to_string()
-    }
-
-    /// Appends the control nodes to the configured hosts, which keep their priority.
-    pub(crate) fn extend(&self, named: Hosts) -> Result<Hosts, CliError> {
-        if !self.is_valid_for(&named) {
-            return Ok(named);
-        }
-        let own: Vec<_> = named.urls().iter().map(Url::to_string).collect();
-        let further = self.urls.iter().filter(|url| !own.contains(url));
-        let all: Vec<_> = own.iter().chain(further).map(String::as_str).collect();
-        Ok(Hosts::parse(&all.join(","), BY_HOST, API_PORT)?)
-    }
-
-    /// The trusted authority for these control nodes. `None`: the same as for the configured hosts.
-    pub(crate) fn trust(&self, named: &Hosts) -> Option<Trust> {
-        let pinned = self.authority.as_deref().filter(|_| self.is_valid_for(named));
-        pinned.and_then(|fingerprint| Trust::pinned(fingerprint).ok())
-    }
-}
 
 /// Requests the control nodes from the cluster.
 ///
@@ -124,6 +85,7 @@ pub(crate) async fn refresh(context: &Context) {
     }
     let Ok(client) = context.client() else { return };
     let found = fetch(&client.with_patience(TIMEOUTS), &target).await.ok();
+    // A failure also gets the current time. Otherwise, each command of a token without the permission would ask again.
     let unchanged = before.filter(|nodes| nodes.is_valid_for(&named)).map(|nodes| ControlNodes { asked_at: now(), ..nodes });
     let nothing = || ControlNodes { named: named.to_string(), urls: Vec::new(), authority: None, asked_at: now() };
     let nodes = found.or(unchanged).unwrap_or_else(nothing);
@@ -131,7 +93,7 @@ pub(crate) async fn refresh(context: &Context) {
     if let Ok(mut credentials) = Credentials::load(&path)
         && let Some(credential) = credentials.get(&target.context).cloned()
     {
-        credentials.set(&target.context, crate::config::Credential { control_nodes: Some(nodes), ..credential });
+        credentials.set(&target.context, Credential { control_nodes: Some(nodes), ..credential });
         let _ = credentials.save(&path);
     }
 }
@@ -167,18 +129,5 @@ mod tests {
         let (urls, authority) = found("127.0.0.1", &["127.0.0.1:3030", "10.0.0.2:3030"]);
         assert_eq!(urls, ["http://127.0.0.1:3030/", "https://10.0.0.2:3030/"]);
         assert_eq!(authority.as_deref(), Some("ab"));
-    }
-
-    #[test]
-    fn a_list_of_other_hosts_is_not_used() {
-        let nodes = |named: &str| ControlNodes {
-            named: named.into(),
-            urls: vec!["https://c1:3030/".into(), "https://c2:3030/".into()],
-            authority: None,
-            asked_at: Timestamp(0),
-        };
-        let hosts = || Hosts::parse("c1", BY_HOST, API_PORT).unwrap();
-        assert_eq!(nodes("https://c1:3030").extend(hosts()).unwrap().to_string(), "https://c1:3030, https://c2:3030");
-        assert_eq!(nodes("https://other:3030").extend(hosts()).unwrap().to_string(), "https://c1:3030");
     }
 }

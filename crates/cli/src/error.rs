@@ -210,20 +210,7 @@ exits! {
     Interrupted = 130: "interrupted with Ctrl-C; the operation continues";
 }
 
-/// An error as the user sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ErrorReport {
-    pub(crate) message: String,
-    pub(crate) details: Vec<String>,
-    pub(crate) hint: Option<String>,
-    pub(crate) exit: Exit,
-}
-
 impl CliError {
-    pub(crate) fn report(&self) -> ErrorReport {
-        ErrorReport { message: self.to_string(), details: self.details(), hint: self.next_step(), exit: self.exit() }
-    }
-
     pub(crate) fn exit(&self) -> Exit {
         match self {
             Self::Api(error) => api_exit(error),
@@ -239,7 +226,7 @@ impl CliError {
         }
     }
 
-    fn details(&self) -> Vec<String> {
+    pub(crate) fn details(&self) -> Vec<String> {
         match self {
             Self::Invalid { violations, .. } => violations.iter().map(format_violation).collect(),
             Self::Api(ClientError::Problem(problem)) => problem.violations.iter().map(format_violation).collect(),
@@ -277,6 +264,7 @@ mod tests {
     use ring_api::problem::Problem;
 
     use super::*;
+    use crate::next_step::ErrorReport;
 
     fn report_of(problem: Problem) -> ErrorReport {
         CliError::from(ClientError::Problem(Box::new(problem))).report()

@@ -4,8 +4,8 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use crate::args::command_index;
 use crate::error::CliError;
+use crate::globals::command_index;
 
 /// Commands of other tools, and the command of ring for the same purpose. Capital letters stand for arguments.
 const COMMANDS: &[(&str, &str)] = &[

@@ -15,3 +15,13 @@ pub(crate) struct Globals {
     #[arg(long, global = true, value_name = "FILE", display_order = 900)]
     pub(crate) config: Option<PathBuf>,
 }
+
+/// Position of the command in the words after the program. Only global options can precede it.
+pub(crate) fn command_index(words: &[String]) -> usize {
+    let mut at = 0;
+    while let Some(option) = words.get(at).filter(|word| word.starts_with('-')) {
+        // The value of an option can look like a command, as in `ring -c ps nodes`.
+        at += if matches!(option.as_str(), "-c" | "--context" | "--config" | "-n" | "--namespace") { 2 } else { 1 };
+    }
+    at.min(words.len())
+}

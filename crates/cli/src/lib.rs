@@ -4,12 +4,15 @@
 //! This crate only parses node commands ([`NodeCommand`]). The program `ring` contains the server and the agent, and executes
 //! them.
 
+mod amounts;
 mod args;
 mod commands;
 mod completion;
 pub mod config;
 mod context;
 mod control_nodes;
+mod dispatch;
+mod env;
 mod error;
 mod foreign_command;
 mod format;
@@ -65,7 +68,7 @@ pub struct ClientCommand {
 /// Parses a command line. Its first word is the program name.
 pub fn parse(line: impl IntoIterator<Item = OsString>) -> Invocation {
     let line: Vec<_> = line.into_iter().collect();
-    if completion::answer(&line) {
+    if completion::answer(&line, args::command) {
         return Invocation::Done(ExitCode::SUCCESS);
     }
     let cli = match args::parse(&line) {
@@ -90,7 +93,7 @@ impl ClientCommand {
     pub fn run(self, host: Option<&dyn HostChecks>) -> ExitCode {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let result = match runtime {
-            Ok(runtime) => runtime.block_on(commands::run(self.globals, self.command, host)),
+            Ok(runtime) => runtime.block_on(dispatch::run(self.globals, self.command, host)),
             Err(error) => Err(CliError::Runtime(error)),
         };
         match result {

@@ -7,10 +7,23 @@ use ring_api::errors::ErrorCode;
 use ring_api::problem::Problem;
 
 use crate::config::SecretKeyError;
-use crate::context::env_var;
-use crate::error::CliError;
+use crate::env::env_var;
+use crate::error::{CliError, Exit};
+
+/// An error as the user sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ErrorReport {
+    pub(crate) message: String,
+    pub(crate) details: Vec<String>,
+    pub(crate) hint: Option<String>,
+    pub(crate) exit: Exit,
+}
 
 impl CliError {
+    pub(crate) fn report(&self) -> ErrorReport {
+        ErrorReport { message: self.to_string(), details: self.details(), hint: self.next_step(), exit: self.exit() }
+    }
+
     /// The next step. `None` if the message already names it.
     pub(crate) fn next_step(&self) -> Option<String> {
         let step = match self {

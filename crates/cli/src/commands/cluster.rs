@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::audit::AuditArgs;
 use super::authority::{self, CaCommand};
-use super::node::problem_lines;
+use super::node_info::problem_lines;
 use super::snapshot::{self, SnapshotCommand};
 use super::watch::show_list;
 use crate::context::{Context, single_attempt};

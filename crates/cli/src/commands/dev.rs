@@ -1,9 +1,9 @@
 //! `ring dev`: a separate one-node cluster in the background, for development.
 
 mod access;
+mod files;
 mod process;
 
-use std::fs::File;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,16 +15,16 @@ use ring_types::NodeStatus;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+use self::access::CONTEXT;
+use self::files::Files;
 use self::process::NodeProcess;
 use crate::config::{ApiSection, ContextSection, docker_host_from_env, edit};
-use crate::context::{Context, Target, env_var, single_attempt};
+use crate::context::{Context, Target, single_attempt};
+use crate::env::env_var;
 use crate::error::{CliError, Exit};
 use crate::format::OutputArgs;
 use crate::host_checks::HostChecks;
 use crate::output::{ObjectView, Reply};
-
-/// Name of the context.
-const CONTEXT: &str = "ring-dev";
 
 /// Maximum time until the node is ready.
 const START_LIMIT: Duration = Duration::from_mins(1);
@@ -53,54 +53,6 @@ enum DevCommand {
     Stop,
     /// Show whether the node is running, and the location of its log; the exit code is 3 if it is not running
     Status(OutputArgs),
-}
-
-/// The files of the node.
-#[derive(Clone, Debug)]
-struct Files(PathBuf);
-
-impl Files {
-    /// The node has its own directory, so that it never affects another node of this user.
-    fn of(context: &Context) -> Self {
-        Self(context.paths.data_dir.join("dev"))
-    }
-
-    /// Configuration of the node. The file is optional.
-    fn config(&self) -> PathBuf {
-        self.0.join("config.toml")
-    }
-
-    /// Stores the socket of Docker for a new node without a configuration.
-    fn prepare_config(&self, docker_host: Option<String>) -> Result<(), CliError> {
-        let Some(host) = docker_host.filter(|_| !self.process().exists() && !self.config().exists()) else { return Ok(()) };
-        let text = format!("[server.runtime.docker]\nhost = {}\n", toml::Value::String(host));
-        std::fs::write(self.config(), text).map_err(|source| CliError::Write { path: self.config(), source })
-    }
-
-    fn log(&self) -> PathBuf {
-        self.0.join("node.log")
-    }
-
-    fn process(&self) -> PathBuf {
-        self.0.join("process.json")
-    }
-
-    /// Password of `admin` from the first start.
-    fn password(&self) -> PathBuf {
-        self.0.join("admin-password")
-    }
-
-    /// Creates the directory, and waits while another `ring dev` starts or stops the node. The lock ends with the returned file.
-    fn lock(&mut self) -> Result<File, CliError> {
-        let path = self.0.join("lock");
-        let failed = |source| CliError::Write { path: path.clone(), source };
-        std::fs::create_dir_all(&self.0).map_err(failed)?;
-        let file = File::create(&path).map_err(failed)?;
-        file.lock().map_err(failed)?;
-        // The node has another working directory.
-        self.0 = self.0.canonicalize().map_err(failed)?;
-        Ok(file)
-    }
 }
 
 /// `ring dev status`

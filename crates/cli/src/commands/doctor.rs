@@ -1,5 +1,6 @@
 //! `ring doctor`: checks of this host, with the next step for each problem.
 
+mod check;
 mod cluster;
 mod engines;
 mod network;
@@ -9,15 +10,15 @@ use std::path::Path;
 
 use clap::Args;
 use ring_types::RuntimeKind;
-use serde::Serialize;
 
+use self::check::{Check, CheckResult};
 pub(super) use self::engines::container_summary;
 use crate::config::{KeyLocation, RuntimeSection, read_secret_key};
 use crate::context::Context;
 use crate::error::{CliError, io_message};
 use crate::format::{Format, OutputArgs};
 use crate::host_checks::{Finding, HostChecks};
-use crate::output::{Cell, ListView, Reply, Row, print_data, print_note, stdout_info};
+use crate::output::{ListView, Reply, print_data, print_note, stdout_info};
 
 /// `ring doctor`
 #[derive(Debug, Args)]
@@ -27,60 +28,6 @@ pub(crate) struct DoctorArgs {
     micro_vms: bool,
     #[command(flatten)]
     output: OutputArgs,
-}
-
-/// The result of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum CheckResult {
-    Ok,
-    /// Something is missing that may not be needed.
-    Absent,
-    /// It works, but the setting is probably not intended.
-    Warning,
-    Failed,
-}
-
-/// A check with its result.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Check {
-    check: String,
-    result: CheckResult,
-    detail: String,
-}
-
-impl Row for Check {
-    const COLUMNS: &'static [(&'static str, bool)] = &[("Check", false), ("Result", false), ("Detail", false)];
-
-    fn cells(&self) -> Vec<Cell> {
-        let result = match self.result {
-            CheckResult::Ok => Cell::good("ok"),
-            CheckResult::Absent => Cell::from("absent"),
-            CheckResult::Warning => Cell::from("warning"),
-            CheckResult::Failed => Cell::status("failed"),
-        };
-        vec![self.check.as_str().into(), result, self.detail.as_str().into()]
-    }
-}
-
-impl Check {
-    fn ok(check: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { check: check.into(), result: CheckResult::Ok, detail: detail.into() }
-    }
-
-    fn failed(check: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { check: check.into(), result: CheckResult::Failed, detail: detail.into() }
-    }
-
-    fn warning(check: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { check: check.into(), result: CheckResult::Warning, detail: detail.into() }
-    }
-
-    /// A missing requirement. It is only a failure if the configuration needs it.
-    fn missing(check: impl Into<String>, required: bool, detail: impl Into<String>) -> Self {
-        let result = if required { CheckResult::Failed } else { CheckResult::Absent };
-        Self { check: check.into(), result, detail: detail.into() }
-    }
 }
 
 pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: &DoctorArgs) -> Result<Reply, CliError> {

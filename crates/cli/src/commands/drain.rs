@@ -7,7 +7,7 @@ use ring_api::client::Client;
 use ring_api::model::{DrainRequest, Node, NodeData, NodeDetails, NodePatch};
 use ring_types::{NodeStatus, Span};
 
-use super::node::problem_lines;
+use super::node_info::{find, problem_lines};
 use super::poll::poll;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
@@ -36,7 +36,7 @@ pub(crate) struct Drain {
 
 /// Drains a node and waits for completion.
 pub(crate) async fn run(client: &Client, args: Drain) -> Result<Reply, CliError> {
-    let node = super::node::find(client, &args.node).await?;
+    let node = find(client, &args.node).await?;
     let deadline = if args.now { Span::ZERO } else { args.deadline };
     let patch = NodePatch { drain: Some(DrainRequest { deadline: Some(deadline) }), ..NodePatch::default() };
     let details = client.patch_node_details(node.id, &patch).await?.object;

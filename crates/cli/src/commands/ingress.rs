@@ -5,13 +5,12 @@ mod role;
 
 use clap::Subcommand;
 use ring_api::client::Client;
-use ring_api::model::IngressNode;
 
+pub(super) use self::role::missing_role;
+use self::role::{NO_INGRESS_NODE, problems};
 use crate::error::CliError;
 use crate::format::OutputArgs;
 use crate::output::{Reply, stdout_info};
-
-const NO_INGRESS_NODE: &str = "no node has the ingress role, so no route is reachable; run: ring ingress enable NODE";
 
 /// `ring ingress`
 #[derive(Debug, Subcommand)]
@@ -50,14 +49,4 @@ pub(crate) async fn run(client: Client, command: IngressCommand) -> Result<Reply
         IngressCommand::Configure(args) => configure::run(&client, args).await?,
     };
     Ok(reply.wrapped(stdout_info()))
-}
-
-fn problems(node: &IngressNode) -> Vec<String> {
-    node.problems.iter().map(|problem| format!("node {}: {problem}", node.name)).collect()
-}
-
-/// The next step for a cluster without ingress nodes. Not every token can list nodes: then there is none.
-pub(super) async fn missing_role(client: &Client) -> Option<String> {
-    let nodes = client.nodes().await.ok()?;
-    nodes.iter().all(|node| !node.ingress).then(|| NO_INGRESS_NODE.to_owned())
 }

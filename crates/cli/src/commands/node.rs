@@ -9,8 +9,8 @@ use ring_api::client::Client;
 use ring_api::model::{Node, NodeDetails, NodePatch, NodeProblem};
 use ring_types::NodeStatus;
 
-pub(super) use self::show::problem_lines;
 use super::drain::{self, Drain};
+use super::node_info::find;
 use super::rebalance::{self, Rebalance};
 use super::token::confirm;
 use crate::completion::{NamesOf, names};
@@ -154,11 +154,6 @@ fn lost_subject(node: &Node, details: &[NodeDetails]) -> Result<String, CliError
     let message = format!("node '{}' is not unreachable, and none of its runtimes is recorded as down", node.name);
     let hint = Some(format!("drain it with: ring node drain {0}, or remove it with: ring node remove {0}", node.name));
     Err(CliError::Failed { message, details: Vec::new(), hint })
-}
-
-pub(super) async fn find(client: &Client, reference: &str) -> Result<Node, CliError> {
-    let nodes = client.nodes().await?;
-    resolve(&nodes, reference).cloned()
 }
 
 async fn patch_node(client: &Client, reference: &str, patch: &NodePatch, done: &str) -> Result<Reply, CliError> {

@@ -6,9 +6,15 @@ use ring_api::client::ClientError;
 use ring_types::Span;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::wait::{MAX_OUTAGE, MAX_PAUSE, PAUSE};
 use crate::error::CliError;
 use crate::output::ProgressDisplay;
+
+/// First pause between two requests. It grows up to [`MAX_PAUSE`] while nothing changes.
+pub(super) const PAUSE: Duration = Duration::from_millis(10);
+pub(super) const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// Maximum time without an available control node.
+pub(super) const MAX_OUTAGE: Duration = Duration::from_mins(2);
 
 /// Calls `fetch` with growing pauses until `check` returns a result. Outages are tolerated. Returns `None` after `limit`.
 ///

@@ -2,19 +2,20 @@
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::{Deployment, Schedule, StartRun};
+use ring_api::model::{Schedule, StartRun};
 use ring_types::Span;
 
-use super::deployment::rerun::wait_for_jobs;
 use super::namespaced::{List, NamespaceArg};
 use super::run::parse_variable;
+use super::scheduled::{next_run_line, start_hint};
+use super::wait::wait_for_jobs;
 use super::watch::show_list;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::format::{Format, ListArgs, OutputArgs};
-use crate::output::{ListView, ObjectView, Reply, View, print_data, print_note, stdout_info};
-use crate::resolve::{Named, resolve};
-use crate::time::{format_age, format_time, now, parse_duration};
+use crate::output::{ListView, ObjectView, Reply, View, print_data, stdout_info};
+use crate::resolve::resolve;
+use crate::time::parse_duration;
 
 /// `ring schedule`
 #[derive(Debug, Subcommand)]
@@ -137,33 +138,4 @@ async fn set_suspended(client: &Client, args: Change, suspended: bool) -> Result
     let reply = if suspended { client.suspend_schedule(id).await? } else { client.resume_schedule(id).await? };
     let format = args.output.format;
     Ok(if format.is_for_programs() { Reply::view(ObjectView(reply), format) } else { Reply::line(next_run_line(&reply.object)) })
-}
-
-/// The time of the next run, or the reason that there is none.
-pub(super) fn next_run_line(schedule: &Schedule) -> String {
-    let name = schedule.full_name();
-    match schedule.next_run_at {
-        Some(time) => format!("schedule {name}: next run at {} (in {})", format_time(time), format_age(time, now())),
-        None if schedule.suspended => format!("schedule {name} suspended; resume it with: ring schedule resume {name}"),
-        None => format!("schedule {name} has no next run; check the field schedule of its manifest"),
-    }
-}
-
-/// The next step for a user who wants to run a scheduled job.
-pub(super) fn start_hint(job: &impl Named) -> String {
-    format!("start a run with: ring schedule run {}", job.full_name())
-}
-
-/// Replaces a scheduled job by its latest run. Queued runs are skipped if there is another one, because they have no output.
-pub(super) async fn latest_run_or_self(client: &Client, job: Deployment) -> Result<Deployment, CliError> {
-    if job.options.schedule.is_none() {
-        return Ok(job);
-    }
-    let runs = client.schedule(job.id).await?.runs;
-    let Some(run) = runs.iter().find(|run| run.reason.as_deref() != Some("queued")).or(runs.last()) else {
-        let message = format!("schedule '{}' has no runs", job.full_name());
-        return Err(CliError::Failed { message, details: Vec::new(), hint: Some(start_hint(&job)) });
-    };
-    print_note(&format!("latest run: {}/{}", job.namespace, run.name));
-    Ok(client.deployment(run.id).await?)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ring_api::client::ClientError;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::wait::MAX_OUTAGE;
+use super::poll::MAX_OUTAGE;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, ListArgs};
 use crate::output::{ListView, LiveOutput, Reply, Row, View, stdout_info};

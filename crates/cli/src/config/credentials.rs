@@ -5,28 +5,28 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::known_nodes::ControlNodes;
 use super::write_private;
-use crate::control_nodes::ControlNodes;
 use crate::error::CliError;
 
 /// All stored tokens.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Credentials {
+pub(crate) struct Credentials {
     #[serde(default)]
     contexts: BTreeMap<String, Credential>,
 }
 
 /// A stored token.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Credential {
+pub(crate) struct Credential {
     /// The bearer token.
-    pub token: String,
+    pub(crate) token: String,
     /// The user of the token.
     #[serde(default)]
-    pub username: String,
+    pub(crate) username: String,
     /// The control nodes of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub control_nodes: Option<ControlNodes>,
+    pub(crate) control_nodes: Option<ControlNodes>,
 }
 
 impl Credentials {
@@ -48,7 +48,7 @@ impl Credentials {
     }
 
     /// The token of a context.
-    pub fn get(&self, context: &str) -> Option<&Credential> {
+    pub(crate) fn get(&self, context: &str) -> Option<&Credential> {
         self.contexts.get(context)
     }
 

@@ -8,6 +8,7 @@ mod file;
 mod images;
 mod ingress;
 mod key_location;
+mod known_nodes;
 mod local_api;
 mod network;
 mod paths;
@@ -18,7 +19,7 @@ mod telemetry;
 mod unknown_keys;
 mod values;
 
-pub use credentials::{Credential, Credentials};
+pub(crate) use credentials::{Credential, Credentials};
 pub use dashboard::DashboardSection;
 pub(crate) use engine_sockets::docker_host_from_env;
 pub use engine_sockets::{engine_sockets, find_engine_socket};
@@ -30,6 +31,7 @@ pub use file::{
 pub use images::ImagesSection;
 pub use ingress::{DEV_NODE_VARIABLE, IngressSection};
 pub(crate) use key_location::KeyLocation;
+pub(crate) use known_nodes::ControlNodes;
 pub use network::NetworkSection;
 pub use paths::Paths;
 pub use private::write_private;

@@ -1,5 +1,6 @@
 //! All output of the program. Data goes to standard output, messages go to standard error.
 
+mod cell;
 mod download_progress;
 mod live_output;
 mod passthrough;
@@ -11,6 +12,7 @@ mod table_width;
 mod tests;
 mod view;
 
+pub(crate) use cell::Cell;
 pub(crate) use download_progress::DownloadProgress;
 pub(crate) use live_output::LiveOutput;
 pub(crate) use passthrough::{BufferedStdout, Passthrough, WriteResults, is_stdout_terminal};
@@ -18,4 +20,4 @@ pub use print::{print_data, print_error_message, print_note, stderr_has_colour};
 pub(crate) use print::{print_error, print_remote_output, print_usage, print_warning, stdout_info};
 pub(crate) use progress_display::ProgressDisplay;
 pub(crate) use reply::{Reply, print_reply};
-pub(crate) use view::{Cell, ListView, ObjectView, Row, TerminalInfo, View};
+pub(crate) use view::{ListView, ObjectView, Row, TerminalInfo, View};

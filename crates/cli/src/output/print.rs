@@ -7,7 +7,8 @@ use owo_colors::OwoColorize;
 use ring_api::model::LogStream;
 
 use super::view::TerminalInfo;
-use crate::error::{CliError, ErrorReport, Exit};
+use crate::error::{CliError, Exit};
+use crate::next_step::ErrorReport;
 
 /// Returns whether this stream can show colours.
 fn has_colour(terminal: bool) -> bool {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use ring_types::Timestamp;
 
-use super::view::{Cell, Truncate};
+use super::cell::{Cell, Truncate};
 use crate::time::format_age;
 
 /// Minimum width of an id.

@@ -4,7 +4,7 @@ use ring_api::model::{JoinToken, Member, Node, NodeDetails, NodeDisk};
 use ring_types::NodeStatus;
 use serde::{Deserialize, Serialize};
 
-use super::format_bytes;
+use crate::amounts::format_bytes;
 use crate::output::{Cell, Row};
 use crate::resolve::named;
 

@@ -2,7 +2,7 @@
 
 use ring_api::model::InstanceMetrics;
 
-use super::format_bytes;
+use crate::amounts::format_bytes;
 use crate::output::{Cell, Row};
 
 impl Row for InstanceMetrics {

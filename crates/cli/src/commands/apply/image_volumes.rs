@@ -4,7 +4,7 @@ use ring_api::client::Client;
 use ring_api::model::{ApplyOutcome, ApplyReply, Deployment};
 use ring_types::{Kind, RuntimeKind};
 
-use super::load::LoadedManifest;
+use super::loaded::LoadedManifest;
 use crate::output::print_warning;
 
 /// Every warning about anonymous volumes contains these words.

@@ -12,28 +12,12 @@ use ring_api::manifest::{
 use ring_types::Name;
 
 use super::files::{ManifestArgs, is_stdin};
+use super::loaded::LoadedManifest;
 use super::local_files;
 use super::merge::{self, LoadedFile};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::text;
-
-/// A manifest that has passed all checks of the client.
-#[derive(Debug)]
-pub(crate) struct LoadedManifest {
-    pub(crate) manifest: Manifest,
-    /// The body of the request.
-    pub(crate) json: serde_json::Value,
-    pub(crate) warnings: Vec<String>,
-}
-
-impl LoadedManifest {
-    /// The labels of the jobs with a concurrency group, in the order of the files.
-    pub(crate) fn queue_order(&self) -> Vec<&str> {
-        let grouped = self.manifest.deployments.iter().filter(|entry| entry.spec.concurrency.is_some());
-        grouped.map(|entry| entry.label.as_str()).collect()
-    }
-}
 
 /// How to treat variables without a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use ring_api::manifest::{DeploymentEntry, Manifest, ManifestError};
 use ring_types::Violation;
 use serde_json::{Map, Value};
 
-use super::load::LoadedManifest;
+use super::loaded::LoadedManifest;
 use crate::error::CliError;
 
 /// A manifest file that has passed all checks.

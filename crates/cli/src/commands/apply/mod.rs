@@ -3,6 +3,7 @@
 pub(crate) mod files;
 mod image_volumes;
 pub(crate) mod load;
+mod loaded;
 mod local_files;
 mod merge;
 mod result;
@@ -14,15 +15,16 @@ use std::collections::BTreeSet;
 use clap::Args;
 use ring_api::client::Client;
 use ring_api::manifest::Manifest;
-use ring_api::model::{Applied, ApplyReply, Deployment, Outdated};
+use ring_api::model::{ApplyReply, Deployment, Outdated};
 use ring_types::{Kind, Span};
 
 use files::ManifestArgs;
-use result::{PrintLine, has_result, line_printer, print_result};
+use loaded::LoadedManifest;
+use result::{PrintLine, full_name, has_result, line_printer, print_result};
 use unchanged::DeploymentGroups;
 
 use super::plan::{PlanView, outcome_summary, warnings};
-use super::schedule::next_run_line;
+use super::scheduled::next_run_line;
 use super::wait::{JobOutput, START_TIMEOUT, Until, Wait, WaitTarget, start_warnings, summary};
 use crate::context::Context;
 use crate::error::{CliError, Exit};
@@ -135,12 +137,8 @@ fn jobs(manifest: &Manifest, active: &[WaitTarget]) -> Vec<WaitTarget> {
     active.iter().filter(|(_, name)| is_job(name)).cloned().collect()
 }
 
-fn full_name(applied: &Applied) -> String {
-    format!("{}/{}", applied.namespace, applied.name)
-}
-
 /// Shows the changes that the server would make.
-async fn dry_run(client: &Client, loaded: &load::LoadedManifest, force: bool, format: Format) -> Result<Reply, CliError> {
+async fn dry_run(client: &Client, loaded: &LoadedManifest, force: bool, format: Format) -> Result<Reply, CliError> {
     let plan = client.plan_in_order(&loaded.json, &loaded.queue_order(), force).await?;
     let (warning_lines, counts) = (warnings(&plan), outcome_summary(&plan));
     let reply = Reply::view(PlanView(plan), format).warn(warning_lines);

@@ -63,3 +63,7 @@ pub(super) fn print_result(format: Option<Format>, reply: &ApplyReply, ended: &[
     };
     if text.is_empty() { Ok(()) } else { print_data(&text) }
 }
+
+pub(super) fn full_name(applied: &Applied) -> String {
+    format!("{}/{}", applied.namespace, applied.name)
+}

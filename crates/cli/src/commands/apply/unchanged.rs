@@ -4,8 +4,7 @@ use ring_api::client::Client;
 use ring_api::model::{Applied, ApplyOutcome, Deployment};
 use ring_types::{DeploymentStatus, Kind};
 
-use super::full_name;
-use super::result::PrintLine;
+use super::result::{PrintLine, full_name};
 use crate::commands::deployment::rerun;
 use crate::commands::wait::{WaitTarget, exit_summary, needs_new_command, summary};
 use crate::error::CliError;

@@ -5,7 +5,7 @@ use ring_api::client::Client;
 use ring_api::model::Deployment;
 use ring_api::query::DeploymentQuery;
 
-use super::find_in;
+use super::lookup::find_in;
 use crate::commands::namespaced::{NamespaceArg, for_each_id};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;

@@ -5,7 +5,7 @@ use ring_api::client::Client;
 use ring_api::model::{DeploymentEvent, EventLevel};
 use ring_api::query::EventQuery;
 
-use super::DeploymentArg;
+use super::lookup::DeploymentArg;
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::output::{ListView, Reply, print_data};

@@ -9,7 +9,7 @@ use ring_api::exec::{Control, Frame, Started};
 use ring_api::query::ExecQuery;
 use tokio::sync::mpsc;
 
-use super::DeploymentArg;
+use super::lookup::DeploymentArg;
 use crate::error::CliError;
 use crate::output::{Passthrough, Reply, WriteResults, print_note};
 use crate::signals::{SignalEvent, Signals};

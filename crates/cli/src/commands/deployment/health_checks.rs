@@ -5,7 +5,7 @@ use ring_api::client::Client;
 use ring_api::model::HealthCheckStatus;
 use ring_api::query::HealthCheckQuery;
 
-use super::DeploymentArg;
+use super::lookup::DeploymentArg;
 use crate::error::CliError;
 use crate::format::OutputArgs;
 use crate::output::{ListView, Reply};

@@ -5,8 +5,8 @@ use ring_api::client::Client;
 use ring_api::model::Deployment;
 use ring_types::IndexStatus;
 
-use super::DeploymentArg;
-use crate::commands::schedule::latest_run_or_self;
+use super::lookup::DeploymentArg;
+use crate::commands::scheduled::latest_run_or_self;
 use crate::commands::watch::show_list;
 use crate::error::CliError;
 use crate::format::ListArgs;

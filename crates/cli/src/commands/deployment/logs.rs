@@ -12,8 +12,8 @@ use ring_types::{DeploymentId, InstanceId, InstanceState, Kind, Timestamp};
 
 use super::indexes::check_parallel;
 use super::line_prefix::LinePrefix;
-use super::{DeploymentArg, find};
-use crate::commands::schedule::latest_run_or_self;
+use super::lookup::{DeploymentArg, find};
+use crate::commands::scheduled::latest_run_or_self;
 use crate::error::CliError;
 use crate::output::{Reply, is_stdout_terminal, print_warning, stdout_info};
 use crate::resolve::Named;

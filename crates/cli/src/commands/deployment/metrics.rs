@@ -3,7 +3,7 @@
 use clap::Args;
 use ring_api::client::Client;
 
-use super::DeploymentArg;
+use super::lookup::DeploymentArg;
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::output::{ListView, ObjectView, Reply};

@@ -5,7 +5,7 @@ use ring_api::client::Client;
 use ring_api::model::ApplyReply;
 use ring_types::Span;
 
-use super::DeploymentArg;
+use super::lookup::DeploymentArg;
 use crate::commands::wait::{Until, Wait, summary};
 use crate::error::CliError;
 use crate::output::{Reply, print_data, print_warning};

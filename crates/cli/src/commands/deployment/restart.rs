@@ -4,7 +4,7 @@ use ring_api::client::Client;
 use ring_types::Kind;
 
 use super::replacement::{ReplacementArgs, report_replacement};
-use crate::commands::schedule::start_hint;
+use crate::commands::scheduled::start_hint;
 use crate::error::CliError;
 use crate::output::Reply;
 use crate::resolve::Named;

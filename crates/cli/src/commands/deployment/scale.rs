@@ -6,7 +6,8 @@ use ring_api::model::{ApplyOutcome, Deployment, Manner, PlanReply, PlannedDeploy
 use ring_types::Kind;
 use serde_json::{Map, json};
 
-use super::{find_in, rerun};
+use super::lookup::find_in;
+use super::rerun;
 use crate::commands::namespaced::NamespaceArg;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;

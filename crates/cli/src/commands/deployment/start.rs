@@ -5,7 +5,7 @@ use ring_api::client::Client;
 use ring_api::model::{ApplyOutcome, StartDeployment};
 use ring_types::Span;
 
-use super::find_in;
+use super::lookup::find_in;
 use crate::commands::namespaced::{NamespaceArg, collect_failures};
 use crate::commands::wait::{START_TIMEOUT, Until, Wait, WaitTarget, explain, needs_new_command, start_warnings, summary};
 use crate::completion::{NamesOf, names};

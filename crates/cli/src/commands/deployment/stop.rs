@@ -10,7 +10,7 @@ use ring_api::query::DeploymentQuery;
 use ring_types::{InstanceState, Kind, Span};
 use tokio::time::Instant;
 
-use super::find_in;
+use super::lookup::find_in;
 use crate::commands::namespaced::{NamespaceArg, collect_failures};
 use crate::commands::poll::poll;
 use crate::commands::wait::summary;

@@ -4,7 +4,7 @@ use clap::Args;
 use ring_api::client::Client;
 use ring_types::{DeploymentStatus, Span};
 
-use super::DeploymentArg;
+use super::lookup::DeploymentArg;
 use crate::commands::wait::{Until, Wait, summary};
 use crate::error::CliError;
 use crate::output::Reply;

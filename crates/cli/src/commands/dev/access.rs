@@ -6,11 +6,14 @@ use rand::TryRng;
 use ring_api::client::Client;
 use ring_api::model::{CreateToken, LoginRequest};
 
-use super::CONTEXT;
 use crate::config::{Credential, Credentials, write_private};
-use crate::context::{Context, Target, env_var};
+use crate::context::{Context, Target};
+use crate::env::env_var;
 use crate::error::CliError;
 use crate::password::password_file;
+
+/// Name of the context.
+pub(super) const CONTEXT: &str = "ring-dev";
 
 /// User that the first start creates.
 const USER: &str = "admin";

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
-use super::Files;
+use super::files::Files;
 use crate::config::{DEV_NODE_VARIABLE, write_private};
 use crate::error::{CliError, io_message};
 

@@ -8,7 +8,7 @@ use ring_api::client::{Client, ClientError, ClientTimeouts};
 use ring_api::model::Namespace;
 use ring_types::SecurityLevel;
 
-use super::Check;
+use super::check::Check;
 use crate::config::KeyLocation;
 use crate::context::{Context, Target, single_attempt};
 use crate::error::{CliError, io_message};
@@ -115,7 +115,7 @@ fn bind(port: u16) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::CheckResult;
+    use super::super::check::CheckResult;
     use super::*;
 
     #[test]

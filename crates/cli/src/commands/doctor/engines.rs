@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use ring_types::RuntimeKind;
 
-use super::Check;
+use super::check::Check;
 use crate::config::{DockerSection, RuntimeSection, engine_sockets};
 use crate::error::io_message;
 
@@ -164,7 +164,7 @@ fn is_in_path(program: &str, path: Option<&OsStr>) -> bool {
 mod tests {
     use std::os::unix::net::UnixListener;
 
-    use super::super::CheckResult;
+    use super::super::check::CheckResult;
     use super::*;
 
     #[test]

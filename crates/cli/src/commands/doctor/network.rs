@@ -5,8 +5,9 @@ use std::path::Path;
 use ring_api::client::{Client, ClientError};
 use ring_api::model::Tunnels;
 
-use super::Check;
-use crate::commands::network::check::{NodeTest, firewall_steps, has_tunnel, test_nodes, untested};
+use super::check::Check;
+use crate::commands::network::check::{NodeTest, firewall_steps, test_nodes, untested};
+use crate::commands::node_info::has_tunnel;
 use crate::host_checks::HostChecks;
 
 const CLUSTER: &str = "cluster network";
@@ -44,7 +45,7 @@ async fn check_nodes(client: Client) -> Result<(Check, Vec<NodeTest>), ClientErr
     let (nodes, outside): (Vec<_>, Vec<_>) = client.nodes().await?.into_iter().partition(has_tunnel);
     let tests = test_nodes(client, &nodes).await?;
     let check = summary(CLUSTER, &tests);
-    let warning = untested(&outside).filter(|_| check.result == super::CheckResult::Ok);
+    let warning = untested(&outside).filter(|_| check.result == super::check::CheckResult::Ok);
     Ok((warning.map_or(check, |detail| Check::warning(CLUSTER, detail)), tests))
 }
 
@@ -63,7 +64,7 @@ fn summary(name: &str, tests: &[NodeTest]) -> Check {
 
 #[cfg(test)]
 mod tests {
-    use super::super::CheckResult;
+    use super::super::check::CheckResult;
     use super::*;
 
     #[test]

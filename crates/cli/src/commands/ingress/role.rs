@@ -9,12 +9,13 @@ use ring_api::model::{Ingress, IngressNode, Node};
 use ring_types::{NodeStatus, Span};
 
 use super::configure::acme_notice;
-use super::{missing_role, problems};
 use crate::commands::poll::poll;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, print_data};
 use crate::resolve::resolve;
+
+pub(super) const NO_INGRESS_NODE: &str = "no node has the ingress role, so no route is reachable; run: ring ingress enable NODE";
 
 /// Longest wait for the ports of new ingress nodes.
 const START_TIMEOUT: Span = Span::seconds(15);
@@ -93,4 +94,14 @@ fn is_private(address: IpAddr) -> bool {
         IpAddr::V4(address) => address.is_private() || address.is_loopback(),
         IpAddr::V6(address) => address.is_unique_local() || address.is_loopback(),
     }
+}
+
+pub(super) fn problems(node: &IngressNode) -> Vec<String> {
+    node.problems.iter().map(|problem| format!("node {}: {problem}", node.name)).collect()
+}
+
+/// The next step for a cluster without ingress nodes. Not every token can list nodes: then there is none.
+pub(crate) async fn missing_role(client: &Client) -> Option<String> {
+    let nodes = client.nodes().await.ok()?;
+    nodes.iter().all(|node| !node.ingress).then(|| NO_INGRESS_NODE.to_owned())
 }

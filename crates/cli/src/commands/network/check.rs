@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use clap::Args;
 use ring_api::client::{Client, ClientError};
-use ring_api::model::{NetworkNode, Node, Tunnels};
+use ring_api::model::{Node, Tunnels};
 use ring_types::network::firewall_commands;
 use serde::Serialize;
 
-use crate::commands::node::find;
+use crate::commands::node_info::{find, has_tunnel};
 use crate::completion::{NamesOf, names};
 use crate::context::single_attempt;
 use crate::error::CliError;
@@ -74,10 +74,6 @@ pub(super) async fn run(client: Client, args: CheckArgs) -> Result<Reply, CliErr
     let notes: Vec<_> = tests.iter().flat_map(NodeTest::problems).chain(firewall_steps(&tests)).collect();
     let reply = Reply::view(ListView(tests), args.output.format).warn(untested(&outside)).exit(u8::from(!notes.is_empty()));
     Ok(notes.into_iter().fold(reply, Reply::note))
-}
-
-pub(crate) fn has_tunnel(node: &Node) -> bool {
-    node.network.as_ref().is_some_and(NetworkNode::has_tunnel)
 }
 
 /// The message for nodes without a tunnel.

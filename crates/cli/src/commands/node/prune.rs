@@ -7,13 +7,13 @@ use ring_api::model::{Node, PruneImages, PrunedImage, PrunedImages};
 use ring_types::NodeStatus;
 use serde::Serialize;
 
+use crate::amounts::format_bytes;
 use crate::commands::token::confirm;
 use crate::completion::{NamesOf, names};
 use crate::error::{CliError, Exit};
 use crate::format::{Format, OutputArgs};
 use crate::output::{Cell, ListView, Reply, Row, print_note};
 use crate::resolve::resolve;
-use crate::rows::format_bytes;
 
 /// Number of nodes that clean up at the same time.
 const MAX_CONCURRENT: usize = 16;

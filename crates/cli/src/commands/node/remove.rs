@@ -4,6 +4,7 @@ use clap::Args;
 use ring_api::client::Client;
 
 use crate::commands::drain::empty_start_commands;
+use crate::commands::node_info::find;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::Reply;
@@ -20,7 +21,7 @@ pub(crate) struct Remove {
 }
 
 pub(super) async fn run(client: &Client, args: Remove) -> Result<Reply, CliError> {
-    let id = super::find(client, &args.node).await?.id;
+    let id = find(client, &args.node).await?.id;
     let details = client.node_details(id).await?;
     if args.abandon_data {
         client.remove_node_and_abandon_data(id).await?;

@@ -7,7 +7,7 @@ use ring_api::model::{Node, NodeDetails, NodeDisk, Tunnels};
 use ring_types::{NodeId, NodeStatus};
 use serde::Serialize;
 
-use crate::commands::network::check::has_tunnel;
+use crate::commands::node_info::{has_tunnel, problem_lines};
 use crate::commands::watch::show_list;
 use crate::context::single_attempt;
 use crate::error::CliError;
@@ -46,15 +46,6 @@ pub(super) async fn inspect(client: &Client, details: NodeDetails, format: Forma
     let node = &details.node;
     let (disks, tunnels) = tokio::join!(disks(client, Some(node.id)), tunnels(client, node));
     Reply::view(ObjectView(Inspection { row: NodeRow { details, disks }, tunnels }), format)
-}
-
-/// One sentence for each problem of a node, with the next step.
-pub(crate) fn problem_lines(details: &NodeDetails) -> impl Iterator<Item = String> {
-    let name = &details.node.name;
-    details
-        .problems
-        .iter()
-        .map(move |problem| format!("node {name} {}: {}; {}", problem.summary, problem.message, problem.next_step))
 }
 
 async fn rows(client: &Client, with_disks: bool) -> Result<Vec<NodeRow>, ClientError> {

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::WaitTarget;
+use super::request::WaitTarget;
 use crate::error::CliError;
 use crate::output::{ProgressDisplay, print_remote_output, print_warning};
 

@@ -5,6 +5,7 @@ mod goal;
 mod indexes;
 mod job_output;
 mod report;
+mod request;
 mod stall;
 mod text;
 mod watcher;
@@ -14,11 +15,12 @@ use std::time::Duration;
 
 use ring_api::client::Client;
 use ring_api::model::Deployment;
-use ring_types::{DeploymentId, DeploymentStatus, Kind};
+use ring_types::{DeploymentId, DeploymentStatus, Kind, Span};
 use tokio::time::{Instant, timeout};
 
 pub(crate) use goal::{Until, needs_new_command};
 pub(crate) use job_output::JobOutput;
+pub(crate) use request::{Wait, WaitTarget};
 pub(crate) use text::{exit_summary, explain, start_warnings, summary};
 
 use goal::{GoalState, check_goal, has_start_problem};
@@ -26,30 +28,13 @@ use report::WaitResult;
 use stall::StallDetector;
 use watcher::DeploymentWatcher;
 
+use super::poll::MAX_OUTAGE;
 use crate::error::CliError;
-use crate::output::{ProgressDisplay, print_note, print_warning};
+use crate::output::{ProgressDisplay, Reply, print_note, print_warning};
 use crate::resolve::Named;
-
-/// First pause between two requests. It grows up to [`MAX_PAUSE`] while nothing changes.
-pub(super) const PAUSE: Duration = Duration::from_millis(10);
-pub(super) const MAX_PAUSE: Duration = Duration::from_secs(1);
-
-/// Maximum time without an available control node.
-pub(super) const MAX_OUTAGE: Duration = Duration::from_mins(2);
 
 /// Maximum waiting time for a start without `--timeout`.
 pub(super) const START_TIMEOUT: Duration = Duration::from_mins(5);
-
-/// Id and full name of a deployment to wait for.
-pub(crate) type WaitTarget = (DeploymentId, String);
-
-/// A wait for one or more deployments.
-pub(crate) struct Wait<'a> {
-    pub(crate) client: &'a Client,
-    pub(crate) until: Until,
-    /// `None`: no limit while there is progress. [`stall::STALL_TIMEOUT`] limits the time without progress.
-    pub(crate) timeout: Option<Duration>,
-}
 
 impl Wait<'_> {
     /// Waits for all deployments and returns them. The results of several deployments are printed as they arrive. The caller
@@ -163,6 +148,19 @@ impl Wait<'_> {
         state.update_display(found);
         Ok(())
     }
+}
+
+/// Waits until jobs have completed. With `logs`, their output is printed.
+pub(crate) async fn wait_for_jobs(
+    client: &Client,
+    watched: Vec<WaitTarget>,
+    logs: bool,
+    timeout: Option<Span>,
+) -> Result<Reply, CliError> {
+    let output = if logs { JobOutput::follow(client, &watched) } else { JobOutput::none() };
+    let wait = Wait { client, until: Until::Done, timeout: timeout.map(Span::duration) };
+    let done = wait.run_with(watched, output).await?;
+    Ok(done.iter().fold(Reply::default(), |reply, job| reply.note(format!("deployment {} {}", job.full_name(), summary(job)))))
 }
 
 /// The state of a wait.

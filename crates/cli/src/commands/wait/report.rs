@@ -2,9 +2,10 @@
 
 use ring_api::model::Deployment;
 
+use super::goal::Until;
+use super::request::{Wait, WaitTarget};
 use super::stall::STALL_TIMEOUT;
 use super::text::{explain, failed_probes, state_summary};
-use super::{Until, Wait, WaitTarget};
 use crate::error::{CliError, Exit};
 use crate::resolve::Named;
 use crate::time::format_duration;

@@ -7,7 +7,7 @@ use ring_types::{DeploymentStatus, Kind};
 
 use super::goal::{has_start_problem, is_successful, last_crash, needs_user_action};
 use super::indexes;
-use crate::commands::schedule::start_hint;
+use crate::commands::scheduled::start_hint;
 use crate::error::CliError;
 use crate::resolve::Named;
 use crate::rows::status_word;

@@ -11,7 +11,8 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-use super::{MAX_PAUSE, PAUSE, WaitTarget};
+use super::request::WaitTarget;
+use crate::commands::poll::{MAX_PAUSE, PAUSE};
 
 /// Maximum number of deployments that are requested separately. With more, one request returns the whole list.
 const MAX_SINGLE_READERS: usize = 16;

@@ -1,0 +1,66 @@
+//! Finds the deployment that a command line names.
+
+use clap::Args;
+use ring_api::client::Client;
+use ring_api::model::Deployment;
+use ring_api::query::DeploymentQuery;
+use ring_types::DeploymentId;
+
+use crate::commands::namespaced::NamespaceArg;
+use crate::completion::{NamesOf, names};
+use crate::error::CliError;
+use crate::resolve::{resolve, suggest_name};
+
+/// A deployment on the command line.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct DeploymentArg {
+    /// Name of the deployment, NAMESPACE/NAME, its id, or a unique prefix of the id
+    #[arg(value_name = "NAME", add = names(NamesOf::Deployments))]
+    id: String,
+    #[command(flatten)]
+    scope: NamespaceArg,
+}
+
+impl DeploymentArg {
+    /// Finds the deployment.
+    pub(crate) async fn find(&self, client: &Client) -> Result<Deployment, CliError> {
+        find_in(client, self.scope.as_deref(), &self.id).await
+    }
+}
+
+/// Finds a deployment in all namespaces.
+pub(super) async fn find(client: &Client, reference: &str) -> Result<Deployment, CliError> {
+    find_in(client, None, reference).await
+}
+
+/// Finds a deployment: an id directly, a full name in its namespace, and anything else among the deployments of one or all
+/// namespaces.
+pub(crate) async fn find_in(client: &Client, namespace: Option<&str>, reference: &str) -> Result<Deployment, CliError> {
+    if let Ok(id) = reference.parse::<DeploymentId>() {
+        return match client.deployment(id).await {
+            Err(error) if error.status() == Some(404) => {
+                Err(CliError::NotFound { kind: "deployment", wanted: reference.to_owned(), near: None })
+            }
+            other => Ok(other?),
+        };
+    }
+    let mut query = DeploymentQuery { namespaces: namespace.map(str::to_owned).into_iter().collect(), ..Default::default() };
+    if let (None, Some((namespace, name))) = (namespace, reference.split_once('/')) {
+        (query.namespaces, query.name) = (vec![namespace.to_owned()], Some(name.to_owned()));
+    }
+    let all = client.deployments(&query).await?;
+    let id = match resolve(&all, reference) {
+        Ok(found) => found.id,
+        // The namespace has no similar name. Perhaps the namespace itself is wrong.
+        Err(CliError::NotFound { kind, wanted: reference, near: None }) if !query.namespaces.is_empty() => {
+            let reference = match namespace {
+                Some(namespace) if !reference.contains('/') => format!("{namespace}/{reference}"),
+                _ => reference,
+            };
+            let all = client.deployments(&DeploymentQuery::default()).await?;
+            return Err(CliError::NotFound { kind, near: suggest_name(&all, &reference), wanted: reference });
+        }
+        Err(error) => return Err(error),
+    };
+    Ok(client.deployment(id).await?)
+}

@@ -1,0 +1,82 @@
+//! Starts the command that the command line names.
+
+use crate::args::{Command, StatusArgs};
+use crate::commands::deployment::DeploymentCommand;
+use crate::commands::node::NodeCommandArgs;
+use crate::commands::{
+    apply, certificate, cluster, completions, config, context, convert, dashboard, delete, deployment, dev, diff, doctor,
+    ingress, init, login, namespace, network, node, route, run, schedule, schema, secret, token, user, volume, webhook,
+};
+use crate::context::Context;
+use crate::control_nodes;
+use crate::error::CliError;
+use crate::globals::Globals;
+use crate::host_checks::HostChecks;
+use crate::output::Reply;
+use crate::rows::DeploymentView;
+
+/// Runs a client command.
+pub(crate) async fn run(globals: Globals, command: Command, host: Option<&dyn HostChecks>) -> Result<Reply, CliError> {
+    let context = Context::load(globals)?;
+    let result = dispatch(&context, command, host).await;
+    if result.is_ok() && context.used_api.get() {
+        control_nodes::refresh(&context).await;
+    }
+    result
+}
+
+async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChecks>) -> Result<Reply, CliError> {
+    match command {
+        Command::Init(args) => init::run(context, host, &args).await,
+        Command::Doctor(args) => doctor::run(context, host, &args).await,
+        Command::Dev(args) => dev::run(context, host, args).await,
+        Command::Cluster(command) => cluster::run(context, command).await,
+        Command::Node(command) => node::run(context, command).await,
+        Command::Network(command) => network::run(context.client()?, command).await,
+        Command::Ingress(command) => ingress::run(context.client()?, command).await,
+        Command::Route(command) => route::run(context.client()?, command).await,
+        Command::Certificate(command) => certificate::run(context.client()?, command).await,
+        Command::Login(args) => login::login(context, args).await,
+        Command::Logout(_) => login::logout(context).await,
+        Command::Context(args) => context::run(context, args),
+        Command::Apply(args) => apply::run(context, args).await,
+        Command::Diff(args) => diff::run(context, args).await,
+        Command::Delete(args) => delete::run(context, args).await,
+        Command::Ps(args) => deployment::ps::run(&context.client()?, args).await,
+        Command::Logs(args) => deployment::run(context, DeploymentCommand::Logs(args)).await,
+        Command::Exec(args) => deployment::run(context, DeploymentCommand::Exec(args)).await,
+        Command::Run(args) => run::run(context, args).await,
+        Command::Stop(args) => deployment::run(context, DeploymentCommand::Stop(args)).await,
+        Command::Start(args) => deployment::run(context, DeploymentCommand::Start(args)).await,
+        Command::Rm(args) => deployment::run(context, DeploymentCommand::Delete(args)).await,
+        Command::Scale(args) => deployment::scale::run(&context.client()?, args).await,
+        Command::Status(args) => status(context, args).await,
+        Command::Nodes(args) => node::run(context, NodeCommandArgs::List(args)).await,
+        Command::Dashboard(args) => dashboard::run(context.client()?, args).await,
+        Command::Deployment(command) => deployment::run(context, command).await,
+        Command::Schedule(command) => schedule::run(&context.client()?, command).await,
+        Command::Secret(command) => secret::run(context, command).await,
+        Command::Config(command) => config::run(context, command).await,
+        Command::Volume(command) => volume::run(context, command).await,
+        Command::Namespace(command) => namespace::run(context, command).await,
+        Command::User(command) => user::run(context, command).await,
+        Command::Token(command) => token::run(context, command).await,
+        Command::Webhook(command) => webhook::run(context, command).await,
+        Command::Convert(args) => convert::run(&args),
+        Command::Schema(args) => schema::run(&args),
+        Command::Completions(args) => completions::run(&args),
+        Command::Server(_) | Command::Agent(_) => Err(CliError::Usage("this command runs a node".to_owned())),
+    }
+}
+
+/// Shows the cluster, or one deployment.
+async fn status(context: &Context, args: StatusArgs) -> Result<Reply, CliError> {
+    let client = context.client()?;
+    match args.deployment {
+        Some(name) => {
+            let found = deployment::lookup::find_in(&client, args.scope.as_deref(), &name).await?;
+            Ok(Reply::view(DeploymentView(found), args.output.format))
+        }
+        None => cluster::status(&client, args.output).await,
+    }
+}
