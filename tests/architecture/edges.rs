@@ -52,12 +52,14 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
             "rest",
         ],
     ),
-    ("cli", &["api", "types"]),
+    ("config", &["api", "types"]),
+    ("cli", &["config", "api", "types"]),
     (
         "ring",
         &[
             "types",
             "cli",
+            "config",
             "server",
             "dashboard",
             "agent",
@@ -107,6 +109,7 @@ const WITHOUT_STORE: &[&str] = &[
     "ingress",
     "agent",
     "ca",
+    "config",
     "cli",
 ];
 

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use ring_api::client::{BY_HOST, Client, ClientTimeouts, Hosts, Trust};
 use ring_api::manifest::Defaults;
+use ring_config::{ApiSection, ConfigFile, Paths};
 use ring_types::Name;
 
-use crate::config::{ApiSection, ConfigFile, ControlNodes, Credential, Credentials, Paths};
+use crate::config::{ControlNodes, Credential, Credentials};
 use crate::env::env_var;
 use crate::error::CliError;
 use crate::globals::Globals;
+use crate::suggest::closest_name;
 
 /// Timeouts of a single attempt. The first answer or error ends the request.
 pub(crate) const fn single_attempt(limit: Duration) -> ClientTimeouts {
@@ -38,9 +40,9 @@ impl Target {
 
     /// Creates a client that can also use the other control nodes of the cluster.
     fn client_with(&self, token: Option<String>, others: Option<&ControlNodes>) -> Result<Client, CliError> {
-        let (mut trust, mut hosts) = (self.api.trust()?, self.parse_hosts()?);
+        let (mut trust, mut hosts) = (self.trust()?, self.parse_hosts()?);
         let plain = hosts.urls().iter().find(|url| url.scheme() == "http");
-        if let (Some(pinned), Some(plain)) = (self.api.pin_source(), plain) {
+        if let (Some(pinned), Some(plain)) = (self.pin_source(), plain) {
             let host = plain.as_str().trim_end_matches('/').to_owned();
             return Err(CliError::PinnedPlainHttp { host, pinned });
         }
@@ -53,25 +55,38 @@ impl Target {
 
     /// Parses the list of control nodes.
     pub(crate) fn parse_hosts(&self) -> Result<Hosts, CliError> {
-        let scheme = if self.api.pin_source().is_some() { "https" } else { &self.api.scheme };
+        // A pinned authority needs TLS, also on loopback, where `auto` would select plain HTTP.
+        let scheme = if self.pin_source().is_some() { "https" } else { &self.api.scheme };
         Ok(Hosts::parse(&self.hosts, scheme, self.api.port)?)
     }
-}
 
-impl ApiSection {
     /// The setting that pins a certificate authority. `None`: the system decides.
     fn pin_source(&self) -> Option<&'static str> {
-        self.ca_fingerprint.as_ref().map(|_| "a CA fingerprint").or(self.ca_file.as_ref().map(|_| "a CA file"))
+        self.api.ca_fingerprint.as_ref().map(|_| "a CA fingerprint").or(self.api.ca_file.as_ref().map(|_| "a CA file"))
     }
 
     /// The certificate authorities to trust.
     pub(crate) fn trust(&self) -> Result<Trust, CliError> {
-        if let Some(list) = &self.ca_fingerprint {
+        if let Some(list) = &self.api.ca_fingerprint {
             return Trust::pinned(list).map_err(|error| CliError::Usage(error.to_string()));
         }
-        let Some(path) = &self.ca_file else { return Ok(Trust::System) };
+        let Some(path) = &self.api.ca_file else { return Ok(Trust::System) };
         let pem = std::fs::read(path).map_err(|source| CliError::Read { path: path.clone(), source })?;
         Trust::authorities(&pem).map_err(|error| CliError::Config { path: path.clone(), message: error.to_string() })
+    }
+
+    /// The key of the context that makes a connection impossible. A value from the environment has no key.
+    fn unusable_key(&self) -> Option<&'static str> {
+        if Hosts::parse(&self.hosts, BY_HOST, self.api.port).is_err() {
+            return (!has_env_hosts()).then_some("host");
+        }
+        // The addresses are valid with another scheme, so only the scheme can be the cause.
+        let is_http = |hosts: Hosts| hosts.urls().iter().all(|url| matches!(url.scheme(), "http" | "https"));
+        if !self.parse_hosts().is_ok_and(is_http) {
+            return Some("api.scheme");
+        }
+        let is_bad_pin = self.api.ca_fingerprint.as_deref().is_some_and(|list| Trust::pinned(list).is_err());
+        (is_bad_pin && env_var("RING_CA_FINGERPRINT").is_none()).then_some("api.ca_fingerprint")
     }
 }
 
@@ -98,9 +113,30 @@ impl Context {
     /// `RING_CA_FILE` have priority over its trusted authority.
     pub(crate) fn target(&self) -> Result<Target, CliError> {
         match self.globals.context.as_deref() {
-            Some(name) if !self.file.contexts.contains_key(name) => Err(self.file.no_context(name)),
+            Some(name) if !self.file.contexts.contains_key(name) => Err(self.no_context(name)),
             _ => self.target_or_new(),
         }
+    }
+
+    /// Like [`Self::target`], for a command that connects: a value of the file that prevents this is an error with its key.
+    pub(crate) fn usable_target(&self) -> Result<Target, CliError> {
+        let target = self.target()?;
+        let key = target.unusable_key().map(|key| format!("contexts.{}.{key}", target.context));
+        match self.file.invalid_values().iter().find(|value| Some(&value.key) == key.as_ref()) {
+            Some(value) => Err(CliError::Config { path: self.paths.config_file.clone(), message: value.to_string() }),
+            None => Ok(target),
+        }
+    }
+
+    /// The warnings about invalid values in the selected context.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let selected = self.file.context(self.globals.context.as_deref());
+        selected.map(|(name, _)| self.file.warnings(&format!("contexts.{name}."))).unwrap_or_default()
+    }
+
+    /// The error for an unknown context, with the closest existing name.
+    pub(crate) fn no_context(&self, name: &str) -> CliError {
+        CliError::NotFound { kind: "context", wanted: name.to_owned(), near: closest_name(name, self.file.contexts.keys()) }
     }
 
     /// Like [`Self::target`], but the selected context does not have to exist.
@@ -156,7 +192,7 @@ impl Context {
     /// # Errors
     /// [`CliError::NotLoggedIn`] if there is no token.
     pub(crate) fn client(&self) -> Result<Client, CliError> {
-        let target = self.target()?;
+        let target = self.usable_target()?;
         let token = self.token(&target)?.ok_or_else(|| CliError::NotLoggedIn(target.hosts.clone()))?;
         self.used_api.set(true);
         // An unreadable file is only an error if it has to provide the token.

@@ -32,7 +32,7 @@ pub(crate) async fn fetch(client: &Client, target: &Target) -> Result<ControlNod
     let (found, authority) = candidates(&status, &named);
     let trust = match &authority {
         Some(fingerprint) => Trust::pinned(fingerprint).map_err(|error| CliError::Usage(error.to_string()))?,
-        None => target.api.trust()?,
+        None => target.trust()?,
     };
     let answers = found.into_iter().map(async |url| {
         let client = Client::trusting(Hosts::parse(&url, BY_HOST, API_PORT).ok()?, None, TIMEOUTS, trust.clone()).ok()?;

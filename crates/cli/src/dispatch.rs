@@ -12,13 +12,18 @@ use crate::control_nodes;
 use crate::error::CliError;
 use crate::globals::Globals;
 use crate::host_checks::HostChecks;
-use crate::output::Reply;
+use crate::output::{Reply, print_warning};
 use crate::rows::DeploymentView;
 
 /// Runs a client command.
 pub(crate) async fn run(globals: Globals, command: Command, host: Option<&dyn HostChecks>) -> Result<Reply, CliError> {
     let context = Context::load(globals)?;
+    let lists_problems = matches!(command, Command::Doctor(_));
     let result = dispatch(&context, command, host).await;
+    // A value that prevents the connection is already the error of the command, which then has not used the API.
+    for warning in context.warnings().iter().filter(|_| context.used_api.get() && !lists_problems) {
+        print_warning(warning);
+    }
     if result.is_ok() && context.used_api.get() {
         control_nodes::refresh(&context).await;
     }

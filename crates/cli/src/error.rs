@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use ring_api::client::{ClientError, HostError};
+use ring_config::ConfigError;
 use ring_types::{Violation, without_error_number};
 
 /// The reason why a command failed.
@@ -77,7 +78,7 @@ pub enum CliError {
     Exists(PathBuf),
     /// The secret key cannot be read or created.
     #[error(transparent)]
-    SecretKey(#[from] crate::config::SecretKeyError),
+    SecretKey(#[from] ring_config::SecretKeyError),
     /// Neither the variable nor `HOME` is set, so the directory is unknown.
     #[error("cannot find a directory for the files of ring: set HOME or {0}")]
     NoHome(&'static str),
@@ -155,6 +156,16 @@ pub enum CliError {
     /// The async runtime or a signal handler cannot be started.
     #[error("cannot start: {}", io_message(.0))]
     Runtime(io::Error),
+}
+
+impl From<ConfigError> for CliError {
+    fn from(error: ConfigError) -> Self {
+        match error {
+            ConfigError::Read { path, source } => Self::Read { path, source },
+            ConfigError::Invalid { path, message } => Self::Config { path, message },
+            ConfigError::NoHome(variable) => Self::NoHome(variable),
+        }
+    }
 }
 
 /// The error text without the error number of the operating system.

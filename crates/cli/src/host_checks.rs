@@ -4,9 +4,8 @@ use std::fmt;
 use std::path::Path;
 
 use futures::future::BoxFuture;
+use ring_config::RuntimeSection;
 use ring_types::network::TunnelStatus;
-
-use crate::config::RuntimeSection;
 
 /// The result of one host check.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ mod amounts;
 mod args;
 mod commands;
 mod completion;
-pub mod config;
+mod config;
 mod context;
 mod control_nodes;
 mod dispatch;

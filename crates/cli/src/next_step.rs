@@ -5,8 +5,8 @@ use std::io;
 use ring_api::client::{ClientError, TlsFailure};
 use ring_api::errors::ErrorCode;
 use ring_api::problem::Problem;
+use ring_config::SecretKeyError;
 
-use crate::config::SecretKeyError;
 use crate::env::env_var;
 use crate::error::{CliError, Exit};
 

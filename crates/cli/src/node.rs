@@ -6,10 +6,10 @@ use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
+use ring_config::{ConfigFile, Paths};
 use ring_types::network::AddressPlan;
 use serde::Serialize;
 
-use crate::config::{ConfigFile, Paths};
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::globals::Globals;

@@ -12,7 +12,7 @@ fn help_pages_match_the_snapshot() {
 fn the_references_are_up_to_date() {
     check_reference("cli.md", &ring_cli::command_reference());
     check_reference("errors.md", &ring_cli::error_reference());
-    check_reference("configuration.md", &ring_cli::config::configuration_reference());
+    check_reference("configuration.md", &ring_config::configuration_reference());
 }
 
 fn check_reference(name: &str, made: &str) {

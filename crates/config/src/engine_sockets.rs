@@ -32,7 +32,7 @@ pub fn find_engine_socket(engine: RuntimeKind) -> Option<PathBuf> {
 
 /// The local socket in `DOCKER_HOST`, for the configuration of a new node. A node never reads the variable: with another engine,
 /// it would lose its containers.
-pub(crate) fn docker_host_from_env() -> Option<String> {
+pub fn docker_host_from_env() -> Option<String> {
     std::env::var("DOCKER_HOST").ok().filter(|host| is_local_docker(host))
 }
 

@@ -1,21 +1,16 @@
-//! Structure of `config.toml`.
+//! Reads `config.toml`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use ring_api::client::BY_HOST;
-use ring_types::{Memory, Name, SecurityLevel, Span};
 use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
 
-use super::dashboard::DashboardSection;
-use super::images::ImagesSection;
-use super::ingress::IngressSection;
-use super::network::NetworkSection;
-use super::telemetry::{TelemetrySection, error_message};
-use super::unknown_keys::unknown_keys;
-use super::values::{namespaced_names, port, span, word_or_bool};
-use crate::error::CliError;
-use crate::suggest::closest_name;
+use crate::check::{self, Findings, InvalidValue};
+use crate::error::ConfigError;
+use crate::sections::context::ContextSection;
+use crate::sections::server::ServerSection;
+use crate::sections::{find_key, is_section};
 
 /// The configuration file. Missing keys have their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -26,311 +21,75 @@ pub struct ConfigFile {
     /// Settings of the node and the control node on this host.
     pub server: ServerSection,
     #[serde(skip)]
-    unknown_keys: Vec<String>,
-}
-
-/// `[contexts.NAME]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct ContextSection {
-    /// True for the current context.
-    pub current: bool,
-    /// Control nodes, comma separated.
-    pub host: String,
-    /// Namespace of new objects that name none.
-    pub namespace: Option<Name>,
-    /// Scheme, port and trusted authority.
-    pub api: ApiSection,
-}
-
-impl ContextSection {
-    /// Creates a context for these control nodes.
-    pub(crate) fn at(host: String, api: ApiSection) -> Self {
-        Self { current: false, host, namespace: None, api }
-    }
-}
-
-/// The keys `api` of a context.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct ApiSection {
-    /// `http`, `https` or `auto`. `auto` means `http` on loopback and `https` elsewhere.
-    pub scheme: String,
-    /// Port of the REST API.
-    #[serde(deserialize_with = "port")]
-    pub port: u16,
-    /// SHA-256 fingerprints of the trusted certificate authorities, comma separated.
-    pub ca_fingerprint: Option<String>,
-    /// PEM file with the trusted certificate authorities.
-    pub ca_file: Option<PathBuf>,
-}
-
-impl Default for ApiSection {
-    fn default() -> Self {
-        Self { scheme: BY_HOST.to_owned(), port: ring_api::API_PORT, ca_fingerprint: None, ca_file: None }
-    }
-}
-
-/// `[server]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct ServerSection {
-    /// Interval of full reconciliations.
-    pub scheduler: SchedulerSection,
-    /// Removal of dead control nodes.
-    pub members: MembersSection,
-    /// The agent on this host.
-    pub agent: AgentSection,
-    /// The clean-up of images on this host.
-    pub images: ImagesSection,
-    /// The cluster network on this host.
-    pub network: NetworkSection,
-    /// The ingress on this host.
-    pub ingress: IngressSection,
-    /// Upgrades of the cluster.
-    pub upgrade: UpgradeSection,
-    /// The runtimes on this host.
-    pub runtime: RuntimeSection,
-    /// Deliveries to webhooks.
-    pub webhooks: WebhooksSection,
-    /// TLS of the REST API.
-    pub tls: TlsSection,
-    /// Connection and rate limits of the REST API.
-    pub limits: LimitsSection,
-    /// Access of instances to hosts.
-    pub security: SecuritySection,
-    /// The dashboard.
-    pub dashboard: DashboardSection,
-    /// The export of traces, metrics and logs.
-    pub telemetry: TelemetrySection,
-}
-
-/// `[server.security]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct SecuritySection {
-    /// Security level of namespaces without their own level.
-    pub default_level: Option<SecurityLevel>,
-    /// On control nodes: host paths and NFS exports that every namespace may mount. On nodes: if set, the only paths that
-    /// instances may mount.
-    pub allowed_host_paths: Option<Vec<String>>,
-    /// On nodes: if set, the only capabilities that containers may add.
-    pub allowed_capabilities: Option<Vec<String>>,
-}
-
-/// `[server.scheduler]`
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct SchedulerSection {
-    /// Time between two full reconciliations.
-    #[serde(deserialize_with = "span")]
-    pub interval: Option<Span>,
-}
-
-/// `[server.members]`
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct MembersSection {
-    /// Time without contact to the leader after which a control node is removed from the cluster.
-    #[serde(deserialize_with = "span")]
-    pub remove_dead_after: Option<Span>,
-}
-
-/// `[server.agent]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct AgentSection {
-    /// If set, a stopping agent drains its node first. After this time, the remaining instances are stopped.
-    #[serde(deserialize_with = "span")]
-    pub drain_on_stop: Option<Span>,
-    /// Ids of the GPUs that the node offers. None: the agent detects NVIDIA GPUs.
-    pub gpus: Option<Vec<String>>,
-    /// Free disk space below which the node reports disk pressure.
-    pub min_free_disk: Option<Memory>,
-}
-
-/// `[server.upgrade]`
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct UpgradeSection {
-    /// Keeps the cluster version while this control node is the leader.
-    pub hold: bool,
-}
-
-/// `[server.runtime]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct RuntimeSection {
-    /// Docker.
-    pub docker: DockerSection,
-    /// Podman.
-    pub podman: DockerSection,
-    /// Cloud Hypervisor.
-    pub cloud_hypervisor: CloudHypervisorSection,
-    /// The built-in process runtime.
-    pub process: ProcessSection,
-}
-
-/// `[server.runtime.process]`
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ProcessSection {
-    /// Whether to use the runtime. The default is true.
-    pub enabled: Option<bool>,
-}
-
-/// `[server.runtime.docker]` and `[server.runtime.podman]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct DockerSection {
-    /// Whether to use the engine. By default, it is used if `host` is set or the default socket exists.
-    pub enabled: Option<bool>,
-    /// Address of the engine, such as `unix:///var/run/docker.sock`.
-    pub host: Option<String>,
-    /// Maximum size of one log file of a container. `0` uses the settings of the engine.
-    pub log_max_size: Option<Memory>,
-    /// Number of log files that a container keeps.
-    pub log_max_files: Option<u32>,
-    /// Volumes as `NAMESPACE/NAME` whose data is in the existing volume `NAME` of the engine.
-    #[serde(deserialize_with = "namespaced_names")]
-    pub external_volumes: Vec<String>,
-}
-
-/// `[server.runtime.cloud_hypervisor]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct CloudHypervisorSection {
-    /// Whether to use micro-VMs.
-    pub enabled: Option<bool>,
-    /// Path of Cloud Hypervisor.
-    pub binary_path: Option<PathBuf>,
-    /// Firmware that boots disk images.
-    pub firmware_path: Option<PathBuf>,
-    /// Kernel for direct boot.
-    pub kernel_path: Option<PathBuf>,
-    /// Additional kernel arguments.
-    pub kernel_cmdline: String,
-    /// Paths of kernel modules.
-    pub kernel_modules: Vec<PathBuf>,
-    /// Path of `virtiofsd`, which shares directories with guests.
-    pub virtiofsd_path: Option<PathBuf>,
-    /// Directory for the sockets of the VMMs.
-    pub socket_dir: Option<PathBuf>,
-    /// System call filter of the VMMs: `true`, `false` or `log`.
-    #[serde(deserialize_with = "word_or_bool")]
-    pub seccomp: Option<String>,
-    /// Network of the guests.
-    pub network: GuestNetworkSection,
-    /// Sources of images.
-    pub images: GuestImagesSection,
-}
-
-/// `[server.runtime.cloud_hypervisor.network]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct GuestNetworkSection {
-    /// Whether guests have a network.
-    pub enabled: Option<bool>,
-    /// The range of guest addresses.
-    pub address_range: Option<String>,
-    /// Name servers of the guests.
-    pub dns: Option<Vec<String>>,
-}
-
-/// `[server.runtime.cloud_hypervisor.images]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct GuestImagesSection {
-    /// Docker engine whose images have priority over registries, or `none`.
-    pub engine: Option<String>,
-    /// Registries without TLS.
-    pub plain_http: Vec<String>,
-    /// Maximum total size of the files of one image.
-    pub max_size: Option<String>,
-}
-
-/// `[server.webhooks]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct WebhooksSection {
-    /// Whether webhooks can use loopback addresses.
-    pub allow_local: bool,
-    /// PEM file with additional trusted authorities for webhooks.
-    pub ca_file: Option<PathBuf>,
-}
-
-/// TLS mode of the REST API.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum TlsMode {
-    /// TLS, and plain HTTP on loopback.
-    #[default]
-    Auto,
-    /// TLS on all addresses, with a certificate of the cluster's authority.
-    Cluster,
-    /// Plain HTTP on all addresses.
-    Plain,
-}
-
-/// `[server.tls]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct TlsSection {
-    /// TLS mode if no certificate is configured.
-    pub mode: TlsMode,
-    /// PEM file with a custom certificate and its chain.
-    pub certificate: Option<PathBuf>,
-    /// PEM file with the key of that certificate.
-    pub key: Option<PathBuf>,
-    /// Additional names in the certificate of the cluster's authority.
-    pub names: Vec<String>,
-}
-
-/// `[server.limits]`
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct LimitsSection {
-    /// Maximum number of open connections.
-    pub connections: Option<usize>,
-    /// Maximum number of open connections of one address.
-    pub connections_per_address: Option<usize>,
-    /// Maximum rate of new TLS connections of one address.
-    pub handshakes_per_second: Option<u32>,
-    /// Maximum rate of requests with one token.
-    pub requests_per_second: Option<u32>,
-    /// Maximum rate of requests without a valid token from one address.
-    pub anonymous_requests_per_second: Option<u32>,
-    /// Maximum number of open streams of one token.
-    pub streams_per_token: Option<u32>,
+    path: PathBuf,
+    #[serde(skip)]
+    findings: Findings,
 }
 
 impl ConfigFile {
-    /// The error for an unknown context, with the closest existing name.
-    pub(crate) fn no_context(&self, name: &str) -> CliError {
-        CliError::NotFound { kind: "context", wanted: name.to_owned(), near: closest_name(name, self.contexts.keys()) }
-    }
-
     /// Reads the file. A missing file counts as empty.
-    pub(crate) fn load(path: &Path) -> Result<Self, CliError> {
+    pub fn load(path: &Path) -> Result<Self, ConfigError> {
         let text = match std::fs::read_to_string(path) {
             Ok(text) => text,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Self::default()),
-            Err(source) => return Err(CliError::Read { path: path.to_owned(), source }),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
+            Err(source) => return Err(ConfigError::Read { path: path.to_owned(), source }),
         };
-        Self::parse(&text).map_err(|message| CliError::Config { path: path.to_owned(), message })
+        let file = Self::parse(&text).map_err(|message| ConfigError::Invalid { path: path.to_owned(), message })?;
+        Ok(Self { path: path.to_owned(), ..file })
     }
 
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         // Windows editors write a byte order mark at the beginning of a file.
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let message = |error: toml::de::Error| error_message(text, &error);
-        let file: Self = toml::from_str(text).map_err(message)?;
-        Ok(Self { unknown_keys: unknown_keys(&toml::from_str(text).map_err(message)?), ..file })
+        let table: Table = toml::from_str(text).map_err(|error| check::toml_message(text, &error))?;
+        let read = |part: Table| Value::Table(part).try_into::<Self>().map(drop);
+        let file: Self = toml::from_str(text)
+            .map_err(|error| check::rejected_key(&table, read).unwrap_or_else(|| check::toml_message(text, &error)))?;
+        let mut findings = check::findings(&table);
+        findings.invalid_values.extend(file.conflicts());
+        Ok(Self { findings, ..file })
+    }
+
+    /// Valid values that have no effect because of another key.
+    fn conflicts(&self) -> impl Iterator<Item = InvalidValue> {
+        let marked = self.contexts.iter().filter(|(_, context)| context.current).map(|(name, _)| name);
+        let first = marked.clone().next().cloned().unwrap_or_default();
+        let also_current = marked.skip(1).map(move |name| InvalidValue {
+            key: format!("contexts.{name}.current"),
+            message: format!("has no effect, because '{first}' is also current; select one with: ring context use NAME"),
+        });
+        let pinned = self.contexts.iter().filter(|(_, one)| one.api.ca_fingerprint.is_some() && one.api.ca_file.is_some());
+        also_current.chain(pinned.map(|(name, _)| InvalidValue {
+            key: format!("contexts.{name}.api.ca_file"),
+            message: "has no effect, because ca_fingerprint has priority; remove one of them".to_owned(),
+        }))
+    }
+
+    /// Values that are wrong, but do not prevent the use of the other keys.
+    pub fn invalid_values(&self) -> &[InvalidValue] {
+        &self.findings.invalid_values
+    }
+
+    /// One warning, with the path of the file, for each invalid value whose key starts with `prefix`.
+    pub fn warnings(&self, prefix: &str) -> Vec<String> {
+        let selected = self.invalid_values().iter().filter(|value| value.key.starts_with(prefix));
+        selected.map(|value| format!("{}: {value}", self.path.display())).collect()
+    }
+
+    /// Adds the path of the file to a message of the form `server.KEY: problem`. Other messages stay unchanged.
+    ///
+    /// Drivers and the server check some values themselves, and do not know the file.
+    pub fn locate(&self, message: &str) -> String {
+        let mut subjects = message.split_whitespace().filter_map(|word| word.strip_suffix(':'));
+        if subjects.any(|path| path.starts_with("server.") && (find_key(path).is_some() || is_section(path))) {
+            return format!("{message} (in {})", self.path.display());
+        }
+        message.to_owned()
     }
 
     /// Keys that ring does not know and ignores, such as those of older releases.
     pub fn unknown_keys(&self) -> &[String] {
-        &self.unknown_keys
+        &self.findings.unknown_keys
     }
 
     /// Port of the REST API in the current context. `None` without a context.
@@ -339,7 +98,7 @@ impl ConfigFile {
     }
 
     /// The context with this name. Without a name: the current context, or the first one if none is marked.
-    pub(crate) fn context(&self, name: Option<&str>) -> Option<(&str, &ContextSection)> {
+    pub fn context(&self, name: Option<&str>) -> Option<(&str, &ContextSection)> {
         let found = match name {
             Some(name) => self.contexts.get_key_value(name),
             None => self.contexts.iter().find(|(_, c)| c.current).or_else(|| self.contexts.iter().next()),
@@ -350,7 +109,10 @@ impl ConfigFile {
 
 #[cfg(test)]
 mod tests {
+    use ring_types::{SecurityLevel, Span};
+
     use super::*;
+    use crate::SecuritySection;
 
     #[test]
     fn an_older_file_is_read_and_unknown_keys_are_reported() {
@@ -399,8 +161,8 @@ a = 1
             assert_eq!(port(written).unwrap().api_port(), Some(3031), "{written}");
         }
         for written in ["0", "70000", "\"x\"", "-1"] {
-            let told = port(written).unwrap_err();
-            assert!(told.contains("is not a port") && told.contains(written.trim_matches('"')), "{told}");
+            let message = port(written).unwrap_err();
+            assert!(message.contains("is not a port") && message.contains(written.trim_matches('"')), "{message}");
         }
     }
 
@@ -423,5 +185,32 @@ a = 1
         assert_eq!(file.context(None).unwrap().0, "b");
         assert_eq!(file.context(Some("a")).unwrap().0, "a");
         assert!(file.context(Some("c")).is_none());
+    }
+
+    #[test]
+    fn keys_that_another_key_overrides_are_reported() {
+        let pins = format!("api = {{ ca_fingerprint = '{}', ca_file = '/ca.pem' }}", "ab".repeat(32));
+        let file = ConfigFile::parse(&format!("[contexts.a]\ncurrent = true\n[contexts.b]\ncurrent = true\n{pins}\n")).unwrap();
+        let keys: Vec<_> = file.invalid_values().iter().map(|value| value.key.as_str()).collect();
+        assert_eq!(keys, ["contexts.b.current", "contexts.b.api.ca_file"]);
+        assert_eq!(file.context(None).unwrap().0, "a");
+    }
+
+    #[test]
+    fn messages_about_keys_name_the_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("config.toml");
+        std::fs::write(&path, "contexts.a.api.scheme = 'https.'\nserver.scheduler.interval = 0\n").unwrap();
+        let file = ConfigFile::load(&path).unwrap();
+        let path = path.display();
+        let expected = format!("{path}: contexts.a.api.scheme: \"https.\" is invalid: write auto, http or https");
+        assert_eq!(file.warnings("contexts."), [expected]);
+        assert_eq!(file.warnings("").len(), 2);
+        for message in ["server.network.mtu: '1' is invalid", "cannot start: server.tls: the key needs a certificate"] {
+            assert_eq!(file.locate(message), format!("{message} (in {path})"));
+        }
+        for message in ["RING_NETWORK_MTU: '1' is invalid", "server.example.com: no route", "server: stopped"] {
+            assert_eq!(file.locate(message), message);
+        }
     }
 }

@@ -4,14 +4,14 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::Paths;
+use crate::paths::Paths;
 
 /// Data directory of nodes that systemd starts.
 const SYSTEM_DATA_DIR: &str = "/var/lib/ring";
 
 /// The location of the secret key on this host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum KeyLocation {
+pub enum KeyLocation {
     /// This host has a control node. Its key is in this file.
     Node(PathBuf),
     /// This host has a control node without a key file. It gets the key from `RING_SECRET_KEY`.
@@ -26,7 +26,7 @@ pub(crate) enum KeyLocation {
 
 impl KeyLocation {
     /// Searches the data directory of the current user, then the data directory of the system.
-    pub(crate) fn find(paths: &Paths) -> Self {
+    pub fn find(paths: &Paths) -> Self {
         let node = [paths.data_dir.as_path(), Path::new(SYSTEM_DATA_DIR)].into_iter().find_map(key_of_node);
         node.unwrap_or_else(|| Self::Prepared(paths.secret_key()))
     }

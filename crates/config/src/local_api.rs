@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::ConfigFile;
+use crate::file::ConfigFile;
 
 impl ConfigFile {
     /// The address `0.0.0.0` or `::`, if the current context has it as its host. The API then listens on all addresses, as that of

@@ -3,7 +3,7 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-use crate::error::CliError;
+use crate::error::ConfigError;
 
 /// Configuration file of the single-host program kemeter/ring, below the home directory.
 const SINGLE_HOST_FILE: &str = ".config/kemeter/ring/config.toml";
@@ -25,7 +25,7 @@ pub struct Paths {
 
 impl Paths {
     /// Determines the paths from the options and the environment.
-    pub(crate) fn resolve(config_file: Option<PathBuf>, data_dir: Option<PathBuf>) -> Result<Self, CliError> {
+    pub fn resolve(config_file: Option<PathBuf>, data_dir: Option<PathBuf>) -> Result<Self, ConfigError> {
         let root = rustix::process::geteuid().is_root();
         Self::from_env(config_file, data_dir, root, |name| env::var_os(name).filter(|v| !v.is_empty()).map(PathBuf::from))
     }
@@ -35,14 +35,14 @@ impl Paths {
         data_dir: Option<PathBuf>,
         root: bool,
         var: impl Fn(&str) -> Option<PathBuf>,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self, ConfigError> {
         let chosen_dir = var("RING_CONFIG_DIR");
         let config_dir = match chosen_dir.clone() {
             Some(dir) => dir,
             None => match user_dir(&var, "XDG_CONFIG_HOME", ".config") {
                 Some(dir) => dir,
                 None if root => PathBuf::from("/etc/ring"),
-                None => return Err(CliError::NoHome("RING_CONFIG_DIR")),
+                None => return Err(ConfigError::NoHome("RING_CONFIG_DIR")),
             },
         };
         let chosen_file = config_file.or_else(|| var("RING_CONFIG_FILE"));
@@ -53,7 +53,7 @@ impl Paths {
         let data_dir = match data_dir.or_else(|| var("RING_DATA_DIR")) {
             Some(dir) => dir,
             None if root => PathBuf::from("/var/lib/ring"),
-            None => user_dir(&var, "XDG_DATA_HOME", ".local/share").ok_or(CliError::NoHome("RING_DATA_DIR"))?,
+            None => user_dir(&var, "XDG_DATA_HOME", ".local/share").ok_or(ConfigError::NoHome("RING_DATA_DIR"))?,
         };
         Ok(Self { config_dir, config_file, new_config_file, data_dir })
     }
@@ -64,12 +64,13 @@ impl Paths {
     }
 
     /// The file with the tokens of `ring login`.
-    pub(crate) fn credentials(&self) -> PathBuf {
+    pub fn credentials(&self) -> PathBuf {
         self.config_dir.join("credentials.toml")
     }
 }
 
 fn user_dir(var: impl Fn(&str) -> Option<PathBuf>, name: &str, home: &str) -> Option<PathBuf> {
+    // The XDG specification declares a relative path invalid.
     let base = var(name).filter(|path| path.is_absolute()).or_else(|| var("HOME").map(|path| path.join(home)))?;
     Some(Path::new(&base).join("ring"))
 }

@@ -16,6 +16,7 @@ pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.new", std::process::id()));
     let temporary = path.with_file_name(name);
+    // The rename replaces the file in one step, so a reader never sees a part of the text.
     let written = write_new(&temporary, text).and_then(|()| std::fs::rename(&temporary, path));
     if written.is_err() {
         // The file may not exist. The caller gets the first error.
@@ -28,7 +29,7 @@ pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
 ///
 /// # Errors
 /// An I/O error. Its kind is `AlreadyExists` if the file exists.
-pub(super) fn create_private(path: &Path, text: &str) -> io::Result<()> {
+pub(crate) fn create_private(path: &Path, text: &str) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         std::fs::create_dir_all(parent)?;
     }
@@ -43,6 +44,7 @@ pub(super) fn create_private(path: &Path, text: &str) -> io::Result<()> {
 }
 
 fn write_new(path: &Path, text: &str) -> io::Result<()> {
+    // The mode applies at the creation, so no other user can open the file in between.
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rand::TryRng;
 
-use super::private::create_private;
+use crate::private::create_private;
 
 /// The reason why the secret key is not available.
 #[derive(Debug, thiserror::Error)]

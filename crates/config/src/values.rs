@@ -5,7 +5,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
 /// A duration with a unit, or a number of seconds as in older files.
-pub(super) fn span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Span>, D::Error> {
+pub(crate) fn span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Span>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
     enum Written {
@@ -19,7 +19,7 @@ pub(super) fn span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<
 }
 
 /// A list of `NAMESPACE/NAME`.
-pub(super) fn namespaced_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+pub(crate) fn namespaced_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     let names = Vec::<String>::deserialize(deserializer)?;
     let is_valid =
         |text: &str| text.split_once('/').is_some_and(|(namespace, name)| Name::new(namespace).and(Name::new(name)).is_ok());
@@ -30,7 +30,7 @@ pub(super) fn namespaced_names<'de, D: Deserializer<'de>>(deserializer: D) -> Re
 }
 
 /// A string or a boolean.
-pub(super) fn word_or_bool<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+pub(crate) fn word_or_bool<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
     enum Written {
@@ -44,7 +44,7 @@ pub(super) fn word_or_bool<'de, D: Deserializer<'de>>(deserializer: D) -> Result
 }
 
 /// A port as a number or a string.
-pub(super) fn port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
+pub(crate) fn port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
     enum Written {

@@ -1,6 +1,7 @@
 //! `ring context`: the contexts of the configuration file.
 
 use clap::{Args, Subcommand};
+use ring_config::ContextSection;
 use ring_types::Name;
 use serde::Serialize;
 
@@ -97,7 +98,7 @@ pub(crate) fn run(context: &Context, args: ContextArgs) -> Result<Reply, CliErro
 fn entries(context: &Context) -> Result<Vec<Entry>, CliError> {
     let credentials = Credentials::load(&context.paths.credentials())?;
     let current = context.target().map(|target| target.context).unwrap_or_default();
-    let entry = |(name, section): (&String, &crate::config::ContextSection)| Entry {
+    let entry = |(name, section): (&String, &ContextSection)| Entry {
         name: name.clone(),
         current: *name == current,
         host: section.host.clone(),
@@ -112,7 +113,7 @@ fn entries(context: &Context) -> Result<Vec<Entry>, CliError> {
 /// Changes the current context in the file. Comments and all other content remain.
 fn switch(context: &Context, name: &str) -> Result<Reply, CliError> {
     if !context.file.contexts.contains_key(name) {
-        return Err(context.file.no_context(name));
+        return Err(context.no_context(name));
     }
     edit::use_context(&context.paths.config_file, name)?;
     Ok(Reply::default().note(format!("context '{name}' is now the current one")))

@@ -9,11 +9,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use clap::Args;
+use ring_config::{KeyLocation, RuntimeSection, read_secret_key};
 use ring_types::RuntimeKind;
 
 use self::check::{Check, CheckResult};
 pub(super) use self::engines::container_summary;
-use crate::config::{KeyLocation, RuntimeSection, read_secret_key};
 use crate::context::Context;
 use crate::error::{CliError, io_message};
 use crate::format::{Format, OutputArgs};
@@ -92,11 +92,15 @@ fn configuration(context: &Context) -> Check {
     if !context.paths.config_file.exists() {
         return Check::missing("configuration", false, format!("{path} does not exist; to create it: ring init"));
     }
+    let mut problems: Vec<_> = context.file.invalid_values().iter().map(ToString::to_string).collect();
     let unknown = context.file.unknown_keys();
-    if unknown.is_empty() {
+    if !unknown.is_empty() {
+        problems.push(format!("unknown keys, which have no effect: {}; remove them", unknown.join(", ")));
+    }
+    if problems.is_empty() {
         return Check::ok("configuration", path.to_string());
     }
-    Check::warning("configuration", format!("{path}; unknown keys, which have no effect: {}; remove them", unknown.join(", ")))
+    Check::warning("configuration", format!("{path}; {}", problems.join("; ")))
 }
 
 fn secret_key(key: &KeyLocation) -> Check {

@@ -1,10 +1,10 @@
 //! `ring init`: creates the configuration file and the secret key.
 
 use clap::Args;
+use ring_config::{KeyLocation, create_secret_key, docker_host_from_env, read_secret_key};
 use ring_types::RuntimeKind;
 
 use super::doctor;
-use crate::config::{KeyLocation, create_secret_key, docker_host_from_env, read_secret_key};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::host_checks::HostChecks;
@@ -122,8 +122,9 @@ api.port = {port}
 
 #[cfg(test)]
 mod tests {
+    use ring_config::ConfigFile;
+
     use super::*;
-    use crate::config::ConfigFile;
 
     fn written(runtime: Option<RuntimeKind>) -> [Option<bool>; 3] {
         let text = config_template(&InitArgs { runtime, port: 4040, force: false }, None);

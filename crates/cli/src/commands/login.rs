@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use clap::Args;
 use ring_api::client::BY_HOST;
 use ring_api::model::LoginRequest;
+use ring_config::{ApiSection, ContextSection};
 use url::Url;
 
-use crate::config::{ApiSection, ContextSection, Credential, Credentials, edit};
+use crate::config::{Credential, Credentials, edit};
 use crate::context::{Context, Target, trust_from_env};
 use crate::control_nodes;
 use crate::error::CliError;
@@ -47,7 +48,7 @@ impl LoginArgs {
 pub(crate) struct LogoutArgs {}
 
 pub(crate) async fn login(context: &Context, args: LoginArgs) -> Result<Reply, CliError> {
-    let target = if args.selects_cluster() { selected_target(context, &args)? } else { context.target()? };
+    let target = if args.selects_cluster() { selected_target(context, &args)? } else { context.usable_target()? };
     let client = target.client(None)?;
     if client.hosts().speak_tls() {
         // The user should enter the password only after the server has proved its identity.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use ring_config::write_private;
 use serde::{Deserialize, Serialize};
 
 use super::known_nodes::ControlNodes;
-use super::write_private;
 use crate::error::CliError;
 
 /// All stored tokens.

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use ring_config::ContextSection;
 use toml_edit::{DocumentMut, Item, Table, TableLike, value};
 
-use super::ContextSection;
 use crate::error::CliError;
 
 /// Selects the current context.
@@ -99,8 +99,9 @@ fn write(path: &Path, file: &DocumentMut) -> Result<(), CliError> {
 
 #[cfg(test)]
 mod tests {
+    use ring_config::{ApiSection, ConfigFile};
+
     use super::*;
-    use crate::config::{ApiSection, ConfigFile};
 
     fn section(host: &str, pin: Option<&str>) -> ContextSection {
         let api = ApiSection { scheme: "https".into(), port: 3030, ca_fingerprint: pin.map(str::to_owned), ca_file: None };

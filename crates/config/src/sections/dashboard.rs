@@ -1,19 +1,20 @@
 //! The configuration of the dashboard on a control node.
 
-use serde::{Deserialize, Serialize};
+use crate::key::key;
+use crate::section::section;
 
-/// `[server.dashboard]`
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct DashboardSection {
-    /// Whether the control node serves the dashboard.
-    pub enabled: bool,
-    /// A separate address for browsers. Any text is accepted, because an invalid address must not prevent the start.
-    pub listen_address: Option<String>,
-}
-
-impl Default for DashboardSection {
-    fn default() -> Self {
-        Self { enabled: true, listen_address: None }
+section! {
+    /// `[server.dashboard]`
+    pub struct DashboardSection {
+        enabled: bool = true => key("serve the [dashboard](../how-to/dashboard.md) at `/ui/`", "false").default("true");
+        // Any text is accepted, because an invalid address must not prevent the start.
+        listen_address: Option<String> =>
+            key(
+                "separate address for browsers, which also serves the REST API; `server.tls` and `server.limits` apply; use \
+                 the same port on all control nodes; an unusable address is an error in the log",
+                r#""0.0.0.0:8443""#,
+            )
+            .kind("`IP:PORT`")
+            .default("address of the REST API");
     }
 }

@@ -1,56 +1,30 @@
-//! `[server.images]`: the clean-up of images.
+//! The clean-up of images on this host.
 
 use ring_types::Span;
 use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 
-use super::reference::{Key, key};
-use super::values::span;
+use crate::key::key;
+use crate::section::section;
+use crate::values::span;
 
-/// `[server.images]`
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ImagesSection {
-    /// Whether the agent deletes unused images without a request. The default is true.
-    pub clean_up: Option<bool>,
-    /// Time after its last use at which an image is deleted.
-    #[serde(deserialize_with = "span")]
-    pub keep_unused: Option<Span>,
-    /// Used percentage of the disk above which images are deleted earlier.
-    #[serde(deserialize_with = "percentage")]
-    pub clean_above: Option<u8>,
+section! {
+    /// `[server.images]`
+    #[derive(Copy)]
+    #[serde(deny_unknown_fields)]
+    pub struct ImagesSection {
+        clean_up: Option<bool> =>
+            key("[delete unused images](../how-to/disk-space.md) that ring has pulled with Docker or Podman", "false")
+                .default("true");
+        #[serde(deserialize_with = "span")]
+        keep_unused: Option<Span> => key("time after its last use at which an image is deleted", r#""2d""#).default("7d");
+        #[serde(deserialize_with = "percentage")]
+        clean_above: Option<u8> =>
+            key("used share of the disk above which the least recently used images are deleted earlier", r#""70%""#)
+                .kind("percentage like `70%`")
+                .default("85%, if less than 15Gi are free");
+    }
 }
-
-pub(super) const KEYS: &[Key] = &[
-    key(
-        "server.agent.min_free_disk",
-        "size like `20Gi`",
-        "5% of the disk, at most 5Gi",
-        "free space below which the node reports [disk pressure](../how-to/disk-space.md#disk-pressure); `\"0\"`: never",
-        "\"20Gi\"",
-    ),
-    key(
-        "server.images.clean_up",
-        "boolean",
-        "true",
-        "[delete unused images](../how-to/disk-space.md) that ring has pulled with Docker or Podman",
-        "false",
-    ),
-    key(
-        "server.images.keep_unused",
-        "duration, or seconds",
-        "7d",
-        "time after its last use at which an image is deleted",
-        "\"2d\"",
-    ),
-    key(
-        "server.images.clean_above",
-        "percentage like `70%`",
-        "85%, if less than 15Gi are free",
-        "used share of the disk above which the least recently used images are deleted earlier",
-        "\"70%\"",
-    ),
-];
 
 fn percentage<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u8>, D::Error> {
     let expected = "write a percentage from 1% to 99% in quotes, such as \"85%\"";
@@ -61,7 +35,7 @@ fn percentage<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u8>, 
 
 #[cfg(test)]
 mod tests {
-    use crate::config::ConfigFile;
+    use crate::ConfigFile;
 
     #[test]
     fn a_mistake_is_no_silent_default() {

@@ -5,48 +5,62 @@ use std::fmt;
 use serde::{Deserialize, Serialize, Serializer};
 use toml::Value;
 
-use super::reference::{Key, key};
+use crate::key::{Kind, key};
+use crate::section::{Flattened, Nested, section};
 
-/// `[server.telemetry]`
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct TelemetrySection {
-    traces: Traces,
-    metrics: Metrics,
-    logs: Signal,
+section! {
+    /// `[server.telemetry]`
+    pub struct TelemetrySection {
+        traces: Traces => Nested;
+        metrics: Metrics => Nested;
+        logs: Signal => Nested;
+    }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-struct Traces {
-    #[serde(flatten)]
-    signal: Signal,
-    sampler: Option<Setting>,
+section! {
+    /// `[server.telemetry.traces]`
+    pub struct Traces {
+        #[serde(flatten)]
+        signal: Signal => Flattened;
+        sampler: Option<Setting> =>
+            key("[selection of traces](../how-to/telemetry.md#sampling)", r#""ratio:0.1""#).default("parent_based_always_on");
+    }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-struct Metrics {
-    #[serde(flatten)]
-    signal: Signal,
-    interval_seconds: Option<Setting>,
+section! {
+    /// `[server.telemetry.metrics]`
+    pub struct Metrics {
+        #[serde(flatten)]
+        signal: Signal => Flattened;
+        interval_seconds: Option<Setting> => key("time between two exports", "60").kind("integer, 1 or more").default("15");
+    }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-struct Signal {
-    enabled: bool,
-    endpoint: Option<Setting>,
-    protocol: Option<Setting>,
-    headers: Option<Setting>,
-    ca_file: Option<Setting>,
-    service_name: Option<Setting>,
+section! {
+    /// The keys that traces, metrics and logs have in common.
+    pub struct Signal {
+        enabled: bool => key("[export this signal](../how-to/telemetry.md); an agent exports only logs", "true").default("false");
+        endpoint: Option<Setting> =>
+            key("address of the collector; with `http/protobuf`, the default has the port 4318", r#""https://otel.example.com""#)
+                .kind("URL")
+                .default("http://127.0.0.1:4317");
+        protocol: Option<Setting> =>
+            key("OTLP transport", r#""http/protobuf""#).kind("`grpc` or `http/protobuf`").default("grpc");
+        headers: Option<Setting> => key("headers of each export, such as an API key", r#"{ api-key = "KEY" }"#).kind("table");
+        ca_file: Option<Setting> => key("additional certificate authorities, PEM", r#""/etc/ring/ca.pem""#).kind("path");
+        service_name: Option<Setting> =>
+            key("value of `service.name`; the default of an agent is `ring-agent`", r#""shop""#).default("ring-server");
+    }
 }
 
 /// A value of any type. It is never printed, because it can contain a password.
 #[derive(Clone, PartialEq, Deserialize)]
 #[serde(transparent)]
-struct Setting(Value);
+pub struct Setting(Value);
+
+impl Kind for Setting {
+    const KIND: &'static str = "string";
+}
 
 impl fmt::Debug for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -95,56 +109,9 @@ fn text_of(value: &Value) -> String {
     }
 }
 
-/// Describes a TOML error. In a file with headers, the message does not quote the line.
-pub(super) fn error_message(file: &str, error: &toml::de::Error) -> String {
-    match error.span().and_then(|span| file.get(..span.start)) {
-        Some(before) if file.contains("headers") => format!("line {}: {}", before.split('\n').count(), error.message()),
-        _ => error.to_string().trim().to_owned(),
-    }
-}
-
-/// The keys that all signals have, followed by those of this signal.
-macro_rules! signal_keys {
-    ($section:literal, $enabled:literal $(, $own:expr)?) => {
-        &[
-            key(concat!($section, ".enabled"), "boolean", "false", $enabled, "true"),
-            key(concat!($section, ".endpoint"), "URL", "http://127.0.0.1:4317", ENDPOINT, "'https://otel.test'"),
-            key(concat!($section, ".protocol"), "`grpc` or `http/protobuf`", "grpc", "OTLP transport", "'grpc'"),
-            key(concat!($section, ".headers"), "table", "", "headers of each export, such as an API key", "{ a = 'b' }"),
-            key(concat!($section, ".ca_file"), "path", "", "additional certificate authorities, PEM", "'/ca.pem'"),
-            key(concat!($section, ".service_name"), "string", "ring-server", SERVICE_NAME, "'shop'"),
-            $($own)?
-        ]
-    };
-}
-
-const ENDPOINT: &str = "address of the collector; with `http/protobuf`, the default has the port 4318";
-const SERVICE_NAME: &str = "value of `service.name`; the default of an agent is `ring-agent`";
-
-/// The rows of the configuration reference.
-pub(super) const KEYS: [&[Key]; 3] = [
-    signal_keys!(
-        "server.telemetry.traces",
-        "whether a control node [exports traces](../how-to/telemetry.md)",
-        key(
-            "server.telemetry.traces.sampler",
-            "string",
-            "parent_based_always_on",
-            "[selection of traces](../how-to/telemetry.md#sampling)",
-            "'ratio:0.1'"
-        )
-    ),
-    signal_keys!(
-        "server.telemetry.metrics",
-        "whether a control node exports metrics",
-        key("server.telemetry.metrics.interval_seconds", "integer", "15", "time between two exports, at least 1", "60")
-    ),
-    signal_keys!("server.telemetry.logs", "whether a control node or an agent exports its log"),
-];
-
 #[cfg(test)]
 mod tests {
-    use crate::config::ConfigFile;
+    use crate::ConfigFile;
 
     #[test]
     fn wrong_types_and_unknown_keys_do_not_prevent_a_start() {

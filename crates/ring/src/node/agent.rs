@@ -101,8 +101,8 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
     std::fs::create_dir_all(&host.data_dir)?;
     let rules = rules(settings)?;
     let runtimes = runtimes::all(settings, &host).await?;
-    let network = HostNetwork::start(&settings.config.server.network, &host, joined);
-    let ingress = ingress::client(&settings.config.server.ingress, &host);
+    let network = HostNetwork::start(&settings.config, &host, joined);
+    let ingress = ingress::client(&settings.config, &host);
     loop {
         let config = AgentConfig {
             data_dir: host.data_dir.clone(),

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring_cli::config::{DEV_NODE_VARIABLE, IngressSection};
+use ring_config::{ConfigFile, DEV_NODE_VARIABLE, IngressSection};
 use ring_ingress::{IngressClient, IngressConfig, Settings};
 use ring_server::node::AgentHost;
 
@@ -21,13 +21,13 @@ pub(super) fn is_dev_node() -> bool {
     variable(DEV_NODE_VARIABLE).is_some()
 }
 
-pub(super) fn client(section: &IngressSection, host: &AgentHost) -> Arc<IngressClient> {
+pub(super) fn client(file: &ConfigFile, host: &AgentHost) -> Arc<IngressClient> {
     Arc::new(IngressClient::start(IngressConfig {
         dir: host.data_dir.join(DIR),
         network_dir: host.data_dir.join(super::network::DIR),
         program: super::runtimes::SELF.into(),
         subcommand: super::INGRESS.to_owned(),
-        settings: read(section, &variable).inspect_err(|problem| tracing::warn!("{problem}")),
+        settings: read(&file.server.ingress, &variable).inspect_err(|problem| tracing::warn!("{}", file.locate(problem))),
     }))
 }
 

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use ring_cli::NodeSettings;
-use ring_cli::config::find_engine_socket;
 use ring_cli::output::print_note;
+use ring_config::find_engine_socket;
 use ring_runtime::{Observed, Runtime};
 use ring_runtime_docker::{DockerConfig, DockerRuntime, Engine};
 use ring_server::node::{AgentHost, FormerNode};

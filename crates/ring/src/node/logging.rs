@@ -29,7 +29,7 @@ pub(super) fn start_with_telemetry(settings: &NodeSettings, command: &NodeComman
     let (guard, warnings) = Telemetry::start(&Sources { configured: &configured, variable: &variable, is_control_node });
     start();
     for warning in warnings {
-        tracing::warn!("{warning}");
+        tracing::warn!("{}", settings.config.locate(&warning));
     }
     guard
 }

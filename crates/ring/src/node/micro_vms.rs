@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use futures::future::BoxFuture;
-use ring_cli::config::RuntimeSection;
 use ring_cli::{Finding, HostChecks};
+use ring_config::RuntimeSection;
 use ring_runtime_vm::requirements::{Requirement, RequirementPaths, Severity, requirements};
 use ring_runtime_vm::{SettingError, Settings, VmConfig};
 use ring_server::node::AgentHost;

@@ -84,7 +84,7 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
                 tracing::error!("{error:#}");
             }
             let (hint, exit) = if was_removed(&error) { (Some(REJOIN_HINT), Exit::Removed) } else { (None, Exit::General) };
-            print_error_message(&format!("{error:#}"), hint, exit)
+            print_error_message(&settings.config.locate(&format!("{error:#}")), hint, exit)
         }
     }
 }
@@ -104,6 +104,9 @@ fn workers() -> usize {
 async fn dispatch(settings: &NodeSettings, command: NodeCommand) -> anyhow::Result<()> {
     for key in settings.config.unknown_keys() {
         tracing::warn!("{}: unknown key '{key}' has no effect: remove it", settings.paths.config_file.display());
+    }
+    for warning in settings.config.warnings("server.") {
+        tracing::warn!("{warning}");
     }
     match command {
         // `run` has already handled these commands.

@@ -6,7 +6,7 @@ mod settings;
 use std::path::Path;
 use std::sync::Arc;
 
-use ring_cli::config::NetworkSection;
+use ring_config::ConfigFile;
 use ring_network::{NetworkClient, NetworkConfig, Settings, Unavailable};
 use ring_runtime::ClusterNetwork;
 use ring_server::node::AgentHost;
@@ -29,11 +29,11 @@ pub(super) struct HostNetwork {
 
 impl HostNetwork {
     /// Starts or removes the network in the background. With `joined`, the host also prints a connectivity test.
-    pub(super) fn start(section: &NetworkSection, host: &AgentHost, joined: bool) -> Self {
+    pub(super) fn start(file: &ConfigFile, host: &AgentHost, joined: bool) -> Self {
         let mut config = default_config(host);
         let is_reachable = !host.address.is_empty() && config.settings.address.is_none_or(|address| !address.is_loopback());
         let mut tasks = JoinSet::new();
-        let enabled = settings::read(section, &variable, &mut config.settings);
+        let enabled = settings::read(&file.server.network, &variable, &mut config.settings);
         let is_silent = !is_reachable && enabled != Ok(Some(true));
         let client = match enabled {
             Ok(enabled) if !enabled.unwrap_or(is_reachable) => {
@@ -46,7 +46,7 @@ impl HostNetwork {
             }
             Ok(_) => Ok(Arc::new(NetworkClient::start(config.clone()))),
             Err(problem) => {
-                tracing::warn!("{problem}");
+                tracing::warn!("{}", file.locate(&problem));
                 Err(problem)
             }
         };

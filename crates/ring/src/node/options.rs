@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ring_cli::config::{DashboardSection, SecuritySection, TlsMode, WebhooksSection, read_secret_key};
 use ring_cli::{NodeSettings, password_file};
+use ring_config::{DashboardSection, SecuritySection, TlsMode, WebhooksSection, read_secret_key};
 use ring_server::node::{
     ApiSettings, ApiTlsMode, CallerLimits, ConnectionLimits, DashboardFile, DashboardSettings, SecurityPolicy, Settings,
     WebhookOptions,
@@ -39,7 +39,8 @@ pub(super) fn settings(settings: &NodeSettings) -> anyhow::Result<Settings> {
         found.secret_key = Some(SecretKey::from_base64(&text).context("RING_SECRET_KEY")?);
     }
     found.api = api(settings)?;
-    if let Some(interval) = settings.config.server.scheduler.interval {
+    // A timer cannot have the period zero. The configuration has a warning for this value.
+    if let Some(interval) = settings.config.server.scheduler.interval.filter(|interval| *interval != Span::ZERO) {
         found.controllers.sweep_interval = interval.duration();
     }
     found.controllers.remove_dead_after = remove_dead_after(settings.config.server.members.remove_dead_after)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use ring_cli::NodeSettings;
-use ring_cli::config::{DockerSection, engine_sockets};
+use ring_config::{DockerSection, engine_sockets};
 use ring_runtime::Runtime;
 use ring_runtime_docker::{DockerConfig, DockerRuntime, Engine, SocketSearch};
 use ring_runtime_process::{ProcessConfig, ProcessRuntime};

@@ -5,8 +5,9 @@ use std::path::Path;
 use rand::TryRng;
 use ring_api::client::Client;
 use ring_api::model::{CreateToken, LoginRequest};
+use ring_config::write_private;
 
-use crate::config::{Credential, Credentials, write_private};
+use crate::config::{Credential, Credentials};
 use crate::context::{Context, Target};
 use crate::env::env_var;
 use crate::error::CliError;

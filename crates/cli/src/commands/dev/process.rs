@@ -8,11 +8,11 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use ring_config::{DEV_NODE_VARIABLE, write_private};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
 use super::files::Files;
-use crate::config::{DEV_NODE_VARIABLE, write_private};
 use crate::error::{CliError, io_message};
 
 /// The last started process of the node.

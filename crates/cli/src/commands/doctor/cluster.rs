@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use ring_api::client::{Client, ClientError, ClientTimeouts};
 use ring_api::model::Namespace;
+use ring_config::KeyLocation;
 use ring_types::SecurityLevel;
 
 use super::check::Check;
-use crate::config::KeyLocation;
 use crate::context::{Context, Target, single_attempt};
 use crate::error::{CliError, io_message};
 
@@ -19,7 +19,7 @@ const TIMEOUTS: ClientTimeouts = single_attempt(Duration::from_secs(3));
 /// Checks the connection of this user to the selected cluster.
 pub(super) async fn check_cluster(context: &Context) -> Vec<Check> {
     const NAME: &str = "cluster";
-    let target = match context.target() {
+    let target = match context.usable_target() {
         Ok(target) => target,
         Err(error) => return vec![Check::warning(NAME, with_hint(&error))],
     };

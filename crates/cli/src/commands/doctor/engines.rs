@@ -8,10 +8,10 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ring_config::{DockerSection, RuntimeSection, engine_sockets};
 use ring_types::RuntimeKind;
 
 use super::check::Check;
-use crate::config::{DockerSection, RuntimeSection, engine_sockets};
 use crate::error::io_message;
 
 /// Maximum time for a container engine to answer.

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use ring_cli::config::NetworkSection;
+use ring_config::NetworkSection;
 use ring_network::{Device, Settings};
 use ring_types::network::NodeTunnel;
 

@@ -1,0 +1,31 @@
+//! The agent on this host.
+
+use ring_types::{Memory, Span};
+
+use crate::key::key;
+use crate::section::section;
+use crate::values::span;
+
+section! {
+    /// `[server.agent]`
+    pub struct AgentSection {
+        #[serde(deserialize_with = "span")]
+        drain_on_stop: Option<Span> =>
+            key("drain this node when its agent stops; instances that remain after this time are stopped", r#""10m""#)
+                .default("never");
+        gpus: Option<Vec<String>> =>
+            key(
+                "[GPUs](../how-to/devices.md#gpus) that this node offers; without this key, the agent detects NVIDIA GPUs",
+                r#"["/dev/dri/renderD128"]"#,
+            )
+            .kind("list of NVIDIA UUIDs or indexes, CDI names and device paths");
+        min_free_disk: Option<Memory> =>
+            key(
+                "free space below which the node reports [disk pressure](../how-to/disk-space.md#disk-pressure); `\"0\"`: \
+                 never",
+                r#""20Gi""#,
+            )
+            .kind("size like `20Gi`")
+            .default("5% of the disk, at most 5Gi");
+    }
+}
