@@ -5,6 +5,7 @@ mod sources;
 mod documentation;
 mod edges;
 mod features;
+mod import_circles;
 mod language;
 mod lock_files;
 mod purity;
