@@ -77,7 +77,7 @@ fn a_wiped_host_and_a_removed_host_continue_with_their_database() {
     assert_eq!(removal.bearer(cluster.token()).send().unwrap().status, 200);
     wipe(agent);
     agent.join(&members, &cluster.join_token(Role::Agent).unwrap()).unwrap();
-    for text in ["docker still runs 1 container(s) of the former node 'a1'", "does not get the data of the former node 'a1'"] {
+    for text in ["docker still runs 1 container of the former node 'a1'", "does not get the data of the former node 'a1'"] {
         agent.wait_log(text, IN_TIME).unwrap();
     }
     cluster.wait_agents().unwrap();

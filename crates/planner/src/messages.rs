@@ -10,6 +10,17 @@ use ring_types::{
 
 use crate::placement::Improvement;
 
+/// A number with its noun: `1 restart`, `2 restarts`.
+fn counted(count: impl std::fmt::Display, noun: &str) -> String {
+    let count = count.to_string();
+    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
+}
+
+/// Rounds up, because the memory of a host is an odd number of KiB, and so is each difference to it.
+fn whole_mebibytes(bytes: u64) -> Memory {
+    Memory(bytes.checked_next_multiple_of(1 << 20).unwrap_or(bytes))
+}
+
 /// Describes the end of an instance.
 pub(crate) fn describe_exit(outcome: &ExitOutcome) -> String {
     match outcome {
@@ -131,7 +142,8 @@ pub(crate) fn restarting(crash: &str, restart: u32, of: u32, pause: Span) -> Str
 
 /// Some slots have used all restarts, and others are running.
 pub(crate) fn some_slots_stopped(stopped: u32, of: u32, crash: &str, restarts: u32) -> String {
-    format!("{stopped} of {of} stopped after {restarts} restarts: {crash}; apply the deployment again to start them")
+    let restarts = counted(restarts, "restart");
+    format!("{stopped} of {of} stopped after {restarts}: {crash}; apply the deployment again to start them")
 }
 
 /// The worker has no replicas.
@@ -189,7 +201,7 @@ pub(crate) fn rollout_failed(detail: &str) -> String {
 
 /// All slots of the worker have used their restarts.
 pub(crate) fn crash_loop(crash: &str, restarts: u32) -> String {
-    format!("{crash}; stopped after {restarts} restarts: check the logs, then apply the deployment again")
+    format!("{crash}; stopped after {}: check the logs, then apply the deployment again", counted(restarts, "restart"))
 }
 
 /// Returns the message for a command that can never succeed, based on the exit codes of shells.
@@ -246,7 +258,7 @@ pub(crate) fn reasons(all: &[RejectedNodes]) -> String {
 }
 
 fn describe_rejection(one: &RejectedNodes) -> String {
-    let on = if one.nodes == 1 { "on 1 node".to_owned() } else { format!("on {} nodes", one.nodes) };
+    let on = format!("on {}", counted(one.nodes, "node"));
     match &one.reason {
         RejectionReason::NoNodes => "the cluster has no nodes; add one with `ring cluster join`".to_owned(),
         RejectionReason::NotReady => format!("agent unreachable {on}"),
@@ -254,13 +266,13 @@ fn describe_rejection(one: &RejectedNodes) -> String {
         RejectionReason::RuntimeMissing(kind) => format!("runtime {kind} not available {on}"),
         RejectionReason::Constraint(text) => format!("constraint {text} not met {on}"),
         RejectionReason::Cpu(gap) => format!("insufficient cpu {on} ({} short)", Cpu(*gap)),
-        RejectionReason::Memory(gap) => format!("insufficient memory {on} ({} short)", Memory(*gap)),
+        RejectionReason::Memory(gap) => format!("insufficient memory {on} ({} short)", whole_mebibytes(*gap)),
         RejectionReason::Gpus(gap) => format!("insufficient GPUs {on} ({gap} short)"),
         RejectionReason::AgentTooOld => format!("agent release too old {on}"),
         RejectionReason::Full => format!("instance limit reached {on}"),
         RejectionReason::Port(port) => format!("port {port} in use {on}"),
         RejectionReason::Volume { volume, node: Some(node) } => {
-            let others = if one.nodes == 1 { "1 node".to_owned() } else { format!("{} nodes", one.nodes) };
+            let others = counted(one.nodes, "node");
             format!("volume {volume} is on {node}, which rules out {others}")
         }
         RejectionReason::Volume { volume, node: None } => format!("volume {volume} is on a node that was removed"),
@@ -285,7 +297,19 @@ pub(crate) fn improvement(improvement: &Improvement, from: &str, to: &str) -> St
             format!("{from} has {} % of its cpu or memory reserved, {to} would have {} %", percent(on_source), percent(on_target))
         }
         Improvement::Instances { from: on_source, to: on_target } => {
-            format!("{from} has {on_source} instances, {to} has {on_target}")
+            format!("{from} has {}, {to} has {on_target}", counted(on_source, "instance"))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_and_sizes_are_readable() {
+        assert!(crash_loop("crashed", 1).contains("after 1 restart:") && crash_loop("crashed", 2).contains("after 2 restarts:"));
+        assert!(some_slots_stopped(1, 3, "crashed", 1).contains("after 1 restart:"));
+        assert_eq!([24_681_188 << 10, 1 << 30].map(|bytes| whole_mebibytes(bytes).to_string()), ["24103Mi", "1Gi"]);
     }
 }

@@ -43,5 +43,5 @@ pub(crate) fn token_of(app: &App, request: &Request) -> Option<TokenId> {
 }
 
 fn too_many(limit: Limit, subject: &str, after: u64) -> ApiError {
-    ApiError::too_many(limit, format!("{subject} sends too many requests; try again in {after} seconds"), after)
+    ApiError::too_many(limit, format!("{subject} sends too many requests; try again in {after}s"), after)
 }

@@ -20,8 +20,9 @@ pub(super) fn too_few_nodes(spec: &DeploymentSpec, state: &State, path: String) 
     if nodes >= replicas as usize {
         return None;
     }
+    let verb = if nodes == 1 { "is" } else { "are" };
     let message =
-        format!("each replica publishes a port, so {replicas} replicas need as many nodes, but only {nodes} are suitable");
+        format!("each replica publishes a port, so {replicas} replicas need as many nodes, but only {nodes} {verb} suitable");
     Some(Violation::new(path, "deployment.ports.published", Rule::Nodes, message))
 }
 

@@ -58,7 +58,7 @@ pub(super) async fn log_in(app: &App, from: SocketAddr, request: &RequestContext
 }
 
 pub(super) fn too_many(after: u64) -> ApiError {
-    ApiError::too_many(Limit::Login, format!("too many failed logins; try again in {after} seconds"), after)
+    ApiError::too_many(Limit::Login, format!("too many failed logins; try again in {after}s"), after)
 }
 
 fn find(state: &State, username: &str) -> Option<std::sync::Arc<Account>> {

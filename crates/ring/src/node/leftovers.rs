@@ -55,8 +55,9 @@ pub(super) async fn report(settings: &NodeSettings, former: &[FormerNode]) {
         for node in former {
             let count = running(&config, Some(node.id)).await;
             if count > 0 {
+                let containers = if count == 1 { "container" } else { "containers" };
                 print_note(&format!(
-                    "warning: {kind} still runs {count} container(s) of the former node '{}' on this host, and no agent supervises \
+                    "warning: {kind} still runs {count} {containers} of the former node '{}' on this host, and no agent supervises \
                      them; stop them: {kind} stop $({kind} ps -q --filter label=ring_node={})",
                     node.name, node.id
                 ));

@@ -112,7 +112,7 @@ pub(super) fn unreachable(gaps: &[model::LogGap]) -> ApiError {
     let nodes: BTreeMap<_, _> = gaps.iter().rev().map(|gap| (gap.node.as_str(), gap.reason.as_str())).collect();
     let more = nodes.len().saturating_sub(MAX_NODES);
     let named = nodes.iter().take(MAX_NODES).map(|(node, reason)| format!("no output from node '{node}': {reason}"));
-    let more = (more > 0).then(|| format!("no output from {more} more nodes"));
+    let more = (more > 0).then(|| format!("no output from {more} more node{}", if more == 1 { "" } else { "s" }));
     ApiError::new(ErrorCode::LogsUnreachable, named.chain(more).collect::<Vec<_>>().join("; "))
 }
 
