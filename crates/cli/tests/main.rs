@@ -3,6 +3,7 @@
 
 mod client;
 mod completion;
+mod configuration;
 mod exec;
 mod first_use;
 mod hosts;

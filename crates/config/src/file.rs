@@ -76,11 +76,11 @@ impl ConfigFile {
         selected.map(|value| format!("{}: {value}", self.path.display())).collect()
     }
 
-    /// Adds the path of the file to a message of the form `server.KEY: problem`. Other messages stay unchanged.
+    /// Adds the path of the file to a message that names a key or a section below `server`. Other messages stay unchanged.
     ///
     /// Drivers and the server check some values themselves, and do not know the file.
     pub fn locate(&self, message: &str) -> String {
-        let mut subjects = message.split_whitespace().filter_map(|word| word.strip_suffix(':'));
+        let mut subjects = message.split_whitespace().map(|word| word.trim_end_matches(':'));
         if subjects.any(|path| path.starts_with("server.") && (find_key(path).is_some() || is_section(path))) {
             return format!("{message} (in {})", self.path.display());
         }

@@ -25,6 +25,8 @@ impl Kind for TlsMode {
     const KIND: &'static str = "`auto`, `cluster` or `plain`";
 }
 
+const NO_CONNECTION: &str = "the API would accept no connection; write a higher number, or remove the key";
+
 section! {
     /// `[server.tls]`
     #[serde(deny_unknown_fields)]
@@ -57,11 +59,11 @@ section! {
         connections: Option<usize> =>
             key("open connections to the REST API", "1000")
                 .default("4096")
-                .warn_unless(|limit| limit != "0", "the API would accept no connection; write a higher number, or remove the key");
+                .warn_unless(|limit| limit != "0", NO_CONNECTION);
         connections_per_address: Option<usize> =>
             key("open connections from one address (for IPv6, from one /64 network)", "1000")
                 .default("2048")
-                .warn_unless(|limit| limit != "0", "the API would accept no connection; write a higher number, or remove the key");
+                .warn_unless(|limit| limit != "0", NO_CONNECTION);
         handshakes_per_second: Option<u32> =>
             key("new TLS connections per second from one address; `0`: no limit", "500").default("200");
         requests_per_second: Option<u32> => key("requests per second with one token; `0`: no limit", "500").default("2000");
