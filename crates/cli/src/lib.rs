@@ -23,6 +23,7 @@ mod next_step;
 mod node;
 pub mod output;
 mod password;
+mod platform;
 mod reference;
 mod resolve;
 mod rows;

@@ -9,6 +9,7 @@ use ring_config::SecretKeyError;
 
 use crate::env::env_var;
 use crate::error::{CliError, Exit};
+use crate::platform::Platform;
 
 /// An error as the user sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +48,9 @@ impl CliError {
             Self::TimedOut(_) => "the operation continues; show its progress with: ring status, or ring nodes",
             Self::Interrupted => "show the progress with: ring ps, ring nodes or ring status",
             Self::ChecksFailed(_) => "follow the steps above, then run: ring doctor",
-            Self::ClientOnly(_) => "use a build with the feature 'node', which is enabled by default",
+            Self::ClientOnly(_) => {
+                Platform::CURRENT.without_node("use a build with the feature 'node', which is enabled by default")
+            }
             Self::Input(..) => "check that the input is open and readable, or use a file",
             Self::Output(_) => "check the free space at the target of the output",
             Self::Format(..) => "select another format with -o",
@@ -114,7 +117,7 @@ fn api_step(error: &ClientError) -> String {
         }
         ClientError::Problem(problem) => return problem_step(problem),
         ClientError::Unreachable(failures) if matches!(&failures[..], [only] if only.host.contains("127.0.0.1:")) => {
-            "start a local node with `ring dev` or `ring server start`, or set RING_HOST to your control nodes, comma separated"
+            Platform::CURRENT.without_node("start a local node with `ring dev` or `ring server start`, or set RING_HOST to your control nodes, comma separated")
         }
         ClientError::Unreachable(_) => {
             "check that a control node runs there, or set RING_HOST to other control nodes, comma separated"

@@ -52,6 +52,11 @@ fn shop() -> Stub {
                                    "how": "scale", "changes": [{ "path": "replicas", "from": 2, "to": 3 }], "placement": [] });
                 Answer::Json(200, json!({ "deployments": [plan], "revision": 7 }).to_string())
             }
+            ("POST", _) if request.body.contains(r#""replicas":7"#) => {
+                let one = json!({ "label": "shop/web", "id": ID, "namespace": "shop", "name": "web", "outcome": "updated",
+                                  "warnings": ["ring knows no node with the host folder /srv/db"] });
+                Answer::Json(200, json!({ "deployments": [one], "revision": 7 }).to_string())
+            }
             ("POST", _) => applied("web", "updated"),
             _ => missing(),
         }
@@ -98,6 +103,12 @@ fn scaling_changes_only_the_number_of_replicas() {
     assert_eq!((posts[1].0.as_str(), &posts[1].1), ("/deployments", &posts[0].1));
     let sent = &posts[1].1["deployments"]["shop/web"];
     assert_eq!((&sent["replicas"], &sent["image"]), (&json!(3), &json!("web:1")));
+}
+
+#[test]
+fn scaling_shows_the_warnings_of_the_control_node() {
+    let ran = Home::new().run(&shop().address, &["scale", "web=7"]);
+    assert_eq!((ran.code, ran.err.as_str()), (0, "warning: shop/web: ring knows no node with the host folder /srv/db\n"));
 }
 
 const WEB: &str = "deployments: {web: {name: web, image: 'web:1'}}";

@@ -26,6 +26,7 @@ use crate::error::{CliError, Exit};
 use crate::format::OutputArgs;
 use crate::host_checks::HostChecks;
 use crate::output::{ObjectView, Reply};
+use crate::platform::Platform;
 
 /// Maximum time until the node is ready.
 const START_LIMIT: Duration = Duration::from_mins(1);
@@ -70,7 +71,8 @@ struct DevStatus {
 }
 
 pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: DevArgs) -> Result<Reply, CliError> {
-    if host.is_none() {
+    // The record of the process needs `/proc`.
+    if host.is_none() || Platform::CURRENT != Platform::Linux {
         return Err(CliError::ClientOnly("ring dev"));
     }
     let files = Files::of(context);

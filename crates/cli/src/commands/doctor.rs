@@ -19,6 +19,7 @@ use crate::error::{CliError, io_message};
 use crate::format::{Format, OutputArgs};
 use crate::host_checks::{Finding, HostChecks};
 use crate::output::{ListView, Reply, print_data, print_note, stdout_info};
+use crate::platform::Platform;
 
 /// `ring doctor`
 #[derive(Debug, Args)]
@@ -31,14 +32,7 @@ pub(crate) struct DoctorArgs {
 }
 
 pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: &DoctorArgs) -> Result<Reply, CliError> {
-    let mut checks = host_checks(context).await;
-    // Programs that read the list get all checks.
-    let is_data = matches!(args.output.format, Format::Json | Format::Yaml);
-    if args.micro_vms || is_data || wants_micro_vms(&context.file.server.runtime) {
-        checks.extend(micro_vms(host, &context.file.server.runtime, &context.paths.data_dir).await);
-    } else {
-        checks.push(Check::missing("micro-VMs", false, "not checked; to check them: ring doctor --micro-vms"));
-    }
+    let mut checks = local_checks(context, host, args, Platform::CURRENT).await;
     let cluster = cluster::check_cluster(context).await;
     let logged_in = cluster.first().is_some_and(|check| check.result == CheckResult::Ok);
     let client = if logged_in { context.client().ok() } else { None };
@@ -54,6 +48,23 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
         print_note(line);
     }
     Err(CliError::ChecksFailed(failed))
+}
+
+/// The checks that need no cluster.
+async fn local_checks(context: &Context, host: Option<&dyn HostChecks>, args: &DoctorArgs, platform: Platform) -> Vec<Check> {
+    // The other checks read cgroups and suggest systemd commands, and one creates the data directory.
+    if platform != Platform::Linux {
+        return vec![configuration(context), clock(), Check::missing("node", false, "not checked: nodes run only on Linux")];
+    }
+    let mut checks = host_checks(context).await;
+    // Programs that read the list get all checks.
+    let is_data = matches!(args.output.format, Format::Json | Format::Yaml);
+    if args.micro_vms || is_data || wants_micro_vms(&context.file.server.runtime) {
+        checks.extend(micro_vms(host, &context.file.server.runtime, &context.paths.data_dir).await);
+    } else {
+        checks.push(Check::missing("micro-VMs", false, "not checked; to check them: ring doctor --micro-vms"));
+    }
+    checks
 }
 
 fn wants_micro_vms(runtime: &RuntimeSection) -> bool {
@@ -255,5 +266,22 @@ mod tests {
             let alone = micro_vms(None, &runtime, dir).await;
             assert_eq!(alone.iter().map(|check| check.result).collect::<Vec<_>>(), [verdict]);
         }
+    }
+
+    #[tokio::test]
+    async fn another_system_gets_only_the_checks_of_a_client() {
+        let dir = tempfile::tempdir().unwrap();
+        let (config_file, data_dir) = (dir.path().join("config.toml"), dir.path().join("data"));
+        std::fs::write(&config_file, "server.limits.connections = 0\n").unwrap();
+        let file = ring_config::ConfigFile::load(&config_file).unwrap();
+        let paths =
+            ring_config::Paths { config_dir: dir.path().into(), new_config_file: config_file.clone(), config_file, data_dir };
+        let context = Context { paths, file, globals: Default::default(), used_api: Default::default() };
+        let args = DoctorArgs { micro_vms: true, output: OutputArgs { format: Format::Json } };
+        let checks = local_checks(&context, None, &args, Platform::Other).await;
+        let results: Vec<_> = checks.iter().map(|check| (check.check.as_str(), check.result)).collect();
+        assert_eq!(results, [("configuration", CheckResult::Warning), ("clock", CheckResult::Ok), ("node", CheckResult::Absent)]);
+        assert!(checks[0].detail.contains("config.toml; server.limits.connections: 0 is invalid"), "{checks:?}");
+        assert!(!context.paths.data_dir.exists());
     }
 }

@@ -9,6 +9,7 @@ use ring_types::{NodeStatus, Span};
 
 use super::node_info::{find, problem_lines};
 use super::poll::poll;
+use crate::amounts::counted;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, print_note, print_warning};
@@ -125,6 +126,5 @@ pub(super) fn empty_start_commands(data: &[NodeData]) -> BTreeSet<String> {
 /// Describes the remaining instances.
 fn remaining_instances(node: &Node) -> String {
     let Some(drain) = node.drain else { return "the drain was cancelled".to_owned() };
-    let counted = |number: u32, what: &str| format!("{number} {what}{}", if number == 1 { "" } else { "s" });
     format!("{} and {} left", counted(drain.workers, "instance"), counted(drain.jobs, "job"))
 }

@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::error::CliError;
 use crate::host_checks::HostChecks;
 use crate::output::{Reply, stdout_info};
+use crate::platform::Platform;
 
 /// `ring init`
 #[derive(Debug, Args)]
@@ -35,6 +36,10 @@ fn runtime(text: &str) -> Result<RuntimeKind, String> {
 }
 
 pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: &InitArgs) -> Result<Reply, CliError> {
+    // The files are for a node. A client needs only `ring login`.
+    if Platform::CURRENT != Platform::Linux {
+        return Err(CliError::ClientOnly("ring init"));
+    }
     let path = &context.paths.new_config_file;
     if path.exists() && !args.force {
         return Err(CliError::Exists(path.clone()));

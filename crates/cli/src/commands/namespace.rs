@@ -10,6 +10,7 @@ use ring_types::{DeploymentId, SecurityLevel};
 use super::audit::AuditArgs;
 use super::token::confirm;
 use super::watch::show_list;
+use crate::amounts::counted;
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
@@ -132,9 +133,7 @@ pub(crate) async fn run(context: &Context, command: NamespaceCommand) -> Result<
             }
             let pruned = client.prune(&args.namespace, args.all).await;
             let pruned = with_suggestion(&client, &args.namespace, pruned).await?;
-            let count = pruned.deleted.len();
-            let plural = if count == 1 { "" } else { "s" };
-            let note = format!("{count} deployment{plural} pruned from {}", args.namespace);
+            let note = format!("{} pruned from {}", counted(pruned.deleted.len(), "deployment"), args.namespace);
             Ok(Reply::lines(pruned_lines(&args.namespace, &pruned, "deleted")).note(note))
         }
     }

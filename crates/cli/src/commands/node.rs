@@ -17,8 +17,9 @@ use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::format::{ListArgs, OutputArgs};
-use crate::output::{ObjectView, Reply};
+use crate::output::Reply;
 use crate::resolve::resolve;
+use crate::rows::{NodeRow, NodeView};
 
 /// `ring node`
 #[derive(Debug, Subcommand)]
@@ -98,7 +99,10 @@ pub(crate) async fn run(context: &Context, command: NodeCommandArgs) -> Result<R
     let client = context.client()?;
     match command {
         NodeCommandArgs::List(args) => show::list(&client, args).await,
-        NodeCommandArgs::Get(output) => Ok(Reply::view(ObjectView(client.own_node_details().await?), output.format)),
+        NodeCommandArgs::Get(output) => {
+            let row = NodeRow { details: client.own_node_details().await?, disks: Vec::new() };
+            Ok(Reply::view(NodeView { row, tunnels: None }, output.format))
+        }
         NodeCommandArgs::Inspect(args) => {
             let details = client.node_details(find(&client, &args.node).await?.id).await?;
             Ok(show::inspect(&client, details, args.output.format).await)

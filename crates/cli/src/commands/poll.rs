@@ -45,6 +45,7 @@ pub(super) async fn poll<T, R>(
         }
     };
     tokio::select! {
+        // An expired limit is no error here, because only the caller knows what to say about the operation.
         result = timeout(limit.map_or(Duration::MAX, Span::duration), polling) => result.ok().transpose(),
         _ = tokio::signal::ctrl_c() => Err(CliError::Interrupted),
     }

@@ -9,6 +9,7 @@ use ring_api::model::{Move, MoveState, RebalanceRequest};
 use ring_types::{DeploymentId, Span};
 
 use super::poll::poll;
+use crate::amounts::counted;
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::output::{ListView, ProgressDisplay, Reply, print_note};
@@ -110,14 +111,15 @@ async fn determine_results(client: &Client, mut moves: Vec<Move>) -> Result<Vec<
 
 fn result_reply(moves: Vec<Move>, format: Format) -> Reply {
     let stayed = moves.iter().filter(|one| one.state == MoveState::Stayed).count();
-    let summary = format!("{} moved", count_instances(moves.len() - stayed));
+    let summary = format!("{} moved", counted(moves.len() - stayed, "instance"));
     let any = !moves.is_empty();
     let reply = list(moves, format, "instances are spread evenly: nothing moved");
     let reply = if any { reply.note(summary) } else { reply };
     if stayed == 0 {
         return reply;
     }
-    reply.warn([format!("{} did not move: check the events of the deployments, and rebalance again", count_instances(stayed))])
+    reply
+        .warn([format!("{} did not move: check the events of the deployments, and rebalance again", counted(stayed, "instance"))])
 }
 
 /// Lists the migrations. People get a message instead of an empty table, and programs get an empty list.
@@ -130,8 +132,4 @@ fn list(moves: Vec<Move>, format: Format, nothing: &str) -> Reply {
 
 fn count_migrations(moves: usize) -> String {
     if moves == 1 { "1 migration is".to_owned() } else { format!("{moves} migrations are") }
-}
-
-fn count_instances(count: usize) -> String {
-    if count == 1 { "1 instance".to_owned() } else { format!("{count} instances") }
 }

@@ -43,6 +43,7 @@ pub(super) async fn watch<V: View>(
         loop {
             let begin = Instant::now();
             let answer = {
+                // A request can wait long for a change. It is pinned, so that a redraw does not cancel it.
                 let mut request = pin!(next());
                 loop {
                     tokio::select! {

@@ -10,6 +10,7 @@ use ring_types::EventFilter;
 use super::namespaced::for_each_id;
 use super::secret::{read_file, read_stdin};
 use super::watch::show_list;
+use crate::amounts::counted;
 use crate::context::Context;
 use crate::error::{CliError, did_you_mean};
 use crate::format::{ListArgs, OutputArgs};
@@ -156,8 +157,7 @@ async fn redeliver(client: &Client, args: Redeliver) -> Result<Reply, CliError> 
     let webhook = resolve(&webhooks, &args.id)?;
     if args.deliveries.is_empty() {
         let Redelivered { redelivered, .. } = client.redeliver_all(webhook.id).await?;
-        let letters = if redelivered == 1 { "dead letter" } else { "dead letters" };
-        return Ok(Reply::line(format!("retrying {redelivered} {letters} to {}", webhook.url)));
+        return Ok(Reply::line(format!("retrying {} to {}", counted(redelivered, "dead letter"), webhook.url)));
     }
     let dead = client.deliveries(webhook.id, Some(DeliveryState::Dead)).await?;
     for_each_id(&args.deliveries, async |id| {

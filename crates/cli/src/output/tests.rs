@@ -35,6 +35,14 @@ fn deployments() {
 }
 
 #[test]
+fn times_of_users_stay_as_they_are() {
+    let time = "2026-04-12T13:20:00.000Z";
+    let object = serde_json::json!({ "created_at": time, "labels": { "built_at": time } });
+    let expected = format!("created_at  {}\nlabels\n  built_at  {time}", crate::time::format_time(time.parse().unwrap()));
+    assert_eq!(ObjectView(object).render(Format::Table, TerminalInfo::default()).unwrap(), expected);
+}
+
+#[test]
 fn a_narrow_terminal_gets_short_lines() {
     let narrow = ListView(vec![worker()]).render(Format::Table, TerminalInfo { colour: false, width: Some(90) }).unwrap();
     assert!(narrow.lines().all(|line| line.chars().count() <= 90), "{narrow}");

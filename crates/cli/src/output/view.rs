@@ -12,7 +12,7 @@ use super::cell::{Cell, CellStyle};
 use super::table_width::TableCells;
 use crate::error::CliError;
 use crate::format::Format;
-use crate::time::now;
+use crate::time::{format_time, now};
 
 /// Data that supports all output formats.
 pub(crate) trait View {
@@ -156,10 +156,34 @@ fn yaml(value: &impl Serialize) -> Result<String, CliError> {
 /// Formats each non-empty field as a line. Nested fields are indented.
 fn properties(value: &impl Serialize) -> Result<String, CliError> {
     let json = serde_json::to_vec(value).map_err(|error| CliError::Format("a table", error.to_string()))?;
-    let tree = Node::from_json(&json).map_err(|error| CliError::Format("a table", error.to_string()))?;
+    // The tree keeps the order of the fields, which a `serde_json::Value` would sort.
+    let mut tree = Node::from_json(&json).map_err(|error| CliError::Format("a table", error.to_string()))?;
+    localize_times(&mut tree);
     let mut lines = Vec::new();
     write(&tree, 0, &mut lines);
     Ok(lines.join("\n"))
+}
+
+/// Fields whose keys and values come from users. They must appear exactly as they are stored.
+const USER_FIELDS: [&str; 3] = ["data", "environment", "labels"];
+
+/// Writes the values of fields such as `created_at` as tables do.
+fn localize_times(node: &mut Node) {
+    match &mut node.value {
+        Value::List(items) => items.iter_mut().for_each(localize_times),
+        Value::Map(entries) => {
+            for entry in entries.iter_mut().filter(|entry| !USER_FIELDS.contains(&entry.key.as_str())) {
+                if let Value::Text(text) = &mut entry.value.value
+                    && entry.key.ends_with("_at")
+                    && let Ok(time) = text.parse()
+                {
+                    *text = format_time(time);
+                }
+                localize_times(&mut entry.value);
+            }
+        }
+        _ => {}
+    }
 }
 
 fn write(node: &Node, depth: usize, lines: &mut Vec<String>) {
@@ -188,6 +212,7 @@ fn write_item(item: &Node, depth: usize, lines: &mut Vec<String>) {
     let start = lines.len();
     write(item, depth + 1, lines);
     if let Some(first) = lines.get_mut(start) {
+        // The dash takes the place of the last indentation, so the fields of an item stay aligned.
         first.replace_range(indent.len()..indent.len() + 2, "- ");
     }
 }
@@ -206,6 +231,7 @@ fn is_empty(node: &Node) -> bool {
 fn scalar(node: &Node) -> Option<String> {
     match &node.value {
         Value::Bool(value) => Some(value.to_string()),
+        // The API has no word for unlimited restarts, and sends the highest number.
         Value::Number(text) if *text == RestartPolicy::UNLIMITED.to_string() => Some("no limit".to_owned()),
         Value::Number(text) | Value::Text(text) => Some(text.clone()),
         Value::Null => Some("-".to_owned()),

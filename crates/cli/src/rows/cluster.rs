@@ -20,7 +20,7 @@ fn schedulable(node: &Node) -> Cell {
     }
 }
 
-const fn status(status: NodeStatus) -> &'static str {
+pub(super) const fn status(status: NodeStatus) -> &'static str {
     match status {
         NodeStatus::Joining => "joining",
         NodeStatus::Ready => "ready",

@@ -99,7 +99,7 @@ pub(super) fn status(deployment: &Deployment) -> Cell {
 /// The reason for the status, and all conditions.
 pub(super) fn reason_and_conditions(deployment: &Deployment) -> String {
     let reason = deployment.message.as_deref().or(deployment.reason.as_deref());
-    let conditions = deployment.conditions.iter().map(|condition| condition.as_str());
+    let conditions = deployment.conditions.iter().map(|condition| condition.as_str()).filter(|word| Some(*word) != reason);
     reason.into_iter().chain(conditions).collect::<Vec<_>>().join("; ")
 }
 

@@ -1,7 +1,7 @@
 //! Table rows of `ring ps`: one for each instance, or for a deployment without instances.
 
 use ring_api::model::{Deployment, ExitStatus, Instance};
-use ring_types::{InstanceState, Kind};
+use ring_types::{InstanceState, Kind, StopCause};
 use serde::Serialize;
 
 use super::deployment::{reason_and_conditions, replicas, status};
@@ -53,17 +53,33 @@ impl Row for InstanceRow<'_> {
     }
 }
 
-/// The status of an ended instance already shows the exit code of its job.
+/// An ended instance has no count: it would describe its successors, or repeat the exit code of its job.
 fn ready(deployment: &Deployment, instance: Option<&Instance>) -> String {
     let has_exited = instance.is_some_and(|instance| instance.exit_status.is_some());
-    if has_exited && deployment.kind == Kind::Job && deployment.indexes.is_none() { String::new() } else { replicas(deployment) }
+    if has_exited && deployment.indexes.is_none() { String::new() } else { replicas(deployment) }
 }
 
 fn instance_status(kind: Kind, instance: &Instance) -> Cell {
     match (&instance.exit_status, instance.status) {
+        (Some(exit), _) if kind == Kind::Worker => worker_end(exit, instance.stop_cause),
         (Some(exit), _) => Cell::status(&exit_text(exit)),
         (None, InstanceState::Running) if kind == Kind::Worker && !instance.ready => Cell::status("not ready"),
         (None, state) => Cell::status(state.as_str()),
+    }
+}
+
+/// A worker must keep running. So an end that ring has not requested is a crash, even with exit code 0.
+fn worker_end(exit: &ExitStatus, cause: Option<StopCause>) -> Cell {
+    match cause {
+        // The process never ran, or its end is unknown.
+        _ if exit.code.is_none() && exit.signal.is_none() => {
+            Cell::status(&exit.reason.clone().unwrap_or_else(|| exit_text(exit)))
+        }
+        // This cause does not say whether the instance crashed, or was lost and stopped later.
+        Some(StopCause::Cleared) => format!("ended ({})", exit_text(exit)).into(),
+        None => Cell::status(&format!("crashed ({})", exit_text(exit))),
+        Some(StopCause::Unhealthy | StopCause::StoppedByCheck) => Cell::status(&format!("unhealthy ({})", exit_text(exit))),
+        Some(_) => format!("stopped ({})", exit_text(exit)).into(),
     }
 }
 
@@ -106,5 +122,21 @@ mod tests {
         let none = shown(&worker, None);
         assert_eq!((none[1].as_str(), none[3].as_str()), ("running", ""));
         assert_eq!(shown(&job(), Some(0))[1..3], ["exit 7", ""]);
+    }
+
+    #[test]
+    fn an_ended_worker_instance_shows_why_and_no_count() {
+        for (code, cause, expected) in [
+            (Some(0), None, "crashed (exit 0)"),
+            (Some(0), Some(StopCause::Unhealthy), "unhealthy (exit 0)"),
+            (Some(143), Some(StopCause::ScaledDown), "stopped (exit 143)"),
+            (None, None, "node_lost"),
+        ] {
+            let mut worker = worker();
+            let reason = code.is_none().then(|| "node_lost".to_owned());
+            worker.instances[0].exit_status = Some(ExitStatus { code, reason, ..job().exit_status.unwrap() });
+            worker.instances[0].stop_cause = cause;
+            assert_eq!(shown(&worker, Some(0))[1..3], [expected, ""]);
+        }
     }
 }

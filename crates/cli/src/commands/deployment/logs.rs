@@ -13,6 +13,7 @@ use ring_types::{DeploymentId, InstanceId, InstanceState, Kind, Timestamp};
 use super::indexes::check_parallel;
 use super::line_prefix::LinePrefix;
 use super::lookup::{DeploymentArg, find};
+use crate::amounts::counted;
 use crate::commands::scheduled::latest_run_or_self;
 use crate::error::CliError;
 use crate::output::{Reply, is_stdout_terminal, print_warning, stdout_info};
@@ -157,7 +158,7 @@ async fn read_newest(client: &Client, id: DeploymentId, query: &LogQuery, printe
     for line in lines {
         print(printer, line)?;
     }
-    let more = (gaps.more > 0).then(|| format!("no output of {} more instances", gaps.more));
+    let more = (gaps.more > 0).then(|| format!("no output of {}", counted(gaps.more, "more instance")));
     let limited = limited.then(|| format!("only the last {OLDER_LIMIT} lines are shown: the control node has an older release"));
     Ok(Reply::default().warn(gaps.gaps.iter().map(gap_message).chain(more).chain(limited)))
 }

@@ -7,6 +7,7 @@ use ring_api::query::DeploymentQuery;
 use ring_types::{DeploymentStatus, Kind};
 
 use super::list::{sorted, unknown};
+use crate::amounts::counted;
 use crate::commands::watch::watch;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
@@ -49,7 +50,7 @@ pub(crate) async fn run(client: &Client, args: Ps) -> Result<Reply, CliError> {
     let has_rows = matches!(output.format(), Format::Table | Format::Wide);
     let notes: Vec<_> = view.deployments.iter().filter(|_| has_rows).filter_map(|job| omitted_indexes_note(job, all)).collect();
     let reply = if view.deployments.is_empty() && hidden > 0 && !output.format().is_for_programs() {
-        let deployments = if hidden == 1 { "1 ended deployment".to_owned() } else { format!("{hidden} ended deployments") };
+        let deployments = counted(hidden, "ended deployment");
         Reply::default().note(format!("nothing is running; show {deployments} with: ring ps -a"))
     } else {
         Reply::view(view, output.format())

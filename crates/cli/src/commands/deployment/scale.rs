@@ -8,6 +8,7 @@ use serde_json::{Map, json};
 
 use super::lookup::find_in;
 use super::rerun;
+use crate::amounts::counted;
 use crate::commands::namespaced::NamespaceArg;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
@@ -32,8 +33,7 @@ pub(crate) async fn run(client: &Client, args: Scale) -> Result<Reply, CliError>
         check_scalable(&worker)?;
         lines.push(match worker.desired_replicas {
             _ if worker.is_stopped() => format!("deployment {full_name} is no longer stopped, and is scaled to {replicas}"),
-            1 if replicas == 1 => format!("deployment {full_name} has 1 replica already"),
-            same if same == replicas => format!("deployment {full_name} has {replicas} replicas already"),
+            same if same == replicas => format!("deployment {full_name} has {} already", counted(replicas, "replica")),
             before => format!("deployment {full_name} scaled from {before} to {replicas}"),
         });
         let mut specification = rerun::specification(&worker);
@@ -46,8 +46,10 @@ pub(crate) async fn run(client: &Client, args: Scale) -> Result<Reply, CliError>
     if let Some(name) = other_change(&client.plan(&manifest, false).await?) {
         return Err(needs_manifest(&name, "this release of ring does not know all its settings"));
     }
-    client.apply(&manifest, false).await?;
-    Ok(Reply::lines(lines))
+    let applied = client.apply(&manifest, false).await?.deployments;
+    // Only the control node knows whether a new instance can start without its data.
+    let warnings = applied.iter().flat_map(|one| one.warnings.iter().map(|warning| format!("{}: {warning}", one.label)));
+    Ok(Reply::lines(lines).warn(warnings))
 }
 
 /// Parses `NAME=REPLICAS …` or `NAME REPLICAS`.

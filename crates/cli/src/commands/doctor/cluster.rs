@@ -12,6 +12,7 @@ use ring_types::SecurityLevel;
 use super::check::Check;
 use crate::context::{Context, Target, single_attempt};
 use crate::error::{CliError, io_message};
+use crate::platform::Platform;
 
 /// The timeouts are short, because this host may not belong to a cluster.
 const TIMEOUTS: ClientTimeouts = single_attempt(Duration::from_secs(3));
@@ -47,7 +48,7 @@ pub(super) async fn check_cluster(context: &Context) -> Vec<Check> {
 fn next_step(host: &KeyLocation) -> &'static str {
     match host {
         KeyLocation::Agent => "this host runs only an agent; to use the cluster from here: ring login --host CONTROL-NODE",
-        _ => "start a node: ring dev, or ring server start",
+        _ => Platform::CURRENT.without_node("start a node: ring dev, or ring server start"),
     }
 }
 

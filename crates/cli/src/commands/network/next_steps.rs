@@ -3,6 +3,8 @@
 use ring_api::model::{MissingAddresses, NetworkStatus};
 use ring_types::Kind;
 
+use crate::amounts::counted;
+
 pub(super) fn next_steps(status: &NetworkStatus) -> Vec<String> {
     if !status.enabled {
         return vec!["the cluster network is disabled; to enable it: ring network enable NAMESPACE".to_owned()];
@@ -22,7 +24,7 @@ pub(super) fn next_steps(status: &NetworkStatus) -> Vec<String> {
 
 fn deployment_step(status: &NetworkStatus, namespace: &str, missing: &MissingAddresses) -> String {
     let name = format!("{namespace}/{}", missing.deployment);
-    let count = if missing.instances == 1 { "1 instance".to_owned() } else { format!("{} instances", missing.instances) };
+    let count = counted(missing.instances, "instance");
     let nodes = || status.nodes.iter().filter(|node| missing.nodes.contains(&node.name));
     let step = if let Some(node) = nodes().find(|node| node.problem.is_some()) {
         format!("solve the problem of node {} first", node.name)

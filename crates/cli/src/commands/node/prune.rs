@@ -7,7 +7,7 @@ use ring_api::model::{Node, PruneImages, PrunedImage, PrunedImages};
 use ring_types::NodeStatus;
 use serde::Serialize;
 
-use crate::amounts::format_bytes;
+use crate::amounts::{counted, format_bytes};
 use crate::commands::token::confirm;
 use crate::completion::{NamesOf, names};
 use crate::error::{CliError, Exit};
@@ -82,7 +82,7 @@ pub(super) async fn run(client: &Client, args: Prune) -> Result<Reply, CliError>
     }
     request.dry_run = args.dry_run;
     let Outcome { rows, count, freed, errors } = prune_all(client, &nodes, request).await?;
-    let images = format!("{count} unused image{}", if count == 1 { "" } else { "s" });
+    let images = counted(count, "unused image");
     let summary = match (count, args.dry_run) {
         (0, _) if !args.all => "no image to delete; --all includes the versions for rollbacks and unrecorded images".to_owned(),
         (0, _) => "no image to delete".to_owned(),

@@ -5,27 +5,17 @@ use std::time::Duration;
 use ring_api::client::{Client, ClientError};
 use ring_api::model::{Node, NodeDetails, NodeDisk, Tunnels};
 use ring_types::{NodeId, NodeStatus};
-use serde::Serialize;
 
 use crate::commands::node_info::{has_tunnel, problem_lines};
 use crate::commands::watch::show_list;
 use crate::context::single_attempt;
 use crate::error::CliError;
 use crate::format::{Format, ListArgs};
-use crate::output::{ListView, ObjectView, Reply};
-use crate::rows::NodeRow;
+use crate::output::{ListView, Reply};
+use crate::rows::{NodeRow, NodeView};
 
 /// Timeout for data of agents. It is short, because users often look at a node that does not answer.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A node with the current state of its disks and tunnels.
-#[derive(Serialize)]
-struct Inspection {
-    #[serde(flatten)]
-    row: NodeRow,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    tunnels: Option<Tunnels>,
-}
 
 pub(super) async fn list(client: &Client, args: ListArgs) -> Result<Reply, CliError> {
     let format = args.format();
@@ -45,7 +35,7 @@ pub(super) async fn list(client: &Client, args: ListArgs) -> Result<Reply, CliEr
 pub(super) async fn inspect(client: &Client, details: NodeDetails, format: Format) -> Reply {
     let node = &details.node;
     let (disks, tunnels) = tokio::join!(disks(client, Some(node.id)), tunnels(client, node));
-    Reply::view(ObjectView(Inspection { row: NodeRow { details, disks }, tunnels }), format)
+    Reply::view(NodeView { row: NodeRow { details, disks }, tunnels }, format)
 }
 
 async fn rows(client: &Client, with_disks: bool) -> Result<Vec<NodeRow>, ClientError> {

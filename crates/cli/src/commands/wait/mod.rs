@@ -82,6 +82,7 @@ impl Wait<'_> {
         let shows_logs = output.is_enabled();
         let mut state = WaitState::new(watched, output);
         let limit = self.timeout.unwrap_or(Duration::MAX);
+        // After the limit, the open deployments remain in the state, and become the failure below.
         timeout(limit, self.follow(&mut state)).await.unwrap_or(Ok(()))?;
         let ended = state.into_result();
         let failure = if ended.is_good() { None } else { Some(ended.failure(self, !shows_logs).await) };
@@ -251,6 +252,7 @@ impl WaitState {
             }
             let (id, reason) = (deployment.id, deployment.reason.clone());
             if let Some(counts) = deployment.indexes.filter(|counts| counts.ended() > 0 && !self.display.is_visible()) {
+                // A log gets a line for each tenth, because a job can have thousands of indexes.
                 let tenths = counts.ended().saturating_mul(10) / counts.total();
                 if self.printed_progress.insert(id, tenths) != Some(tenths) {
                     print_note(&format!("{}: {}", deployment.full_name(), indexes::progress(counts)));

@@ -140,12 +140,7 @@ pub(crate) fn summary(deployment: &Deployment) -> String {
         return format!("is {}", status_word(deployment));
     }
     let facts = exit_summary(deployment);
-    let reason = deployment.reason.as_deref().filter(|reason| !facts.contains(reason));
-    let cause = if is_successful(deployment.status) {
-        None
-    } else {
-        deployment.message.as_deref().filter(|message| !repeats_exit_status(message, deployment)).or(reason)
-    };
+    let cause = if is_successful(deployment.status) { None } else { further_cause(deployment, &facts) };
     let parts: Vec<_> = [Some(facts.as_str()).filter(|facts| !facts.is_empty()), cause].into_iter().flatten().collect();
     if parts.is_empty() { deployment.status.to_string() } else { format!("{}: {}", deployment.status, parts.join("; ")) }
 }
@@ -177,18 +172,34 @@ fn describe_exit(exit: &ExitStatus) -> String {
     parts.join(" ")
 }
 
-/// Returns whether the message only repeats the exit status.
-fn repeats_exit_status(message: &str, deployment: &Deployment) -> bool {
-    let code = deployment.exit_status.as_ref().filter(|exit| exit.signal.is_none()).and_then(|exit| exit.code);
-    code.is_some_and(|code| message == format!("exited with code {code}"))
+/// The part of the message or the reason that the text of the exit status does not contain.
+fn further_cause<'a>(deployment: &'a Deployment, facts: &str) -> Option<&'a str> {
+    // The facts of a parallel job are counts, not its exit status.
+    let exit = deployment.exit_status.as_ref().filter(|_| deployment.indexes.is_none());
+    let Some(message) = deployment.message.as_deref() else {
+        let names_the_exit = |reason: &str| exit.is_some() && matches!(reason, "exit_code" | "signal" | "oom_killed");
+        return deployment.reason.as_deref().filter(|reason| !facts.contains(reason) && !names_the_exit(reason));
+    };
+    let repeated = match exit.map(|exit| (exit.signal, exit.code)) {
+        Some((Some(signal), _)) => format!("killed by signal {signal}"),
+        Some((None, Some(code))) => format!("exited with code {code}"),
+        _ => return Some(message),
+    };
+    match message.strip_prefix(&repeated) {
+        Some("") => None,
+        // Without the colon, the number only starts with the same digits.
+        rest => rest.and_then(|rest| rest.strip_prefix(": ")).or(Some(message)),
+    }
 }
 
 fn hint(deployment: &Deployment) -> String {
     let name = deployment.full_name();
+    // The name selects the current version, so a failed or replaced version needs its id.
+    let version = if deployment.stands() { name.clone() } else { deployment.id.to_string() };
     match deployment.status {
         _ if deployment.is_scheduled() => start_hint(deployment),
         _ if deployment.is_stopped() => format!("start it with: ring start {name}"),
-        _ if last_crash(deployment).is_some() => format!("show the complete output with: ring logs {name}"),
+        _ if last_crash(deployment).is_some() => format!("show the complete output with: ring logs {version}"),
         DeploymentStatus::Failed if deployment.reason.as_deref() == Some("cancelled") => {
             format!("run it again with: ring deployment rerun {name}")
         }
@@ -217,9 +228,9 @@ fn hint(deployment: &Deployment) -> String {
         }
         DeploymentStatus::InsufficientResources => "show the resources of the nodes with: ring node list -o wide".to_owned(),
         DeploymentStatus::Failed | DeploymentStatus::CrashLoopBackOff => {
-            format!("show the complete output with: ring deployment logs {}", deployment.id)
+            format!("show the complete output with: ring logs {version}")
         }
-        _ => format!("show the events with: ring deployment events {}", deployment.id),
+        _ => format!("show the events with: ring deployment events {version}"),
     }
 }
 
@@ -258,5 +269,29 @@ mod tests {
         exit.reason = Some("node_lost".into());
         job.reason = Some("node_lost".into());
         assert_eq!(summary(&job), "failed: node_lost on host-1");
+    }
+
+    #[test]
+    fn a_summary_names_the_exit_status_once() {
+        for (signal, reason, message, expected) in [
+            (None, "exit_code", None, ""),
+            (None, "exit_code", Some("exited with code 7"), ""),
+            (None, "exit_code", Some("exited with code 7: no such file"), "; no such file"),
+            (None, "exit_code", Some("exited with code 70"), "; exited with code 70"),
+            (Some(9), "signal", Some("killed by signal 9"), ""),
+            (Some(9), "timed_out", None, "; timed_out"),
+        ] {
+            let mut job = Deployment { reason: Some(reason.into()), message: message.map(str::to_owned), ..job() };
+            job.exit_status.as_mut().unwrap().signal = signal;
+            assert_eq!(summary(&job), format!("failed: {}{expected}", exit_summary(&job)));
+        }
+    }
+
+    #[test]
+    fn a_hint_has_the_id_only_if_the_name_selects_another_version() {
+        assert_eq!(hint(&job()), "show the complete output with: ring logs production/migrate");
+        assert_eq!(hint(&worker()), "show the events with: ring deployment events production/api");
+        let failed = Deployment { rollout: Some(ring_types::RolloutPhase::Failed), status: DeploymentStatus::Failed, ..worker() };
+        assert_eq!(hint(&failed), format!("show the complete output with: ring logs {}", failed.id));
     }
 }
