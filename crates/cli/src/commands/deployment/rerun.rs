@@ -8,10 +8,10 @@ use ring_api::model::{ApplyReply, Deployment};
 use ring_types::{DeploymentStatus, Kind, Span};
 use serde_json::{Map, Value};
 
-use super::DeploymentArg;
 use super::indexes::check_parallel;
-use crate::commands::schedule::start_hint;
-use crate::commands::wait::{JobOutput, Until, Wait, WaitTarget, summary};
+use super::lookup::DeploymentArg;
+use crate::commands::scheduled::start_hint;
+use crate::commands::wait::{WaitTarget, wait_for_jobs};
 use crate::error::CliError;
 use crate::output::{Reply, print_data};
 use crate::resolve::Named;
@@ -56,19 +56,6 @@ pub(crate) async fn run(client: &Client, args: Rerun) -> Result<Reply, CliError>
         return Ok(Reply::default());
     }
     wait_for_jobs(client, watched, args.logs, args.timeout).await
-}
-
-/// Waits until jobs have completed. With `logs`, their output is printed.
-pub(crate) async fn wait_for_jobs(
-    client: &Client,
-    watched: Vec<WaitTarget>,
-    logs: bool,
-    timeout: Option<Span>,
-) -> Result<Reply, CliError> {
-    let output = if logs { JobOutput::follow(client, &watched) } else { JobOutput::none() };
-    let wait = Wait { client, until: Until::Done, timeout: timeout.map(Span::duration) };
-    let done = wait.run_with(watched, output).await?;
-    Ok(done.iter().fold(Reply::default(), |reply, job| reply.note(format!("deployment {} {}", job.full_name(), summary(job)))))
 }
 
 /// Runs a finished job again, with the same specification.
