@@ -36,7 +36,7 @@ mod tests {
             let file = ConfigFile::parse(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
             let base: ConfigFile = toml::from_str(if key.path.starts_with("contexts") { "[contexts.NAME]" } else { "" }).unwrap();
             assert_ne!(file, base, "{text} has no effect");
-            assert!(file.unknown_KEYS.iter().is_empty(), "{text} is not a known key");
+            assert!(file.unknown_keys().is_empty(), "{text} is not a known key");
             assert_eq!(file.invalid_values(), [], "{text} is not a valid example");
         }
     }

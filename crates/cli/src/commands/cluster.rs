@@ -150,7 +150,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
     }
 }
 
-pub(super) async fn status(client: &Client, output: OutputArgs) -> Result<Reply, CliError> {
+pub(crate) async fn status(client: &Client, output: OutputArgs) -> Result<Reply, CliError> {
     let status = client.cluster().await?;
     // The status also has to appear without a quorum, and for users who may not read nodes.
     let nodes = if status.quorum {

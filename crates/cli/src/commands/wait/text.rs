@@ -291,7 +291,8 @@ mod tests {
     fn a_hint_has_the_id_only_if_the_name_selects_another_version() {
         assert_eq!(hint(&job()), "show the complete output with: ring logs production/migrate");
         assert_eq!(hint(&worker()), "show the events with: ring deployment events production/api");
-        let failed = Deployment { rollout: Some(ring_types::RolloutPhase::Failed), status: DeploymentStatus::Failed, ..worker() };
+        let failed =
+            Deployment { rollout: Some(ring_api::model::RolloutPhase::Failed), status: DeploymentStatus::Failed, ..worker() };
         assert_eq!(hint(&failed), format!("show the complete output with: ring logs {}", failed.id));
     }
 }
