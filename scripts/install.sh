@@ -8,7 +8,7 @@ public_key=''
 
 usage() {
     cat <<'TEXT'
-Installs or upgrades ring on this host. Run it as root.
+Installs or upgrades ring on this host. Run it as root. On macOS, it installs only the command line.
 
   install.sh [--tarball]                                installs ring
   install.sh [--tarball] join ADDR --token T [OPTION]…  also joins a cluster, and starts ring as a service
@@ -44,17 +44,22 @@ finish() {
 check_host() {
     [ -n "$public_key" ] || die "this copy of install.sh belongs to no release: use the install.sh of a release"
     [ "$(id -u)" -eq 0 ] || die "the installation needs root: run this script with sudo"
-    [ "$(uname -s)" = Linux ] || die "ring needs Linux"
+    case $system in Linux | Darwin) ;; *) die "there is no release for $system: nodes need Linux, and the command line also runs on macOS" ;; esac
     machine=$(uname -m)
     case $machine in
         x86_64) debian=amd64 ;;
-        aarch64) debian=arm64 ;;
+        aarch64 | arm64) machine=aarch64 debian=arm64 ;;
         *) die "there is no release for the processor type $machine" ;;
     esac
-    for tool in openssl sha256sum tar gzip; do
+    for tool in openssl tar gzip; do
         has "$tool" || die "the program $tool is missing: install it, then run this script again"
     done
     is_local_url || has curl || has wget || die "curl and wget are missing: install one of them, then run this script again"
+    # These programs cannot verify an Ed25519 signature, and their error would look like a wrong signature.
+    case $(openssl version) in
+        LibreSSL* | 'OpenSSL '[01].*) die "the signature needs OpenSSL 3, and PATH has $(openssl version): install it, on macOS with 'brew install openssl'" ;;
+    esac
+    [ "$system" = Linux ] || return 0
     case $(getconf GNU_LIBC_VERSION 2>/dev/null) in
         'glibc 2.'[0-9] | 'glibc 2.'[0-2][0-9] | 'glibc 2.3'[0-3]) die "ring needs glibc 2.34 or later, and this host has $(getconf GNU_LIBC_VERSION)" ;;
         'glibc '*) ;;
@@ -86,8 +91,9 @@ download_release() {
     file=$(sed -n "s|^[0-9a-f]*  \($1\)\$|\1|p" "$work/SHA256SUMS")
     [ -n "$file" ] || die "$url has no file for this host ($machine)"
     download "$file"
-    (cd "$work" && grep -F "  $file" SHA256SUMS | sha256sum -c - >/dev/null 2>&1) ||
-        die "the checksum of $url/$file is wrong: nothing was installed"
+    # Not every macOS has sha256sum.
+    checksum=$(openssl dgst -sha256 -r <"$work/$file")
+    grep -qxF "${checksum%% *}  $file" "$work/SHA256SUMS" || die "the checksum of $url/$file is wrong: nothing was installed"
 }
 
 package_status() { dpkg-query -W -f '${db:Status-Status}' ring 2>/dev/null || true; }
@@ -152,6 +158,17 @@ install_tarball() {
         cp "$prefix/share/doc/ring/needrestart.conf" "$needrestart_file"
     fi
     if runs_systemd; then systemctl daemon-reload; fi
+}
+
+install_macos_client() {
+    download_release "ring-client-[0-9][^/]*-macos-$machine\.tar\.gz"
+    ring=/usr/local/bin/ring
+    mkdir -p "${ring%/*}" /usr/local/share/doc/ring
+    staged=$(mktemp -d "${ring%/*}/.ring-install.XXXXXX")
+    tar -xzf "$work/$file" -C "$staged" --strip-components=1
+    "$staged/ring" --version >/dev/null || die "the program does not run on this host: nothing was installed"
+    mv -f "$staged/copyright" /usr/local/share/doc/ring/
+    mv -f "$staged/ring" "$ring"
 }
 
 restore_files() {
@@ -241,8 +258,10 @@ main() {
     esac
     url=${RING_INSTALL_URL:-$url}
     url=${url%/}
+    system=$(uname -s)
     check_host
     if [ "$#" -gt 0 ]; then
+        [ "$system" = Linux ] || die "join: a node needs Linux. To install only the command line, omit join"
         shift
         find_unit "$@"
         read_service_environment
@@ -255,6 +274,11 @@ main() {
     trap 'exit 143' TERM
     old_version=$(ring --version 2>/dev/null || true)
     work=$(mktemp -d "${TMPDIR:-/tmp}/ring-install.XXXXXX")
+    if [ "$system" = Darwin ]; then
+        install_macos_client
+        say "The command line of $("$ring" --version) is installed. Connect it to a cluster with: ring login --host ADDRESS"
+        return
+    fi
     # An upgrade keeps the kind of the installation. Otherwise, the host would have two programs.
     if [ -z "$kind" ] && has apt-get && { [ "$(package_status)" = installed ] || [ ! -e /usr/local/bin/ring ]; }; then
         install_package
