@@ -62,3 +62,22 @@ fn every_test_in_the_fault_table_exists() {
     }
     assert!(named > 30, "docs/reference/faults.md names only {named} tests");
 }
+
+#[test]
+fn the_readme_shows_the_manifest_that_it_applies() {
+    let read = |path: &str| std::fs::read_to_string(root().join(path)).unwrap();
+    let block = format!("```yaml\n{}```", read("cluster/manifests/hello.yaml"));
+    assert!(read("README.md").contains(&block), "README.md differs from cluster/manifests/hello.yaml");
+}
+
+#[test]
+fn only_the_upgrade_guide_describes_older_releases() {
+    let mut pages = Vec::new();
+    collect_pages(&root().join("docs/how-to"), &mut pages);
+    for page in pages.iter().filter(|page| !page.ends_with("upgrade.md")) {
+        let text = std::fs::read_to_string(page).unwrap().to_lowercase().replace('\n', " ");
+        for phrase in ["cluster version", "older release", "earlier release"] {
+            assert!(!text.contains(phrase), "{}: move the note with '{phrase}' to upgrade.md", page.display());
+        }
+    }
+}
