@@ -165,12 +165,15 @@ impl Attempt {
     async fn create_order(&mut self, account: &Account) -> Result<(Order, Zeroizing<String>), Failure> {
         let directory = self.service.settings.directory().to_owned();
         let key = Zeroizing::new(rcgen::KeyPair::generate().map_err(Failure::internal)?.serialize_pem());
+        // Only the service that issued a certificate can accept it as the predecessor of a renewal.
         let replaces =
             self.row.issued.as_ref().filter(|issued| issued.directory == directory).map(|issued| issued.chain.as_str());
         let order = order::create(account, &self.row.host, replaces).await?;
         let stored = CertificateOrder { url: order.url().to_owned(), directory, created_at: self.cluster.now() };
+        // The order and its key are stored before the validation, so that the next leader continues it and needs no new one.
         self.update(|row, keys| {
             row.order = Some(stored);
+            // The count of failed orders determines the next delay, so it stays until a certificate arrives.
             row.failure = row.failure.take().filter(|failure| failure.failed_orders > 0);
             keys.order = Some(key.as_str().to_owned());
         })
@@ -221,6 +224,7 @@ impl Attempt {
         self.update(|row, keys| {
             (row.failure, row.due) = (Some(new), due);
             if kind == Kind::Rejected {
+                // A rejected order cannot continue. After other failures it stays, so that the next attempt needs no new one.
                 (row.order, keys.order) = (None, None);
             }
         })

@@ -99,6 +99,7 @@ impl Leader {
     /// Runs one step that must precede all attempts. Returns false if there is none.
     async fn prepare(&mut self, state: &State) -> bool {
         let succeeded = if !self.caught_up && !self.hosts.is_empty() {
+            // With an outdated state, a new leader would order a certificate that its predecessor has already stored.
             self.caught_up = self.store.read().await.is_ok();
             self.caught_up
         } else if state.acme_account().is_none() && self.hosts.values().any(|host| host.plan.step != Step::Delete) {
@@ -123,6 +124,7 @@ impl Leader {
         }
         if ingress != self.ingress {
             self.ingress = ingress;
+            // Another ingress node can repair a failed name check, so waiting orders lose their delays.
             previous.retain(|_, host| host.running.is_some() || host.plan.step != Step::Order);
         }
         if self.ingress.is_empty() && state.certificates().next().is_none() {
@@ -167,6 +169,7 @@ impl Leader {
 
     fn finish(&mut self, ended: Result<(Id, Outcome), JoinError>) {
         let (id, outcome) = ended.unwrap_or_else(|error| (error.id(), Outcome::Retry));
+        // A cancelled attempt has no owner, and its result must not delay the attempt that has replaced it.
         let owner = self.hosts.values_mut().find(|host| host.running.as_ref().is_some_and(|running| running.task.id() == id));
         if let Some(host) = owner {
             host.running = None;

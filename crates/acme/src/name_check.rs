@@ -83,6 +83,7 @@ async fn probe(client: &Client, address: SocketAddr, host: &str, thumbprint: &st
         return Answer::Skipped;
     }
     let token = base64url(rand::random::<[u8; 32]>());
+    // The URL contains the address and not the name, so that no second lookup can lead to an unchecked address.
     let request = client.get(format!("http://{address}{CHALLENGE_PATH}{token}")).header("host", host);
     let Ok(response) = request.header("connection", "close").timeout(REQUEST_TIMEOUT).send().await else { return Answer::Silent };
     if response.status() != StatusCode::OK {

@@ -84,6 +84,7 @@ pub(crate) fn plan(row: Option<&Certificate>, used: bool, directory: &str, now: 
     let Some(row) = row else { return Plan { step: Step::Create, at: AT_ONCE, due: AT_ONCE } };
     let is_current = row.order.is_none() && row.issued.as_ref().is_some_and(|issued| issued.directory == directory);
     let (step, at) = if !used {
+        // An unused certificate stays until it expires, so that a route that returns needs no new order.
         (Step::Delete, row.issued.as_ref().map_or(AT_ONCE, |issued| issued.not_after))
     } else if row.failure.is_some() || row.due <= now {
         (Step::Order, row.due)
@@ -143,6 +144,7 @@ pub(crate) fn time_in_window(
     now: Timestamp,
 ) -> Timestamp {
     let margin = Span(issued.not_after.since(issued.not_before).0 / 10);
+    // The last tenth of the lifetime stays free for retries, even if the service suggests a later time.
     let wanted = (start + jitter(issued, end.since(start))).min(issued.not_after - margin);
     wanted.max(due.min(now + margin.min(URGENT_RENEWAL)))
 }

@@ -97,6 +97,7 @@ impl Desired {
     /// # Errors
     /// [`AssignmentRejected`] when `offered` is older than the known assignment or contradicts it. Nothing changes then.
     pub fn accept(&self, recorded: Option<Generation>, offered: Assignment) -> Result<Self, AssignmentRejected> {
+        // The ledger outlives the agent, so a control node with an old state cannot undo a stop after a restart of the agent.
         let known = recorded.unwrap_or_default();
         if offered.generation < known {
             return Err(AssignmentRejected::Outdated { offered: offered.generation, known });

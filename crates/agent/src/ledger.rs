@@ -112,6 +112,7 @@ impl Ledger {
     /// # Errors
     /// [`LedgerError`] when the record could not be deleted.
     pub async fn forget(&self, instance: InstanceId) -> Result<(), LedgerError> {
+        // This needs no fsync: a record that returns after a power failure is only deleted again.
         self.change((instance, None), Durability::Lazy).await
     }
 

@@ -88,6 +88,7 @@ impl Outbox {
     pub(crate) fn committed(&self, batch: ReportBatch) -> Vec<(InstanceId, InstanceState)> {
         let mut waiting = self.pending();
         for (number, report) in batch.numbers.iter().zip(&batch.reports) {
+            // A report that was replaced meanwhile has a new number, so it stays and is sent next.
             if waiting.reports.remove(number).is_some() {
                 waiting.report_of.remove(&report.instance);
             }
@@ -107,6 +108,7 @@ impl Outbox {
 
 /// Adds the content of an earlier report that this one does not have.
 fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
+    // The pattern names all fields, so that a new field does not compile without a rule for its merge.
     let InstanceReport {
         instance: _,
         state,

@@ -119,6 +119,7 @@ impl Sessions {
             };
             failures = if welcomed { 1 } else { failures + 1 };
             let delay = backoff(failures, (REDIAL_FIRST, self.config.timing.max_reconnect_delay));
+            // A disconnected node retries without end, so only the first failure and then every twentieth is a warning.
             if welcomed || failures % 20 == 1 {
                 tracing::warn!(why = reason, failures, "not connected to a control node; instances keep running");
             } else {
@@ -173,6 +174,7 @@ impl Sessions {
         let hello = AgentMessage { message: Some(agent_message::Message::Hello(self.hello())) };
         // The queue is new, so it has room.
         let _ = outgoing.try_send(hello);
+        // Heartbeats and reports have priority, so that much output cannot make the node look unreachable.
         let messages = event_loop::prioritize(ReceiverStream::new(ours), ReceiverStream::new(log_output));
         let mut client = AgentServiceClient::new(channel).max_decoding_message_size(LARGEST_MESSAGE);
         let greeting = async {

@@ -148,6 +148,7 @@ impl<C: Cluster> PlannerLoop<C> {
             }
             Err(ProposeError::Shutdown | ProposeError::Storage(_)) => Err(StoreClosed),
             Err(error @ (ProposeError::NoQuorum { .. } | ProposeError::Unknown { .. } | ProposeError::TooLarge { .. })) => {
+                // The plan may be committed despite the error. A new one is safe, because `apply` skips outdated actions.
                 tracing::warn!(%error, "could not commit a plan; planning again");
                 self.queue.requeue(batch);
                 sleep(self.retry_after).await;
@@ -181,6 +182,7 @@ impl<C: Cluster> PlannerLoop<C> {
     async fn apply_pending(&mut self) -> Result<(), StoreClosed> {
         loop {
             tokio::select! {
+                // The second branch is always ready, so with this order it ends the loop only when no change waits.
                 biased;
                 update = self.changes.next() => self.queue.apply_update(update.ok_or(StoreClosed)?),
                 () = std::future::ready(()) => return Ok(()),

@@ -101,6 +101,7 @@ impl WorkQueue {
     /// Removes and returns the next batch. It is empty without work.
     pub(crate) fn next_batch(&mut self, now: Timestamp) -> BTreeSet<DeploymentId> {
         self.dirty.extend(self.timers.due(now));
+        // A sweep only finds missed changes, so it never delays a known one.
         let source = if self.dirty.is_empty() { &mut self.sweep } else { &mut self.dirty };
         let batch: BTreeSet<_> = source.iter().take(BATCH_SIZE).copied().collect();
         for id in &batch {

@@ -56,6 +56,7 @@ impl AssignmentSet {
         for id in all {
             self.unsent.remove(&id);
             match state.instance(id).filter(|i| i.node == self.node) {
+                // Only a new instance that should run waits for the claim window, because only it causes a claim.
                 Some(instance) if instance.goal == Goal::Run && !self.instances.contains_key(&id) => {
                     self.unsent.insert(id);
                 }

@@ -91,6 +91,7 @@ impl HeartbeatForwarder {
     pub(super) fn record_forwarded(&self, via: MemberId, contacts: &[Contact]) {
         for contact in contacts {
             let Ok(node) = contact.node_id.parse() else { continue };
+            // The message has an age instead of a time, because the clocks of control nodes can differ.
             self.record_in_sink(node, Epoch(contact.epoch), via, wall_clock() - Span(contact.silent_ms), &contact.usage);
         }
     }
@@ -131,6 +132,7 @@ impl HeartbeatForwarder {
         match leadership.leader {
             Some(_) if leadership.is_me => self.check_quorum(),
             Some(leader) if leader != self.store.status().id => match self.report_to_leader(leader).await {
+                // The contact counts from the request, because the reply can be delayed on its way.
                 Ok(()) => self.record_leader_contact(begun),
                 Err(why) => tracing::debug!("cannot reach the leader, control node {leader}: {why}"),
             },

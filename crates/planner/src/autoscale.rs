@@ -66,6 +66,7 @@ fn decide(
     let bounds = spec.autoscale.filter(|_| scales)?;
     let fresh = |load: &&Load| load.samples >= options.samples && load.at + options.stale_after >= now;
     let runs = state.instances_of(deployment.id).filter(|i| i.state == InstanceState::Running && i.goal == Goal::Run);
+    // A node must not influence the number of replicas with values for instances of other nodes.
     let measured = runs.filter_map(|i| loads.get(&i.id).filter(fresh).filter(|load| load.node == i.node));
     let (mut total, mut count) = (0_u64, 0_u64);
     for load in measured {
@@ -105,6 +106,7 @@ impl LoadTarget {
             return None;
         }
         let (target_load, unknown) = (desired.saturating_mul(self.target), desired.saturating_sub(count));
+        // The number grows by the measured load, and shrinks by this upper estimate. So a missing value causes neither.
         let at_most = total.saturating_add(unknown.saturating_mul(self.target));
         let number = |load: u64| u32::try_from(load.div_ceil(self.target)).unwrap_or(u32::MAX);
         if total.saturating_mul(100) > target_load.saturating_mul(100 + DEAD_BAND) {

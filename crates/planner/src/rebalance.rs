@@ -194,6 +194,7 @@ impl<'a> Simulation<'a> {
     ) {
         self.attempts += 1;
         let reason = messages::improvement(improvement, from.name.as_str(), to.name.as_str());
+        // Several simulated moves of one instance become one migration from its real node, or none if it returns there.
         let origin = self.moves.get(&instance).map_or(from.id, |(_, first)| first.from);
         if origin == to.id {
             self.moves.remove(&instance);

@@ -78,6 +78,7 @@ impl<'a> Search<'a> {
             let mut now = self.exchange.started;
             if std::mem::replace(&mut self.repeated, true) {
                 now = Instant::now();
+                // An update can have replaced the instances since the last attempt, so each further one reads the current table.
                 self.target = shared.table.load().current(&self.target).cloned().ok_or(Failure::NoInstance)?;
                 if is_over(*self.first_failure.get_or_insert(now)) {
                     return Err(if self.target.upstreams.is_empty() { Failure::NoInstance } else { Failure::Connect });
@@ -89,6 +90,7 @@ impl<'a> Search<'a> {
                     self.exchange.lease.replace(Some(Lease(upstream.clone())));
                     return Ok(upstream.clone());
                 }
+                // A route that has just lost its last instance may get a new one soon, so the request waits for it.
                 None if self.target.emptied.is_none_or(is_over) => return Err(Failure::NoInstance),
                 _ => self.failed.clear(),
             }
@@ -104,8 +106,10 @@ impl<'a> Search<'a> {
         let (now, unreachable) = (self.millis(now), self.exchange.shared().unreachable.load());
         let faults =
             |one: &Upstream| [one.is_in(&unreachable), self.failed.contains(&one.id), one.avoid_until.load(Relaxed) > now];
+        // Arrays compare in order: an unreachable host is the worst fault, and the load decides only between equal faults.
         let rank = |one: &&Arc<Upstream>| (faults(one), one.active.load(Relaxed));
         if all.len() > MAX_COMPARED {
+            // The better of two random instances balances the load almost as well as the best of all, at a constant cost.
             let first = rand::random_range(0..all.len());
             let second = (first + rand::random_range(1..all.len())) % all.len();
             let best = std::cmp::min_by_key(&all[first], &all[second], rank);
@@ -113,6 +117,7 @@ impl<'a> Search<'a> {
                 return Some(best);
             }
         }
+        // `min_by_key` returns the first of equal instances, so a rotating start gives them requests in turn.
         let (before, after) = all.split_at(self.target.turn.fetch_add(1, Relaxed) % all.len());
         after.iter().chain(before).min_by_key(rank)
     }

@@ -102,6 +102,7 @@ impl Client {
             (Phase::Header(since), _) => worker.expired(since, limits.header_timeout),
             (Phase::Linger(since), _) => worker.expired(since, LINGER),
             (Phase::Idle(since), _) if self.http2.get() => {
+                // GOAWAY tells the client which requests it may repeat. The connection is aborted only if the client ignores it.
                 if worker.expired(since, limits.idle_timeout) {
                     self.go_away.notify_one();
                 }

@@ -27,11 +27,13 @@ pub(crate) async fn forward(
 ) -> Result<Response<Source>, Failure> {
     let worker = &exchange.client.worker;
     let has_body = exchange.body.borrow().is_some();
+    // The proxy streams a body and keeps no copy, so it cannot send it twice.
     let repeatable = !has_body && head.method.is_idempotent();
     let mut search = Search::new(exchange, target);
     let (mut use_pool, mut sends) = (true, 0);
     loop {
         let upstream = search.next().await?;
+        // The instance may be closing an old idle connection just now. A request that cannot be repeated needs a fresh one.
         let pooled = if use_pool { worker.pool.take(&upstream, (!repeatable).then_some(POOL_FRESH)) } else { None };
         let is_new = pooled.is_none();
         let link = if is_new { Box::pin(open(exchange, &mut search, &upstream)).await } else { pooled };
@@ -52,14 +54,16 @@ pub(crate) async fn forward(
         if !matches!(failure, Failure::BadResponse | Failure::Unreachable) {
             return Err(failure);
         }
-        // A healthy instance can close an idle connection at any time.
+        // Only a failure on a new connection counts, because a healthy instance may close an idle one.
         if is_new {
             search.avoid(&upstream);
             sends += u32::from(!error.unsent);
         }
+        // If the instance has received no byte, every request is safe to repeat.
         if !error.unsent && (!repeatable || sends >= MAX_SENDS) {
             return Err(failure);
         }
+        // Other idle connections can be closed too, so the next attempt opens a new one.
         use_pool = false;
     }
 }
@@ -91,6 +95,7 @@ fn request(head: &Parts, wishes: Wishes, body: RequestBody, h2c: bool) -> Result
         if wishes.websocket {
             headers::add_websocket(&mut head.headers);
         } else if wishes.trailers {
+            // `TE` applies to only one connection, so HTTP/1.1 requires it in `Connection` (RFC 9110, section 10.1.4).
             head.headers.insert(CONNECTION, HeaderValue::from_static("te"));
         }
         // Without this field, hyper drops the body of a GET request.
@@ -121,6 +126,7 @@ fn accept(
     if let Link::Http1(link) = &mut link {
         // An instance that ignores a body would read it as the next request, and another client would get the response.
         let maybe_unread = !exchange.upload.is_done() || (head.method.is_safe() && exchange.body.borrow().is_some());
+        // NTLM authenticates the connection, so the next client on it would have the rights of this one.
         let private = head.headers.get(AUTHORIZATION).is_some_and(authenticates_connection);
         link.reusable = !(maybe_unread || private || wishes.websocket);
     }

@@ -28,6 +28,7 @@ pub(crate) fn has_token(headers: &HeaderMap, name: &HeaderName, token: &str) -> 
 }
 
 fn is_repeated(headers: &HeaderMap, name: &HeaderName) -> bool {
+    // The lengths differ only if some field is repeated, which saves the search for most requests.
     headers.len() > headers.keys_len() && headers.get_all(name).iter().nth(1).is_some()
 }
 
@@ -110,6 +111,7 @@ fn has_other_coding(headers: &HeaderMap) -> bool {
 pub(crate) fn clean_request(head: &mut Parts, has_body: bool, sender: Sender<'_>) -> Result<Wishes, Failure> {
     let headers = &mut head.headers;
     if head.version == Version::HTTP_2 {
+        // HTTP/2 may split the cookies into several fields, but HTTP/1.1 allows only one (RFC 9113, section 8.2.3).
         join(headers, &COOKIE, b"; ");
     }
     if headers.len() > MAX_HEADER_FIELDS {
@@ -141,6 +143,7 @@ pub(crate) fn clean_response(headers: &mut HeaderMap) -> Result<(), Failure> {
         if has_other_coding(headers) {
             return Err(Failure::BadResponse);
         }
+        // The chunks determine the length. A client that used `Content-Length` instead would misread the next response.
         headers.remove(CONTENT_LENGTH);
     } else if is_repeated(headers, &CONTENT_LENGTH) {
         headers.remove(CONTENT_LENGTH);

@@ -88,6 +88,7 @@ impl Http2 {
     }
 
     pub(crate) fn has_room(self: &Rc<Self>) -> bool {
+        // The count includes the reference of the pool, so at the limit one stream is still free.
         Rc::strong_count(self) <= self.max_streams.get()
     }
 }

@@ -60,6 +60,7 @@ pub(crate) async fn handle(
         source = Source::default();
     }
     let invalid = reply.status == StatusCode::BAD_REQUEST && exchange.failure.get().is_some();
+    // After an invalid request or an unread body, the start of the next request on this connection is unknown.
     let last = invalid || (has_body && !exchange.upload.is_done()) || exchange.shared().draining.load(Relaxed);
     let body = ResponseBody::new(source, exchange);
     if head.version != Version::HTTP_2 && (last || (head.version == Version::HTTP_10 && body.size_hint().exact().is_none())) {
@@ -84,6 +85,7 @@ fn decide(exchange: &Exchange, head: &mut Parts, has_body: bool) -> Result<Decis
     let authority = authority.ok_or(Failure::BadHost)?;
     let host = headers::host_name(&authority).ok_or(Failure::BadHost)?;
     let paths = table.host(&host).ok_or(Failure::NoRoute)?;
+    // The answer follows from the token and the account alone, so each ingress node can give it without knowing the order.
     if let Some(token) = head.uri.path().strip_prefix(CHALLENGE_PATH)
         && let Some(thumbprint) = &table.options.acme_thumbprint
         && paths.values().any(|target| target.route.tls == RouteTls::Auto)
@@ -120,6 +122,7 @@ fn redirect(exchange: &Exchange, head: &Parts, host: &str, route: &Route) -> Opt
 /// Reduces the target to path and query, and applies `strip_path`.
 fn rewrite_target(head: &mut Parts, route: &Route) -> http::Result<()> {
     if head.uri.authority().is_some() {
+        // The authority in the target has selected the route, so the instance must not see another host.
         head.headers.remove(HOST);
         head.uri = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
     }

@@ -52,11 +52,13 @@ impl Socket {
     fn record_write(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         let client = &self.client;
         if result.is_pending() {
+            // The first blocked write sets the time, so that later attempts do not extend the deadline.
             client.blocked.set(client.blocked.get().or(Some(client.worker.now())));
             return result;
         }
         client.blocked.set(None);
         match client.phase.get() {
+            // The end of a response can still be in the buffer of hyper, so the idle time starts with the last write.
             Phase::Idle(_) if !client.http2.get() => client.enter(Phase::Idle),
             Phase::HalfClosed(_) => client.enter(Phase::HalfClosed),
             _ => {}
@@ -75,6 +77,7 @@ impl AsyncRead for Socket {
         }
         ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
         match self.client.phase.get() {
+            // The first byte of a request starts the deadline for its header. Further bytes do not extend it.
             Phase::Idle(_) if !self.client.http2.get() => self.client.enter(Phase::Header),
             Phase::HalfClosed(_) => self.client.enter(Phase::HalfClosed),
             _ => {}

@@ -35,6 +35,7 @@ impl Target {
     fn new(served: ServedRoute, key: RouteKey, old: Option<&Arc<Self>>) -> Self {
         let ServedRoute { route, namespace, deployment, backends } = served;
         let known: HashMap<_, _> = old.iter().flat_map(|old| &old.upstreams).map(|known| (&known.backend, known)).collect();
+        // An unchanged instance keeps its entry, and with it its load and its recent failures.
         let reuse = |backend| known.get(&backend).map_or_else(|| Arc::new(Upstream::new(backend)), |known| Arc::clone(known));
         let upstreams: Vec<_> = backends.into_iter().map(reuse).collect();
         let emptied = match old {
@@ -66,6 +67,7 @@ impl Certificate {
             Ok(key) => Self { pem, key: Some(key), problem: None },
             Err(error) => {
                 let problem = format!("cannot use the certificate of {host}: {error}; run `ring certificate list`");
+                // The previous certificate is better than none, because it may still be valid.
                 Self { pem, key: old.and_then(|old| old.key.clone()), problem: Some(problem) }
             }
         })

@@ -184,6 +184,7 @@ pub(crate) fn missing_path(workload: &Workload, message: &str, host: &str) -> Op
     let absent = ["bind source path does not exist", "no such file or directory"];
     let missing = absent.iter().any(|words| message.contains(words));
     let named = |volume: &&Volume| missing && message.contains(&volume.source);
+    // The message for `/data/db` also contains `/data`, so the longest path is the missing one.
     binds(workload).filter(named).max_by_key(|volume| volume.source.len()).map(|volume| no_such_path(volume, host))
 }
 

@@ -58,6 +58,7 @@ impl Networks {
                     return NetworkGuard { uses: Arc::clone(&self.uses), name };
                 }
             }
+            // The removal holds the lock, so this waits for its end.
             drop(self.lock().await);
         }
     }
@@ -153,6 +154,7 @@ pub(crate) async fn remove_unused(containers: &Containers, names: &[String]) {
 async fn remove(containers: &Containers, name: &str) -> Result<(), RuntimeError> {
     let _lock = containers.networks.lock().await;
     let Some(_removing) = containers.networks.remove(name) else { return Ok(()) };
+    // The mark is set before this check, so that this driver creates no container between the check and the removal.
     if is_used(containers, name).await? {
         return Ok(());
     }
@@ -250,6 +252,7 @@ async fn find_by_name(client: &Client, name: &str) -> Result<Vec<Network>, Runti
 }
 
 fn oldest(networks: &[Network]) -> Option<String> {
+    // The id decides between equal times, so that all agents keep the same network.
     let oldest = networks.iter().min_by_key(|network| (network.created.clone(), network.id.clone()))?;
     oldest.id.clone()
 }

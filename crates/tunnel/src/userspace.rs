@@ -68,6 +68,7 @@ impl UserspaceDevice {
             io::Error::new(error.kind(), format!("cannot open interface '{}': {error}: {step}", config.name))
         })?;
         tun.set_nonblocking(true)?;
+        // The interface outlives this process, so its addresses and routes stay during a restart.
         tun.persist()?;
         let private_key = StaticSecret::from(config.private_key);
         let public_key = PublicKey::from(&private_key);
@@ -134,6 +135,7 @@ impl Device for UserspaceDevice {
 impl Drop for UserspaceDevice {
     fn drop(&mut self) {
         self.shared.stopped.store(true, Ordering::Release);
+        // The event wakes the threads that wait for packets, and `unpark` wakes the thread of the timers.
         let _ = rustix::io::write(&self.shared.stop_event, &1_u64.to_ne_bytes());
         for thread in self.threads.drain(..) {
             thread.thread().unpark();

@@ -103,6 +103,7 @@ impl Checks {
     /// Records the end of the probe that began at `started_at`, and schedules the next one.
     pub(crate) fn finish_probe(&mut self, place: usize, started_at: Age, now: Age) {
         if let Some(check) = self.checks.get_mut(place) {
+            // The interval counts from the start of a probe, so that its duration does not delay all later ones.
             check.next = Some(Span((started_at.0 + interval(&check.spec).0).max(now.0)));
         }
     }
@@ -138,6 +139,7 @@ impl Check {
         let (all, counted) = self.failures;
         if all >= self.spec.threshold {
             self.healthy_since = None;
+            // A readiness check loses its readiness here. Other checks always count as ready.
             self.ready = !self.spec.readiness;
         }
         if counted >= self.spec.threshold {

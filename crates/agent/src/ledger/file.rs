@@ -64,6 +64,7 @@ impl LedgerFile {
         let (records, end) = read(&bytes, &path, node)?;
         if end < bytes.len() {
             tracing::warn!(path = %path.display(), torn = bytes.len() - end, "removed an incomplete write from the ledger");
+            // The next frame can be shorter than the incomplete one, whose rest would then stay in the file.
             file.set_len(end as u64).map_err(|cause| io_error("truncate", &path, cause))?;
         }
         let end = end as u64;
@@ -84,6 +85,7 @@ impl LedgerFile {
         let written = self.file.write_all_at(&frame, self.end);
         let result = written.and_then(|()| if sync { self.file.sync_data() } else { Ok(()) });
         if let Err(cause) = result {
+            // After a failed fsync, the kernel may have dropped the data, and a second fsync can succeed without writing it.
             self.uncertain = true;
             return Err(io_error("write", &self.path(), cause));
         }
@@ -173,8 +175,10 @@ fn write_new_file(dir: &Path, node: NodeId, records: &BTreeMap<InstanceId, Recor
         bytes.extend(frame::encode(&batch)?);
         let mut file = options().create(true).truncate(true).open(&new)?;
         file.write_all(&bytes)?;
+        // The content must be on disk before the rename, or a power failure could leave an empty ledger.
         file.sync_all()?;
         fs::rename(&new, &path)?;
+        // The rename is durable only after the fsync of its directory.
         File::open(dir)?.sync_all()?;
         Ok((file, bytes.len() as u64))
     };

@@ -76,6 +76,7 @@ impl Listeners {
         for keys in missing.chunk_by(|a, b| a.0 == b.0) {
             let (kind, port) = (keys[0].0, keys[0].1.port());
             if let Err(problem) = self.open_port(proxy, keys) {
+                // The ingress retries a port until it opens, so it logs only a changed problem.
                 if before.get(&kind) != Some(&problem) {
                     tracing::warn!("{problem}");
                 }
@@ -144,8 +145,10 @@ impl Listeners {
         }
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
         if address.is_ipv6() {
+            // By default this socket would also take the IPv4 port, which has its own socket.
             socket.set_only_v6(true)?;
         }
+        // Without this option, closed connections in the state TIME_WAIT would block the port after a restart.
         socket.set_reuse_address(true)?;
         socket.set_nonblocking(true)?;
         socket.bind(&address.into())?;

@@ -39,6 +39,7 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
         Some(NotCreated::Blocked(Blocker::Placement(refused))) => Some(refused.failure(missing)),
         _ => None,
     };
+    // An incomplete plan may not have tried all placements, so the recorded reason stays until the next plan.
     let noted = if planner.out.is_incomplete() {
         planner.deployment.placement_failure.clone()
     } else {
@@ -127,6 +128,7 @@ fn remove_failed_starts(planner: &mut DeploymentPlanner<'_, '_>) {
     view::forget(planner.state, &mut spent, false, planner.out);
     planner.views = done;
     planner.views.extend(spent);
+    // The partition has changed the order, but later steps expect the newest attempt at the end.
     planner.views.sort_by_key(|view| (view.attempt, view.record.map(|r| r.created_at), view.id));
 }
 
@@ -147,6 +149,7 @@ fn next_attempt(planner: &DeploymentPlanner<'_, '_>) -> Option<u32> {
     {
         return None;
     }
+    // No instance has run yet, so the next one repeats the attempt and uses no retry.
     let Some(last) = deciding_attempt(&planner.views) else { return Some(planner.views.last().map_or(1, |view| view.attempt)) };
     let spec = &planner.deployment.spec;
     let allowed = last.record.is_some_and(|r| r.attempt_outcome(spec).is_some_and(|outcome| outcome.allows_another(r, spec)));
@@ -173,6 +176,7 @@ fn create_next(planner: &mut DeploymentPlanner<'_, '_>) -> Option<NotCreated> {
 /// Returns true during the backoff after a failed start or after the previous attempt.
 fn is_backing_off(planner: &mut DeploymentPlanner<'_, '_>, attempt: u32) -> bool {
     let policy = planner.deployment.spec.restart;
+    // A withdrawn instance has not failed, so its end causes no delay.
     let counts = |view: &&InstanceView<'_>| if never_ran(view) { view.attempt == attempt && !view.was_withdrawn() } else { true };
     let Some(last) = planner.views.iter().rev().find(counts) else { return false };
     let Some(record) = last.record else { return false };

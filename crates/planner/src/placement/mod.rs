@@ -117,6 +117,7 @@ impl<'a> Placer<'a> {
         counts: &mut InstanceCounts,
     ) -> Result<NodeId, NoFeasibleNode> {
         self.on_hold = true;
+        // An instance on hold has another filter, which the key of the cached failures does not contain.
         self.failures.clear();
         let placed = self.place(deployment, counts);
         self.on_hold = false;
@@ -139,6 +140,7 @@ impl<'a> Placer<'a> {
             .deployment(stopping.deployment)
             .filter(|_| stopping.uses_resources() && !self.released.contains(&stopping.id));
         let usage = other_deployment.map_or(usage, |other_deployment| remove_usage(usage, other_deployment));
+        // The instance can already count as ended in this plan, and must then stay so after the query.
         let first = self.released.insert(stopping.id);
         let fits = self.rejection(node, usage, deployment, counts).is_none();
         if first {
@@ -149,6 +151,7 @@ impl<'a> Placer<'a> {
 
     /// Returns true if this plan has created an instance of the deployment.
     pub(crate) fn has_created(&self, deployment: DeploymentId) -> bool {
+        // The nil id is the smallest one, so the search starts at the first node of this deployment.
         let first = (deployment, NodeId(uuid::Uuid::nil()));
         self.created.range(first..).next().is_some_and(|((of, _), _)| *of == deployment)
     }
@@ -201,6 +204,7 @@ impl<'a> Placer<'a> {
         let start = if sampled { self.first_node() } else { NodeId(uuid::Uuid::nil()) };
         let nodes = state.nodes_from(start);
         for node in nodes {
+            // The search continues beyond the sample until one node fits, so that a refusal always covers all nodes.
             if sampled && (fitting >= MIN_CANDIDATES || (fitting > 0 && seen >= SAMPLE_SIZE)) {
                 self.cursor = Some(node.id);
                 break;
@@ -216,6 +220,7 @@ impl<'a> Placer<'a> {
                 continue;
             }
             fitting += 1;
+            // Tuples compare in order, so failed starts on a node weigh more than spread and load.
             let score = (score::failure_rank(state, deployment, node.id), score::score(node, usage, &deployment.spec, counts));
             if best.as_ref().is_none_or(|(least, _)| score < *least) {
                 best = Some((score, node));

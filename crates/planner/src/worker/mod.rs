@@ -104,6 +104,7 @@ fn reconcile(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutRole<'_>) -> 
     planner.release_held();
     replace_lost(planner);
     health::stop_unhealthy(planner);
+    // A drain has priority over a rebalance, and a deployment moves only one instance at a time.
     if !drain::evict_next(planner, role) {
         moves::continue_next(planner, role);
     }
@@ -190,6 +191,7 @@ fn create_missing(planner: &mut DeploymentPlanner<'_, '_>, findings: &mut Findin
     let mut missing: Vec<NewInstance> = open.iter().filter_map(|slot| restarts::next_instance(planner, slot, findings)).collect();
     missing.extend(slots::free_slots(&planner.views, planner.desired));
     let nothing_left = missing.is_empty() && !findings.backing_off && !slots.iter().any(|slot| slot.live().is_some());
+    // One stopped slot fails an update, because the new version can then never have all its replicas ready.
     findings.crash_loop = findings.stopped_slots.is_some() && (nothing_left || planner.deployment.is_rolling_out());
     if findings.crash_loop {
         return;
@@ -220,6 +222,7 @@ fn create_all(planner: &mut DeploymentPlanner<'_, '_>, missing: Vec<NewInstance>
             }
             Err(Some(refused)) => {
                 findings.blocker.get_or_insert(Blocker::Placement(refused));
+                // Without data, all slots have the same choice of nodes, so the next one would be refused too.
                 if !planner.state.has_slot_data(planner.deployment) {
                     return;
                 }
@@ -238,6 +241,7 @@ fn create(planner: &mut DeploymentPlanner<'_, '_>, instance: NewInstance) -> Res
     let is_taken = has_reason(|reason| matches!(reason, RejectionReason::Port(_) | RejectionReason::Full));
     let is_short =
         has_reason(|reason| matches!(reason, RejectionReason::Cpu(_) | RejectionReason::Memory(_) | RejectionReason::Writer));
+    // These resources can become free when an old instance stops. That cannot help if no node is large enough.
     let contended = is_taken || (is_short && !refused.too_large);
     if contended && planner.stopped_for_update {
         return Err(None);

@@ -41,6 +41,7 @@ pub(super) fn continue_next(planner: &mut DeploymentPlanner<'_, '_>, role: Rollo
             }
             MigrationStep::Wait => {}
             MigrationStep::CreateReplacement => {
+                // The additional slot runs the replacement beside the original.
                 planner.desired += 1;
                 planner.placement = PlacementMode::Migration(pending.to);
             }

@@ -94,6 +94,7 @@ pub(super) fn stopped_slots(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot])
             continue;
         };
         let restarts = restarts(planner, view);
+        // The program itself can exit with 126 or 127. A missing command ends at once, at its first start, and in all slots.
         let never_started = crash.permanent_failure().is_some() && restarts == 0 && !others_run && ended_at_once(view);
         if restarts < limit && !never_started {
             continue;
@@ -123,6 +124,7 @@ pub(super) fn next_instance(
     }
     planner.out.wake_at(due);
     findings.backing_off = true;
+    // The status describes only one crash, so it gets the slot with the most restarts.
     if let Some(crash) = crash.filter(|_| findings.next_restart.as_ref().is_none_or(|(_, limit)| *limit < count)) {
         findings.next_restart = Some((crash, count));
     }

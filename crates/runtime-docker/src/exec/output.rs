@@ -104,6 +104,7 @@ impl Reader {
         self.finished = true;
         self.ending.set_exited();
         let held = self.held.take().unwrap_or_default();
+        // A command can print the same words as the engine, so only these exit codes make the text an error of the engine.
         let refused = matches!(number, 126 | 127) && !held.is_empty();
         let number = if refused { exit_code(number, &String::from_utf8_lossy(&held)) } else { number };
         if !held.is_empty() {

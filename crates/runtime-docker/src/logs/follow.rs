@@ -181,10 +181,12 @@ impl Follower {
     async fn reopen(&mut self, follow: bool) -> Result<(), RuntimeError> {
         self.replay = self.position.replay();
         if let Some(at) = self.position.time() {
+            // A message after the last one can have a slightly older time, so the request starts earlier.
             let since = Some(Timestamp(at.0 - MAX_DISORDER_MS));
             return self.open(LogRequest { tail: None, since, follow }).await;
         }
         // The log was empty, or only later output is requested.
+        // A second request for zero old lines would lose the lines that were written between the two requests.
         if self.request.tail.take() == Some(0) {
             self.request.since = self.request.since.max(Some(self.requested_at));
         }

@@ -64,6 +64,7 @@ impl Peer {
 
     /// Returns the datagram for a packet. Without a session, the packet waits for a handshake.
     pub(super) fn encrypt(&mut self, shared: &Shared, packet: &[u8]) -> Option<Packet> {
+        // WireGuard pads a packet to a multiple of 16 bytes, but not beyond the MTU, because the datagram would be too large.
         let length = packet.len().next_multiple_of(16).min(shared.mtu.load(Ordering::Relaxed).into()).max(packet.len());
         let mut padded = BytesMut::with_capacity(length);
         padded.extend_from_slice(packet);
@@ -93,6 +94,7 @@ impl Peer {
             TunnResult::WriteToNetwork(reply) => (Some(reply), None),
             TunnResult::WriteToTunnel(packet) => (None, Some(packet)),
         };
+        // The message is authentic, so replies follow its path. This reaches a peer behind NAT or with a new address.
         self.path = Some(path);
         if let Some(reply) = reply {
             self.send(shared, reply);
@@ -101,6 +103,7 @@ impl Peer {
             self.complete_handshake(shared);
         }
         let mut packet = packet?;
+        // Without this check, a node could send packets with the addresses of another node's instances.
         let header = Ipv4Header::parse(&packet).filter(|header| self.allowed.contains(&header.source))?;
         packet.truncate(header.length);
         Some(packet)
@@ -123,6 +126,7 @@ impl Peer {
             _ => None,
         };
         if let Some(index) = index {
+            // Later messages name only this index, so the receiving thread needs it to find the peer.
             lock(&shared.sessions).insert(index, self.this.clone());
         }
         if let Some(path) = self.path {
