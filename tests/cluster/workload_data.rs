@@ -115,6 +115,20 @@ fn missing_references_are_reported_recover_and_never_block_deletion() {
 }
 
 #[test]
+fn a_secret_and_its_namespace_are_deleted_directly_after_their_deployment() {
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let ring = cluster.cli();
+    ring.ok(["secret", "create", "key", "-n", "test", "-v", "x"]).unwrap();
+    let mut slow = worker("slow", Runtime::Process, "trap '' TERM; exec sleep 1000");
+    slow["environment"] = json!({ "KEY": { "secretRef": "key" } });
+    slow["stop_grace"] = json!("3s");
+    cluster.wait_status(&cluster.apply_one(slow).unwrap(), "running").unwrap();
+    ring.ok(["rm", "slow"]).unwrap();
+    assert_eq!(ring.ok(["secret", "delete", "key"]).unwrap(), "secret test/key deleted");
+    assert_eq!(ring.ok(["namespace", "delete", "test"]).unwrap(), "namespace test deleted");
+}
+
+#[test]
 fn a_volume_stays_when_its_node_cannot_delete_the_data() {
     let cluster = Cluster::loopback(1, 1).unwrap();
     let ring = cluster.cli();

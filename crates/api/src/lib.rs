@@ -11,6 +11,7 @@ pub mod manifest;
 pub mod model;
 pub mod problem;
 pub mod query;
+pub mod resource;
 #[cfg(feature = "tls")]
 pub mod tls;
 

@@ -6,9 +6,8 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
-    apply, certificate, cluster, completions, config, context, convert, dashboard, delete, deployment, dev, diff, doctor,
-    ingress, init, login, namespace, namespaced, network, node, route, run, schedule, schema, secret, snapshot, token, user,
-    volume, webhook,
+    apply, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, ingress, init,
+    login, namespace, namespaced, network, node, resource, route, run, schedule, schema, snapshot, token, user, webhook,
 };
 use crate::completion::{NamesOf, names};
 use crate::env::env_var;
@@ -130,15 +129,8 @@ pub(crate) enum Command {
     /// Manage scheduled jobs: list, runs, run, suspend, resume
     #[command(subcommand)]
     Schedule(schedule::ScheduleCommand),
-    /// Manage secrets (their values cannot be read back)
-    #[command(subcommand)]
-    Secret(secret::SecretCommand),
-    /// Manage configs
-    #[command(subcommand)]
-    Config(config::ConfigCommand),
-    /// Manage volumes
-    #[command(subcommand)]
-    Volume(volume::VolumeCommand),
+    #[command(flatten)]
+    Resource(resource::ResourceGroup),
     /// Manage namespaces
     #[command(subcommand)]
     Namespace(namespace::NamespaceCommand),

@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, EnvCompleter};
+use futures::future::LocalBoxFuture;
 use ring_api::client::Client;
 use ring_api::query::DeploymentQuery;
+use ring_api::resource::Resource;
 
 use crate::context::{Context, single_attempt};
 use crate::error::CliError;
@@ -55,13 +57,20 @@ pub(crate) fn script(shell: &dyn EnvCompleter) -> Result<String, CliError> {
 #[derive(Clone, Copy)]
 pub(crate) enum NamesOf {
     AcmeCertificates,
-    Configs,
     Deployments,
     Namespaces,
     Nodes,
+    Resource(ListNames),
     Schedules,
-    Secrets,
-    Volumes,
+}
+
+/// Requests the full names of one kind of resource, in one or all namespaces.
+type ListNames = for<'a> fn(&'a Client, Option<&'a str>) -> LocalBoxFuture<'a, Result<Vec<String>, CliError>>;
+
+impl NamesOf {
+    pub(crate) fn resource<T: Resource + Named>() -> Self {
+        Self::Resource(|client, namespace| Box::pin(async move { Ok(full_names(&client.list::<T>(namespace).await?)) }))
+    }
 }
 
 /// Completes the value of an argument with the names of objects.
@@ -115,13 +124,11 @@ impl Request {
             NamesOf::AcmeCertificates => {
                 client.certificates(namespace).await?.into_iter().filter(|one| one.secret.is_none()).map(|one| one.host).collect()
             }
-            NamesOf::Configs => full_names(&client.configs(namespace).await?),
             NamesOf::Deployments => deployments(&client, namespace).await?,
             NamesOf::Namespaces => client.namespaces().await?.into_iter().map(|namespace| namespace.name).collect(),
             NamesOf::Nodes => full_names(&client.nodes().await?),
+            NamesOf::Resource(list) => list(&client, namespace).await?,
             NamesOf::Schedules => full_names(&client.schedules(namespace).await?),
-            NamesOf::Secrets => full_names(&client.secrets(namespace).await?),
-            NamesOf::Volumes => full_names(&client.volumes(namespace).await?),
         })
     }
 }

@@ -164,13 +164,6 @@ impl Context {
         option.or(self.configured_namespace()).cloned().unwrap_or_else(|| Defaults::default().namespace)
     }
 
-    /// Like [`Self::namespace`], for commands that do not use `default` by themselves.
-    pub(crate) fn required_namespace(&self, option: Option<String>) -> Result<String, CliError> {
-        let missing = "the namespace is missing: add --namespace NAME, or run: ring context set-namespace NAME";
-        let found = option.or_else(|| self.configured_namespace().map(ToString::to_string));
-        found.ok_or_else(|| CliError::Usage(missing.to_owned()))
-    }
-
     fn configured_namespace(&self) -> Option<&Name> {
         self.file.context(self.globals.context.as_deref())?.1.namespace.as_ref()
     }
@@ -197,7 +190,8 @@ impl Context {
         self.used_api.set(true);
         // An unreadable file is only an error if it has to provide the token.
         let others = if has_env_hosts() { None } else { self.credential(&target).ok().flatten() };
-        target.client_with(Some(token), others.and_then(|credential| credential.control_nodes).as_ref())
+        let client = target.client_with(Some(token), others.and_then(|credential| credential.control_nodes).as_ref())?;
+        Ok(client.with_context_namespace(self.configured_namespace().cloned()))
     }
 }
 

@@ -4,8 +4,8 @@ use crate::args::{Command, StatusArgs};
 use crate::commands::deployment::DeploymentCommand;
 use crate::commands::node::NodeCommandArgs;
 use crate::commands::{
-    apply, certificate, cluster, completions, config, context, convert, dashboard, delete, deployment, dev, diff, doctor,
-    ingress, init, login, namespace, network, node, route, run, schedule, schema, secret, token, user, volume, webhook,
+    apply, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, ingress, init,
+    login, namespace, network, node, route, run, schedule, schema, token, user, webhook,
 };
 use crate::context::Context;
 use crate::control_nodes;
@@ -60,9 +60,7 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Dashboard(args) => dashboard::run(context.client()?, args).await,
         Command::Deployment(command) => deployment::run(context, command).await,
         Command::Schedule(command) => schedule::run(&context.client()?, command).await,
-        Command::Secret(command) => secret::run(context, command).await,
-        Command::Config(command) => config::run(context, command).await,
-        Command::Volume(command) => volume::run(context, command).await,
+        Command::Resource(group) => group.run(context).await,
         Command::Namespace(command) => namespace::run(context, command).await,
         Command::User(command) => user::run(context, command).await,
         Command::Token(command) => token::run(context, command).await,

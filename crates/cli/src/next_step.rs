@@ -63,23 +63,21 @@ impl CliError {
 }
 
 /// The command that lists the objects of this kind.
-fn list_command(kind: &str) -> Option<&'static str> {
-    Some(match kind {
+fn list_command(kind: &str) -> Option<String> {
+    let command = match kind {
         "deployment" => "deployment list",
         "node" => "node list",
         "control node" => "cluster members",
         "context" => "context configs",
-        "secret" => "secret list",
         "schedule" => "schedule list",
-        "volume" => "volume list",
-        "config" => "config list",
         "namespace" => "namespace list",
         "user" => "user list",
         "token" => "token list",
         "join token" => "cluster token list",
         "webhook" => "webhook list",
-        _ => return None,
-    })
+        _ => return ring_api::resource::NOUNS.contains(&kind).then(|| format!("{} list", kind.replace(' ', "-"))),
+    };
+    Some(command.to_owned())
 }
 
 fn manifest_step(file: &str) -> String {

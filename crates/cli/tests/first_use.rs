@@ -20,13 +20,15 @@ fn new_objects_get_the_namespace_of_the_context() {
     home.file("web.yaml", "deployments: {web: {image: x}}");
     let namespace = |line: &str| run(&home, line).1["deployments"]["web"]["namespace"].clone();
     assert_eq!(namespace("apply --detach web.yaml"), "default");
-    assert!(run(&home, "volume create data").0.err.contains("--namespace"));
+    assert_eq!(run(&home, "volume create data").1["namespace"], "default");
+    assert_eq!(run(&home, "secret create key -v x").1["namespace"], "default");
     assert_eq!(run(&home, "context set-namespace shop").0.code, 0);
     assert!(run(&home, "context").0.out.contains("shop"));
     assert_eq!(namespace("apply --detach web.yaml"), "shop");
     assert_eq!(namespace("run -d --name web x"), "shop");
     assert_eq!(namespace("apply --detach -n other web.yaml"), "other");
     assert_eq!(run(&home, "volume create data").1["namespace"], "shop");
+    assert_eq!(run(&home, "secret create key -v x").1["namespace"], "shop");
 }
 
 #[test]

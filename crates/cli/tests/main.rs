@@ -14,6 +14,7 @@ mod names;
 mod network;
 mod plans;
 mod reference;
+mod resources;
 mod short_commands;
 mod support;
 mod waits;

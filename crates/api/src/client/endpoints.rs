@@ -15,8 +15,8 @@ use crate::model::{
     ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateSecret, CreateToken, CreateUser,
     CreateVolume, Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken, KeyRotation, LogGaps,
     LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage, ObjectReply, PlanReply,
-    Prune, PruneReply, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader, UpdateUser,
-    User, Volume,
+    Prune, PruneReply, PutSecret, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader,
+    UpdateUser, User, Volume,
 };
 use crate::query::{AuditQuery, DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 
@@ -35,26 +35,26 @@ pub(super) fn with_namespace(path: &str, namespace: Option<&str>) -> String {
 }
 
 impl Client {
-    async fn get<T: DeserializeOwned>(&self, path: &str) -> Reply<T> {
+    async fn get_at<T: DeserializeOwned>(&self, path: &str) -> Reply<T> {
         self.call(Request::new(Method::GET, path)).await
     }
 
-    async fn post<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Reply<T> {
+    async fn post_to<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Reply<T> {
         self.call(Request::new(Method::POST, path).json(body)?).await
     }
 
-    async fn delete<T: DeserializeOwned>(&self, path: &str) -> Reply<T> {
+    async fn delete_at<T: DeserializeOwned>(&self, path: &str) -> Reply<T> {
         self.call(Request::new(Method::DELETE, path)).await
     }
 
     /// The health of a control node.
     pub async fn health(&self) -> Reply<Health> {
-        self.get("/healthz").await
+        self.get_at("/healthz").await
     }
 
     /// Logs in and returns an access token.
     pub async fn login(&self, login: &LoginRequest) -> Reply<LoginReply> {
-        self.post("/login", login).await
+        self.post_to("/login", login).await
     }
 
     /// Ends the current login session.
@@ -69,7 +69,7 @@ impl Client {
 
     /// As [`Client::apply`]. The deployments with these labels enter their concurrency groups in this order.
     pub async fn apply_in_order(&self, manifest: &serde_json::Value, labels: &[&str], force: bool) -> Reply<ApplyReply> {
-        self.post(if force { "/deployments?force=true" } else { "/deployments" }, &OrderedManifest { manifest, labels }).await
+        self.post_to(if force { "/deployments?force=true" } else { "/deployments" }, &OrderedManifest { manifest, labels }).await
     }
 
     /// The changes that a manifest would cause. Nothing is changed.
@@ -80,32 +80,32 @@ impl Client {
     /// The changes that [`Client::apply_in_order`] would cause.
     pub async fn plan_in_order(&self, manifest: &serde_json::Value, labels: &[&str], force: bool) -> Reply<PlanReply> {
         let force = if force { "&force=true" } else { "" };
-        self.post(&format!("/deployments?dry_run=true{force}"), &OrderedManifest { manifest, labels }).await
+        self.post_to(&format!("/deployments?dry_run=true{force}"), &OrderedManifest { manifest, labels }).await
     }
 
     /// Lists deployments.
     pub async fn deployments(&self, query: &DeploymentQuery) -> Reply<Vec<Deployment>> {
-        self.get(&with_query("/deployments", &query.encode())).await
+        self.get_at(&with_query("/deployments", &query.encode())).await
     }
 
     /// Returns a deployment.
     pub async fn deployment(&self, id: DeploymentId) -> Reply<Deployment> {
-        self.get(&format!("/deployments/{id}")).await
+        self.get_at(&format!("/deployments/{id}")).await
     }
 
     /// The usage of the host of a node in the last hour.
     pub async fn node_usage(&self, id: NodeId) -> Reply<NodeUsage> {
-        self.get(&format!("/nodes/{id}/usage")).await
+        self.get_at(&format!("/nodes/{id}/usage")).await
     }
 
     /// The current resource usage of a deployment.
     pub async fn deployment_metrics(&self, id: DeploymentId) -> Reply<DeploymentMetrics> {
-        self.get(&format!("/deployments/{id}/metrics")).await
+        self.get_at(&format!("/deployments/{id}/metrics")).await
     }
 
     /// Deletes a deployment.
     pub async fn delete_deployment(&self, id: DeploymentId) -> Reply<RevisionReply> {
-        self.delete(&format!("/deployments/{id}")).await
+        self.delete_at(&format!("/deployments/{id}")).await
     }
 
     /// Replaces the instances of a deployment with the same specification.
@@ -115,7 +115,7 @@ impl Client {
 
     /// Changes the number of instances of a worker. `id` must be its current version.
     pub async fn scale_deployment(&self, id: DeploymentId, replicas: u32) -> Reply<ObjectReply<Deployment>> {
-        self.post(&format!("/deployments/{id}/scale"), &ScaleDeployment { replicas }).await
+        self.post_to(&format!("/deployments/{id}/scale"), &ScaleDeployment { replicas }).await
     }
 
     /// Restores the previous specification of a deployment.
@@ -147,7 +147,7 @@ impl Client {
     /// The events of a deployment, oldest first.
     pub async fn events(&self, id: DeploymentId, query: &EventQuery) -> Reply<Vec<DeploymentEvent>> {
         let query = EventQuery { follow: false, ..query.clone() };
-        self.get(&with_query(&format!("/deployments/{id}/events"), &query.encode())).await
+        self.get_at(&with_query(&format!("/deployments/{id}/events"), &query.encode())).await
     }
 
     /// Follows the events of a deployment: first the existing ones, then new ones.
@@ -158,32 +158,32 @@ impl Client {
 
     /// The audit log of a namespace, oldest entries first.
     pub async fn namespace_audit(&self, name: &str, query: &AuditQuery) -> Reply<Vec<AuditEntry>> {
-        self.get(&with_query(&format!("/namespaces/{}/audit", encode_segment(name)), &query.encode())).await
+        self.get_at(&with_query(&format!("/namespaces/{}/audit", encode_segment(name)), &query.encode())).await
     }
 
     /// The audit log of the cluster and of all namespaces that the user can access, oldest entries first.
     pub async fn cluster_audit(&self, query: &AuditQuery) -> Reply<Vec<AuditEntry>> {
-        self.get(&with_query("/cluster/audit", &query.encode())).await
+        self.get_at(&with_query("/cluster/audit", &query.encode())).await
     }
 
     /// The health check results of a deployment, newest first.
     pub async fn health_checks(&self, id: DeploymentId, query: HealthCheckQuery) -> Reply<Vec<HealthCheckResult>> {
-        self.get(&with_query(&format!("/deployments/{id}/health-checks"), &query.encode())).await
+        self.get_at(&with_query(&format!("/deployments/{id}/health-checks"), &query.encode())).await
     }
 
     /// Lists nodes.
     pub async fn nodes(&self) -> Reply<Vec<Node>> {
-        self.get("/nodes").await
+        self.get_at("/nodes").await
     }
 
     /// Returns a node.
     pub async fn node(&self, id: NodeId) -> Reply<Node> {
-        self.get(&format!("/nodes/{id}")).await
+        self.get_at(&format!("/nodes/{id}")).await
     }
 
     /// The node on the host of the control node that answers.
     pub async fn own_node(&self) -> Reply<Node> {
-        self.get("/node/get").await
+        self.get_at("/node/get").await
     }
 
     /// Changes a node.
@@ -193,12 +193,12 @@ impl Client {
 
     /// The migrations that would spread the instances evenly, and the migrations in progress.
     pub async fn planned_rebalance(&self) -> Reply<Rebalance> {
-        self.get("/nodes/rebalance").await
+        self.get_at("/nodes/rebalance").await
     }
 
     /// Only the migrations in progress. This request is cheaper than [`Client::planned_rebalance`].
     pub async fn moves_under_way(&self) -> Reply<Vec<Move>> {
-        self.get::<Rebalance>("/nodes/rebalance?under_way=true").await.map(|found| found.under_way)
+        self.get_at::<Rebalance>("/nodes/rebalance?under_way=true").await.map(|found| found.under_way)
     }
 
     /// Moves instances until they are spread evenly over the nodes.
@@ -208,12 +208,12 @@ impl Client {
 
     /// Removes a node from the cluster.
     pub async fn remove_node(&self, id: NodeId) -> Reply<RevisionReply> {
-        self.delete(&format!("/nodes/{id}")).await
+        self.delete_at(&format!("/nodes/{id}")).await
     }
 
     /// The status of the cluster.
     pub async fn cluster(&self) -> Reply<ClusterStatus> {
-        self.get("/cluster").await
+        self.get_at("/cluster").await
     }
 
     /// Starts a rotation of the certificate authority. With `force`, ends the current phase without the missing hosts.
@@ -224,7 +224,7 @@ impl Client {
 
     /// Lists control nodes.
     pub async fn members(&self) -> Reply<Vec<Member>> {
-        self.get("/cluster/members").await
+        self.get_at("/cluster/members").await
     }
 
     /// Promotes a learner to a voter.
@@ -234,57 +234,62 @@ impl Client {
 
     /// Removes a control node from the cluster.
     pub async fn remove_member(&self, id: MemberId) -> Reply<RevisionReply> {
-        self.delete(&format!("/cluster/members/{id}")).await
+        self.delete_at(&format!("/cluster/members/{id}")).await
     }
 
     /// Transfers the leadership to another control node.
     pub async fn transfer_leader(&self, to: Option<MemberId>) -> Reply<serde_json::Value> {
-        self.post("/cluster/transfer-leader", &TransferLeader { to }).await
+        self.post_to("/cluster/transfer-leader", &TransferLeader { to }).await
     }
 
     /// Lists join tokens.
     pub async fn join_tokens(&self) -> Reply<Vec<JoinToken>> {
-        self.get("/cluster/tokens").await
+        self.get_at("/cluster/tokens").await
     }
 
     /// Creates a join token.
     pub async fn create_join_token(&self, token: &CreateJoinToken) -> Reply<ObjectReply<JoinToken>> {
-        self.post("/cluster/tokens", token).await
+        self.post_to("/cluster/tokens", token).await
     }
 
     /// Revokes a join token.
     pub async fn revoke_join_token(&self, id: JoinTokenId) -> Reply<RevisionReply> {
-        self.delete(&format!("/cluster/tokens/{id}")).await
+        self.delete_at(&format!("/cluster/tokens/{id}")).await
     }
 
     /// Lists namespaces.
     pub async fn namespaces(&self) -> Reply<Vec<Namespace>> {
-        self.get("/namespaces").await
+        self.get_at("/namespaces").await
     }
 
     /// Creates a namespace.
     pub async fn create_namespace(&self, name: &str) -> Reply<ObjectReply<Namespace>> {
-        self.post("/namespaces", &CreateNamespace { name: name.to_owned() }).await
+        self.post_to("/namespaces", &CreateNamespace { name: name.to_owned() }).await
     }
 
     /// Deletes a namespace.
     pub async fn delete_namespace(&self, name: &str) -> Reply<RevisionReply> {
-        self.delete(&format!("/namespaces/{}", encode_segment(name))).await
+        self.delete_at(&format!("/namespaces/{}", encode_segment(name))).await
     }
 
     /// Deletes finished deployments of a namespace. With `all`, deletes every deployment.
     pub async fn prune(&self, name: &str, all: bool) -> Reply<PruneReply> {
-        self.post(&format!("/namespaces/{}/prune", encode_segment(name)), &Prune { all }).await
+        self.post_to(&format!("/namespaces/{}/prune", encode_segment(name)), &Prune { all }).await
     }
 
     /// Lists secrets without their values.
     pub async fn secrets(&self, namespace: Option<&str>) -> Reply<Vec<Secret>> {
-        self.get(&with_namespace("/secrets", namespace)).await
+        self.list(namespace).await
     }
 
     /// Creates or replaces a secret.
     pub async fn create_secret(&self, secret: &CreateSecret) -> Reply<ObjectReply<Secret>> {
-        self.post("/secrets", secret).await
+        self.put_secret(&PutSecret::new(&secret.namespace, &secret.name, secret.value.clone().into_bytes())).await
+    }
+
+    /// Creates or replaces a secret with a text or a binary value.
+    pub async fn put_secret(&self, secret: &PutSecret) -> Reply<ObjectReply<Secret>> {
+        self.create(secret).await
     }
 
     /// Creates a data key. The leader then encrypts all values with it.
@@ -294,65 +299,62 @@ impl Client {
 
     /// The progress of the data key rotation.
     pub async fn key_rotation(&self) -> Reply<KeyRotation> {
-        self.get("/secrets/rotate-key").await
+        self.get_at("/secrets/rotate-key").await
     }
 
     /// Deletes a secret. With `force`, also if it is in use.
     pub async fn delete_secret(&self, id: SecretId, force: bool) -> Reply<RevisionReply> {
-        let query = if force { "force=true" } else { "" };
-        self.delete(&with_query(&format!("/secrets/{id}"), query)).await
+        self.delete::<Secret>(id, force).await
     }
 
     /// Lists configs.
     pub async fn configs(&self, namespace: Option<&str>) -> Reply<Vec<Config>> {
-        self.get(&with_namespace("/configs", namespace)).await
+        self.list(namespace).await
     }
 
     /// Returns a config.
     pub async fn config(&self, id: ConfigId) -> Reply<Config> {
-        self.get(&format!("/configs/{id}")).await
+        self.get(id).await
     }
 
     /// Deletes a config. With `force`, also if it is in use.
     pub async fn delete_config(&self, id: ConfigId, force: bool) -> Reply<RevisionReply> {
-        let query = if force { "force=true" } else { "" };
-        self.delete(&with_query(&format!("/configs/{id}"), query)).await
+        self.delete::<Config>(id, force).await
     }
 
     /// Lists volumes.
     pub async fn volumes(&self, namespace: Option<&str>) -> Reply<Vec<Volume>> {
-        self.get(&with_namespace("/volumes", namespace)).await
+        self.list(namespace).await
     }
 
     /// Returns a volume.
     pub async fn volume(&self, id: VolumeId) -> Reply<Volume> {
-        self.get(&format!("/volumes/{id}")).await
+        self.get(id).await
     }
 
     /// Creates a volume.
     pub async fn create_volume(&self, volume: &CreateVolume) -> Reply<ObjectReply<Volume>> {
-        self.post("/volumes", volume).await
+        self.create(volume).await
     }
 
     /// Deletes a volume, but not its data. With `force`, also if it is in use.
     pub async fn delete_volume(&self, id: VolumeId, force: bool) -> Reply<RevisionReply> {
-        let query = if force { "force=true" } else { "" };
-        self.delete(&with_query(&format!("/volumes/{id}"), query)).await
+        self.delete::<Volume>(id, force).await
     }
 
     /// Lists users.
     pub async fn users(&self) -> Reply<Vec<User>> {
-        self.get("/users").await
+        self.get_at("/users").await
     }
 
     /// The current user.
     pub async fn me(&self) -> Reply<User> {
-        self.get("/users/me").await
+        self.get_at("/users/me").await
     }
 
     /// Creates a user.
     pub async fn create_user(&self, user: &CreateUser) -> Reply<ObjectReply<User>> {
-        self.post("/users", user).await
+        self.post_to("/users", user).await
     }
 
     /// Changes a user.
@@ -362,22 +364,22 @@ impl Client {
 
     /// Deletes a user.
     pub async fn delete_user(&self, id: UserId) -> Reply<RevisionReply> {
-        self.delete(&format!("/users/{id}")).await
+        self.delete_at(&format!("/users/{id}")).await
     }
 
     /// Lists API tokens without their secret values.
     pub async fn tokens(&self) -> Reply<Vec<Token>> {
-        self.get("/tokens").await
+        self.get_at("/tokens").await
     }
 
     /// Creates an API token.
     pub async fn create_token(&self, token: &CreateToken) -> Reply<ObjectReply<Token>> {
-        self.post("/tokens", token).await
+        self.post_to("/tokens", token).await
     }
 
     /// Returns an API token without its secret value.
     pub async fn token(&self, id: TokenId) -> Reply<Token> {
-        self.get(&format!("/tokens/{id}")).await
+        self.get_at(&format!("/tokens/{id}")).await
     }
 
     /// Replaces the secret value of an API token. The reply contains the new value.
@@ -387,6 +389,6 @@ impl Client {
 
     /// Revokes an API token.
     pub async fn revoke_token(&self, id: TokenId) -> Reply<RevisionReply> {
-        self.delete(&format!("/tokens/{id}")).await
+        self.delete_at(&format!("/tokens/{id}")).await
     }
 }

@@ -4,7 +4,6 @@
 //! same idempotency key, so that the change is made once.
 
 mod access;
-mod binary_secrets;
 mod download;
 mod endpoints;
 mod error;
@@ -20,6 +19,7 @@ mod ordered;
 mod proxy;
 mod relay;
 mod replacement;
+mod resources;
 mod send;
 mod sse;
 mod stop_start;
@@ -42,6 +42,7 @@ pub use crate::tls::{Fingerprint, FingerprintError, TlsFailure};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ring_types::Name;
 use tls::TlsSettings;
 
 /// The former name of [`ClientTimeouts`].
@@ -82,6 +83,7 @@ pub struct Client {
     hosts: Arc<Hosts>,
     token: Option<Arc<str>>,
     traceparent: Option<Arc<str>>,
+    context_namespace: Option<Name>,
     timeouts: ClientTimeouts,
     tls: TlsSettings,
 }
@@ -105,7 +107,16 @@ impl Client {
         }
         let trust = TlsSettings::new(trust, hosts.speak_tls())?;
         let http = build_http(http_builder(patience).tls_backend_preconfigured(trust.config(&[b"h2", b"http/1.1"])?))?;
-        Ok(Self { http, hosts: Arc::new(hosts), token: token.map(Into::into), traceparent: None, timeouts: patience, tls: trust })
+        let token = token.map(Into::into);
+        Ok(Self {
+            http,
+            hosts: Arc::new(hosts),
+            token,
+            traceparent: None,
+            context_namespace: None,
+            timeouts: patience,
+            tls: trust,
+        })
     }
 
     /// Changes the timeouts, except the one for new connections.
@@ -120,6 +131,19 @@ impl Client {
     pub fn with_traceparent(mut self, traceparent: Option<&str>) -> Self {
         self.traceparent = traceparent.map(str::trim).filter(|text| is_header_value(text)).map(Into::into);
         self
+    }
+
+    /// Stores the namespace that the context of the command line sets. Its commands resolve names with it. No request uses it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_context_namespace(mut self, namespace: Option<Name>) -> Self {
+        self.context_namespace = namespace;
+        self
+    }
+
+    #[doc(hidden)]
+    pub const fn context_namespace(&self) -> Option<&Name> {
+        self.context_namespace.as_ref()
     }
 
     /// The control nodes of the client.

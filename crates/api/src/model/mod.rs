@@ -70,6 +70,16 @@ pub use webhook::{CreateWebhook, Delivery, DeliveryState, HookObject, HookPayloa
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+/// The list of all types that implement [`crate::resource::Resource`], in the order of `ring --help`. The server and the command
+/// line pass a macro that generates code for each of them, so a kind that one of them lacks does not compile.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! with_resources {
+    ($generate:ident) => {
+        $generate!(Secret, Config, Volume);
+    };
+}
+
 /// The former name of [`RevisionReply`].
 #[deprecated(note = "use RevisionReply")]
 pub type Done = RevisionReply;

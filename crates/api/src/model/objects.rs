@@ -8,6 +8,9 @@ use ring_types::{ConfigId, SecretId, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::errors::ErrorCode;
+use crate::resource::Resource;
+
 /// A secret. The API never returns its value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Secret {
@@ -194,6 +197,48 @@ impl PutConfig {
             }
         }
         Ok((data, binary))
+    }
+}
+
+impl Resource for Secret {
+    type Id = SecretId;
+    type Create = PutSecret;
+
+    const PATH: &'static str = "/secrets";
+    const NOUN: &'static str = "secret";
+    const NOT_FOUND: ErrorCode = ErrorCode::SecretNotFound;
+
+    fn id(&self) -> SecretId {
+        self.id
+    }
+
+    fn names(&self) -> (&str, &str) {
+        (&self.namespace, &self.name)
+    }
+
+    fn requested_names(request: &PutSecret) -> (&str, &str) {
+        (&request.namespace, &request.name)
+    }
+}
+
+impl Resource for Config {
+    type Id = ConfigId;
+    type Create = PutConfig;
+
+    const PATH: &'static str = "/configs";
+    const NOUN: &'static str = "config";
+    const NOT_FOUND: ErrorCode = ErrorCode::ConfigNotFound;
+
+    fn id(&self) -> ConfigId {
+        self.id
+    }
+
+    fn names(&self) -> (&str, &str) {
+        (&self.namespace, &self.name)
+    }
+
+    fn requested_names(request: &PutConfig) -> (&str, &str) {
+        (&request.namespace, &request.name)
     }
 }
 

@@ -6,6 +6,9 @@ use ring_types::{NodeId, Timestamp, VolumeDriver, VolumeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::errors::ErrorCode;
+use crate::resource::Resource;
+
 /// A named volume. Its data is on a node or on an NFS server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Volume {
@@ -68,4 +71,25 @@ pub struct CreateVolume {
     /// Name or id of the node that already has the data of a local volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+}
+
+impl Resource for Volume {
+    type Id = VolumeId;
+    type Create = CreateVolume;
+
+    const PATH: &'static str = "/volumes";
+    const NOUN: &'static str = "volume";
+    const NOT_FOUND: ErrorCode = ErrorCode::VolumeNotFound;
+
+    fn id(&self) -> VolumeId {
+        self.id
+    }
+
+    fn names(&self) -> (&str, &str) {
+        (&self.namespace, &self.name)
+    }
+
+    fn requested_names(request: &CreateVolume) -> (&str, &str) {
+        (&request.namespace, &request.name)
+    }
 }

@@ -1,67 +1,52 @@
 //! `ring config`: configs and their contents.
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
+use ring_api::model::Config;
 
-use super::namespaced::{List, NamespaceArg, for_each_id};
-use crate::completion::{NamesOf, names};
+use super::namespaced::List;
+use super::resource::{Delete, Inspect, Managed, list};
 use crate::context::Context;
 use crate::error::CliError;
-use crate::format::OutputArgs;
-use crate::output::{ObjectView, Reply};
-use crate::resolve::resolve;
+use crate::output::{Cell, Reply, Row};
 
-/// `ring config`
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
     /// List configs
     #[command(visible_alias = "ls")]
     List(List),
     /// Show a config and its contents
-    Inspect(Inspect),
+    Inspect(Inspect<Config>),
     /// Delete a config
-    Delete(Delete),
+    Delete(Delete<Config>),
 }
 
-#[derive(Debug, Args)]
-pub(crate) struct Inspect {
-    /// Name of the config, NAMESPACE/NAME, its id, or a unique prefix of the id
-    #[arg(value_name = "NAME", add = names(NamesOf::Configs))]
-    id: String,
-    #[command(flatten)]
-    scope: NamespaceArg,
-    #[command(flatten)]
-    output: OutputArgs,
-}
+impl Managed for Config {
+    type Command = ConfigCommand;
 
-#[derive(Debug, Args)]
-pub(crate) struct Delete {
-    /// Names, NAMESPACE/NAME, ids, or unique prefixes of ids
-    #[arg(required = true, value_name = "NAME", add = names(NamesOf::Configs))]
-    ids: Vec<String>,
-    #[command(flatten)]
-    scope: NamespaceArg,
-    /// Delete the config even if a deployment uses it
-    #[arg(short, long)]
-    force: bool,
-}
+    const ABOUT: &'static str = "Manage configs";
 
-pub(crate) async fn run(context: &Context, command: ConfigCommand) -> Result<Reply, CliError> {
-    let client = context.client()?;
-    match command {
-        ConfigCommand::List(args) => args.show(&client, async |namespace| client.configs(namespace).await).await,
-        ConfigCommand::Inspect(args) => {
-            let configs = client.configs(args.scope.as_deref()).await?;
-            let config = client.config(resolve(&configs, &args.id)?.id).await?;
-            Ok(Reply::view(ObjectView(config), args.output.format))
+    async fn run(context: &Context, command: ConfigCommand) -> Result<Reply, CliError> {
+        let client = context.client()?;
+        match command {
+            ConfigCommand::List(args) => list::<Self>(&client, args).await,
+            ConfigCommand::Inspect(args) => args.run(&client).await,
+            ConfigCommand::Delete(args) => args.run(&client).await,
         }
-        ConfigCommand::Delete(args) => {
-            let configs = client.configs(args.scope.as_deref()).await?;
-            for_each_id(&args.ids, async |id| {
-                let config = resolve(&configs, id)?;
-                client.delete_config(config.id, args.force).await?;
-                Ok(format!("config {}/{} deleted", config.namespace, config.name))
-            })
-            .await
-        }
+    }
+}
+
+impl Row for Config {
+    const COLUMNS: &'static [(&'static str, bool)] =
+        &[("Id", false), ("Created", false), ("Updated", false), ("Namespace", false), ("Name", false), ("Keys", false)];
+
+    fn cells(&self) -> Vec<Cell> {
+        vec![
+            Cell::id(self.id),
+            Cell::time(self.created_at),
+            Cell::time(self.updated_at),
+            self.namespace.as_str().into(),
+            self.name.as_str().into(),
+            Cell::keep_start(self.data.keys().chain(self.binary.keys()).cloned().collect::<Vec<_>>().join(",")),
+        ]
     }
 }

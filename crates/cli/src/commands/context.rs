@@ -33,7 +33,7 @@ enum ContextCommand {
         /// Name of the context
         name: String,
     },
-    /// Set the namespace of new objects in the current context
+    /// Set the namespace of the current context, for new objects and for names without a namespace
     SetNamespace {
         /// Name of the namespace
         #[arg(add = names(NamesOf::Namespaces))]

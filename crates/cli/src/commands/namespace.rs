@@ -8,6 +8,7 @@ use ring_api::model::{Namespace, PruneReply};
 use ring_types::{DeploymentId, SecurityLevel};
 
 use super::audit::AuditArgs;
+use super::resource::StopTimeout;
 use super::token::confirm;
 use super::watch::show_list;
 use crate::amounts::counted;
@@ -27,7 +28,7 @@ pub(crate) enum NamespaceCommand {
     #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Delete an empty namespace
-    Delete(Existing),
+    Delete(Delete),
     /// Show or set the security level, which limits the access of instances to hosts
     Security(Security),
     /// Delete finished jobs and deployments without running instances
@@ -43,10 +44,12 @@ pub(crate) struct Name {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Existing {
+pub(crate) struct Delete {
     /// Name of the namespace
     #[arg(add = names(NamesOf::Namespaces))]
     name: String,
+    #[command(flatten)]
+    stopping: StopTimeout,
 }
 
 #[derive(Debug, Args)]
@@ -110,6 +113,7 @@ pub(crate) async fn run(context: &Context, command: NamespaceCommand) -> Result<
         }
         NamespaceCommand::List(args) => show_list(args, async || client.namespaces().await).await,
         NamespaceCommand::Delete(args) => {
+            args.stopping.wait(&client, &format!("namespace {}", args.name), &args.name, |_| true).await?;
             let deleted = client.delete_namespace(&args.name).await;
             with_suggestion(&client, &args.name, deleted).await?;
             Ok(Reply::line(format!("namespace {} deleted", args.name)))

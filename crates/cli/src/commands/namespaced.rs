@@ -16,7 +16,7 @@ const NOTE_WIDTH: usize = 100;
 /// The option `-n` of commands for existing objects.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct NamespaceArg {
-    /// Namespace in which ring looks for the name [default: all]
+    /// Namespace in which ring looks for the name [default: first the namespace of the context]
     #[arg(short, long, value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
     namespace: Option<String>,
 }

@@ -6,6 +6,7 @@ use ring_api::model::{Schedule, StartRun};
 use ring_types::Span;
 
 use super::namespaced::{List, NamespaceArg};
+use super::resource::{Purpose, resolve_name};
 use super::run::parse_variable;
 use super::scheduled::{next_run_line, start_hint};
 use super::wait::wait_for_jobs;
@@ -14,7 +15,6 @@ use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::format::{Format, ListArgs, OutputArgs};
 use crate::output::{ListView, ObjectView, Reply, View, print_data, stdout_info};
-use crate::resolve::resolve;
 use crate::time::parse_duration;
 
 /// `ring schedule`
@@ -46,7 +46,7 @@ struct ScheduleArg {
 impl ScheduleArg {
     async fn find(&self, client: &Client) -> Result<Schedule, CliError> {
         let all = client.schedules(self.scope.as_deref()).await?;
-        resolve(&all, &self.name).cloned()
+        resolve_name(client, &all, self.scope.as_deref(), &self.name, Purpose::Use).cloned()
     }
 }
 

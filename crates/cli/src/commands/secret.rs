@@ -4,18 +4,17 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use ring_api::model::PutSecret;
+use ring_api::model::{PutSecret, Secret};
 
-use super::namespaced::{List, NamespaceArg, for_each_id};
+use super::namespaced::List;
+use super::resource::{Delete, Managed, list};
 use super::rotate_key::{self, RotateKey};
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
-use crate::output::Reply;
-use crate::resolve::resolve;
+use crate::output::{Cell, Reply, Row};
 use crate::text;
 
-/// `ring secret`
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecretCommand {
     /// Create a secret, or change its value
@@ -24,7 +23,7 @@ pub(crate) enum SecretCommand {
     #[command(visible_alias = "ls")]
     List(List),
     /// Delete a secret
-    Delete(Delete),
+    Delete(Delete<Secret>),
     /// Create a new data key and encrypt all secrets and registry passwords with it, without downtime
     RotateKey(RotateKey),
 }
@@ -44,46 +43,49 @@ pub(crate) struct Create {
     value_file: Option<PathBuf>,
 }
 
-#[derive(Debug, Args)]
-pub(crate) struct Delete {
-    /// Names, NAMESPACE/NAME, ids, or unique prefixes of ids
-    #[arg(required = true, value_name = "NAME", add = names(NamesOf::Secrets))]
-    ids: Vec<String>,
-    #[command(flatten)]
-    scope: NamespaceArg,
-    /// Delete the secret even if a deployment uses it
-    #[arg(short, long)]
-    force: bool,
-}
+impl Managed for Secret {
+    type Command = SecretCommand;
 
-pub(crate) async fn run(context: &Context, command: SecretCommand) -> Result<Reply, CliError> {
-    let client = context.client()?;
-    match command {
-        SecretCommand::RotateKey(args) => rotate_key::run(context, args).await,
-        SecretCommand::Create(args) => {
-            let namespace = context.required_namespace(args.namespace)?;
-            let value = match (args.value, &args.value_file) {
-                (Some(value), _) => value.into_bytes(),
-                (None, Some(path)) if path.as_os_str() != "-" => {
-                    std::fs::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?
-                }
-                (None, _) => stdin_bytes()?,
-            };
-            let created = client.put_secret(&PutSecret::new(namespace, args.name, value)).await?.object;
-            let done = if created.created_at == created.updated_at { "created" } else { "changed" };
-            Ok(Reply::line(format!("secret {}/{} {done} (id {})", created.namespace, created.name, created.id)))
-        }
-        SecretCommand::List(args) => args.show(&client, async |namespace| client.secrets(namespace).await).await,
-        SecretCommand::Delete(args) => {
-            let secrets = client.secrets(args.scope.as_deref()).await?;
-            for_each_id(&args.ids, async |id| {
-                let secret = resolve(&secrets, id)?;
-                client.delete_secret(secret.id, args.force).await?;
-                Ok(format!("secret {}/{} deleted", secret.namespace, secret.name))
-            })
-            .await
+    const ABOUT: &'static str = "Manage secrets (their values cannot be read back)";
+
+    async fn run(context: &Context, command: SecretCommand) -> Result<Reply, CliError> {
+        match command {
+            SecretCommand::Create(args) => create(context, args).await,
+            SecretCommand::List(args) => list::<Self>(&context.client()?, args).await,
+            SecretCommand::Delete(args) => args.run(&context.client()?).await,
+            SecretCommand::RotateKey(args) => rotate_key::run(context, args).await,
         }
     }
+}
+
+impl Row for Secret {
+    const COLUMNS: &'static [(&'static str, bool)] =
+        &[("Id", false), ("Created", false), ("Updated", false), ("Namespace", false), ("Name", false)];
+
+    fn cells(&self) -> Vec<Cell> {
+        vec![
+            Cell::id(self.id),
+            Cell::time(self.created_at),
+            Cell::time(self.updated_at),
+            self.namespace.as_str().into(),
+            self.name.as_str().into(),
+        ]
+    }
+}
+
+async fn create(context: &Context, args: Create) -> Result<Reply, CliError> {
+    let client = context.client()?;
+    let namespace = args.namespace.unwrap_or_else(|| context.namespace(None).to_string());
+    let value = match (args.value, &args.value_file) {
+        (Some(value), _) => value.into_bytes(),
+        (None, Some(path)) if path.as_os_str() != "-" => {
+            std::fs::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?
+        }
+        (None, _) => stdin_bytes()?,
+    };
+    let created = client.create::<Secret>(&PutSecret::new(namespace, args.name, value)).await?.object;
+    let done = if created.created_at == created.updated_at { "created" } else { "changed" };
+    Ok(Reply::line(format!("secret {}/{} {done} (id {})", created.namespace, created.name, created.id)))
 }
 
 pub(super) fn read_file(path: &Path) -> Result<String, CliError> {

@@ -1,41 +1,30 @@
 //! `ring volume`: volumes and their data.
 
 use clap::{Args, Subcommand};
-use ring_api::model::{CreateVolume, Volume};
+use ring_api::client::Client;
+use ring_api::model::{CreateVolume, Deployment, Volume};
 use ring_types::VolumeDriver;
 
-use super::namespaced::{List, NamespaceArg, for_each_id};
+use super::namespaced::List;
+use super::resource::{Delete, Inspect, Managed, StopTimeout, list};
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
-use crate::format::OutputArgs;
-use crate::output::{ObjectView, Reply, print_note};
-use crate::resolve::{Named, resolve};
+use crate::output::{Cell, Reply, Row, print_note};
+use crate::resolve::Named;
 use crate::value_parsers::key_value;
 
-/// `ring volume`
 #[derive(Debug, Subcommand)]
 pub(crate) enum VolumeCommand {
     /// List volumes and the location of their data
     #[command(visible_alias = "ls")]
     List(List),
     /// Show a volume
-    Inspect(Inspect),
+    Inspect(Inspect<Volume>),
     /// Create a volume; a deployment also creates the local volumes that it names
     Create(Create),
     /// Delete a volume; without --delete-data, its data remains on the node or file server
-    Delete(Delete),
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Inspect {
-    /// Name of the volume, NAMESPACE/NAME, its id, or a unique prefix of the id
-    #[arg(value_name = "NAME", add = names(NamesOf::Volumes))]
-    id: String,
-    #[command(flatten)]
-    scope: NamespaceArg,
-    #[command(flatten)]
-    output: OutputArgs,
+    Delete(DeleteVolume),
 }
 
 #[derive(Debug, Args)]
@@ -61,57 +50,96 @@ pub(crate) struct Create {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Delete {
-    /// Names, NAMESPACE/NAME, ids, or unique prefixes of ids
-    #[arg(required = true, value_name = "NAME", add = names(NamesOf::Volumes))]
-    ids: Vec<String>,
+pub(crate) struct DeleteVolume {
     #[command(flatten)]
-    scope: NamespaceArg,
-    /// Delete the volume even if a deployment mounts it
-    #[arg(short, long)]
-    force: bool,
+    common: Delete<Volume>,
     /// Also delete the data on the node; if the node is unreachable, nothing is deleted
     #[arg(long, conflicts_with = "force")]
     delete_data: bool,
+    #[command(flatten)]
+    stopping: StopTimeout,
 }
 
-pub(crate) async fn run(context: &Context, command: VolumeCommand) -> Result<Reply, CliError> {
-    let client = context.client()?;
-    match command {
-        VolumeCommand::List(args) => args.show(&client, async |namespace| client.volumes(namespace).await).await,
-        VolumeCommand::Inspect(args) => {
-            let volumes = client.volumes(args.scope.as_deref()).await?;
-            let volume = client.volume(resolve(&volumes, &args.id)?.id).await?;
-            Ok(Reply::view(ObjectView(volume), args.output.format))
-        }
-        VolumeCommand::Create(args) => {
-            let Create { name, namespace, driver, source, node, labels } = args;
-            let namespace = context.required_namespace(namespace)?;
-            let labels = labels.into_iter().collect();
-            let request = CreateVolume { namespace, name, driver, source, labels, node };
-            let created = client.create_volume(&request).await?.object;
-            if let Some(source) = existing_data(&created) {
-                print_note(&source);
+impl Managed for Volume {
+    type Command = VolumeCommand;
+
+    const ABOUT: &'static str = "Manage volumes";
+    const USES: &'static str = "mounts";
+
+    async fn run(context: &Context, command: VolumeCommand) -> Result<Reply, CliError> {
+        let client = context.client()?;
+        match command {
+            VolumeCommand::List(args) => list::<Self>(&client, args).await,
+            VolumeCommand::Inspect(args) => args.run(&client).await,
+            VolumeCommand::Create(args) => create(context, &client, args).await,
+            VolumeCommand::Delete(args) => {
+                args.common.run_with(&client, async |volume| delete(&client, &args, volume).await).await
             }
-            Ok(Reply::line(format!("volume {} created (id {})", created.full_name(), created.id)))
-        }
-        VolumeCommand::Delete(args) => {
-            let volumes = client.volumes(args.scope.as_deref()).await?;
-            for_each_id(&args.ids, async |id| {
-                let volume = resolve(&volumes, id)?;
-                if args.delete_data {
-                    client.delete_volume_and_data(volume.id).await?;
-                    return Ok(format!("volume {} deleted{}", volume.full_name(), deleted_data(volume)));
-                }
-                client.delete_volume(volume.id, args.force).await?;
-                if let Some(left) = remaining_data(volume) {
-                    print_note(&left);
-                }
-                Ok(format!("volume {} deleted", volume.full_name()))
-            })
-            .await
         }
     }
+}
+
+impl Row for Volume {
+    const COLUMNS: &'static [(&'static str, bool)] = &[
+        ("Id", false),
+        ("Created", false),
+        ("Namespace", false),
+        ("Name", false),
+        ("Driver", false),
+        ("Data on", false),
+        ("Used by", false),
+        ("Updated", true),
+        ("Labels", true),
+    ];
+
+    fn cells(&self) -> Vec<Cell> {
+        let labels: Vec<_> = self.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        vec![
+            Cell::id(self.id),
+            Cell::time(self.created_at),
+            self.namespace.as_str().into(),
+            self.name.as_str().into(),
+            self.driver.as_str().into(),
+            self.source.as_deref().or(self.node.as_deref()).unwrap_or_default().into(),
+            self.used_by.join(",").into(),
+            Cell::time(self.updated_at),
+            labels.join(",").into(),
+        ]
+    }
+}
+
+async fn create(context: &Context, client: &Client, args: Create) -> Result<Reply, CliError> {
+    let Create { name, namespace, driver, source, node, labels } = args;
+    let namespace = namespace.unwrap_or_else(|| context.namespace(None).to_string());
+    let request = CreateVolume { namespace, name, driver, source, labels: labels.into_iter().collect(), node };
+    let created = client.create::<Volume>(&request).await?.object;
+    if let Some(source) = existing_data(&created) {
+        print_note(&source);
+    }
+    Ok(Reply::line(format!("volume {} created (id {})", created.full_name(), created.id)))
+}
+
+/// Returns the end of the line about the deletion.
+async fn delete(client: &Client, args: &DeleteVolume, volume: &Volume) -> Result<String, CliError> {
+    if !args.common.force && !volume.used_by.is_empty() {
+        let object = format!("volume {}", volume.full_name());
+        args.stopping.wait(client, &object, &volume.namespace, |deployment| is_in_use_by(volume, deployment)).await?;
+    }
+    if args.delete_data {
+        client.delete_volume_and_data(volume.id).await?;
+        return Ok(deleted_data(volume));
+    }
+    client.delete::<Volume>(volume.id, args.common.force).await?;
+    if let Some(left) = remaining_data(volume) {
+        print_note(&left);
+    }
+    Ok(String::new())
+}
+
+/// A deleted deployment keeps its record for a moment after its last instance, but no longer blocks the volume.
+fn is_in_use_by(volume: &Volume, deployment: &Deployment) -> bool {
+    let mounts = deployment.volumes.iter().any(|mount| mount.object().is_some_and(|name| name.as_str() == volume.name));
+    mounts && deployment.instances.iter().any(|instance| instance.status.is_live())
 }
 
 /// Describes where a volume that was created for a node finds its data.

@@ -2,6 +2,8 @@
 
 use axum::http::Method;
 
+use crate::routes::resource_action;
+
 /// Routes whose action does not follow from the method.
 const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::POST, "/login", "session.login"),
@@ -20,7 +22,6 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::POST, "/schedules/{id}/run", "schedule.run"),
     (Method::POST, "/schedules/{id}/suspend", "schedule.suspend"),
     (Method::POST, "/schedules/{id}/resume", "schedule.resume"),
-    (Method::POST, "/secrets", "secret.put"),
     (Method::POST, "/secrets/rotate-key", "data-key.rotate"),
     (Method::POST, "/namespaces/{name}/prune", "namespace.prune"),
     (Method::GET, "/namespaces/{name}/audit", "namespace.audit"),
@@ -44,7 +45,7 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::DELETE, "/cluster/tokens/{id}", "join-token.revoke"),
 ];
 
-/// Kinds of objects by path prefix, longest prefix first.
+/// Kinds of objects by path prefix, longest prefix first. Resources name their own actions.
 const KINDS: &[(&str, &str)] = &[
     ("/cluster/tokens", "join-token"),
     ("/cluster/members", "member"),
@@ -54,9 +55,6 @@ const KINDS: &[(&str, &str)] = &[
     ("/overview", "deployment"),
     ("/schedules", "schedule"),
     ("/secrets/rotate-key", "data-key"),
-    ("/secrets", "secret"),
-    ("/configs", "config"),
-    ("/volumes", "volume"),
     ("/namespaces", "namespace"),
     ("/network", "network"),
     ("/ingress", "ingress"),
@@ -75,7 +73,6 @@ pub(crate) fn action_name(method: &Method, path: &str) -> String {
     if let Some((.., name)) = ACTION_NAMES.iter().find(|(m, p, _)| m == method && *p == path) {
         return (*name).to_owned();
     }
-    let kind = KINDS.iter().find(|(start, _)| path.starts_with(start)).map_or("server", |(_, kind)| kind);
     let verb = match method.as_str() {
         "GET" | "HEAD" => "read",
         "POST" => "create",
@@ -83,7 +80,10 @@ pub(crate) fn action_name(method: &Method, path: &str) -> String {
         "DELETE" => "delete",
         _ => "other",
     };
-    format!("{kind}.{verb}")
+    resource_action(path, verb).unwrap_or_else(|| {
+        let kind = KINDS.iter().find(|(start, _)| path.starts_with(start)).map_or("server", |(_, kind)| kind);
+        format!("{kind}.{verb}")
+    })
 }
 
 #[cfg(test)]
@@ -112,5 +112,21 @@ mod tests {
         }
         assert_eq!(action_name(&Method::GET, "/secrets/{id}"), "secret.read");
         assert_eq!(action_name(&Method::PATCH, "/nodes/{id}"), "node.update");
+    }
+
+    #[test]
+    fn resources_keep_their_released_names() {
+        for (method, path, name) in [
+            (Method::GET, "/secrets", "secret.read"),
+            (Method::POST, "/secrets", "secret.put"),
+            (Method::DELETE, "/secrets/{id}", "secret.delete"),
+            (Method::GET, "/secrets/rotate-key", "data-key.read"),
+            (Method::POST, "/configs", "config.create"),
+            (Method::PUT, "/configs/{id}", "config.update"),
+            (Method::POST, "/volumes", "volume.create"),
+            (Method::DELETE, "/volumes/{id}", "volume.delete"),
+        ] {
+            assert_eq!(action_name(&method, path), name);
+        }
     }
 }

@@ -20,5 +20,5 @@ pub use password::hash_password;
 pub(super) use security_levels::check_security_levels;
 #[cfg(test)]
 pub(super) use table::ROUTES;
-pub(super) use table::{AccessRule, Resource, Verb, access_rule, scopes};
+pub(super) use table::{AccessRule, Resource, Verb, access_rule, has_permissions, scopes};
 pub(super) use token::{SESSION_LIFE, derive_api_token, hash_of, new_session_token};

@@ -2,62 +2,62 @@
 
 use axum::http::Method;
 
-/// A kind of object, as in scopes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Resource {
-    Deployments,
-    Secrets,
-    Configs,
-    Volumes,
-    Namespaces,
-    Users,
-    Tokens,
-    Webhooks,
-    Nodes,
+/// The objects that a kind covers, which decides the access of a token with limited namespaces.
+#[derive(Clone, Copy)]
+enum Reach {
+    /// The token may read and change the objects of its namespaces.
+    Namespace,
+    /// The token may only read.
     Cluster,
+    /// The objects expose data of all namespaces, so the token may not even read.
+    AllNamespaces,
+}
+
+macro_rules! resources {
+    ($($kind:ident = $word:literal, $reach:ident;)+) => {
+        /// A kind of object, as in scopes.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Resource {
+            $($kind,)+
+        }
+
+        impl Resource {
+            pub(crate) const ALL: &[Self] = &[$(Self::$kind),+];
+
+            /// The name in scopes.
+            pub(crate) const fn as_str(self) -> &'static str {
+                match self { $(Self::$kind => $word),+ }
+            }
+
+            const fn reach(self) -> Reach {
+                match self { $(Self::$kind => Reach::$reach),+ }
+            }
+        }
+    };
+}
+
+resources! {
+    Deployments = "deployments", Namespace;
+    Secrets = "secrets", Namespace;
+    Configs = "configs", Namespace;
+    Volumes = "volumes", Namespace;
+    Namespaces = "namespaces", Namespace;
+    Users = "users", Cluster;
+    Tokens = "tokens", Cluster;
+    Webhooks = "webhooks", AllNamespaces;
+    Nodes = "nodes", Cluster;
+    Cluster = "cluster", Cluster;
 }
 
 impl Resource {
-    /// All kinds.
-    pub(crate) const ALL: &[Self] = &[
-        Self::Deployments,
-        Self::Secrets,
-        Self::Configs,
-        Self::Volumes,
-        Self::Namespaces,
-        Self::Users,
-        Self::Tokens,
-        Self::Webhooks,
-        Self::Nodes,
-        Self::Cluster,
-    ];
-
-    /// The name in scopes.
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Deployments => "deployments",
-            Self::Secrets => "secrets",
-            Self::Configs => "configs",
-            Self::Volumes => "volumes",
-            Self::Namespaces => "namespaces",
-            Self::Users => "users",
-            Self::Tokens => "tokens",
-            Self::Webhooks => "webhooks",
-            Self::Nodes => "nodes",
-            Self::Cluster => "cluster",
-        }
-    }
-
     /// Whether objects of this kind belong to a namespace. A token with limited namespaces may change only such objects.
     pub(crate) const fn in_namespace(self) -> bool {
-        matches!(self, Self::Deployments | Self::Secrets | Self::Configs | Self::Volumes | Self::Namespaces)
+        matches!(self.reach(), Reach::Namespace)
     }
-}
 
-impl Resource {
     /// Whether objects of this kind expose data of all namespaces. A token with limited namespaces may not read them.
     pub(crate) const fn is_cluster_wide(self) -> bool {
-        matches!(self, Self::Webhooks)
+        matches!(self.reach(), Reach::AllNamespaces)
     }
 }
 
@@ -229,6 +229,23 @@ pub(crate) fn access_rule(method: &Method, path: &str) -> Option<AccessRule> {
     ROUTES.iter().find(|(m, p, _)| m == method && *p == path).map(|(_, _, need)| *need)
 }
 
+/// Whether the table has a permission to read and one to write the path `list` + `rest`. The compiler evaluates this for each
+/// resource, and constant code cannot use `==` for texts or methods.
+pub(crate) const fn has_permissions(list: &str, rest: &str) -> bool {
+    let (mut reads, mut writes, mut rows) = (false, false, ROUTES);
+    while let [(_, path, rule), others @ ..] = rows {
+        if let Some((start, end)) = path.split_at_checked(list.len())
+            && start.eq_ignore_ascii_case(list)
+            && end.eq_ignore_ascii_case(rest)
+        {
+            reads |= matches!(rule, Permission(Read, _));
+            writes |= matches!(rule, Permission(Write, _));
+        }
+        rows = others;
+    }
+    reads && writes
+}
+
 /// The supported methods of a path, for the header `Allow`.
 pub(crate) fn methods(path: &str) -> String {
     let own = ROUTES.iter().filter(|(_, p, _)| *p == path).map(|(method, ..)| method.as_str());
@@ -237,9 +254,28 @@ pub(crate) fn methods(path: &str) -> String {
 
 /// All scopes that a token can have.
 pub(crate) fn scopes() -> Vec<String> {
-    let resources =
-        ["deployments", "secrets", "configs", "volumes", "namespaces", "users", "webhooks", "nodes", "cluster"].into_iter();
-    let mut scopes: Vec<_> = resources.flat_map(|r| [format!("{r}:read"), format!("{r}:write")]).collect();
+    // Users see only their own tokens, so no scope covers them.
+    let resources = Resource::ALL.iter().filter(|resource| **resource != Tokens);
+    let mut scopes: Vec<_> = resources.flat_map(|&resource| [permission(Read, resource), permission(Write, resource)]).collect();
     scopes.push("admin".to_owned());
     scopes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_resource_needs_rows_to_read_and_to_write() {
+        assert!(has_permissions("/volumes", "") && has_permissions("/volumes", "/{id}"));
+        assert!(!has_permissions("/backups", "") && !has_permissions("/volume", ""));
+        assert!(!has_permissions("/schedules", "/{id}"), "the path has no row to write");
+    }
+
+    #[test]
+    fn the_scopes_are_the_released_ones() {
+        let kinds = "deployments secrets configs volumes namespaces users webhooks nodes cluster".split(' ');
+        let expected = kinds.flat_map(|kind| [format!("{kind}:read"), format!("{kind}:write")]).chain(["admin".to_owned()]);
+        assert_eq!(scopes(), expected.collect::<Vec<_>>());
+    }
 }

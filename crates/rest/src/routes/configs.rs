@@ -1,114 +1,105 @@
 //! Requests for configs.
 
-use axum::extract::State as Shared;
+use std::sync::Arc;
+
 use ring_api::errors::ErrorCode;
-use ring_api::model::{self, Contents, ObjectReply, PutConfig, RevisionReply};
+use ring_api::model::{self, Contents, ObjectReply, PutConfig};
 use ring_api::query;
 use ring_ca::ids;
-use ring_state::Command;
-use ring_types::{ConfigId, Rule};
+use ring_state::{Command, Config, State};
+use ring_store::Committed;
+use ring_types::{ConfigId, Name, Rule};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use super::namespaced;
+use super::resource::{Change, Served, find_visible};
+use super::resource_openapi::Descriptions;
 use crate::App;
-use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
-use crate::commit::{self, RequestContext};
 use crate::error::{ApiError, Result};
-use crate::state_view::{Query, StateView};
 use crate::view;
 
-/// The routes of this file, grouped by path.
-pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
-    vec![routes!(list_configs, create_config), routes!(get_config, replace_config, delete_config)]
-}
+impl Served for model::Config {
+    type Row = Config;
 
-/// Lists the visible configs, sorted by namespace and name.
-#[utoipa::path(get, path = "/configs", tag = "configs", params(("namespace[]" = Option<Vec<String>>, Query)),
-    responses((status = 200, body = Vec<model::Config>)))]
-async fn list_configs(caller: Caller, view: StateView, Query(query): Query) -> Result<Json<Vec<model::Config>>> {
-    let found = namespaced::list(view.state.configs(), &caller, &query);
-    Ok(Json(found.into_iter().map(view::config).collect()))
-}
+    const DESCRIPTIONS: Descriptions = Descriptions {
+        list: "Lists the visible configs, sorted by namespace and name.",
+        get: "One config with its contents.",
+        create: "Creates a config.",
+        create_errors: &[409],
+        delete: "Deletes a config. A config that a deployment mounts needs `force=true`.",
+        delete_flags: &["force"],
+        delete_errors: &[409],
+    };
 
-/// One config with its contents.
-#[utoipa::path(get, path = "/configs/{id}", tag = "configs", params(("id" = String, Path)),
-    responses((status = 200, body = model::Config)))]
-async fn get_config(caller: Caller, view: StateView, Id(id): Id<ConfigId>) -> Result<Json<model::Config>> {
-    namespaced::find_visible(view.state.config(id), &caller, id).map(|found| Json(view::config(found)))
-}
+    fn rows(state: &State) -> impl Iterator<Item = &Arc<Config>> {
+        state.configs()
+    }
 
-/// Creates a config.
-#[utoipa::path(post, path = "/configs", tag = "configs", request_body = PutConfig,
-    responses((status = 200, body = model::Config), (status = 409, body = ring_api::problem::Problem)))]
-async fn create_config(
-    Shared(app): Shared<App>,
-    caller: Caller,
-    view: StateView,
-    request: RequestContext,
-    Body(body): Body<PutConfig>,
-) -> Result<Json<ObjectReply<model::Config>>> {
-    let (namespace, name) = (commit::parse_name("namespace", &body.namespace)?, commit::parse_name("name", &body.name)?);
-    namespaced::check_create(&caller, &view.state, &namespace)?;
-    let id = ConfigId(ids::derive(request.0, "config"));
-    let (data, binary) = contents(&body)?;
-    let command = Command::PutConfig { id, namespace, name, data, binary, labels: body.labels, create: true };
-    commit_config(&app, request, id, command).await
+    fn row(state: &State, id: ConfigId) -> Option<&Arc<Config>> {
+        state.config(id)
+    }
+
+    fn row_named<'a>(state: &'a State, namespace: &Name, name: &Name) -> Option<&'a Arc<Config>> {
+        state.config_named(namespace, name)
+    }
+
+    fn row_names(config: &Config) -> (&Name, &Name) {
+        (&config.namespace, &config.name)
+    }
+
+    fn view(_: &State, config: &Config) -> Self {
+        Self {
+            id: config.id,
+            namespace: config.namespace.to_string(),
+            name: config.name.to_string(),
+            data: config.data.clone(),
+            binary: view::base64(&config.binary),
+            labels: config.labels.clone(),
+            created_at: Some(config.created_at),
+            updated_at: Some(config.updated_at),
+            version: config.version.0,
+        }
+    }
+
+    async fn create(change: &Change, namespace: Name, name: Name, body: PutConfig) -> Result<Committed> {
+        let id = ConfigId(ids::derive(change.request.0, "config"));
+        let (data, binary) = contents(&body)?;
+        change.commit(Command::PutConfig { id, namespace, name, data, binary, labels: body.labels, create: true }).await
+    }
+
+    async fn delete(change: &Change, id: ConfigId, query: &str) -> Result<Committed> {
+        change.commit(Command::DeleteConfig { id, force: query::flag(query, "force")? }).await
+    }
+
+    fn own_routes() -> Vec<UtoipaMethodRouter<App>> {
+        vec![routes!(replace_config)]
+    }
 }
 
 /// Replaces the contents of a config. Running instances keep the old contents.
 #[utoipa::path(put, path = "/configs/{id}", tag = "configs", params(("id" = String, Path)), request_body = PutConfig,
     responses((status = 200, body = model::Config)))]
 async fn replace_config(
-    Shared(app): Shared<App>,
-    caller: Caller,
-    view: StateView,
-    request: RequestContext,
+    change: Change,
     Id(id): Id<ConfigId>,
     Body(body): Body<PutConfig>,
 ) -> Result<Json<ObjectReply<model::Config>>> {
-    let known = namespaced::find_visible(view.state.config(id), &caller, id)?;
-    if known.namespace.as_str() != body.namespace || known.name.as_str() != body.name {
-        let detail = format!("config '{id}' has the name '{}/{}', and a config cannot be renamed", known.namespace, known.name);
+    let Config { namespace, name, .. } = find_visible::<model::Config>(&change.state, &change.caller, id)?;
+    if namespace.as_str() != body.namespace || name.as_str() != body.name {
+        let detail = format!("config '{id}' has the name '{namespace}/{name}', and a config cannot be renamed");
         return Err(ApiError::new(ErrorCode::ConfigRenamed, detail));
     }
-    let (namespace, name) = (known.namespace.clone(), known.name.clone());
     let (data, binary) = contents(&body)?;
-    let command = Command::PutConfig { id, namespace, name, data, binary, labels: body.labels, create: false };
-    commit_config(&app, request, id, command).await
+    let labels = body.labels;
+    let command =
+        Command::PutConfig { id, namespace: namespace.clone(), name: name.clone(), data, binary, labels, create: false };
+    let done = change.commit(command).await?;
+    change.reply(done, namespace, name).await
 }
 
 fn contents(body: &PutConfig) -> Result<Contents> {
     let wrong =
         |(key, message): (String, String)| ApiError::violation(&format!("binary.{key}"), "config.binary", Rule::Invalid, message);
     body.contents().map_err(wrong)
-}
-
-async fn commit_config(
-    app: &App,
-    request: RequestContext,
-    id: ConfigId,
-    command: Command,
-) -> Result<Json<ObjectReply<model::Config>>> {
-    let (done, state) = app.commit_and_read(&request, command).await?;
-    let config = state.config(id).ok_or_else(|| ApiError::not_found(ErrorCode::ConfigNotFound, id))?;
-    Ok(Json(ObjectReply { object: view::config(config), revision: done.revision.0 }))
-}
-
-/// Deletes a config. A config that a deployment mounts needs `force=true`.
-#[utoipa::path(delete, path = "/configs/{id}", tag = "configs", params(("id" = String, Path), ("force" = Option<bool>, Query)),
-    responses((status = 200, body = RevisionReply), (status = 409, body = ring_api::problem::Problem)))]
-async fn delete_config(
-    Shared(app): Shared<App>,
-    caller: Caller,
-    view: StateView,
-    request: RequestContext,
-    Id(id): Id<ConfigId>,
-    Query(query): Query,
-) -> Result<Json<RevisionReply>> {
-    namespaced::check_delete(view.state.config(id), &caller, id)?;
-    let command = Command::DeleteConfig { id, force: query::flag(&query, "force")? };
-    let done = app.commit(&request, command).await?;
-    Ok(Json(RevisionReply { revision: done.revision.0 }))
 }

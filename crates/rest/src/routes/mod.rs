@@ -29,6 +29,9 @@ mod network;
 mod nodes;
 mod overview;
 mod rebalance;
+mod resource;
+mod resource_list;
+mod resource_openapi;
 mod restart_rollback;
 mod scale;
 mod schedules;
@@ -37,6 +40,7 @@ mod session;
 mod snapshot;
 mod sse;
 mod stop_start;
+mod stopping;
 mod stream_auth;
 mod tokens;
 mod users;
@@ -46,6 +50,8 @@ mod webhooks;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
 use super::App;
+
+pub(super) use resource_list::resource_action;
 
 /// All routes with their descriptions.
 pub(super) fn all() -> OpenApiRouter<App> {
@@ -60,7 +66,6 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         authority::routes(),
         certificates::routes(),
         cluster::routes(),
-        configs::routes(),
         deployments::routes(),
         disks::routes(),
         events::routes(),
@@ -79,16 +84,15 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         nodes::routes(),
         overview::routes(),
         rebalance::routes(),
+        resource_list::routes(),
         restart_rollback::routes(),
         scale::routes(),
         schedules::routes(),
-        secrets::routes(),
         session::routes(),
         snapshot::routes(),
         stop_start::routes(),
         tokens::routes(),
         users::routes(),
-        volumes::routes(),
         webhooks::routes(),
     ];
     files.into_iter().flatten().collect()

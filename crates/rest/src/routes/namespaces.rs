@@ -9,6 +9,7 @@ use ring_types::{DeploymentId, Name};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
+use super::stopping::reject_while_stopping;
 use crate::App;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
@@ -82,6 +83,7 @@ async fn create_namespace(
 async fn delete_namespace(
     Shared(app): Shared<App>,
     caller: Caller,
+    view: StateView,
     request: RequestContext,
     Id(name): Id<Name>,
 ) -> Result<Json<RevisionReply>> {
@@ -90,6 +92,7 @@ async fn delete_namespace(
     if !caller.is_administrator() && app.store.read().await?.namespace(&name).is_some_and(|found| found.security.is_some()) {
         caller.require_administrator("delete a namespace with its own security level")?;
     }
+    reject_while_stopping(&format!("namespace '{name}'"), view.state.deployments_in(&name))?;
     let done = app.commit(&request, Command::DeleteNamespace { name }).await?;
     Ok(Json(RevisionReply { revision: done.revision.0 }))
 }

@@ -23,6 +23,6 @@ pub(super) use ingress::{ingress_node, ingress_settings, listed_route};
 pub(super) use jobs::{index, schedule};
 pub(super) use network::{network, network_namespace, network_node};
 pub(super) use node_problems::node_problems;
-pub(super) use objects::{NamespaceCounts, base64, config, namespace, secret, volume};
+pub(super) use objects::{NamespaceCounts, base64, namespace};
 pub(super) use overview::overview;
 pub(super) use webhook::{delivery, webhook};

@@ -1,11 +1,11 @@
-//! Namespaces, secrets, configs and volumes in the form of the API.
+//! Namespaces and binary contents in the form of the API.
 
 use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring_api::model;
-use ring_state::{Config, Namespace, Secret, State, Volume};
+use ring_state::{Namespace, State};
 use ring_types::Name;
 
 /// Number of objects in each namespace, counted once for a complete list.
@@ -48,54 +48,7 @@ pub(crate) fn namespace(contents: &NamespaceCounts<'_>, namespace: &Namespace) -
     }
 }
 
-pub(crate) fn secret(secret: &Secret) -> model::Secret {
-    model::Secret {
-        id: secret.id,
-        namespace: secret.namespace.to_string(),
-        name: secret.name.to_string(),
-        created_at: Some(secret.created_at),
-        updated_at: Some(secret.updated_at),
-        version: secret.version.0,
-    }
-}
-
 /// Binary contents as Base64, because JSON has no binary values.
 pub(crate) fn base64(contents: &BTreeMap<String, Vec<u8>>) -> BTreeMap<String, String> {
     contents.iter().map(|(key, bytes)| (key.clone(), STANDARD.encode(bytes))).collect()
-}
-
-pub(crate) fn config(config: &Config) -> model::Config {
-    model::Config {
-        id: config.id,
-        namespace: config.namespace.to_string(),
-        name: config.name.to_string(),
-        data: config.data.clone(),
-        binary: base64(&config.binary),
-        labels: config.labels.clone(),
-        created_at: Some(config.created_at),
-        updated_at: Some(config.updated_at),
-        version: config.version.0,
-    }
-}
-
-pub(crate) fn volume(state: &State, volume: &Volume) -> model::Volume {
-    let node_name = |node| state.node(node).map_or_else(|| node.to_string(), |n| n.name.to_string());
-    let mut used_by: Vec<_> = state.deployments_mounting(volume).map(|d| d.spec.name.to_string()).collect();
-    used_by.sort_unstable();
-    used_by.dedup();
-    model::Volume {
-        id: volume.id,
-        namespace: volume.namespace.to_string(),
-        name: volume.name.to_string(),
-        driver: volume.driver,
-        source: volume.source.clone(),
-        labels: volume.labels.clone(),
-        node: volume.node.map(node_name),
-        node_id: volume.node,
-        stored_by_id: volume.stored_by_id,
-        used_by,
-        created_at: Some(volume.created_at),
-        updated_at: Some(volume.updated_at),
-        version: volume.version.0,
-    }
 }

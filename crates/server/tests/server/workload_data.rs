@@ -251,6 +251,37 @@ async fn a_volume_binds_its_deployments_to_its_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_names_the_deployment_that_is_still_stopping() {
+    let (control, admin, host) = start().await;
+    host.runtime.script_default(FakeScript { ignores_term: true, ..FakeScript::default() });
+    let data = json!([{ "type": "volume", "source": "data", "destination": "/data" }]);
+    admin
+        .post("/deployments", &manifest("db", json!({ "kind": "worker", "volumes": data, "stop_grace": "10m" })))
+        .await
+        .expect(200);
+    let id = wait_status(&admin, "db", "running").await["id"].clone();
+    let volume = format!("/volumes/{}", admin.get("/volumes").await.expect(200)[0]["id"].as_str().unwrap());
+    let with_data = format!("{volume}?delete_data=true");
+    let running = admin.delete(&with_data).await.expect(409);
+    assert!(running["detail"].as_str().unwrap().contains("delete the deployment first"), "{running}");
+
+    admin.delete(&format!("/deployments/{}", id.as_str().unwrap())).await.expect(200);
+    // Requests that change something check the local copy first, and a read makes sure that it contains the deletion.
+    assert_eq!(admin.get("/deployments").await.expect(200), json!([]));
+    for (path, object) in
+        [(&*volume, "volume 'ns/data'"), (&*with_data, "volume 'ns/data'"), ("/namespaces/ns", "namespace 'ns'")]
+    {
+        let problem = admin.delete(path).await.expect(409);
+        assert_eq!(problem["detail"], format!("{object} was not deleted, because the deleted deployment 'db' is still stopping"));
+        assert_eq!(problem["code"], "object.conflict");
+    }
+    assert_eq!(admin.delete(&format!("{with_data}&force=true")).await.status, 409, "force never deletes data that is in use");
+    admin.delete(&format!("{volume}?force=true")).await.expect(200);
+    drop(host);
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn volumes_are_created_listed_and_deleted_and_nfs_reaches_the_runtime() {
     let (control, admin, host) = start().await;
     let body = |fields: Value| {

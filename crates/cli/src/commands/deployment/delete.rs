@@ -5,8 +5,9 @@ use ring_api::client::Client;
 use ring_api::model::Deployment;
 use ring_api::query::DeploymentQuery;
 
-use super::lookup::find_in;
+use super::lookup::find_for;
 use crate::commands::namespaced::{NamespaceArg, for_each_id};
+use crate::commands::resource::Purpose;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::Reply;
@@ -28,7 +29,7 @@ pub(crate) struct Delete {
 pub(crate) async fn run(client: &Client, args: Delete) -> Result<Reply, CliError> {
     let Delete { ids, scope, force: _ } = args;
     for_each_id(&ids, async |reference| {
-        let deployment = find_in(client, scope.as_deref(), reference).await?;
+        let deployment = find_for(client, scope.as_deref(), reference, Purpose::Delete).await?;
         // A name selects all versions of the deployment, including the old one during an update. An id selects one version.
         if reference == deployment.full_name() || reference == deployment.name {
             delete_versions(client, &deployment).await?;

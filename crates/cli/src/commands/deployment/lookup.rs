@@ -7,9 +7,10 @@ use ring_api::query::DeploymentQuery;
 use ring_types::DeploymentId;
 
 use crate::commands::namespaced::NamespaceArg;
+use crate::commands::resource::{Purpose, resolve_name};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
-use crate::resolve::{resolve, suggest_name};
+use crate::resolve::suggest_name;
 
 /// A deployment on the command line.
 #[derive(Clone, Debug, Args)]
@@ -33,9 +34,19 @@ pub(super) async fn find(client: &Client, reference: &str) -> Result<Deployment,
     find_in(client, None, reference).await
 }
 
+/// Finds a deployment for a command that does not delete it.
+pub(crate) async fn find_in(client: &Client, namespace: Option<&str>, reference: &str) -> Result<Deployment, CliError> {
+    find_for(client, namespace, reference, Purpose::Use).await
+}
+
 /// Finds a deployment: an id directly, a full name in its namespace, and anything else among the deployments of one or all
 /// namespaces.
-pub(crate) async fn find_in(client: &Client, namespace: Option<&str>, reference: &str) -> Result<Deployment, CliError> {
+pub(crate) async fn find_for(
+    client: &Client,
+    namespace: Option<&str>,
+    reference: &str,
+    purpose: Purpose,
+) -> Result<Deployment, CliError> {
     if let Ok(id) = reference.parse::<DeploymentId>() {
         return match client.deployment(id).await {
             Err(error) if error.status() == Some(404) => {
@@ -49,7 +60,7 @@ pub(crate) async fn find_in(client: &Client, namespace: Option<&str>, reference:
         (query.namespaces, query.name) = (vec![namespace.to_owned()], Some(name.to_owned()));
     }
     let all = client.deployments(&query).await?;
-    let id = match resolve(&all, reference) {
+    let id = match resolve_name(client, &all, namespace, reference, purpose) {
         Ok(found) => found.id,
         // The namespace has no similar name. Perhaps the namespace itself is wrong.
         Err(CliError::NotFound { kind, wanted: reference, near: None }) if !query.namespaces.is_empty() => {
