@@ -70,7 +70,7 @@ fn operation<T: Resource>(verb: &str, noun: &str, summary: &str, errors: &[u16])
 }
 
 fn parameter(name: &str, place: ParameterIn, schema: RefOr<Schema>) -> Parameter {
-    let required = Required::from(matches!(place, ParameterIn::Path));
+    let required = if matches!(place, ParameterIn::Path) { Required::True } else { Required::False };
     ParameterBuilder::new().name(name).parameter_in(place).required(required).schema(Some(schema)).build()
 }
 
