@@ -30,9 +30,7 @@ pub struct Connection {
 /// The answer to a request.
 #[derive(Debug)]
 pub struct Answer {
-    /// Status code.
     pub status: StatusCode,
-    /// Body.
     pub body: Bytes,
 }
 

@@ -21,7 +21,6 @@ const BATCH_SIZE: usize = 50;
 /// The timeout for a connection and for each reply.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Results of the flood.
 #[derive(Default)]
 struct FloodResults {
     replies: AtomicU64,

@@ -16,7 +16,6 @@ pub(crate) struct WebhookReceiver {
     requests: Arc<Mutex<Vec<ReceivedRequest>>>,
 }
 
-/// A received request.
 struct ReceivedRequest {
     signature: String,
     raw: Vec<u8>,

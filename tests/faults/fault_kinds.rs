@@ -3,7 +3,6 @@
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
-/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FaultKind {
     /// Kills a control node with SIGKILL.

@@ -23,7 +23,6 @@ use crate::faults::register_clients::{self, FINAL_READER, Registers};
 
 /// The hosts of the control nodes. The disk of the second one fails on request, and the disk of the last one is small.
 pub(crate) const CONTROLS: [&str; 3] = ["c1", "c2", "c3"];
-/// The hosts of the jobs.
 pub(crate) const JOB_HOSTS: [&str; 2] = ["a1", "a2"];
 /// The host of the databases. It gets no jobs, because some of its faults delete the records of their ends.
 pub(crate) const DATA_HOST: &str = "a3";

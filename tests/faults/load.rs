@@ -14,14 +14,12 @@ use ring_testkit::http::Request;
 use ring_testkit::work::new_key;
 use serde_json::Value;
 
-/// The timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two requests of a client.
 const CLIENT_PAUSE: Duration = Duration::from_millis(60);
 /// How long clients repeat requests without a reply after the end of the run.
 const RETRY_TIME: Duration = Duration::from_secs(90);
 
-/// The result of a request.
 pub(crate) enum RequestResult {
     /// The cluster accepted the request. The values are the body of the reply and the log index.
     Done(Value, u64),

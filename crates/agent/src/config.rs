@@ -39,7 +39,6 @@ pub trait ControlConnector: Send + Sync + 'static {
 pub struct AgentConfig {
     /// Directory of the ledger. Only the agent writes there.
     pub data_dir: PathBuf,
-    /// Id of this node.
     pub node: NodeId,
     /// Cluster ports of the first control nodes. Control nodes send the addresses of the others.
     pub control_addresses: Vec<String>,

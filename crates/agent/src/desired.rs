@@ -9,7 +9,6 @@ use ring_types::{DeploymentId, DeploymentSpec, Generation, Goal, InstanceId, Ins
 /// The specification, goal and generation of one instance, as a control node sends them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
-    /// Id of the instance.
     pub instance: InstanceId,
     /// Deployment of the instance.
     pub deployment: DeploymentId,

@@ -43,7 +43,6 @@ pub(crate) enum ClaimAnswer {
 pub(crate) struct InstanceUpdate {
     /// The current assignment.
     pub(crate) desired: Option<Desired>,
-    /// The answer to the claim.
     pub(crate) claim: Option<ClaimAnswer>,
     /// The newest state whose report is committed.
     pub(crate) acknowledged: Option<InstanceState>,

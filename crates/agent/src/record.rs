@@ -40,7 +40,6 @@ pub struct Record {
     /// Boot id of the host at the start of the instance.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub host_boot: String,
-    /// Digest of the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_digest: Option<String>,
     /// Network address.

@@ -64,7 +64,6 @@ pub enum Durability {
     Lazy,
 }
 
-/// Returns the next step.
 pub fn next_step(facts: &InstanceFacts<'_>) -> Step {
     let Some(record) = facts.record else { return without_record(facts) };
     if let Some(newer) = facts.updated_record(record) {

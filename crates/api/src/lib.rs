@@ -2,6 +2,7 @@
 //!
 //! The command line and the server share these types and the manifest parser. The crate depends neither on the replicated state
 //! nor on the server.
+#![warn(missing_docs, reason = "other programs use this crate")]
 
 #[cfg(feature = "client")]
 pub mod client;

@@ -46,7 +46,6 @@ pub enum CliError {
     Invalid {
         /// Name of the manifest file.
         file: String,
-        /// All violations.
         violations: Vec<Violation>,
     },
     /// A file cannot be read.
@@ -135,7 +134,6 @@ pub enum CliError {
     PartialFailure {
         /// Number of operations.
         total: usize,
-        /// The errors.
         failures: Vec<CliError>,
     },
     /// This build contains only the client.

@@ -51,7 +51,6 @@ pub use reference::{command_reference, error_reference, help_pages};
 /// A parsed command line.
 #[derive(Debug)]
 pub enum Invocation {
-    /// A client command.
     Client(ClientCommand),
     /// A node command, which the caller executes.
     Node(NodeSettings, NodeCommand),

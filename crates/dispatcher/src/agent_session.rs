@@ -35,7 +35,6 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Highest number of claims or reports of one agent that wait to be committed.
 const MAX_PENDING: usize = 64;
 
-/// The end of a session.
 pub(super) enum SessionEnd {
     /// The agent closed the session or cannot be reached.
     Closed,

@@ -38,13 +38,10 @@ pub enum Topic {
     Name(Name, Name),
     /// All deployments of a namespace, as [`Self::Deployment`].
     Namespace(Name),
-    /// All deployments.
     AllDeployments,
-    /// An instance.
     Instance(InstanceId),
     /// An API token or login session.
     Token(TokenId),
-    /// A user.
     User(UserId),
 }
 

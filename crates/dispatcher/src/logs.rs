@@ -22,7 +22,6 @@ const ACK_INTERVAL: u32 = 4;
 /// Selects the output of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogRequest {
-    /// The instance.
     pub instance: InstanceId,
     /// Returns only this number of lines from the end.
     pub tail: Option<u64>,

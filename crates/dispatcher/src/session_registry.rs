@@ -37,7 +37,6 @@ pub(super) enum SessionItem {
     Lines(Vec<LogLine>),
     /// An event of a command in an instance.
     Exec(exec_output::Event),
-    /// The end of the stream.
     End(StreamEnd),
 }
 

@@ -52,7 +52,6 @@ pub enum ToGuest {
     ExecResize {
         /// Id of the command.
         id: u32,
-        /// New size.
         size: TerminalSize,
     },
     /// Kills a command and its descendants. The guest replies with [`crate::ToHost::ExecExited`].
@@ -172,7 +171,6 @@ pub struct Network {
 /// IP address with its prefix length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Address {
-    /// IP address.
     pub address: IpAddr,
     /// Prefix length in bits.
     pub prefix: u8,

@@ -136,7 +136,6 @@ pub struct StartError {
     pub message: String,
 }
 
-/// A step of the start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StartStep {
     /// Set up the root file system.

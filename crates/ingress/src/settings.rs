@@ -26,9 +26,7 @@ pub struct IngressConfig {
 pub struct Settings {
     /// None selects all IPv4 and IPv6 addresses.
     pub address: Option<IpAddr>,
-    /// Port for HTTP.
     pub http_port: u16,
-    /// Port for HTTPS.
     pub https_port: u16,
     /// Whether the process writes an access log.
     pub access_log: bool,

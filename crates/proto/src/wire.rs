@@ -5,26 +5,13 @@
 pub enum WireError {
     /// A required field is missing.
     #[error("{message}.{field} is missing")]
-    Missing {
-        /// The message.
-        message: &'static str,
-        /// The field.
-        field: &'static str,
-    },
+    Missing { message: &'static str, field: &'static str },
     /// A field has a value that this release does not know.
     #[error("{message}.{field} has the unknown value {value}")]
-    Unknown {
-        /// The message.
-        message: &'static str,
-        /// The field.
-        field: &'static str,
-        /// Its value.
-        value: String,
-    },
+    Unknown { message: &'static str, field: &'static str, value: String },
     /// The bytes are not a message of this type.
     #[error("not a {message}: {cause}")]
     Malformed {
-        /// The message.
         message: &'static str,
         /// The error of the decoder.
         cause: String,

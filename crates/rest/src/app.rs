@@ -19,7 +19,6 @@ use crate::rejection_metrics::RejectionMetrics;
 
 /// The components that request handlers use.
 pub struct AppParts {
-    /// The id of the cluster.
     pub cluster: ClusterId,
     /// The id of this control node.
     pub member: MemberId,

@@ -30,7 +30,6 @@ const MAX_CONCURRENT: usize = 16;
 /// Additional time for the engine to stop a container after the grace period.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Timeout of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Driver for the Docker or Podman engine of a host.

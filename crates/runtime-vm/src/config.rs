@@ -51,7 +51,6 @@ pub struct VmConfig {
     pub data_dir: PathBuf,
     /// Filter for system calls of the VMM. Key `seccomp`.
     pub seccomp: Seccomp,
-    /// Resources of the host.
     pub host: HostResources,
     /// Network of the guests. None disables the network and published ports.
     pub network: Option<NetworkConfig>,

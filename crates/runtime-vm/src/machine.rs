@@ -46,7 +46,6 @@ pub(crate) enum Stage {
     Gone(Option<RuntimeError>),
 }
 
-/// Request to a machine.
 pub(crate) enum MachineRequest {
     /// Send a message to the guest.
     Send(ToGuest),

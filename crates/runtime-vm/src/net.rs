@@ -71,7 +71,6 @@ const PORT_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 pub enum PacketFilter {
     /// `iptables` and `iptables-restore`.
     Iptables,
-    /// `nft`.
     Nft,
 }
 

@@ -17,7 +17,6 @@ const RESET: i32 = 100;
 /// Exit code of a disk image that simulates a kernel panic.
 const PANIC: i32 = 101;
 
-/// End of a guest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GuestEnd {
     Off,

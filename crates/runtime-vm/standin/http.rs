@@ -5,7 +5,6 @@ use std::os::unix::net::UnixStream;
 
 use serde_json::{Value, json};
 
-/// A request.
 pub(crate) struct Request {
     pub(crate) method: String,
     /// Path after `/api/v1/`.
@@ -39,7 +38,6 @@ impl Request {
     }
 }
 
-/// A reply.
 pub(crate) struct Reply {
     status: &'static str,
     body: String,

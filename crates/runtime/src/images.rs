@@ -43,7 +43,6 @@ pub trait ImageStore: Send + Sync {
     /// The image with this reference.
     async fn find_image(&self, reference: &str) -> Result<Option<StoredImage>, RuntimeError>;
 
-    /// All images.
     async fn images(&self) -> Result<Vec<StoredImage>, RuntimeError>;
 
     /// Ids of the images of all containers in any state, including those of other programs.

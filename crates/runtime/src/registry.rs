@@ -37,7 +37,6 @@ impl RegistryAnswer {
 /// Source of a local image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ImageOrigin {
-    /// A registry.
     Registry,
     /// Built or loaded on the host, so no registry has a digest of it.
     Host,

@@ -11,9 +11,7 @@ use ring_types::{DeploymentId, DeploymentSpec, ExitOutcome, Generation, Instance
 /// An instance to create. Its environment contains secrets and must not reach a disk or a log.
 #[derive(Clone)]
 pub struct Workload {
-    /// Id of the instance.
     pub instance: InstanceId,
-    /// Id of its deployment.
     pub deployment: DeploymentId,
     /// Generation of the assignment, for the label.
     pub generation: Generation,
@@ -78,14 +76,12 @@ impl fmt::Debug for MountedFile {
     }
 }
 
-/// Login for a registry.
 #[derive(Clone)]
 pub struct RegistryLogin {
     /// Address of the registry. None: the registry in the name of the image.
     pub server: Option<String>,
     /// Account name.
     pub username: String,
-    /// Password.
     pub password: String,
 }
 
@@ -138,9 +134,7 @@ pub enum Observed {
 /// An instance that was found on the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundInstance {
-    /// Id of the instance.
     pub instance: InstanceId,
-    /// Id of its deployment.
     pub deployment: DeploymentId,
     /// Runtime of the instance.
     pub runtime: RuntimeKind,

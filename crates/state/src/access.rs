@@ -7,11 +7,9 @@ use crate::{Role, Scope};
 /// A change of a user. None leaves a field unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserUpdate {
-    /// The user.
     pub id: UserId,
     /// New login name.
     pub username: Option<Name>,
-    /// Hash of the new password.
     pub password_hash: Option<String>,
     /// New role. This revokes all tokens of the user.
     pub role: Option<Role>,
@@ -22,7 +20,6 @@ pub struct UserUpdate {
 /// A login session or an API token. The state contains only its hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiToken {
-    /// Token id.
     pub id: TokenId,
     /// The user of the token.
     pub user: UserId,
@@ -47,7 +44,6 @@ pub struct ApiToken {
 /// A new secret for a token. Its name, scopes, namespaces and expiry stay the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TokenRotation {
-    /// The token.
     pub id: TokenId,
     /// SHA-256 of the new token.
     pub hash: [u8; 32],
@@ -56,7 +52,6 @@ pub struct TokenRotation {
 /// The last use of a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TokenUse {
-    /// The token.
     pub token: TokenId,
     /// Time of the use.
     pub at: Timestamp,

@@ -20,7 +20,6 @@ pub type Scope = String;
 /// A user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Account {
-    /// User id.
     pub id: UserId,
     /// Unique login name.
     pub username: Name,

@@ -13,15 +13,12 @@ pub enum Action {
     /// The action is skipped if the slot has a live instance or the deployment is being deleted. It is also skipped if a volume
     /// is missing or on another node, or if the node has no capacity.
     CreateInstance {
-        /// Id of the new instance.
         id: InstanceId,
-        /// The deployment.
         deployment: DeploymentId,
         /// Slot of the replica.
         slot: u32,
         /// Number of the instance within its slot.
         attempt: u32,
-        /// The node.
         node: NodeId,
         /// The instance follows a crash, so it counts as a restart.
         restart: bool,
@@ -29,10 +26,7 @@ pub enum Action {
         hold: bool,
     },
     /// Lets an instance on hold start. Requires cluster version 4.
-    ReleaseInstance {
-        /// The instance.
-        instance: InstanceId,
-    },
+    ReleaseInstance { instance: InstanceId },
     /// Resets the restart count of a slot that was healthy for its healthy window. Requires cluster version 4.
     ForgiveInstance {
         /// The instance in this slot.
@@ -40,33 +34,20 @@ pub enum Action {
     },
     /// Moves the goal of an instance forward.
     SetGoal {
-        /// The instance.
         instance: InstanceId,
-        /// The new goal.
         goal: Goal,
         /// The reason. An instance keeps its first reason.
         cause: Option<StopCause>,
     },
     /// Marks an instance as lost because its node cannot report the exit status.
-    LoseInstance {
-        /// The instance.
-        instance: InstanceId,
-    },
+    LoseInstance { instance: InstanceId },
     /// Cancels the migration of an instance.
-    DropMove {
-        /// The instance.
-        instance: InstanceId,
-    },
+    DropMove { instance: InstanceId },
     /// Deletes an instance that was removed from its node, or whose node is lost or removed.
-    ForgetInstance {
-        /// The instance.
-        instance: InstanceId,
-    },
+    ForgetInstance { instance: InstanceId },
     /// Records the status of a deployment.
     SetStatus {
-        /// The deployment.
         deployment: DeploymentId,
-        /// The new status.
         status: DeploymentStatus,
         /// One word for the cause.
         reason: String,
@@ -80,10 +61,7 @@ pub enum Action {
     /// Records why instances have no node, or that all have one.
     NotePlacement(PlacementNote),
     /// Resets the restart count of a deployment after a healthy window.
-    ForgiveRestarts {
-        /// The deployment.
-        deployment: DeploymentId,
-    },
+    ForgiveRestarts { deployment: DeploymentId },
     /// Records that a rolling update has more ready instances than at any time so far.
     NoteRollout {
         /// The new version.
@@ -103,10 +81,7 @@ pub enum Action {
         message: String,
     },
     /// Deletes a deployment that is marked for deletion and has no instances.
-    ForgetDeployment {
-        /// The deployment.
-        deployment: DeploymentId,
-    },
+    ForgetDeployment { deployment: DeploymentId },
     /// Records that a scheduled job has handled all times up to `time`. Requires cluster version 4.
     ///
     /// The action is skipped if this time was handled already, or if the schedule is suspended.
@@ -129,7 +104,6 @@ pub enum Action {
     ///
     /// The action is skipped if the number has changed since the decision, or if the new number exceeds the limits.
     Autoscale {
-        /// The deployment.
         deployment: DeploymentId,
         /// The number at the time of the decision.
         from: u32,

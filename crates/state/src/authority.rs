@@ -62,20 +62,17 @@ impl std::fmt::Debug for NewCa {
 /// A confirmation that hosts have completed a phase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CaConfirm {
-    /// The rotation.
     pub rotation: Revision,
     /// The completed phase.
     pub phase: CaPhase,
     /// Control nodes.
     pub members: Vec<MemberId>,
-    /// Nodes.
     pub nodes: Vec<NodeId>,
 }
 
 /// The end of a phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CaStep {
-    /// The rotation.
     pub rotation: Revision,
     /// The phase to end.
     pub phase: CaPhase,

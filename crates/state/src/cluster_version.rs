@@ -17,7 +17,6 @@ pub const SUPPORTED_VERSION: ClusterVersion = ClusterVersion::NEWEST;
 /// they reject data that they cannot read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterVersionRow {
-    /// The version.
     pub level: ClusterVersion,
 }
 
@@ -113,7 +112,6 @@ impl Action {
 }
 
 impl State {
-    /// The cluster version.
     pub fn cluster_version(&self) -> ClusterVersion {
         self.level
     }

@@ -20,7 +20,6 @@ use crate::{
 pub struct Entry {
     /// Time of the leader when it accepted the command.
     pub at: Timestamp,
-    /// Id of the request.
     pub request: RequestId,
     /// The change.
     pub command: Command,
@@ -98,17 +97,14 @@ pub enum Command {
     Ingress(IngressCommand),
     /// Marks deployments for deletion.
     DeleteDeployments {
-        /// The deployments.
         ids: Vec<DeploymentId>,
     },
     /// Marks the finished deployments of a namespace for deletion.
     Prune {
-        /// The namespace.
         namespace: Name,
         /// Marks all deployments, including those that still run.
         all: bool,
     },
-    /// Creates a namespace.
     CreateNamespace {
         /// Name of the namespace.
         name: Name,
@@ -127,11 +123,9 @@ pub enum Command {
     },
     /// Creates a secret or changes its value.
     PutSecret {
-        /// Id for a new secret.
         id: SecretId,
         /// Namespace. It is created if it does not exist.
         namespace: Name,
-        /// Name.
         name: Name,
         /// Nonce and ciphertext. The encryption authenticates `id`.
         sealed: Vec<u8>,
@@ -140,33 +134,26 @@ pub enum Command {
         /// Rejects the command if the secret exists.
         create: bool,
     },
-    /// Deletes a secret.
     DeleteSecret {
-        /// The secret.
         id: SecretId,
         /// Deletes the secret even if a deployment uses it.
         force: bool,
     },
     /// Creates or changes a config.
     PutConfig {
-        /// Id for a new config.
         id: ConfigId,
         /// Namespace. It is created if it does not exist.
         namespace: Name,
-        /// Name.
         name: Name,
         /// Contents by key.
         data: BTreeMap<String, String>,
         /// Contents that are not UTF-8, by key. Requires cluster version 4.
         binary: BTreeMap<String, Vec<u8>>,
-        /// Labels.
         labels: BTreeMap<String, String>,
         /// Rejects the command if the config exists.
         create: bool,
     },
-    /// Deletes a config.
     DeleteConfig {
-        /// The config.
         id: ConfigId,
         /// Deletes the config even if a deployment mounts it.
         force: bool,
@@ -175,14 +162,11 @@ pub enum Command {
     CreateVolume(CreateVolume),
     /// Deletes the record of a volume. The data stays on its host.
     DeleteVolume {
-        /// The volume.
         id: VolumeId,
         /// Deletes the record even if a deployment mounts the volume.
         force: bool,
     },
-    /// Creates a user.
     CreateUser {
-        /// Id of the new user.
         id: UserId,
         /// Login name.
         username: Name,
@@ -195,14 +179,12 @@ pub enum Command {
     UpdateUser(UserUpdate),
     /// Deletes a user with all tokens.
     DeleteUser {
-        /// The user.
         id: UserId,
     },
     /// Stores a login session or an API token. The state machine sets `version` and `created_at`.
     CreateToken(ApiToken),
     /// Deletes tokens. Unknown ids are skipped.
     RevokeTokens {
-        /// The tokens.
         ids: Vec<TokenId>,
     },
     /// Gives a token a new secret. The old secret becomes invalid.
@@ -214,9 +196,7 @@ pub enum Command {
     },
     /// Stores a join token. The state machine sets `version`, `created_at` and `revoked`.
     CreateJoinToken(JoinToken),
-    /// Revokes a join token.
     RevokeJoinToken {
-        /// The join token.
         id: JoinTokenId,
     },
     /// Admits a node. This uses the join token once.
@@ -244,7 +224,6 @@ pub enum Command {
     },
     /// Registers an agent with its node information. The reply contains the epoch.
     RegisterNode {
-        /// The node.
         node: NodeId,
         /// Id of the agent run. The same run keeps its epoch, unless the node was lost.
         boot: RequestId,
@@ -266,17 +245,14 @@ pub enum Command {
     Rebalance(Rebalance),
     /// Raises the cluster version. All control nodes support the formats of this version. It never decreases.
     RaiseLevel {
-        /// The new version.
         level: ClusterVersion,
     },
     /// Removes a node permanently. Its instances count as lost.
     RemoveNode {
-        /// The node.
         node: NodeId,
     },
     /// A node claims instances before it executes them.
     Claim {
-        /// The node.
         node: NodeId,
         /// Epoch of the node.
         epoch: Epoch,
@@ -285,7 +261,6 @@ pub enum Command {
     },
     /// A node reports the observed state of its instances.
     Report {
-        /// The node.
         node: NodeId,
         /// Epoch of the node when it created the reports. Only the current epoch is accepted. None accepts any epoch. Requires
         /// cluster version 3.
@@ -340,7 +315,6 @@ impl Command {
 /// Data of the first log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bootstrap {
-    /// Id of the new cluster.
     pub cluster: ClusterId,
     /// Certificate of the certificate authority, PEM.
     pub ca_certificate: String,
@@ -365,24 +339,20 @@ pub struct Bootstrap {
 /// One config of a manifest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApplyConfig {
-    /// Id for a new config.
     pub id: ConfigId,
     /// Namespace. It is created if it does not exist.
     pub namespace: Name,
-    /// Name.
     pub name: Name,
     /// Contents by key.
     pub data: BTreeMap<String, String>,
     /// Contents that are not UTF-8, by key. Requires cluster version 4.
     pub binary: BTreeMap<String, Vec<u8>>,
-    /// Labels.
     pub labels: BTreeMap<String, String>,
 }
 
 /// One deployment of a manifest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApplyDeployment {
-    /// Id for a new deployment.
     pub id: DeploymentId,
     /// The validated specification.
     pub spec: Arc<DeploymentSpec>,
@@ -404,20 +374,17 @@ impl ApplyDeployment {
 pub struct EnrolNode {
     /// The join token. None for the agent in the process of a control node, which uses the certificate of that node.
     pub token: Option<JoinTokenId>,
-    /// Id of the new node.
     pub node: NodeId,
     /// Requested name. If another node has it, a number is added.
     pub name: Name,
     /// The control node on the same host.
     pub member: Option<MemberId>,
-    /// Labels.
     pub labels: BTreeMap<String, String>,
 }
 
 /// Admission of a control node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EnrolMember {
-    /// The join token.
     pub token: JoinTokenId,
     /// Requested name. If another control node has it, a number is added.
     pub name: Name,

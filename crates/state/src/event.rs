@@ -13,7 +13,6 @@ pub enum EventLevel {
     Error,
 }
 
-/// The kind of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EventKind {
     /// The deployment was created.
@@ -22,7 +21,6 @@ pub enum EventKind {
     Scaled,
     /// Deletion was requested.
     Deleting,
-    /// The status changed.
     StatusChanged,
     /// An instance was placed on a node.
     InstanceAssigned,
@@ -71,13 +69,11 @@ pub enum EventKind {
 pub struct Event {
     /// Event number. It grows across the whole cluster.
     pub id: u64,
-    /// The deployment.
     pub deployment: DeploymentId,
     /// Time of the event.
     pub at: Timestamp,
     /// Severity.
     pub level: EventLevel,
-    /// The kind of the event.
     pub kind: EventKind,
     /// Text for users.
     pub message: String,

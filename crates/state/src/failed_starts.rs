@@ -10,7 +10,6 @@ const PROBLEM_AFTER: u32 = 3;
 /// The consecutive failed starts of one deployment on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedStart {
-    /// The node.
     pub node: NodeId,
     /// Their number.
     pub count: u32,

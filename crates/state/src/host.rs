@@ -56,14 +56,12 @@ pub enum HostCommand {
     Replace(ReplaceNode),
     /// Records that a copy of the data directory was rejected.
     NoteCopy {
-        /// The node.
         node: NodeId,
         /// The IP address of the copy.
         address: String,
     },
     /// Deletes the record of a volume whose data its node has deleted. No later volume looks for this data.
     DeleteEmptyVolume {
-        /// The volume.
         id: VolumeId,
         /// Deletes the record even if a deployment mounts the volume.
         force: bool,
@@ -73,7 +71,6 @@ pub enum HostCommand {
 /// The request of an agent to run a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Registration {
-    /// The node.
     pub node: NodeId,
     /// Id of the agent run.
     pub run: RequestId,
@@ -101,7 +98,6 @@ pub struct AgentRun {
 pub struct ReplaceNode {
     /// A join token for this node. None for the host of a control node, which has proved its right in another way.
     pub token: Option<JoinTokenId>,
-    /// The node.
     pub node: NodeId,
     /// The name for a removed node whose name the state no longer has.
     pub name: Name,

@@ -36,12 +36,10 @@ pub struct TlsHost {
 }
 
 impl State {
-    /// The settings of the ingress.
     pub fn ingress_settings(&self) -> IngressSettings {
         self.meta().map(|meta| meta.ingress.clone()).unwrap_or_default()
     }
 
-    /// The ACME account.
     pub fn acme_account(&self) -> Option<&AcmeAccount> {
         self.meta()?.acme_account.as_ref()
     }

@@ -16,9 +16,7 @@ use crate::{Deployment, RegistryPassword, State};
 pub struct Secret {
     /// Secret id. The encryption authenticates it.
     pub id: SecretId,
-    /// Namespace.
     pub namespace: Name,
-    /// Name.
     pub name: Name,
     /// Nonce and ciphertext.
     pub sealed: Vec<u8>,
@@ -32,7 +30,6 @@ pub struct Secret {
     pub version: Revision,
 }
 
-/// A data key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DataKey {
     /// Id of the data key.
@@ -73,14 +70,12 @@ impl std::fmt::Debug for NewDataKey {
 pub enum SealedValue {
     /// The value of a secret.
     Secret {
-        /// The secret.
         id: SecretId,
         /// The version that was read.
         version: Revision,
     },
     /// The registry password of a deployment. The previous version of the deployment may contain the same one.
     Password {
-        /// The deployment.
         deployment: DeploymentId,
         /// Digest of the password. It changes with the password.
         digest: [u8; 32],
@@ -88,14 +83,12 @@ pub enum SealedValue {
     /// The signing secret of a webhook. It never changes, but each delivery changes the version of its row. So the key identifies
     /// it.
     Webhook {
-        /// The webhook.
         id: WebhookId,
         /// The data key that encrypted the secret.
         key: KeyId,
     },
     /// The private keys of a certificate.
     Certificate {
-        /// The host.
         host: String,
         /// The version that was read.
         version: Revision,
@@ -116,7 +109,6 @@ pub struct Rekey {
 /// One value that was encrypted again.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RekeyedValue {
-    /// The value.
     pub value: SealedValue,
     /// Nonce and ciphertext.
     pub sealed: Vec<u8>,
@@ -129,7 +121,6 @@ impl std::fmt::Debug for RekeyedValue {
 }
 
 impl State {
-    /// A data key.
     pub fn data_key(&self, id: KeyId) -> Option<&Arc<DataKey>> {
         self.data_keys.get(&id)
     }

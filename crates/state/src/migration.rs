@@ -36,7 +36,6 @@ pub struct Rebalance {
 pub struct MigrationRequest {
     /// The instance to migrate.
     pub instance: InstanceId,
-    /// The new node.
     pub to: NodeId,
 }
 

@@ -7,7 +7,6 @@ use ring_types::{Epoch, NodeId, NodeStatus, Span, Timestamp};
 /// A status change that the leader observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeChange {
-    /// The node.
     pub node: NodeId,
     /// Epoch of the node at the time of the observation. Changes for an older epoch are skipped.
     pub epoch: Epoch,
@@ -22,7 +21,6 @@ pub struct NodeChange {
 /// A requested change of a node. None leaves a field unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeUpdate {
-    /// The node.
     pub node: NodeId,
     /// The complete set of labels from the API.
     pub labels: Option<BTreeMap<String, String>>,

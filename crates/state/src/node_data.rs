@@ -11,7 +11,6 @@ use crate::{SlotHome, State};
 pub enum NodeData {
     /// A local named volume.
     Volume {
-        /// Namespace.
         namespace: Name,
         /// Name of the volume.
         name: Name,
@@ -20,11 +19,8 @@ pub enum NodeData {
     },
     /// The host folders or the anonymous volumes of a slot.
     Slot {
-        /// Namespace.
         namespace: Name,
-        /// Name of the deployment.
         deployment: Name,
-        /// The slot.
         slot: u32,
         /// Paths on the host.
         folders: Vec<String>,

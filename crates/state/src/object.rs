@@ -21,7 +21,6 @@ use crate::{
 /// Properties of the whole cluster. There is one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterMeta {
-    /// Cluster id.
     pub cluster: ClusterId,
     /// Creation time.
     pub created_at: Timestamp,
@@ -31,7 +30,6 @@ pub struct ClusterMeta {
     pub ca_certificate: String,
     /// Key of the certificate authority, encrypted with the secret key of the cluster.
     pub ca_key_sealed: Vec<u8>,
-    /// Incarnation of the cluster.
     pub generation: ClusterIncarnation,
     /// Lowest member id of this incarnation. Lower ids that are not in the state belong to an earlier incarnation.
     pub first_member: MemberId,
@@ -56,10 +54,8 @@ pub struct Clock {
     pub next_event: u64,
 }
 
-/// A namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Namespace {
-    /// Name.
     pub name: Name,
     /// Allowed access to hosts. None stands for the default of the configuration. Requires cluster version 4.
     pub security: Option<SecurityLevel>,
@@ -74,7 +70,6 @@ pub struct Namespace {
 /// A deployment. Its replicas, its restart policy and its rules for data change in place. Any other change creates a new deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deployment {
-    /// Deployment id.
     pub id: DeploymentId,
     /// The requested specification.
     pub spec: Arc<DeploymentSpec>,
@@ -143,7 +138,6 @@ pub struct Deployment {
 /// One instance. It is bound to one node and starts at most once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
-    /// Instance id.
     pub id: InstanceId,
     /// The deployment of the instance.
     pub deployment: DeploymentId,
@@ -163,13 +157,11 @@ pub struct Instance {
     pub state: InstanceState,
     /// Network address, if the instance has one.
     pub address: Option<Box<str>>,
-    /// Digest of the image.
     pub image_digest: Option<Box<str>>,
     /// Time of the placement.
     pub created_at: Timestamp,
     /// Start time of the process.
     pub started_at: Option<Timestamp>,
-    /// Exit status.
     pub exit: Option<Box<ExitStatus>>,
     /// Why the instance was stopped, if a stop was requested.
     pub stop_cause: Option<StopCause>,
@@ -307,20 +299,15 @@ impl Node {
     }
 }
 
-/// A config.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Config id.
     pub id: ConfigId,
-    /// Namespace.
     pub namespace: Name,
-    /// Name.
     pub name: Name,
     /// Contents by key.
     pub data: BTreeMap<String, String>,
     /// Contents that are not UTF-8, by key. No key is in both maps. Requires cluster version 4.
     pub binary: BTreeMap<String, Vec<u8>>,
-    /// Labels.
     pub labels: BTreeMap<String, String>,
     /// Creation time.
     pub created_at: Timestamp,
@@ -342,7 +329,6 @@ pub enum JoinRole {
 /// A token that admits hosts. The state contains only its hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinToken {
-    /// Token id.
     pub id: JoinTokenId,
     /// SHA-256 of the secret part.
     pub hash: [u8; 32],
@@ -395,7 +381,6 @@ pub struct Member {
 /// A completed request with its reply. A repeated request receives the same reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PastRequest {
-    /// Request id.
     pub id: RequestId,
     /// Index of the log entry that completed the request.
     pub revision: Revision,

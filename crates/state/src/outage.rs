@@ -8,7 +8,6 @@ use crate::{Instance, Node, State};
 /// A runtime that has worked on a node, and does not answer now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RuntimeOutage {
-    /// The runtime.
     pub runtime: RuntimeKind,
     /// Time of the first report.
     pub since: Timestamp,
@@ -19,9 +18,7 @@ pub struct RuntimeOutage {
 /// The end of the grace period of an outage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LostRuntime {
-    /// The node.
     pub node: NodeId,
-    /// The runtime.
     pub runtime: RuntimeKind,
     /// Start of the outage. A later outage has its own grace period.
     pub since: Timestamp,

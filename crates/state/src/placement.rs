@@ -14,7 +14,6 @@ pub struct PlacementFailure {
 /// The placement result of a deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlacementNote {
-    /// The deployment.
     pub deployment: DeploymentId,
     /// None if all instances have a node.
     pub failure: Option<PlacementFailure>,
@@ -64,7 +63,6 @@ pub enum RejectionReason {
     /// A slot can run only on the node with its host folders or anonymous volumes, and this node does not accept it. Requires
     /// cluster version 5.
     Data {
-        /// The slot.
         slot: u32,
         /// Name of the node with the data. None if that node was removed from the cluster.
         node: Option<String>,

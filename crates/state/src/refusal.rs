@@ -34,7 +34,6 @@ pub enum RefusalCode {
     Conflict,
     /// The token is expired, used up, revoked or for another role.
     Forbidden,
-    /// A limit is reached.
     LimitReached,
     /// The command is not possible in the current state.
     Invalid,

@@ -18,7 +18,6 @@ pub struct Remains {
 /// A removed node. A host can continue as this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemovedNode {
-    /// Node id.
     pub id: NodeId,
     /// Its last name. Another node can have it now.
     pub name: Name,
@@ -29,11 +28,8 @@ pub struct RemovedNode {
 /// A deleted volume whose data is stored under its id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeletedVolume {
-    /// Volume id.
     pub id: VolumeId,
-    /// Namespace.
     pub namespace: Name,
-    /// Name.
     pub name: Name,
     /// The node with the data.
     pub node: NodeId,

@@ -35,7 +35,6 @@ pub enum Reply {
 pub struct DeploymentOutcome {
     /// The current deployment of this name.
     pub id: DeploymentId,
-    /// The change.
     pub outcome: DeploymentChange,
 }
 
@@ -59,7 +58,6 @@ pub enum DeploymentChange {
 /// The result of one claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClaimOutcome {
-    /// The instance.
     pub instance: InstanceId,
     /// The node may execute the instance.
     pub granted: bool,
@@ -70,7 +68,6 @@ pub struct ClaimOutcome {
 pub struct AppliedEntry {
     /// Index of the log entry. For a repeated request, the index of the entry that handled it first.
     pub revision: Revision,
-    /// The reply.
     pub reply: Reply,
     /// The changed rows, with each key once.
     pub rows: Vec<RowChange>,

@@ -7,13 +7,10 @@ use ring_types::{ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Tim
 /// The observed state of one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceReport {
-    /// The instance.
     pub instance: InstanceId,
-    /// The state.
     pub state: InstanceState,
     /// Network address.
     pub address: Option<String>,
-    /// Digest of the image.
     pub image_digest: Option<String>,
     /// Start time of the process.
     pub started_at: Option<Timestamp>,

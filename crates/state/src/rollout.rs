@@ -47,7 +47,6 @@ pub enum RolloutPhase {
 pub struct ReplaceDeployment {
     /// The deployment to replace.
     pub id: DeploymentId,
-    /// Id of the new deployment.
     pub successor: DeploymentId,
     /// As in an apply request.
     pub rollout_deadline: Option<Span>,
@@ -58,7 +57,6 @@ pub struct ReplaceDeployment {
 pub struct PreviousVersion {
     /// Its specification.
     pub spec: Arc<DeploymentSpec>,
-    /// Its registry password.
     pub registry_password: Option<RegistryPassword>,
     /// The owner of its anonymous volumes, which stay for a rollback. Requires cluster version 5.
     pub volume_origin: Option<DeploymentId>,

@@ -37,7 +37,6 @@ pub trait RowReader<T, E> {
 /// A written or deleted row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowChange {
-    /// The key.
     pub key: RowKey,
     /// The new row. None if it was deleted.
     pub row: Option<Row>,

@@ -38,7 +38,6 @@ pub struct Run {
 pub struct RunSchedule {
     /// The scheduled job.
     pub id: DeploymentId,
-    /// Id of the new run.
     pub run: DeploymentId,
     /// Environment variables that override those of the scheduled job.
     pub environment: BTreeMap<String, String>,

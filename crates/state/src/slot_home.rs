@@ -16,26 +16,22 @@ use crate::{Deployment, State, Volume};
 /// Identifies the home of a slot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SlotKey {
-    /// Namespace.
     pub namespace: Name,
     /// Name of the deployment. The runs of a schedule share its name.
     pub name: Name,
     /// See [`SlotHome::owner`].
     pub owner: Option<DeploymentId>,
-    /// The slot.
     pub slot: u32,
 }
 
 /// The node on which a slot has its host folders or its anonymous volumes. Requires cluster version 5.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotHome {
-    /// Namespace.
     pub namespace: Name,
     /// Name of the deployment.
     pub name: Name,
     /// The version that created the anonymous volumes. None for host folders.
     pub owner: Option<DeploymentId>,
-    /// The slot.
     pub slot: u32,
     /// The node. It can be removed from the cluster.
     pub node: NodeId,

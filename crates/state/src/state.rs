@@ -17,9 +17,7 @@ use crate::{
 /// Resources that the instances of a node reserve.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// CPU.
     pub cpu: Cpu,
-    /// Memory.
     pub memory: Memory,
     /// Number of GPUs.
     pub gpus: u32,
@@ -88,7 +86,6 @@ impl State {
         self.clock.now
     }
 
-    /// A namespace.
     pub fn namespace(&self, name: &Name) -> Option<&Arc<Namespace>> {
         self.namespaces.get(name)
     }
@@ -98,7 +95,6 @@ impl State {
         self.namespaces.values()
     }
 
-    /// A deployment.
     pub fn deployment(&self, id: DeploymentId) -> Option<&Arc<Deployment>> {
         self.deployments.get(&id)
     }
@@ -130,7 +126,6 @@ impl State {
         self.replacements.range((old, id(0))..=(old, id(u128::MAX))).map(|(_, new)| *new)
     }
 
-    /// An instance.
     pub fn instance(&self, id: InstanceId) -> Option<&Arc<Instance>> {
         self.instances.get(&id)
     }
@@ -178,7 +173,6 @@ impl State {
         self.usage.get(&node).copied().unwrap_or_default()
     }
 
-    /// A node.
     pub fn node(&self, id: NodeId) -> Option<&Arc<Node>> {
         self.nodes.get(&id)
     }
@@ -198,7 +192,6 @@ impl State {
         self.nodes.range(id..).chain(self.nodes.range(..id)).map(|(_, node)| node)
     }
 
-    /// A secret.
     pub fn secret(&self, id: SecretId) -> Option<&Arc<Secret>> {
         self.secrets.get(&id)
     }
@@ -218,7 +211,6 @@ impl State {
         self.secrets.values()
     }
 
-    /// A config.
     pub fn config(&self, id: ConfigId) -> Option<&Arc<Config>> {
         self.configs.get(&id)
     }
@@ -238,7 +230,6 @@ impl State {
         self.configs.values()
     }
 
-    /// A volume.
     pub fn volume(&self, id: VolumeId) -> Option<&Arc<Volume>> {
         self.volumes.get(&id)
     }
@@ -274,7 +265,6 @@ impl State {
         })
     }
 
-    /// A user.
     pub fn user(&self, id: UserId) -> Option<&Arc<Account>> {
         self.users.get(&id)
     }
@@ -289,7 +279,6 @@ impl State {
         self.users.values()
     }
 
-    /// A token.
     pub fn token(&self, id: TokenId) -> Option<&Arc<ApiToken>> {
         self.tokens.get(&id)
     }
@@ -311,7 +300,6 @@ impl State {
         self.tokens.values()
     }
 
-    /// A join token.
     pub fn join_token(&self, id: JoinTokenId) -> Option<&Arc<JoinToken>> {
         self.join_tokens.get(&id)
     }

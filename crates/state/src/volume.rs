@@ -7,17 +7,13 @@ use ring_types::{KeyId, Name, NodeId, Revision, Timestamp, VolumeDriver, VolumeI
 /// A named volume. The row contains the location of the data, which is on a node or a file server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Volume {
-    /// Volume id.
     pub id: VolumeId,
-    /// Namespace.
     pub namespace: Name,
-    /// Name.
     pub name: Name,
     /// Type of the storage.
     pub driver: VolumeDriver,
     /// Location on a file server, `server:/path`.
     pub source: Option<String>,
-    /// Labels.
     pub labels: BTreeMap<String, String>,
     /// The node with the data of a local volume. All instances that mount the volume run there. None until the first one is
     /// placed.
@@ -55,17 +51,14 @@ impl std::fmt::Debug for RegistryPassword {
 /// Data for a new volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateVolume {
-    /// Volume id.
     pub id: VolumeId,
     /// Namespace. It is created if it does not exist.
     pub namespace: Name,
-    /// Name.
     pub name: Name,
     /// Type of the storage.
     pub driver: VolumeDriver,
     /// Location on a file server, `server:/path`.
     pub source: Option<String>,
-    /// Labels.
     pub labels: BTreeMap<String, String>,
     /// The node that already has the data of a local volume.
     pub node: Option<NodeId>,

@@ -51,30 +51,20 @@ impl Webhook {
 /// The object of an event.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HookObject {
-    /// A deployment.
     Deployment {
-        /// Deployment id.
         id: DeploymentId,
-        /// Namespace.
         namespace: Name,
-        /// Name.
         name: Name,
     },
-    /// A node.
     Node {
-        /// Node id.
         id: NodeId,
-        /// Name.
         name: Name,
     },
-    /// The cluster.
     Cluster {
-        /// Cluster id.
         id: ClusterId,
     },
     /// The webhook that a test event checks.
     Webhook {
-        /// Webhook id.
         id: WebhookId,
     },
 }
@@ -105,11 +95,9 @@ pub struct HookEvent {
 /// An event that is pending for a webhook, or a dead letter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
-    /// The webhook.
     pub webhook: WebhookId,
     /// Event number. It grows across the whole cluster.
     pub number: u64,
-    /// The event.
     pub event: Arc<HookEvent>,
     /// Number of failed attempts.
     pub attempts: u32,
@@ -146,11 +134,9 @@ pub struct Leader {
 /// Data for a new webhook.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewWebhook {
-    /// Webhook id.
     pub id: WebhookId,
     /// Target address.
     pub url: String,
-    /// Event filters.
     pub events: Vec<EventFilter>,
     /// The signing secret, encrypted for `id`.
     pub sealed: Vec<u8>,
@@ -163,7 +149,6 @@ pub struct NewWebhook {
 /// The result of one delivery attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeliveryResult {
-    /// The webhook.
     pub webhook: WebhookId,
     /// Event number.
     pub number: u64,
@@ -178,21 +163,17 @@ pub struct DeliveryResult {
 /// Changes of webhooks and their deliveries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HookCommand {
-    /// Creates a webhook.
     Create(NewWebhook),
     /// Deletes a webhook with all its deliveries.
     Delete {
-        /// The webhook.
         webhook: WebhookId,
     },
     /// Sends a test event to a webhook.
     Test {
-        /// The webhook.
         webhook: WebhookId,
     },
     /// Sends dead letters again.
     Redeliver {
-        /// The webhook.
         webhook: WebhookId,
         /// Event number. None for all dead letters.
         number: Option<u64>,
@@ -206,7 +187,6 @@ pub enum HookCommand {
     NoteLeader {
         /// The leader.
         member: MemberId,
-        /// Its term.
         term: u64,
     },
 }
@@ -221,7 +201,6 @@ pub struct Backlog {
 }
 
 impl State {
-    /// A webhook.
     pub fn webhook(&self, id: WebhookId) -> Option<&Arc<Webhook>> {
         self.webhooks.get(&id)
     }

@@ -91,9 +91,7 @@ impl Default for Compaction {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot connect to control node {peer} at {address}: {cause}")]
 pub struct ConnectError {
-    /// The member.
     pub peer: MemberId,
-    /// The address.
     pub address: String,
     /// The reason.
     pub cause: String,

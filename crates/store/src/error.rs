@@ -49,7 +49,6 @@ pub enum StoreError {
     UnsupportedVersion {
         /// The directory.
         path: PathBuf,
-        /// The cluster version.
         level: ClusterVersion,
         /// The highest version that this release supports.
         supported: ClusterVersion,
@@ -107,7 +106,6 @@ pub enum StoreError {
 /// A member that does not respond.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingMember {
-    /// Id of the member.
     pub id: MemberId,
     /// Name of the member.
     pub name: String,
@@ -150,7 +148,6 @@ pub enum ProposeError {
     TooLarge {
         /// Size of the command.
         size: usize,
-        /// The limit.
         limit: usize,
     },
     /// The store is shutting down.
@@ -196,7 +193,6 @@ pub enum MemberError {
     /// The member has not received enough of the log yet.
     #[error("control node {id} is missing {behind} log entries: promote it when it has received them")]
     Behind {
-        /// The member.
         id: MemberId,
         /// Number of missing log entries.
         behind: u64,

@@ -7,9 +7,7 @@ use ring_types::{ClusterId, ClusterVersion, MemberId};
 /// The owner of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The member.
     pub member: MemberId,
     /// Version of the directory format.
     pub format: u32,
@@ -29,7 +27,6 @@ pub struct Leadership {
 /// Status of a member of the Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
-    /// Id of the member.
     pub id: MemberId,
     /// Name of the member.
     pub name: String,
@@ -46,7 +43,6 @@ pub struct PeerStatus {
 /// The cluster version that a member supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberVersion {
-    /// Id of the member.
     pub id: MemberId,
     /// Name of the member.
     pub name: String,
@@ -54,10 +50,8 @@ pub struct MemberVersion {
     pub supported: Option<ClusterVersion>,
 }
 
-/// Status of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreStatus {
-    /// Id of this member.
     pub id: MemberId,
     /// Current term.
     pub term: u64,

@@ -26,7 +26,6 @@ use crate::{
 pub struct Committed {
     /// Index of its log entry. For a repeated request, the index of the original entry.
     pub revision: Revision,
-    /// The reply.
     pub reply: Reply,
 }
 

@@ -229,7 +229,6 @@ impl Cluster {
         self.wait_agents()
     }
 
-    /// Creates a join token.
     pub fn join_token(&self, role: Role) -> Result<String> {
         let ask = |node: &RingNode| json_of(flags::join_token_request(node, role).bearer(&self.token));
         flags::token_in(&self.first_of(ask)?)
@@ -293,7 +292,6 @@ impl Cluster {
         &self.agents[index]
     }
 
-    /// Returns all agents.
     pub fn agents(&self) -> &[RingNode] {
         &self.agents
     }

@@ -25,7 +25,6 @@ pub enum OperationKind {
         /// The index of the write. None if the result is unknown.
         revision: Option<u64>,
     },
-    /// A read.
     Read {
         /// The index of the state that the read reflects.
         revision: u64,
@@ -47,7 +46,6 @@ pub struct Event {
     pub call: u64,
     /// The time of the response.
     pub answer: Option<u64>,
-    /// The operation.
     pub deed: OperationKind,
 }
 

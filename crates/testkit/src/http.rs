@@ -12,7 +12,6 @@ use serde_json::Value;
 use crate::command::run_within;
 use crate::place::Place;
 
-/// A request.
 #[derive(Debug, Clone)]
 pub struct Request {
     place: Place,
@@ -25,7 +24,6 @@ pub struct Request {
     address: Option<Ipv4Addr>,
 }
 
-/// A response.
 #[derive(Debug, Clone)]
 pub struct Response {
     /// The status code.

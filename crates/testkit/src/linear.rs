@@ -27,7 +27,6 @@ pub struct Operation {
     pub call: u64,
     /// The time of the response. None for a write with an unknown result.
     pub answer: Option<u64>,
-    /// The operation.
     pub deed: RegisterOperation,
 }
 

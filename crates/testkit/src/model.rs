@@ -19,7 +19,6 @@ pub struct Record {
     pub previous: Option<u32>,
 }
 
-/// The records of a name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NameRecords {
     /// The active version.
@@ -42,15 +41,12 @@ impl NameRecords {
 /// A deployment of a manifest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeploymentRequest {
-    /// The name.
     pub name: String,
-    /// The version.
     pub version: u32,
     /// The number of replicas.
     pub replicas: u32,
 }
 
-/// A request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
     /// `POST /deployments`.

@@ -28,7 +28,6 @@ pub const PYTHON: &str = "/usr/bin/python3";
 /// A lab with a cluster. After a panic, dropping it saves the network state of all hosts.
 #[derive(Debug)]
 pub struct NetworkLab {
-    /// The cluster.
     pub cluster: Cluster,
     _resolver: Process,
     /// The hosts.

@@ -29,11 +29,9 @@ pub enum MetricKind {
 pub struct Sample {
     /// Names and unescaped values of the labels.
     pub labels: Vec<(&'static str, String)>,
-    /// The value.
     pub value: SampleValue,
 }
 
-/// The value of a sample.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SampleValue {
     /// The value of a gauge or a counter.

@@ -73,7 +73,6 @@ words!(OnNodeLoss { Reschedule = "reschedule", Wait = "wait", Fail = "fail" });
 /// A deployment as requested, with all defaults filled in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeploymentSpec {
-    /// Namespace.
     pub namespace: Name,
     /// Name. It is unique in the namespace, except for deployments that are being deleted.
     pub name: Name,
@@ -93,15 +92,12 @@ pub struct DeploymentSpec {
     pub ports: Vec<Port>,
     /// Mounts.
     pub volumes: Vec<Volume>,
-    /// Labels.
     pub labels: BTreeMap<String, String>,
     /// Requests and limits.
     pub resources: Resources,
-    /// Health checks.
     pub health_checks: Vec<HealthCheck>,
     /// Image pull settings, and the user that runs the process.
     pub config: ImageConfig,
-    /// Network mode.
     pub network: NetworkMode,
     /// Autoscaling, for workers only.
     pub autoscale: Option<Autoscale>,

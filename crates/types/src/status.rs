@@ -40,7 +40,6 @@ macro_rules! words {
 }
 pub(crate) use words;
 
-/// The status of a deployment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DeploymentStatus {

@@ -95,9 +95,7 @@ pub enum Claim {
 /// All facts about one instance.
 #[derive(Clone, Copy, Debug)]
 pub struct InstanceFacts<'a> {
-    /// Id of this node.
     pub node: NodeId,
-    /// Id of the instance.
     pub instance: InstanceId,
     /// Boot id of the host.
     pub host_boot: &'a str,

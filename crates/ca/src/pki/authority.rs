@@ -97,7 +97,6 @@ impl Authority {
         Ok(secret.seal(&seal_context(self.cluster), self.issuer.key().serialize_pem().as_bytes())?)
     }
 
-    /// The certificate as PEM.
     pub fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }

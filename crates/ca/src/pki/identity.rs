@@ -14,7 +14,6 @@ pub struct Identity {
     pub cluster: ClusterId,
     /// The id of the control node.
     pub member: Option<MemberId>,
-    /// The id of the node.
     pub node: Option<NodeId>,
 }
 

@@ -23,7 +23,6 @@ const LIFETIME: Span = Span::seconds(24 * 3600);
 pub struct JoinTokenText {
     /// The role of hosts that use the token.
     pub role: JoinRole,
-    /// The id of the token.
     pub id: JoinTokenId,
     /// The secret that authenticates the holder.
     secret: [u8; SECRET],

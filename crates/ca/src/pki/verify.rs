@@ -68,7 +68,6 @@ pub type ServerVerifier = Verifier<ServerTrust>;
 pub enum ServerTrust {
     /// Control nodes of a cluster with known authorities.
     Cluster {
-        /// The cluster.
         cluster: ClusterId,
         /// The authorities of the cluster.
         roots: RootCertStore,

@@ -32,7 +32,6 @@ pub enum DialError {
     /// There is no connection.
     #[error("cannot reach {address}: {why}")]
     Unreachable {
-        /// The address.
         address: String,
         /// The cause.
         why: String,
@@ -40,7 +39,6 @@ pub enum DialError {
     /// One side rejected the certificate of the other.
     #[error("TLS authentication with {address} failed: {why}")]
     Untrusted {
-        /// The address.
         address: String,
         /// The cause.
         why: String,

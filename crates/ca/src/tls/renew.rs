@@ -15,7 +15,6 @@ const RETRY: Duration = Duration::from_mins(1);
 /// Longest sleep, so that a change of the clock is noticed.
 const MAX_SLEEP: Duration = Duration::from_hours(1);
 
-/// A source of new certificates.
 #[async_trait]
 pub trait CertificateSource: Send + Sync {
     /// Signs `csr_pem` for the identity of this host. Returns the certificate and those of the trusted authorities, as PEM.

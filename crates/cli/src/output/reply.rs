@@ -89,7 +89,6 @@ fn wrap(text: &str, width: usize) -> String {
     out
 }
 
-/// Prints a reply.
 pub(crate) fn print_reply(reply: &Reply) -> ExitCode {
     for line in &reply.warnings {
         print_warning(line);

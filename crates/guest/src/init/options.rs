@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// Options of a test.
 #[derive(Debug)]
 pub(super) struct TestOptions {
     /// Unix socket of the host. It replaces vsock.

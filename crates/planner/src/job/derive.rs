@@ -128,7 +128,6 @@ fn retrying_status(
     DerivedStatus::with_reason(DeploymentStatus::Running, reason, format!("{next} follows after {pause}; {description}"))
 }
 
-/// Returns the final status.
 fn final_status(planner: &DeploymentPlanner<'_, '_>) -> DerivedStatus {
     if let Some(completed) = completed_attempt(planner) {
         return DerivedStatus { exit: completed.exit().cloned(), ..DerivedStatus::without_reason(DeploymentStatus::Completed) };

@@ -19,7 +19,6 @@ pub(super) struct Slot {
     pub(super) stopping: bool,
 }
 
-/// The state of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SlotState {
     /// This instance has the goal `run` and has not ended. It can be lost without a replacement.

@@ -90,7 +90,6 @@ pub(crate) enum AccessRule {
     Public,
     /// Any valid token.
     Authenticated,
-    /// A permission.
     Permission(Verb, Resource),
 }
 

@@ -16,7 +16,6 @@ const NONCE: &str = "__NONCE__";
 /// The start of each Content-Security-Policy.
 const DENY_ALL: &str = "default-src 'none'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 
-/// A file of the dashboard.
 #[derive(Clone, Copy)]
 pub struct DashboardFile {
     /// The path below `/ui/`. Names below `assets/` must change with the content.

@@ -11,7 +11,6 @@ pub(crate) use cookie::{CookieSession, has_header};
 pub use files::DashboardFile;
 pub(crate) use sealed_token::TokenSealer;
 
-/// Settings of the dashboard.
 #[derive(Clone, Debug, Default)]
 pub struct DashboardSettings {
     /// The files below `/ui/`. Without files, the dashboard is disabled.

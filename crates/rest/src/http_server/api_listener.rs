@@ -36,15 +36,12 @@ pub enum ApiTlsMode {
 /// Settings of the REST API.
 #[derive(Clone, Debug, Default)]
 pub struct ApiSettings {
-    /// The TLS mode.
     pub tls: ApiTlsMode,
     /// Additional DNS names for a certificate of the cluster.
     pub names: Vec<String>,
-    /// Limits for connections.
     pub connections: ConnectionLimits,
     /// Limits for requests and streams.
     pub callers: CallerLimits,
-    /// The dashboard.
     pub dashboard: DashboardSettings,
 }
 

@@ -43,7 +43,6 @@ const TLS_HANDSHAKE: u8 = 0x16;
 enum Protocol {
     Http1,
     Http2,
-    /// Plain HTTP on a TLS port.
     PlainHttpOnTlsPort,
 }
 

@@ -17,7 +17,6 @@ pub(super) const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The transport of a connection.
 pub(super) enum Transport {
-    /// Plain TCP.
     Plain(TcpStream),
     /// TLS over TCP.
     Tls(Box<TlsStream<TcpStream>>),

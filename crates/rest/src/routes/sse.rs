@@ -13,7 +13,6 @@ use super::stream_auth::StreamAuthorization;
 
 /// The next item of a stream.
 pub(super) enum StreamItem {
-    /// An event.
     Event(Event),
     /// The stream is complete. The client must not connect again.
     End,
@@ -33,7 +32,6 @@ impl StreamItem {
     }
 }
 
-/// A source of events.
 pub(super) trait EventSource: Send + 'static {
     /// Interval of comments on an idle stream, so that both sides detect a broken connection.
     const KEEP_ALIVE: Duration = Duration::from_secs(10);

@@ -20,19 +20,14 @@ const MAX_SERVERS: usize = 3;
 pub struct Settings {
     /// `enabled`. If missing, micro-VMs are enabled if the VMM program exists.
     pub enabled: Option<bool>,
-    /// `binary_path`
     pub binary_path: Option<PathBuf>,
-    /// `firmware_path`
     pub firmware_path: Option<PathBuf>,
-    /// `kernel_path`
     pub kernel_path: Option<PathBuf>,
     /// `kernel_cmdline`: additional parameters for direct boot.
     pub kernel_cmdline: String,
     /// `kernel_modules`: paths in any order.
     pub kernel_modules: Vec<PathBuf>,
-    /// `virtiofsd_path`
     pub virtiofsd_path: Option<PathBuf>,
-    /// `socket_dir`
     pub socket_dir: Option<PathBuf>,
     /// `seccomp`: `true`, `false` or `log`.
     pub seccomp: Option<String>,

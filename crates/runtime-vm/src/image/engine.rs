@@ -48,7 +48,6 @@ pub(super) struct Engine {
     address: Option<String>,
 }
 
-/// An image of the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct EngineImage {
     /// Id in the engine. It identifies the content.
@@ -127,7 +126,6 @@ impl Engine {
     }
 }
 
-/// Manifest of an archive.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct ArchiveManifest {
@@ -135,7 +133,6 @@ struct ArchiveManifest {
     layers: Vec<String>,
 }
 
-/// An entry of an archive.
 enum ArchiveEntry {
     Bytes(u64, u64),
     /// A link to another entry.

@@ -7,7 +7,6 @@ use ring_runtime::Observed;
 use crate::instance::layout::InstanceDir;
 use crate::instance::record::{self, ExitRecord, InstanceRecord, StartRecord, StartedRecord};
 
-/// State of an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum InstanceState {
     /// The instance does not exist or is incomplete.

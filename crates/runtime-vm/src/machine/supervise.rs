@@ -24,7 +24,6 @@ use ring_runtime_host::proc;
 /// Longest wait for the end of a VMM after one of its helpers has ended. Helpers also end when a VM shuts down.
 const VMM_EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Event of a machine.
 enum MachineEvent {
     Guest(GuestEvent),
     Request(MachineRequest),

@@ -43,7 +43,6 @@ use super::ClusterGuest;
 /// Input rules see a query to the name server of the cluster after its redirection.
 const CLUSTER_DNS: u16 = ring_runtime::ClusterAttachment::DNS_PORT;
 
-/// Protocols of DNS.
 const DNS_PROTOCOLS: [Protocol; 2] = [Protocol::Udp, Protocol::Tcp];
 
 /// The host bits of a subnet in the cluster network. They are 1 in the address of the node and in the gateways of containers.

@@ -70,28 +70,18 @@ pub enum FakeStart {
 /// A recorded call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FakeCall {
-    /// `probe`
     Probe,
-    /// `prepare`
     Prepare(InstanceId),
-    /// `start`
     Start(InstanceId),
-    /// `inspect`
     Inspect(InstanceId),
-    /// `list`
     List,
     /// `stop` and its grace period
     Stop(InstanceId, Span),
-    /// `remove`
     Remove(InstanceId),
-    /// `logs`
     Logs(InstanceId),
-    /// `exec`
     Exec(InstanceId),
     /// A command was dropped before its end.
     ExecDropped(InstanceId),
-    /// `stats`
     Stats(InstanceId),
-    /// `health`
     Health(InstanceId),
 }

@@ -49,7 +49,6 @@ pub enum LoginSecret {
     Password {
         /// Account name.
         username: String,
-        /// Password.
         password: String,
     },
     /// Identity token that the registry issued instead of a password.

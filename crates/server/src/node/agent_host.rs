@@ -24,7 +24,6 @@ use super::rotation::{AnnouncedAuthorities, follow_rotation};
 pub struct AgentHost {
     /// The cluster that the host has joined.
     pub cluster: ClusterId,
-    /// The id of the node.
     pub node: NodeId,
     /// The name of the node.
     pub name: String,

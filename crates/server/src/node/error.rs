@@ -87,7 +87,6 @@ pub enum NodeError {
     /// The name of the host is invalid.
     #[error("the name '{name}' {why}: set another name with --name")]
     Name {
-        /// The name.
         name: String,
         /// The reason.
         why: ring_types::NameError,
@@ -95,7 +94,6 @@ pub enum NodeError {
     /// The host cannot listen on an address.
     #[error("cannot listen on {address}")]
     Listen {
-        /// The address.
         address: SocketAddr,
         /// The cause.
         #[source]

@@ -47,7 +47,6 @@ pub struct JoinOptions {
     pub replace: Option<String>,
 }
 
-/// The result of a join.
 #[derive(Clone, Debug)]
 pub struct JoinResult {
     /// The identity of this host.
@@ -59,7 +58,6 @@ pub struct JoinResult {
 /// A removed node, or a silent one with the name of the joining host.
 #[derive(Clone, Debug)]
 pub struct FormerNode {
-    /// The id of the node.
     pub id: NodeId,
     /// Its last name.
     pub name: String,

@@ -24,7 +24,6 @@ pub struct Recovery {
 /// The effects of a recovery, for confirmation by the operator.
 #[derive(Clone, Debug)]
 pub struct RecoveryPlan {
-    /// The id of the cluster.
     pub cluster: ClusterId,
     /// The cluster incarnation before the recovery.
     pub generation: ClusterIncarnation,

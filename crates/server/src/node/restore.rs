@@ -45,12 +45,10 @@ pub struct RestoreOptions {
     pub certificate_lifetime: Duration,
 }
 
-/// The result of a restore.
 #[derive(Clone, Debug)]
 pub struct RestoreResult {
     /// A summary of the snapshot.
     pub summary: BackupSummary,
-    /// The new cluster incarnation.
     pub generation: ClusterIncarnation,
     /// The control node on this host.
     pub member: MemberRecord,

@@ -10,7 +10,6 @@ use super::{AcmeAccount, Certificate};
 pub enum IngressCommand {
     /// Gives a node the ingress role, or removes it.
     SetRole {
-        /// The node.
         node: NodeId,
         /// False removes the role.
         enabled: bool,
@@ -21,18 +20,13 @@ pub enum IngressCommand {
     CreateAccount(AcmeAccount),
     /// Stores a certificate. Its `version` must be the stored one, or 0 for a new certificate.
     PutCertificate(Certificate),
-    /// Deletes a certificate.
     DeleteCertificate {
-        /// The host.
         host: String,
         /// The version that was read.
         version: Revision,
     },
     /// Makes a certificate due.
-    RenewCertificate {
-        /// The host.
-        host: String,
-    },
+    RenewCertificate { host: String },
 }
 
 impl IngressCommand {

@@ -17,9 +17,7 @@ pub struct ListedRoute {
     pub name: String,
     /// None for unusable labels.
     pub route: Option<Route>,
-    /// Namespace.
     pub namespace: Name,
-    /// Name of the deployment.
     pub deployment: Name,
     /// The version that declares the route.
     pub deployment_id: DeploymentId,

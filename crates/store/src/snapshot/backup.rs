@@ -47,9 +47,7 @@ pub enum BackupError {
 pub struct BackupSummary {
     /// Version of the file format.
     pub format: u32,
-    /// Cluster id.
     pub cluster: ClusterId,
-    /// Incarnation of the cluster.
     pub generation: ClusterIncarnation,
     /// Creation time.
     pub created_at: Timestamp,

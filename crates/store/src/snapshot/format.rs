@@ -44,7 +44,6 @@ pub(crate) enum SnapshotError {
     Codec(#[from] CodecError),
 }
 
-/// The header of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotHeader {
     pub(crate) last_log: Option<LogId>,

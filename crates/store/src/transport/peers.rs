@@ -40,7 +40,6 @@ pub(crate) enum ChannelKind {
     Append,
     /// Heartbeats, votes and leadership transfers.
     Control,
-    /// Snapshots.
     Snapshot,
     /// Requests that are forwarded to the leader.
     Forward,

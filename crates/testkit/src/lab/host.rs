@@ -27,7 +27,6 @@ impl Host {
         Self { name: name.to_owned(), ip, place: Place::Network(namespace.to_owned()), dir }
     }
 
-    /// Returns the name.
     pub fn name(&self) -> &str {
         &self.name
     }

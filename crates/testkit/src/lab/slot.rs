@@ -93,7 +93,6 @@ impl Slot {
         format!("{}up", self.prefix())
     }
 
-    /// Returns the file of a namespace.
     pub(super) fn namespace_file(host_namespace: &str) -> PathBuf {
         Path::new(NAMESPACES).join(host_namespace)
     }

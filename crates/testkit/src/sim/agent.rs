@@ -24,7 +24,6 @@ use super::readiness::DeadSince;
 use super::rng::Rng;
 use super::run::{Event, Mutation, NODES, Sim};
 
-/// A container.
 #[derive(Clone, Debug)]
 pub(crate) struct Container {
     pub(crate) deployment: DeploymentId,
@@ -138,7 +137,6 @@ impl Agent {
         self.welcomed.is_some() && !self.cut_off
     }
 
-    /// Ends the session.
     fn end_session(&mut self) {
         self.session = None;
         self.welcomed = None;

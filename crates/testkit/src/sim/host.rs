@@ -21,7 +21,6 @@ pub(crate) struct Execution {
 }
 
 impl Execution {
-    /// Returns the running time.
     pub(crate) fn running_time(&self) -> u64 {
         (self.ended - self.started).max(0) as u64
     }

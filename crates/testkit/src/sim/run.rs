@@ -107,7 +107,6 @@ pub struct Summary {
     pub entries: u64,
     /// Started processes.
     pub starts: u64,
-    /// Elections.
     pub elections: u64,
     /// Crashes of agents and hosts.
     pub crashes: u64,
@@ -343,7 +342,6 @@ impl Sim {
         self.queue.insert((self.now + delay as i64, self.sequence), Box::new(event));
     }
 
-    /// Records an event.
     pub(crate) fn record_event(&mut self, line: impl FnOnce() -> String) {
         if !self.traced {
             return;

@@ -12,7 +12,6 @@ use crate::{InstanceId, Name};
 /// A ready instance behind a route. Port and protocol come from its own version of the deployment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Backend {
-    /// Instance id.
     pub instance: InstanceId,
     /// Address and port. Another instance can get the address later.
     pub address: SocketAddr,
@@ -25,11 +24,8 @@ pub struct Backend {
 /// A route with its instances.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServedRoute {
-    /// The route.
     pub route: Route,
-    /// Namespace.
     pub namespace: Name,
-    /// Name of the deployment.
     pub deployment: Name,
     /// The instances that may receive new requests.
     pub backends: Vec<Backend>,
@@ -78,7 +74,6 @@ pub enum IngressEntry {
 /// The key of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum IngressKey {
-    /// A route.
     Route(RouteKey),
     /// The host of a certificate.
     Certificate(String),

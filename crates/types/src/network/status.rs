@@ -22,7 +22,6 @@ pub struct TunnelStatus {
 /// The tunnel to one other node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerStatus {
-    /// Node id.
     pub node: NodeId,
     /// Node name.
     pub name: Name,

@@ -12,7 +12,6 @@ use crate::{InstanceId, Name, NodeId, RuntimeKind};
 /// A node with a tunnel and a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// Node id.
     pub node: NodeId,
     /// Node name.
     pub name: Name,
@@ -39,7 +38,6 @@ pub struct Subnet {
 /// All versions of a worker, or of a job with `network.allow_from`. Other jobs have only endpoints.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
-    /// Namespace.
     pub namespace: Name,
     /// Name of the deployment.
     pub name: Name,
@@ -59,13 +57,10 @@ impl Service {
 /// An instance with an address, from its placement to its end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoint {
-    /// The address.
     pub address: Ipv4Addr,
-    /// Namespace.
     pub namespace: Name,
     /// Name of the deployment.
     pub service: Name,
-    /// Instance id.
     pub instance: InstanceId,
     /// Slot of the replica, or index of the job.
     pub slot: u32,

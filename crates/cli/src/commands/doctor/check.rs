@@ -4,7 +4,6 @@ use serde::Serialize;
 
 use crate::output::{Cell, Row};
 
-/// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum CheckResult {

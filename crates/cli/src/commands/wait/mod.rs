@@ -164,7 +164,6 @@ pub(crate) async fn wait_for_jobs(
     Ok(done.iter().fold(Reply::default(), |reply, job| reply.note(format!("deployment {} {}", job.full_name(), summary(job)))))
 }
 
-/// The state of a wait.
 struct WaitState {
     /// Total number of deployments.
     total: usize,

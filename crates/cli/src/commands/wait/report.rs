@@ -10,7 +10,6 @@ use crate::error::{CliError, Exit};
 use crate::resolve::Named;
 use crate::time::format_duration;
 
-/// The results of a wait.
 #[derive(Default)]
 pub(super) struct WaitResult {
     pub(super) total: usize,

@@ -14,7 +14,6 @@ use super::ApiTls;
 /// Interval between two checks of the files.
 pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The files of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CertificateFiles {
     /// PEM file with the certificate, followed by its chain.

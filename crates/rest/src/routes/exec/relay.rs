@@ -18,7 +18,6 @@ use tokio_util::sync::CancellationToken;
 use super::StreamAuthorization;
 use crate::error::ApiError;
 
-/// Interval of pings.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// A client that sends nothing for this time, not even a pong, counts as disconnected.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(15);

@@ -50,7 +50,6 @@ pub(super) struct LogFollower {
 /// A message of a reader.
 enum LogEvent {
     Line(model::LogLine),
-    /// The instance is unreachable.
     Unreachable(InstanceId),
     /// The instance has been unreachable for so long that the client needs to know.
     Gap(model::LogGap),

@@ -49,7 +49,6 @@ pub(super) fn modules(paths: &RequirementPaths) -> Option<Requirement> {
     (count > 0).then(|| Requirement::new("kernel modules", found, Severity::Required, without, remedy))
 }
 
-/// Returns the format of a kernel.
 fn kernel_format(path: &Path) -> Result<&'static str, String> {
     let head = read_head(path)?;
     let at = |(offset, magic): (usize, &[u8])| head.get(offset..offset + magic.len()) == Some(magic);

@@ -13,7 +13,6 @@ const IN_NAMESPACE: [&str; 5] = ["deployments", "secrets", "configs", "volumes",
 /// Resources that operators can only read.
 const OF_ADMINS: [&str; 4] = ["users", "tokens", "nodes", "cluster"];
 
-/// All scopes.
 pub(super) fn scopes() -> Vec<String> {
     let each = RESOURCES.iter().flat_map(|resource| [format!("{resource}:read"), format!("{resource}:write")]);
     each.chain(["admin".to_owned()]).collect()
