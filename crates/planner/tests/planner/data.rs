@@ -108,6 +108,16 @@ fn a_restart_before_the_first_report_continues_with_the_volumes_of_the_image() {
 }
 
 #[test]
+fn scaling_before_the_first_report_does_not_give_up_the_volumes_of_the_image() {
+    let mut world = World::current(3);
+    world.create(gated("db", 1, "volume"));
+    // `ring scale db=1` repeats the specification with the shown default of `on_node_loss`.
+    world.change(DeploymentSpec { reschedule_with_data: true, ..gated("db", 1, "volume") }, false);
+    world.run_for(5);
+    assert!(world.state.keeps_anonymous_volumes(&world.deployment(world.db())));
+}
+
+#[test]
 fn an_update_keeps_old_anonymous_volumes_for_one_rollback() {
     let mut world = started(gated("db", 1, "volume-1"));
     let first = world.data();

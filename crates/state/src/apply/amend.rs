@@ -59,8 +59,9 @@ impl Tx<'_> {
     pub(super) fn set_policies(&mut self, current: &Arc<Deployment>, requested: &DeploymentSpec) -> bool {
         let mut spec = with_policies(&current.spec, requested);
         let has_data = spec.data_folders().next().is_some() || !current.anonymous_volumes.is_empty();
-        // `ring scale` repeats the shown default of `on_node_loss`. That must not count as the decision of a user.
-        if !has_data && requested.replicas != current.spec.replicas {
+        // `ring scale` repeats the shown default of `on_node_loss`. That must not count as the decision of a user, also not for
+        // volumes of the image that the first report is going to show.
+        if !has_data && (requested.replicas != current.spec.replicas || self.may_have_unknown_volumes(current)) {
             spec.reschedule_with_data = current.spec.reschedule_with_data;
         }
         if *current.spec == spec {

@@ -161,8 +161,9 @@ impl Tx<'_> {
         let base = rollout_parent.as_ref().unwrap_or(current).clone();
         let serves = self.state.supports_worker_recovery() && self.state.has_running_instance(&base);
         let active = rollout_parent.is_some() || serves || !self.state.is_final(&base);
+        let restarts = rollout_parent.is_none() && self.inherited_volumes(&base, request).0 == Some(base.volume_owner());
         // No instance serves yet, so the restart can wait until the old ones have stopped and have reported their volumes.
-        let awaits_volumes = rollout_parent.is_none() && self.restarts_unknown_volumes(&base, request);
+        let awaits_volumes = restarts && self.may_have_unknown_volumes(&base);
         let may_roll = pace != Pace::Together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
         let shares_data = self.shares_slot_data(&base, request);
         let has_several = base.desired_replicas() > 1 && request.spec.wanted() > 1;
@@ -234,11 +235,7 @@ impl Tx<'_> {
 
     /// The owner and the destinations of the anonymous volumes that a new version continues to use. A restart keeps those of
     /// `before`, and a rollback returns to those of the previous version. Any other version starts with new ones.
-    pub(super) fn inherited_volumes(
-        &self,
-        before: &Deployment,
-        request: &ApplyDeployment,
-    ) -> (Option<DeploymentId>, Vec<String>) {
+    fn inherited_volumes(&self, before: &Deployment, request: &ApplyDeployment) -> (Option<DeploymentId>, Vec<String>) {
         if !self.state.protects_data() || request.spec.kind == Kind::Job {
             return (None, Vec::new());
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, Name, NodeId, RuntimeKind};
 
 use super::Tx;
-use crate::{ApplyDeployment, Deployment, Instance, Row, RowKey, SlotHome, SlotKey, Volume, limits};
+use crate::{Deployment, Instance, Row, RowKey, SlotHome, SlotKey, Volume, limits};
 
 impl Instance {
     /// A process of the instance may have written to its mounts.
@@ -48,12 +48,11 @@ impl Tx<'_> {
         }
     }
 
-    /// Whether `request` restarts a worker whose image may declare volumes that no instance has reported yet.
-    pub(super) fn restarts_unknown_volumes(&self, worker: &Deployment, request: &ApplyDeployment) -> bool {
-        let may_have_volumes = worker.spec.runtime != RuntimeKind::Process && worker.spec.stays_with_data();
-        may_have_volumes
+    /// Whether the image may declare volumes that no instance has reported yet.
+    pub(super) fn may_have_unknown_volumes(&self, worker: &Deployment) -> bool {
+        worker.spec.runtime != RuntimeKind::Process
+            && worker.spec.stays_with_data()
             && worker.anonymous_volumes.is_empty()
-            && self.inherited_volumes(worker, request).0 == Some(worker.volume_owner())
             && !self.state.instances_of(worker.id).any(|instance| instance.may_have_run())
     }
 
