@@ -1,5 +1,5 @@
 //! Checks that `docs/reference/rest.md` is up to date.
-#![allow(missing_docs, clippy::unwrap_used)]
+#![allow(clippy::unwrap_used)]
 
 use std::path::PathBuf;
 

@@ -16,7 +16,6 @@ macro_rules! reasons {
         /// Why the state machine has rejected a command. `Display` gives the text for users, which must not enter the state.
         #[derive(Clone, Debug, PartialEq, Eq)]
         #[repr(u32)] // With discriminants, the compiler rejects a repeated number.
-        #[allow(missing_docs)]
         pub enum RefusalReason {
             $($name { $($argument: String),* } = $number,)*
         }

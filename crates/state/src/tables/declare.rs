@@ -11,21 +11,18 @@ macro_rules! tables {
         /// A stored kind of objects. The numbers are part of the stored format.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(u8)]
-        #[allow(missing_docs)]
         pub enum Table {
             $($table = $number,)*
         }
 
         /// Identifies a row. Keys sort by table first.
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[allow(missing_docs)]
         pub enum RowKey {
             $($table $(($($part_type),+))?,)*
         }
 
         /// An object in the form in which it is written to disk and to snapshots.
         #[derive(Clone, Debug, PartialEq, Eq)]
-        #[allow(missing_docs)]
         pub enum Row {
             $($table($row),)*
         }

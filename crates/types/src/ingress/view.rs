@@ -65,7 +65,6 @@ pub struct IngressOptions {
 
 /// One entry of a view.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)] // Each variant is the object with this name.
 pub enum IngressEntry {
     Route(ServedRoute),
     Certificate(ServedCertificate),

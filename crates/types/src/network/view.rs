@@ -73,7 +73,6 @@ pub struct Endpoint {
 
 /// One entry of a view.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)] // Each variant is the object with this name.
 pub enum NetworkEntry {
     Peer(Peer),
     Subnet(Subnet),
@@ -83,7 +82,6 @@ pub enum NetworkEntry {
 
 /// The key of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[allow(missing_docs)] // Each variant is the key of the objects with this name.
 pub enum NetworkKey {
     Peer(NodeId),
     Subnet(Ipv4Net),
