@@ -6,7 +6,6 @@ use crate::architecture::sources::{crate_names, root};
 
 /// Each crate, and the project crates that it may depend on. All other dependencies are forbidden.
 const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("features", &[]),
     ("types", &[]),
     ("state", &["types"]),
     ("planner", &["state", "types"]),
@@ -113,6 +112,9 @@ const WITHOUT_STORE: &[&str] = &[
     "cli",
 ];
 
+/// Crates that only tests may use.
+const FOR_TESTS: [&str; 2] = ["testkit", "features"];
+
 fn dependencies(name: &str) -> BTreeSet<String> {
     let text = std::fs::read_to_string(root().join("crates").join(name).join("Cargo.toml")).unwrap();
     let manifest: toml::Table = text.parse().unwrap();
@@ -121,7 +123,7 @@ fn dependencies(name: &str) -> BTreeSet<String> {
 
 #[test]
 fn crates_have_only_allowed_dependencies() {
-    for name in crate_names().iter().filter(|name| *name != "testkit") {
+    for name in crate_names().iter().filter(|name| !FOR_TESTS.contains(&name.as_str())) {
         let (_, allowed) =
             PROJECT_DEPENDENCIES.iter().find(|(n, _)| n == name).unwrap_or_else(|| panic!("add crate {name} to edges.rs"));
         let ours: BTreeSet<_> = dependencies(name).iter().filter_map(|d| d.strip_prefix("ring-").map(str::to_owned)).collect();
@@ -134,14 +136,16 @@ fn crates_have_only_allowed_dependencies() {
 #[test]
 fn test_support_is_for_tests() {
     for name in crate_names() {
-        assert!(!dependencies(&name).contains("ring-testkit"), "{name} may use ring-testkit only as a dev-dependency");
+        for support in FOR_TESTS.map(|support| format!("ring-{support}")) {
+            assert!(!dependencies(&name).contains(&support), "{name} may use {support} only as a dev-dependency");
+        }
     }
 }
 
 #[test]
 fn big_libraries_have_one_owner() {
     for (library, owners) in LIBRARY_OWNERS {
-        for name in crate_names().iter().filter(|n| !owners.contains(&n.as_str()) && *n != "testkit") {
+        for name in crate_names().iter().filter(|n| !owners.contains(&n.as_str()) && !FOR_TESTS.contains(&n.as_str())) {
             assert!(!dependencies(name).contains(*library), "{name} depends on {library}, but only {owners:?} may");
         }
     }

@@ -95,7 +95,8 @@ fn a_name_means_the_object_in_the_namespace_of_the_context() {
 fn a_deletion_needs_a_name_that_is_unique_in_the_cluster() {
     let (initial, shop) = (Home::new(), home_in("shop"));
     for kind in ["secret", "config", "volume", "deployment"] {
-        for (home, name, index) in [(&shop, "shop/web", 1), (&shop, "web -n prod", 2), (&shop, &*id(3), 3), (&initial, "only", 3)]
+        for (home, name, index) in
+            [(&shop, "web -n shop", 1), (&shop, "web -n prod", 2), (&shop, &*id(3), 3), (&initial, "only", 3)]
         {
             let (ran, deleted) = run_quietly(home, &format!("{kind} delete {name}"));
             assert_eq!((ran.code, deleted), (0, vec![format!("/{kind}s/{}", id(index))]), "{kind} {name}: {}", ran.err);
@@ -129,7 +130,7 @@ fn a_deletion_waits_for_a_deployment_that_is_still_stopping() {
     for (line, object) in DELETIONS {
         let stub = control_node(|poll| if poll < 3 { list(&[stopping("web")]) } else { list(&[]) });
         let ran = Home::new().run(&stub.address, &line.split(' ').collect::<Vec<_>>());
-        let progress = format!("{object}: waiting at most 1m10s, because the deleted deployment default/web is still stopping\n");
+        let progress = format!("{object}: waiting at most 70s, because the deleted deployment default/web is still stopping\n");
         assert_eq!((ran.code, ran.err), (0, progress));
         assert!(ran.out.starts_with(&format!("{object} deleted")), "{}", ran.out);
         let steps = stub.seen().into_iter().filter(|request| request.method == "DELETE" || request.path.contains("deleted"));

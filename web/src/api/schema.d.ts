@@ -4,7 +4,7 @@ export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
         Applied: {
-            id: string;
+            id: components["schemas"]["Id"];
             label: string;
             name: string;
             namespace: string;
@@ -18,15 +18,11 @@ export interface components {
             outdated?: components["schemas"]["Outdated"][];
             revision: number;
         };
-        ApplyRequest: {
-            configs?: Record<string, unknown>;
-            deployments: Record<string, unknown>;
-            namespaces?: Record<string, unknown>;
-        };
+        ApplyRequest: components["schemas"]["Manifest"] | components["schemas"]["ManifestDeployment"];
         AuditEntry: {
             action: string;
             address?: string;
-            at: string;
+            at: components["schemas"]["Timestamp"];
             code?: string | null;
             count: number;
             message?: string | null;
@@ -37,9 +33,9 @@ export interface components {
             revision: number;
             served_by?: string;
             token?: string;
-            token_id?: string | null;
+            token_id?: components["schemas"]["Id"] | null;
             user?: string;
-            user_id?: string | null;
+            user_id?: components["schemas"]["Id"] | null;
         };
         AuditObject: {
             id?: string;
@@ -54,7 +50,12 @@ export interface components {
             missing_count: number;
             next: string;
             phase: components["schemas"]["AuthorityPhase"];
-            started_at: string;
+            started_at: components["schemas"]["Timestamp"];
+        };
+        Autoscale: {
+            max: number;
+            min: number;
+            target_cpu: number;
         };
         Certificate: {
             error?: string | null;
@@ -63,10 +64,10 @@ export interface components {
             names: string[];
             namespace: string;
             next_step?: string | null;
-            not_after?: string | null;
-            not_before?: string | null;
-            renew_at?: string | null;
-            retry_at?: string | null;
+            not_after?: components["schemas"]["Timestamp"] | null;
+            not_before?: components["schemas"]["Timestamp"] | null;
+            renew_at?: components["schemas"]["Timestamp"] | null;
+            retry_at?: components["schemas"]["Timestamp"] | null;
             secret?: string | null;
             source: string;
             status: components["schemas"]["CertificateStatus"];
@@ -83,11 +84,22 @@ export interface components {
             role?: components["schemas"]["Role"] | null;
             username?: string | null;
         };
+        CheckAction: "restart" | "stop" | "alert";
+        CheckKind: {
+            port: number;
+            type: "tcp";
+        } | {
+            type: "http";
+            url: string;
+        } | {
+            command: string;
+            type: "command";
+        };
         ClusterStatus: {
             authority?: string;
             authority_rotation?: components["schemas"]["AuthorityRotation"] | null;
             generation?: string;
-            id: string;
+            id: components["schemas"]["Id"];
             lagging?: string[];
             leader?: number | null;
             level?: number;
@@ -100,21 +112,26 @@ export interface components {
             server_version?: string;
             state_digest: string;
         };
+        Concurrency: {
+            group: components["schemas"]["Name"];
+            limit: number;
+        };
+        Condition: "node_unreachable" | "not_placed" | "backing_off" | "unhealthy" | "not_ready" | "rolling_out" | "waiting";
         Config: {
             binary?: {
                 [key: string]: string;
             };
-            created_at?: string | null;
+            created_at?: components["schemas"]["Timestamp"] | null;
             data?: {
                 [key: string]: string;
             };
-            id: string;
+            id: components["schemas"]["Id"];
             labels?: {
                 [key: string]: string;
             };
             name: string;
             namespace: string;
-            updated_at?: string | null;
+            updated_at?: components["schemas"]["Timestamp"] | null;
             version?: number;
         };
         ConfigureIngress: {
@@ -135,6 +152,7 @@ export interface components {
             node_prefix?: number | null;
             range?: string | null;
         };
+        Constraint: string;
         Control: {
             started: components["schemas"]["Started"];
         } | {
@@ -148,8 +166,9 @@ export interface components {
         } | {
             error: components["schemas"]["Problem"];
         };
+        Cpu: string;
         CreateJoinToken: {
-            expires_in?: string | null;
+            expires_in?: components["schemas"]["Duration"] | null;
             role: components["schemas"]["JoinRole"];
             uses?: number | null;
         };
@@ -163,7 +182,7 @@ export interface components {
             username?: string | null;
         };
         CreateToken: {
-            expires_in?: string | null;
+            expires_in?: components["schemas"]["Duration"] | null;
             name: string;
             namespaces?: string[];
             scopes: string[];
@@ -174,7 +193,7 @@ export interface components {
             username: string;
         };
         CreateVolume: {
-            driver?: string;
+            driver?: components["schemas"]["VolumeDriver"];
             labels?: {
                 [key: string]: string;
             };
@@ -189,37 +208,44 @@ export interface components {
             url: string;
         };
         Delivery: {
-            at: string;
+            at: components["schemas"]["Timestamp"];
             attempts: number;
             error?: string;
-            failed_at?: string | null;
-            id: string;
+            failed_at?: components["schemas"]["Timestamp"] | null;
+            id: components["schemas"]["Id"];
             kind: string;
-            next_at?: string | null;
+            next_at?: components["schemas"]["Timestamp"] | null;
             number: number;
             object: components["schemas"]["HookObject"];
             state: components["schemas"]["DeliveryState"];
         };
         DeliveryState: "pending" | "dead";
+        Dependency: {
+            condition: components["schemas"]["DependencyCondition"];
+            deployment: string;
+        };
+        DependencyCondition: "completed" | "running";
         Deployment: components["schemas"]["DeploymentOptions"] & {
             allow_from?: string[];
-            autoscale?: Record<string, unknown> | null;
+            autoscale?: components["schemas"]["Autoscale"] | null;
             command?: string[];
-            conditions?: string[];
-            config?: Record<string, unknown>;
-            created_at: string;
-            depends_on?: Record<string, unknown>[];
+            conditions?: components["schemas"]["Condition"][];
+            config?: components["schemas"]["ImageConfig"];
+            created_at: components["schemas"]["Timestamp"];
+            depends_on?: components["schemas"]["Dependency"][];
             desired_replicas: number;
-            environment?: Record<string, unknown>;
+            environment?: {
+                [key: string]: components["schemas"]["EnvValue"];
+            };
             exit_status?: components["schemas"]["ExitStatus"] | null;
             has_previous?: boolean;
-            health_checks?: Record<string, unknown>[];
-            id: string;
+            health_checks?: components["schemas"]["HealthCheck"][];
+            id: components["schemas"]["Id"];
             image: string;
             image_digest?: string | null;
             indexes?: components["schemas"]["IndexCounts"] | null;
             instances?: components["schemas"]["Instance"][];
-            kind: string;
+            kind: components["schemas"]["Kind"];
             labels?: {
                 [key: string]: string;
             };
@@ -227,43 +253,43 @@ export interface components {
             name: string;
             namespace: string;
             network?: components["schemas"]["Network"];
-            on_node_loss?: string | null;
-            parent_id?: string | null;
-            placement?: Record<string, unknown>;
+            on_node_loss?: components["schemas"]["OnNodeLoss"] | null;
+            parent_id?: components["schemas"]["Id"] | null;
+            placement?: components["schemas"]["Placement"];
             placement_blocked?: boolean;
-            ports?: Record<string, unknown>[];
+            ports?: components["schemas"]["Port"][];
             ready_replicas?: number | null;
             reason?: string | null;
             replicas: number;
-            resources?: Record<string, unknown>;
-            restart?: Record<string, unknown>;
+            resources?: components["schemas"]["Resources"];
+            restart?: components["schemas"]["RestartPolicy"];
             restart_count?: number;
             retries?: number;
             rollout?: components["schemas"]["RolloutPhase"] | null;
             run?: components["schemas"]["RunOrigin"] | null;
-            runtime: string;
-            status: string;
-            stop_grace?: string | null;
-            stop_on_disconnect?: string | null;
-            timeout?: string | null;
-            updated_at: string;
+            runtime: components["schemas"]["RuntimeKind"];
+            status: components["schemas"]["DeploymentStatus"];
+            stop_grace?: components["schemas"]["Duration"] | null;
+            stop_on_disconnect?: components["schemas"]["Duration"] | null;
+            timeout?: components["schemas"]["Duration"] | null;
+            updated_at: components["schemas"]["Timestamp"];
             version?: number;
             virtual_ip?: string | null;
-            volumes?: Record<string, unknown>[];
+            volumes?: components["schemas"]["Mount"][];
         };
         DeploymentEvent: {
-            deployment_id: string;
+            deployment_id: components["schemas"]["Id"];
             id: number;
-            instance?: string | null;
+            instance?: components["schemas"]["Id"] | null;
             kind: string;
             level?: components["schemas"]["EventLevel"];
             message: string;
             node?: string | null;
-            timestamp: string;
+            timestamp: components["schemas"]["Timestamp"];
         };
         DeploymentMetrics: {
             cpu_millis: number;
-            deployment_id: string;
+            deployment_id: components["schemas"]["Id"];
             instances: components["schemas"]["InstanceMetrics"][];
             memory_bytes: number;
         };
@@ -271,8 +297,8 @@ export interface components {
             cap_add?: string[];
             cap_drop?: string[];
             completions?: number | null;
-            concurrency?: Record<string, unknown> | null;
-            devices?: Record<string, unknown>[];
+            concurrency?: components["schemas"]["Concurrency"] | null;
+            devices?: components["schemas"]["Device"][];
             extra_hosts?: {
                 [key: string]: string;
             };
@@ -280,35 +306,47 @@ export interface components {
             max_failed?: number | null;
             parallelism?: number | null;
             read_only?: boolean;
-            routes?: Record<string, unknown>[];
-            schedule?: Record<string, unknown> | null;
-            shm_size?: string | null;
+            routes?: components["schemas"]["RouteSpec"][];
+            schedule?: components["schemas"]["ScheduleSpec"] | null;
+            shm_size?: components["schemas"]["Memory"] | null;
             sysctls?: {
                 [key: string]: string;
             };
             tmpfs?: string[];
-            ulimits?: Record<string, unknown>;
+            ulimits?: {
+                [key: string]: components["schemas"]["Ulimit"];
+            };
+        };
+        DeploymentStatus: "pending" | "creating" | "running" | "completed" | "failed" | "deleted" | "crash_loop_back_off" | "image_pull_back_off" | "create_container_error" | "network_error" | "config_error" | "file_system_error" | "insufficient_resources" | "error";
+        Device: {
+            destination: string;
+            permissions: string;
+            source: string;
         };
         Drain: {
-            deadline: string;
+            deadline: components["schemas"]["Timestamp"];
             jobs: number;
-            since: string;
+            since: components["schemas"]["Timestamp"];
             until_return?: boolean;
             workers: number;
         };
         DrainRequest: {
-            deadline?: string | null;
+            deadline?: components["schemas"]["Duration"] | null;
+        };
+        Duration: string;
+        EnvValue: string | {
+            secretRef: string;
         };
         EventLevel: "info" | "warning" | "error";
         ExitStatus: {
             code?: number | null;
-            finished_at?: string | null;
+            finished_at?: components["schemas"]["Timestamp"] | null;
             message?: string | null;
             node?: string | null;
             oom_killed: boolean;
             reason?: string | null;
             signal?: number | null;
-            started_at?: string | null;
+            started_at?: components["schemas"]["Timestamp"] | null;
         };
         FailingCheck: {
             check: number;
@@ -316,9 +354,9 @@ export interface components {
             message: string;
         };
         FieldChange: {
-            from: Record<string, unknown>;
+            from: unknown;
             path: string;
-            to: Record<string, unknown>;
+            to: unknown;
         };
         FullIngressSettings: components["schemas"]["IngressSettings"] & {
             takeover_ports?: string | null;
@@ -330,17 +368,26 @@ export interface components {
             status: string;
             version?: string;
         };
+        HealthCheck: components["schemas"]["CheckKind"] & {
+            interval: components["schemas"]["Duration"];
+            min_healthy_time: components["schemas"]["Duration"];
+            on_failure: components["schemas"]["CheckAction"];
+            readiness: boolean;
+            start_period: components["schemas"]["Duration"];
+            threshold: number;
+            timeout: components["schemas"]["Duration"];
+        };
         HealthCheckResult: {
             check?: number | null;
             check_type?: string | null;
-            created_at?: string | null;
-            deployment_id: string;
-            finished_at?: string | null;
+            created_at?: components["schemas"]["Timestamp"] | null;
+            deployment_id: components["schemas"]["Id"];
+            finished_at?: components["schemas"]["Timestamp"] | null;
             id: string;
-            instance: string;
+            instance: components["schemas"]["Id"];
             message?: string | null;
             node?: string;
-            started_at?: string | null;
+            started_at?: components["schemas"]["Timestamp"] | null;
             status: components["schemas"]["HealthCheckStatus"];
         };
         HealthCheckStatus: "success" | "failed" | "timeout" | "unreachable";
@@ -352,17 +399,26 @@ export interface components {
         };
         HookPayload: {
             after?: string | null;
-            at: string;
+            at: components["schemas"]["Timestamp"];
             before?: string | null;
-            cluster: string;
-            delivery: string;
-            instance?: string | null;
+            cluster: components["schemas"]["Id"];
+            delivery: components["schemas"]["Id"];
+            instance?: components["schemas"]["Id"] | null;
             kind: string;
             message?: string;
-            node?: string | null;
+            node?: components["schemas"]["Id"] | null;
             number: number;
             object: components["schemas"]["HookObject"];
             reason?: string;
+        };
+        Id: string;
+        ImageConfig: {
+            image_pull_policy: components["schemas"]["PullPolicy"];
+            image_pull_secret?: string | null;
+            server?: string | null;
+            use_host_auth: boolean;
+            user: components["schemas"]["UserConfig"];
+            username?: string | null;
         };
         IndexCounts: {
             active: number;
@@ -370,6 +426,7 @@ export interface components {
             failed: number;
             pending: number;
         };
+        IndexStatus: "pending" | "active" | "completed" | "failed";
         Ingress: {
             nodes: components["schemas"]["IngressNode"][];
             settings: components["schemas"]["FullIngressSettings"];
@@ -378,7 +435,7 @@ export interface components {
             address: string;
             answered: boolean;
             connections: number;
-            id: string;
+            id: components["schemas"]["Id"];
             listening: string[];
             name: string;
             problems: string[];
@@ -396,40 +453,41 @@ export interface components {
         Instance: {
             address?: string | null;
             attempt?: number;
-            created_at?: string | null;
+            created_at?: components["schemas"]["Timestamp"] | null;
             exit_status?: components["schemas"]["ExitStatus"] | null;
             failing_checks?: components["schemas"]["FailingCheck"][];
             gpus?: string[];
-            id: string;
+            id: components["schemas"]["Id"];
             message?: string | null;
             node?: string | null;
-            node_id?: string | null;
+            node_id?: components["schemas"]["Id"] | null;
             ready?: boolean;
             slot?: number;
-            started_at?: string | null;
-            status: string;
-            stop_cause?: string | null;
+            started_at?: components["schemas"]["Timestamp"] | null;
+            status: components["schemas"]["InstanceState"];
+            stop_cause?: components["schemas"]["StopCause"] | null;
         };
         InstanceMetrics: {
             error?: string | null;
-            instance: string;
+            instance: components["schemas"]["Id"];
             node: string;
             slot: number;
             usage?: components["schemas"]["Usage"] | null;
         };
+        InstanceState: "assigned" | "claimed" | "preparing" | "starting" | "running" | "lost" | "exited" | "removed";
         JobIndex: {
             attempts: number;
             exit_status?: components["schemas"]["ExitStatus"] | null;
             index: number;
-            instance_id?: string | null;
+            instance_id?: components["schemas"]["Id"] | null;
             node?: string | null;
-            status: string;
+            status: components["schemas"]["IndexStatus"];
         };
         JoinRole: "control" | "agent";
         JoinToken: {
-            created_at?: string | null;
-            expires_at?: string | null;
-            id: string;
+            created_at?: components["schemas"]["Timestamp"] | null;
+            expires_at?: components["schemas"]["Timestamp"] | null;
+            id: components["schemas"]["Id"];
             join_command?: string | null;
             role: components["schemas"]["JoinRole"];
             token?: string | null;
@@ -437,15 +495,16 @@ export interface components {
             version?: number;
         };
         KeyRotation: {
-            created_at?: string | null;
+            created_at?: components["schemas"]["Timestamp"] | null;
             done: boolean;
             key: number;
             left: number;
             unreadable?: string[];
         };
+        Kind: "worker" | "job";
         ListedRoute: {
             deployment: string;
-            deployment_id: string;
+            deployment_id: components["schemas"]["Id"];
             host?: string | null;
             listen?: number | null;
             namespace: string;
@@ -463,22 +522,228 @@ export interface components {
             bytes?: string | null;
             gap?: boolean;
             index?: number | null;
-            instance: string;
+            instance: components["schemas"]["Id"];
             line: string;
             node?: string;
             partial?: boolean;
             stream?: components["schemas"]["LogStream"];
-            timestamp?: string | null;
+            timestamp?: components["schemas"]["Timestamp"] | null;
         };
         LogStream: "stdout" | "stderr";
         LoginReply: {
-            expires_at?: string | null;
+            expires_at?: components["schemas"]["Timestamp"] | null;
             token: string;
             user: components["schemas"]["User"];
         };
         LoginRequest: {
             password: string;
             username: string;
+        };
+        Manifest: {
+            configs?: {
+                [key: string]: components["schemas"]["ManifestConfig"];
+            };
+            deployments?: {
+                [key: string]: components["schemas"]["ManifestDeployment"];
+            };
+            namespaces?: {
+                [key: string]: components["schemas"]["ManifestNamespace"] | null;
+            };
+        };
+        ManifestAmounts: {
+            cpu?: string | number;
+            memory?: string | number;
+        };
+        ManifestAutoscale: {
+            max: number;
+            min: number;
+            target_cpu: number;
+        };
+        ManifestConcurrency: {
+            group: string | number;
+            limit?: number;
+        };
+        ManifestConfig: {
+            binary?: {
+                [key: string]: string;
+            };
+            data?: {
+                [key: string]: unknown;
+            } | string;
+            files?: {
+                [key: string]: string;
+            };
+            interpolate?: boolean;
+            labels?: {
+                [key: string]: string | number | boolean | null;
+            } | (string | {
+                [key: string]: string | number | boolean | null;
+            })[];
+            name?: string | number;
+            namespace?: string | number;
+        };
+        ManifestDependency: {
+            condition?: "completed" | "running";
+            deployment: string | number;
+        };
+        ManifestDeployment: {
+            autoscale?: components["schemas"]["ManifestAutoscale"];
+            cap_add?: (string | number | boolean)[];
+            cap_drop?: (string | number | boolean)[];
+            command?: (string | number | boolean)[] | (string | number | boolean);
+            completions?: number;
+            concurrency?: components["schemas"]["ManifestConcurrency"] | (string | number);
+            config?: components["schemas"]["ManifestImageAndUser"];
+            depends_on?: components["schemas"]["ManifestDependency"][];
+            devices?: (components["schemas"]["ManifestDevice"] | (string | number | boolean))[];
+            environment?: {
+                [key: string]: (string | number | boolean | null) | components["schemas"]["ManifestSecretReference"];
+            } | string[];
+            extra_hosts?: {
+                [key: string]: string | number | boolean;
+            } | (string | number | boolean)[];
+            gpus?: number | components["schemas"]["ManifestGpuRequest"][];
+            health_checks?: components["schemas"]["ManifestHealthCheck"][];
+            image?: string | number | boolean;
+            kind?: "worker" | "job";
+            labels?: {
+                [key: string]: string | number | boolean | null;
+            } | (string | {
+                [key: string]: string | number | boolean | null;
+            })[];
+            max_failed?: number;
+            name?: string | number;
+            namespace?: string | number;
+            network?: components["schemas"]["ManifestNetwork"];
+            on_node_loss?: "reschedule" | "wait" | "fail";
+            parallelism?: number;
+            placement?: components["schemas"]["ManifestPlacement"];
+            ports?: (components["schemas"]["ManifestPort"] | (string | number | boolean))[];
+            read_only?: boolean;
+            replicas?: number;
+            resources?: components["schemas"]["ManifestResources"];
+            restart?: components["schemas"]["ManifestRestart"] | ("always" | "unless-stopped" | "no");
+            retries?: number;
+            routes?: components["schemas"]["ManifestRoute"][];
+            runtime?: "docker" | "podman" | "cloud-hypervisor" | "process";
+            schedule?: components["schemas"]["ManifestSchedule"] | (string | number | boolean);
+            shm_size?: string | number;
+            stop_grace?: string;
+            stop_on_disconnect?: string;
+            sysctls?: {
+                [key: string]: string | number | boolean;
+            } | string[];
+            timeout?: string;
+            tmpfs?: {
+                [key: string]: string | number | boolean | null;
+            } | (string | number | boolean)[] | string;
+            ulimits?: {
+                [key: string]: number | components["schemas"]["ManifestUlimit"];
+            };
+            volumes?: (components["schemas"]["ManifestMount"] | (string | number | boolean))[];
+        };
+        ManifestDevice: {
+            destination?: string;
+            permissions?: string | number | boolean;
+            source: string;
+            target?: string;
+        };
+        ManifestGpuRequest: {
+            count: number;
+            driver?: "nvidia";
+        };
+        ManifestHealthCheck: {
+            command?: string | number | boolean;
+            interval?: string;
+            min_healthy_time?: string;
+            on_failure?: "restart" | "stop" | "alert";
+            port?: number;
+            readiness?: boolean;
+            start_period?: string;
+            threshold?: number;
+            timeout?: string;
+            type: "tcp" | "http" | "command";
+            url?: string;
+        };
+        ManifestImageAndUser: {
+            image_pull_policy?: "Always" | "IfNotPresent" | "Never";
+            image_pull_secret?: string | number;
+            password?: string | number | boolean;
+            server?: string | number | boolean;
+            use_host_auth?: boolean;
+            user?: components["schemas"]["ManifestUser"];
+            username?: string | number | boolean;
+        };
+        ManifestMount: {
+            destination: string;
+            driver?: "local" | "nfs";
+            key?: string | number | boolean;
+            on_change?: "ignore" | "rollout";
+            permission?: "rw" | "ro";
+            shared?: boolean;
+            source?: string | number | boolean;
+            type: "bind" | "volume" | "config" | "secret";
+        };
+        ManifestNamespace: {
+            name?: string | number;
+        };
+        ManifestNetwork: {
+            allow_from?: (string | number | boolean)[];
+            mode?: "bridge" | "host";
+        };
+        ManifestPlacement: {
+            constraints?: string[];
+            max_per_node?: number;
+            nodes?: (string | number)[];
+            spread?: "node" | (string | number | boolean);
+        };
+        ManifestPort: {
+            host_ip?: string;
+            protocol?: "tcp" | "udp";
+            published: number;
+            target: number;
+        };
+        ManifestResources: {
+            limits?: components["schemas"]["ManifestAmounts"];
+            requests?: components["schemas"]["ManifestAmounts"];
+        };
+        ManifestRestart: {
+            backoff?: string;
+            max?: number;
+            max_backoff?: string;
+        };
+        ManifestRoute: {
+            certificate?: string | number;
+            host?: string | number | boolean;
+            https_redirect?: boolean;
+            listen?: number;
+            path?: string;
+            port?: number;
+            protocol?: "http" | "h2c" | "grpc" | "tcp";
+            proxy_protocol?: boolean;
+            redirect?: string;
+            strip_path?: boolean;
+            timeout?: string;
+            tls?: boolean;
+        };
+        ManifestSchedule: {
+            catch_up?: string;
+            cron: string | number | boolean;
+            keep?: number;
+            overlap?: "skip" | "allow" | "replace" | "queue";
+            timezone?: string | number | boolean;
+        };
+        ManifestSecretReference: {
+            secretRef: string | number;
+        };
+        ManifestUlimit: {
+            hard: number;
+            soft: number;
+        };
+        ManifestUser: {
+            group?: number;
+            id?: number;
+            privileged?: boolean;
         };
         Manner: "create" | "scale" | "rolling" | "replace" | "restore";
         Member: {
@@ -493,17 +758,28 @@ export interface components {
             role: components["schemas"]["MemberRole"];
         };
         MemberRole: "voter" | "learner";
+        Memory: string;
         MissingAddresses: {
             deployment: string;
             instances: number;
-            kind: string;
+            kind: components["schemas"]["Kind"];
             nodes: string[];
-            runtime: string;
+            runtime: components["schemas"]["RuntimeKind"];
+        };
+        Mount: {
+            destination: string;
+            driver: components["schemas"]["VolumeDriver"];
+            key?: string | null;
+            on_change?: components["schemas"]["OnChange"];
+            permission: components["schemas"]["Permission"];
+            shared?: boolean;
+            source: string;
+            type: components["schemas"]["VolumeKind"];
         };
         Move: {
-            deployment: string;
+            deployment: components["schemas"]["Id"];
             from: string;
-            instance: string;
+            instance: components["schemas"]["Id"];
             name: string;
             namespace: string;
             state: components["schemas"]["MoveState"];
@@ -511,23 +787,25 @@ export interface components {
             why?: string | null;
         };
         MoveState: "planned" | "waiting" | "starting" | "ending" | "moved" | "stayed";
+        Name: string;
         Namespace: {
             configs?: number;
-            created_at?: string | null;
+            created_at?: components["schemas"]["Timestamp"] | null;
             deployments?: number;
-            effective_security?: string | null;
+            effective_security?: components["schemas"]["SecurityLevel"] | null;
             name: string;
             secrets?: number;
-            security?: string | null;
+            security?: components["schemas"]["SecurityLevel"] | null;
             version?: number;
             volumes?: number;
         };
         NamespaceSecurity: {
-            level?: string | null;
+            level?: components["schemas"]["SecurityLevel"] | null;
         };
         Network: {
-            mode: string;
+            mode: components["schemas"]["NetworkMode"];
         };
+        NetworkMode: "bridge" | "host";
         NetworkNamespace: {
             enabled: boolean;
             missing: components["schemas"]["MissingAddresses"][];
@@ -536,12 +814,12 @@ export interface components {
         NetworkNode: {
             block?: string | null;
             endpoints: string[];
-            id: string;
+            id: components["schemas"]["Id"];
             mtu?: number | null;
             name: string;
             port?: number | null;
             problem?: string | null;
-            runtimes: string[];
+            runtimes: components["schemas"]["RuntimeKind"][];
         };
         NetworkStatus: {
             enabled: boolean;
@@ -554,13 +832,13 @@ export interface components {
         Node: {
             address?: string;
             agent_version?: string;
-            capacity: Record<string, unknown>;
-            created_at?: string | null;
+            capacity: components["schemas"]["NodeCapacity"];
+            created_at?: components["schemas"]["Timestamp"] | null;
             drain?: components["schemas"]["Drain"] | null;
             gpus?: components["schemas"]["NodeGpus"] | null;
             held?: boolean;
             hostname?: string;
-            id: string;
+            id: components["schemas"]["Id"];
             ingress?: boolean;
             instances?: number;
             labels?: {
@@ -570,12 +848,16 @@ export interface components {
             name: string;
             network?: components["schemas"]["NetworkNode"] | null;
             platform?: string;
-            reserved?: Record<string, unknown>;
-            runtimes?: Record<string, unknown>[];
+            reserved?: components["schemas"]["NodeCapacity"];
+            runtimes?: components["schemas"]["RuntimeReport"][];
             schedulable: boolean;
-            status: string;
-            status_since?: string | null;
+            status: components["schemas"]["NodeStatus"];
+            status_since?: components["schemas"]["Timestamp"] | null;
             version?: number;
+        };
+        NodeCapacity: {
+            cpu: components["schemas"]["Cpu"];
+            memory: components["schemas"]["Memory"];
         };
         NodeCounts: {
             ready: number;
@@ -616,9 +898,10 @@ export interface components {
             message: string;
             next_step: string;
             runtime?: string | null;
-            since?: string | null;
+            since?: components["schemas"]["Timestamp"] | null;
             summary: string;
         };
+        NodeStatus: "joining" | "ready" | "unreachable" | "lost";
         NodeUsage: {
             cpus: number;
             memory_total_bytes: number;
@@ -630,46 +913,56 @@ export interface components {
             memory_bytes: number;
             time: number;
         };
+        OnChange: "ignore" | "rollout";
+        OnNodeLoss: "reschedule" | "wait" | "fail";
         Outdated: {
             configs: string[];
             deployment: string;
             namespace: string;
         };
+        Overlap: "skip" | "allow" | "replace" | "queue";
         OverviewEvent: components["schemas"]["OverviewUpdate"] & {
             node_problems?: {
                 [key: string]: components["schemas"]["NodeProblem"][];
             };
         };
         OverviewRow: {
-            created_at: string;
+            created_at: components["schemas"]["Timestamp"];
             desired: number;
             exit_code?: number | null;
-            id: string;
+            id: components["schemas"]["Id"];
             image: string;
             is_schedule: boolean;
-            kind: string;
+            kind: components["schemas"]["Kind"];
             message?: string | null;
             name: string;
             namespace: string;
             nodes: {
                 [key: string]: number;
             };
-            parent_id?: string | null;
+            parent_id?: components["schemas"]["Id"] | null;
             ready: number;
             reason?: string | null;
             restarts: number;
-            runtime: string;
-            schedule_id?: string | null;
-            status: string;
+            runtime: components["schemas"]["RuntimeKind"];
+            schedule_id?: components["schemas"]["Id"] | null;
+            status: components["schemas"]["DeploymentStatus"];
             unhealthy: number;
-            updated_at: string;
+            updated_at: components["schemas"]["Timestamp"];
         };
         OverviewUpdate: {
             complete: boolean;
             deployments: components["schemas"]["OverviewRow"][];
             nodes?: components["schemas"]["Node"][] | null;
-            removed: string[];
+            removed: components["schemas"]["Id"][];
             revision: number;
+        };
+        Permission: "rw" | "ro";
+        Placement: {
+            constraints: components["schemas"]["Constraint"][];
+            max_per_node?: number | null;
+            nodes: string[];
+            spread: components["schemas"]["Spread"];
         };
         PlanReply: {
             configs?: components["schemas"]["PlannedConfig"][];
@@ -685,9 +978,9 @@ export interface components {
         };
         PlannedDeployment: {
             changes?: components["schemas"]["FieldChange"][];
-            current_id?: string | null;
+            current_id?: components["schemas"]["Id"] | null;
             how?: components["schemas"]["Manner"] | null;
-            kind: string;
+            kind: components["schemas"]["Kind"];
             label: string;
             name: string;
             namespace: string;
@@ -705,6 +998,12 @@ export interface components {
             name: string;
             outcome: components["schemas"]["ApplyOutcome"];
         };
+        Port: {
+            host_ip: string;
+            protocol: components["schemas"]["Protocol"];
+            published: number;
+            target: number;
+        };
         Problem: {
             code?: string;
             detail?: string;
@@ -713,8 +1012,9 @@ export interface components {
             status?: number;
             title?: string;
             type?: string;
-            violations?: Record<string, unknown>[];
+            violations?: components["schemas"]["Violation"][];
         };
+        Protocol: "tcp" | "udp";
         Prune: {
             all?: boolean;
         };
@@ -724,12 +1024,12 @@ export interface components {
             follow?: number | null;
         };
         PruneReply: {
-            deleted: string[];
+            deleted: components["schemas"]["Id"][];
             names?: string[];
             revision: number;
         };
         PrunedImage: {
-            last_used?: string | null;
+            last_used?: components["schemas"]["Timestamp"] | null;
             name: string;
             runtime: string;
             size_bytes: number;
@@ -742,6 +1042,7 @@ export interface components {
             id: number;
             images: components["schemas"]["PrunedImage"][];
         };
+        PullPolicy: "Always" | "IfNotPresent" | "Never";
         PutConfig: {
             binary?: {
                 [key: string]: string;
@@ -767,53 +1068,95 @@ export interface components {
             under_way: components["schemas"]["Move"][];
         };
         RebalanceRequest: {
-            deadline?: string | null;
+            deadline?: components["schemas"]["Duration"] | null;
         };
         Redelivered: {
             redelivered: number;
             revision: number;
+        };
+        ResourceAmounts: {
+            cpu?: components["schemas"]["Cpu"] | null;
+            memory?: components["schemas"]["Memory"] | null;
+        };
+        Resources: {
+            limits: components["schemas"]["ResourceAmounts"];
+            requests: components["schemas"]["ResourceAmounts"];
+        };
+        RestartPolicy: {
+            backoff: components["schemas"]["Duration"];
+            max: number;
+            max_backoff: components["schemas"]["Duration"];
         };
         RevisionReply: {
             revision: number;
         };
         Role: "viewer" | "operator" | "admin";
         RolloutPhase: "progressing" | "completed" | "failed";
+        RouteProtocol: "http" | "h2c" | "tcp";
+        RouteSpec: {
+            certificate?: string | null;
+            host?: string | null;
+            https_redirect?: boolean | null;
+            listen?: number | null;
+            path?: string | null;
+            port?: number | null;
+            protocol?: components["schemas"]["RouteProtocol"] | null;
+            proxy_protocol?: boolean | null;
+            redirect?: string | null;
+            strip_path?: boolean | null;
+            timeout?: components["schemas"]["Duration"] | null;
+            tls?: boolean | null;
+        };
         RunOrigin: {
             manual: boolean;
             schedule: string;
-            scheduled_at: string;
+            scheduled_at: components["schemas"]["Timestamp"];
+        };
+        RuntimeKind: "docker" | "podman" | "cloud-hypervisor" | "process";
+        RuntimeReport: {
+            kind: components["schemas"]["RuntimeKind"];
+            problem?: string | null;
+            version: string;
         };
         ScaleDeployment: {
             replicas: number;
         };
         Schedule: {
             cron: string;
-            id: string;
+            id: components["schemas"]["Id"];
             name: string;
             namespace: string;
-            next_run_at?: string | null;
-            overlap: string;
+            next_run_at?: components["schemas"]["Timestamp"] | null;
+            overlap: components["schemas"]["Overlap"];
             runs: components["schemas"]["ScheduleRun"][];
             suspended: boolean;
             timezone: string;
         };
         ScheduleRun: {
             exit_status?: components["schemas"]["ExitStatus"] | null;
-            id: string;
+            id: components["schemas"]["Id"];
             manual: boolean;
             name: string;
             reason?: string | null;
-            scheduled_at: string;
-            status: string;
+            scheduled_at: components["schemas"]["Timestamp"];
+            status: components["schemas"]["DeploymentStatus"];
+        };
+        ScheduleSpec: {
+            catch_up: components["schemas"]["Duration"];
+            cron: string;
+            keep: number;
+            overlap: components["schemas"]["Overlap"];
+            timezone: string;
         };
         Secret: {
-            created_at?: string | null;
-            id: string;
+            created_at?: components["schemas"]["Timestamp"] | null;
+            id: components["schemas"]["Id"];
             name: string;
             namespace: string;
-            updated_at?: string | null;
+            updated_at?: components["schemas"]["Timestamp"] | null;
             version?: number;
         };
+        SecurityLevel: "privileged" | "baseline" | "restricted";
         Session: {
             namespaces?: string[] | null;
             node: string;
@@ -835,6 +1178,7 @@ export interface components {
         SetNamespaceNetwork: {
             enabled: boolean;
         };
+        Spread: string;
         StartDeployment: {
             empty?: boolean;
             slot?: number | null;
@@ -846,19 +1190,21 @@ export interface components {
         };
         Started: {
             input_window: number;
-            instance: string;
+            instance: components["schemas"]["Id"];
             node: string;
             others: number;
         };
+        StopCause: "scaled_down" | "superseded" | "deleted" | "unhealthy" | "stopped_by_check" | "timed_out" | "drained" | "cleared" | "retried" | "makes_room" | "rebalanced" | "disconnected";
         TerminalSize: {
             columns: number;
             rows: number;
         };
+        Timestamp: string;
         Token: {
-            created_at?: string | null;
-            expires_at?: string | null;
-            id: string;
-            last_used_at?: string | null;
+            created_at?: components["schemas"]["Timestamp"] | null;
+            expires_at?: components["schemas"]["Timestamp"] | null;
+            id: components["schemas"]["Id"];
+            last_used_at?: components["schemas"]["Timestamp"] | null;
             name: string;
             namespaces?: string[];
             scopes: string[];
@@ -873,14 +1219,14 @@ export interface components {
             endpoint?: string | null;
             inbound: boolean;
             large_packets?: boolean | null;
-            last_handshake?: string | null;
+            last_handshake?: components["schemas"]["Timestamp"] | null;
             name: string;
-            node: string;
+            node: components["schemas"]["Id"];
             outbound: boolean;
             port: number;
             problem?: string | null;
             received: number;
-            round_trip?: string | null;
+            round_trip?: components["schemas"]["Duration"] | null;
             sent: number;
         };
         Tunnels: {
@@ -889,8 +1235,12 @@ export interface components {
             port?: number | null;
             problem?: string | null;
         };
+        Ulimit: {
+            hard: number;
+            soft: number;
+        };
         Usage: {
-            at: string;
+            at: components["schemas"]["Timestamp"];
             block_read_bytes?: number | null;
             block_written_bytes?: number | null;
             cpu_millis: number;
@@ -902,40 +1252,52 @@ export interface components {
             processes?: number | null;
         };
         User: {
-            created_at?: string | null;
-            id: string;
+            created_at?: components["schemas"]["Timestamp"] | null;
+            id: components["schemas"]["Id"];
             role: components["schemas"]["Role"];
-            updated_at?: string | null;
+            updated_at?: components["schemas"]["Timestamp"] | null;
             username: string;
             version?: number;
         };
+        UserConfig: {
+            group?: number | null;
+            id?: number | null;
+            privileged: boolean;
+        };
+        Violation: {
+            code: string;
+            message: string;
+            property_path: string;
+        };
         Volume: {
-            created_at?: string | null;
-            driver: string;
-            id: string;
+            created_at?: components["schemas"]["Timestamp"] | null;
+            driver: components["schemas"]["VolumeDriver"];
+            id: components["schemas"]["Id"];
             labels?: {
                 [key: string]: string;
             };
             name: string;
             namespace: string;
             node?: string | null;
-            node_id?: string | null;
+            node_id?: components["schemas"]["Id"] | null;
             source?: string | null;
             stored_by_id?: boolean;
-            updated_at?: string | null;
+            updated_at?: components["schemas"]["Timestamp"] | null;
             used_by?: string[];
             version?: number;
         };
+        VolumeDriver: "local" | "nfs";
+        VolumeKind: "bind" | "volume" | "config" | "secret";
         Webhook: {
-            created_at?: string | null;
+            created_at?: components["schemas"]["Timestamp"] | null;
             created_by?: string;
             dead?: number;
             delivered?: number;
-            delivered_at?: string | null;
+            delivered_at?: components["schemas"]["Timestamp"] | null;
             dropped?: number;
-            dropped_at?: string | null;
+            dropped_at?: components["schemas"]["Timestamp"] | null;
             events: string[];
-            id: string;
+            id: components["schemas"]["Id"];
             pending?: number;
             secret?: string | null;
             url: string;

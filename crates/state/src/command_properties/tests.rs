@@ -109,7 +109,7 @@ fn deployments_and_objects() -> Vec<Case> {
     vec![
         (bootstrap(), 1, Unchanged, Anytime, ""),
         (apply(|_, _| ()), 1, Unchanged, Anytime, manifest),
-        (Command::RestartDeployment(replace), 1, Unchanged, Anytime, "ns: deployment web updated"),
+        (Command::RestartDeployment(replace), 1, Unchanged, Anytime, "ns: deployment web replaced"),
         (Command::RollbackDeployment(replace), 1, Unchanged, Anytime, "ns: deployment web"),
         (Command::RerunFailed(replace), 4, Unchanged, Anytime, "ns: deployment web"),
         (
