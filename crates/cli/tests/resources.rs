@@ -92,30 +92,20 @@ fn a_name_means_the_object_in_the_namespace_of_the_context() {
 }
 
 #[test]
-fn a_deletion_needs_a_name_that_is_unique_in_the_cluster() {
+fn a_deletion_by_name_never_leaves_the_selected_namespace() {
     let (initial, shop) = (Home::new(), home_in("shop"));
     for kind in ["secret", "config", "volume", "deployment"] {
-        for (home, name, index) in
-            [(&shop, "web -n shop", 1), (&shop, "web -n prod", 2), (&shop, &*id(3), 3), (&initial, "only", 3)]
-        {
+        for (home, name, index) in [(&shop, "web", 1), (&shop, "web -n prod", 2), (&shop, &*id(3), 3), (&initial, "only", 3)] {
             let (ran, deleted) = run_quietly(home, &format!("{kind} delete {name}"));
             assert_eq!((ran.code, deleted), (0, vec![format!("/{kind}s/{}", id(index))]), "{kind} {name}: {}", ran.err);
         }
         let (ran, deleted) = run_quietly(&shop, &format!("{kind} delete only"));
-        assert_eq!((ran.code, deleted), (0, vec![format!("/{kind}s/{}", id(3))]), "{}", ran.err);
-        assert!(
-            ran.err.starts_with(&format!(
-                "warning: {kind} 'shop/only' does not exist; using 'prod/only'
-"
-            )),
-            "{}",
-            ran.err
-        );
+        let error = format!("error: {kind} 'shop/only' not found; did you mean 'prod/only'?\n");
+        assert_eq!((ran.code, deleted.len()), (4, 0), "{}", ran.err);
+        assert_eq!(ran.err, format!("{error}hint: list all {kind}s with: ring {kind} list\n"));
 
-        for home in [&initial, &shop] {
-            let (ran, deleted) = run_quietly(home, &format!("{kind} delete web"));
-            assert!(ran.err.contains("'web' matches 3") && deleted.is_empty(), "{}", ran.err);
-        }
+        let (ran, deleted) = run_quietly(&initial, &format!("{kind} delete web"));
+        assert!(ran.err.contains("'web' matches 3") && deleted.is_empty(), "{}", ran.err);
     }
 }
 

@@ -23,19 +23,18 @@ pub(crate) fn resolve_name<'a, T: Named>(
     reference: &str,
     purpose: Purpose,
 ) -> Result<&'a T, CliError> {
-    if option.is_some() || !items.iter().any(|item| item.short_name() == Some(reference)) {
-        return resolve(items, reference);
-    }
+    let namesake = items.iter().find(|item| item.short_name() == Some(reference));
+    let Some(namesake) = namesake.filter(|_| option.is_none()) else { return resolve(items, reference) };
     let selected = client.context_namespace();
     let own = format!("{}/{reference}", selected.unwrap_or(&Defaults::default().namespace));
-    // If the own namespace had priority in a deletion, the same command would first delete the object there, and then the one whose
-    // name has become unique.
-    if purpose == Purpose::Use && items.iter().any(|item| item.full_name() == own) {
-        return resolve(items, &own);
+    match (selected, purpose) {
+        // Without a selected namespace, a unique name works everywhere. If `default` had priority, the same command would first
+        // delete the object there, and then the one whose name has become unique.
+        (None, Purpose::Delete) => resolve(items, reference),
+        _ if items.iter().any(|item| item.full_name() == own) => resolve(items, &own),
+        (None, Purpose::Use) => resolve(items, reference),
+        (Some(_), Purpose::Use) => resolve(items, reference)
+            .inspect(|found| print_warning(&format!("{} '{own}' does not exist; using '{}'", T::KIND, found.full_name()))),
+        (Some(_), Purpose::Delete) => Err(CliError::NotFound { kind: T::KIND, wanted: own, near: Some(namesake.full_name()) }),
     }
-    let found = resolve(items, reference)?;
-    if selected.is_some() && found.full_name() != own {
-        print_warning(&format!("{} '{own}' does not exist; using '{}'", T::KIND, found.full_name()));
-    }
-    Ok(found)
 }
