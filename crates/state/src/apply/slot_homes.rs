@@ -48,12 +48,15 @@ impl Tx<'_> {
         }
     }
 
-    /// Whether the image may declare volumes that no instance has reported yet.
+    /// Whether nothing serves yet, and the image may declare volumes that no instance has reported.
     pub(super) fn may_have_unknown_volumes(&self, worker: &Deployment) -> bool {
+        let versions = self.state.deployments_named(&worker.spec.namespace, &worker.spec.name);
+        // The instances of a cancelled update serve until this version is back.
+        let counts = |i: &&Arc<Instance>| i.deployment == worker.id || i.goal == Goal::Run;
         worker.spec.runtime != RuntimeKind::Process
             && worker.spec.stays_with_data()
             && worker.anonymous_volumes.is_empty()
-            && !self.state.instances_of(worker.id).any(|instance| instance.may_have_run())
+            && !versions.flat_map(|version| self.state.instances_of(version.id)).filter(counts).any(|i| i.may_have_run())
     }
 
     /// The deployment, its restarts, and the versions that it restarts.
