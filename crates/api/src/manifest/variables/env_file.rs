@@ -89,12 +89,14 @@ impl Assignment {
 
 /// The assignments of a file in their order.
 pub(crate) fn assignments(text: &str) -> impl Iterator<Item = Result<Assignment, EnvFileError>> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n");
+    let text = text.replace("\r\n", "\n");
     // In a file with other line ends, a CR in quotes is part of the value.
     let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
     let (mut at, mut line) = (0, 1);
     std::iter::from_fn(move || {
         while at < text.len() {
+            // Joined files have a byte order mark at the start of each part, which would become a part of a name.
+            at = text.len() - text[at..].trim_start_matches('\u{feff}').len();
             let (start, rest) = (line, &text[at..]);
             let found = Assignment::read(rest, start);
             let consumed = found.as_ref().map_or(rest.len(), |(_, consumed)| *consumed);
@@ -260,6 +262,12 @@ mod tests {
         let found = read("# a\rA=1\rB='x\ry'\rC=3\r\nD=4\nE=5");
         assert_eq!(["A", "B", "C", "D", "E"].map(|name| found.get(name).unwrap()), ["1", "x\ry", "3", "4", "5"]);
         assert_eq!(Variables::from_env_file("A=1\rB=2\r\nC=3\nsome words").unwrap_err().line, 4);
+    }
+
+    #[test]
+    fn each_part_of_joined_files_can_have_a_byte_order_mark() {
+        let found = read("\u{feff}A=1\n\u{feff}# second\n\u{feff}\u{feff}B=2\n\u{feff}");
+        assert_eq!((found.get("A"), found.get("B")), (Some("1"), Some("2")));
     }
 
     #[test]
