@@ -64,7 +64,7 @@ An expression has five fields: minute (0 to 59), hour (0 to 23), day (1 to 31), 
 | `FRIL`, `5#L` | weekday | the last Friday of the month |
 
 **Steps** start again in each hour, day, month or year. So `*/90` in the minute matches only minute 0, and `*/45` matches 0 and 45. ring
-warns about such steps. A step gives equal intervals only if it divides the number of values.
+warns about steps above half of the values. A step gives equal intervals only if it divides the number of values.
 
 **Day and weekday.** If one of them is `*` or `?`, the other one decides. Otherwise a match of either one starts a run: `0 0 13 * FRI` runs
 on each 13th and on each Friday. This also applies to a step such as `*/2`. With `+` before the weekday, both have to match:

@@ -88,8 +88,10 @@ fn check_size(bytes: Vec<u8>) -> Result<Vec<u8>, String> {
 fn variables(env_file: Option<&Path>) -> Result<Variables, CliError> {
     let environment = Variables::from_environment();
     let Some(path) = env_file else { return Ok(environment) };
-    let all = environment.with_env_file(&read(path)?);
-    all.map_err(|error| CliError::Config { path: path.to_owned(), message: error.to_string() })
+    // A syntax error has the advice to check the file as a manifest.
+    let invalid = |message| CliError::Config { path: path.to_owned(), message };
+    let text = read(path).map_err(|error| if let CliError::Syntax { message, .. } = error { invalid(message) } else { error })?;
+    environment.with_env_file(&text).map_err(|error| invalid(error.to_string()))
 }
 
 /// The content of a file that a config includes. Only the replacement of variables needs text.

@@ -75,7 +75,9 @@ pub(crate) async fn start_warnings(client: &Client, deployments: &[Deployment]) 
 fn crash_summary(deployment: &Deployment, exit: &ExitStatus) -> String {
     // The exit status of an instance that a health check has stopped does not show the cause.
     let check = deployment.message.as_deref().filter(|_| deployment.reason.as_deref() == Some("unhealthy"));
-    format!("has crashed: {}; {}", describe_exit(exit), check.unwrap_or("ring restarts it"))
+    let is_last = deployment.restart.max == 0 || deployment.status.is_final();
+    let next = if is_last { "its restart policy allows no further start" } else { "ring restarts it" };
+    format!("has crashed: {}; {}", describe_exit(exit), check.unwrap_or(next))
 }
 
 /// Missing logs are not an error: the deployment may not have started, or its node may be lost.
