@@ -4,8 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// The time between two checks.
-const PAUSE: Duration = Duration::from_millis(15);
+/// The time until the next check. Most checks start a process, so a long wait with short pauses would use a whole core.
+fn pause(waited: Duration) -> Duration {
+    (waited / 4).clamp(Duration::from_millis(15), Duration::from_millis(250))
+}
 
 /// Calls `probe` until it returns a value.
 ///
@@ -24,7 +26,7 @@ pub fn eventually<T>(deadline: Duration, what: &str, mut probe: impl FnMut() -> 
                 None => bail!("waited {deadline:?} for {what}: timed out"),
             }
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(pause(start.elapsed()));
     }
 }
 
@@ -43,7 +45,7 @@ pub fn holds(time: Duration, what: &str, mut condition: impl FnMut() -> bool) ->
         if start.elapsed() >= time {
             return Ok(());
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(pause(start.elapsed()));
     }
 }
 
