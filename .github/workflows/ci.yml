@@ -36,15 +36,17 @@ jobs:
             . -> target
             fuzz -> target
           cache-on-failure: true
-      # The patched build of RocksDB is a path dependency, which the cache above omits.
+      # The patched build of RocksDB is a path dependency, which the cache above omits. It also omits the other two programs.
       - uses: actions/cache@v4
         with:
           path: |
             ~/.cache/ccache
             target/previous/ring-*
-          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/previous-release') }}
+            target/check-api/bin
+          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/previous-release', 'scripts/check-api') }}
           restore-keys: native-
       - run: scripts/lib/prepare-cgroups
+      - run: scripts/check-api --setup
       - run: .ci/run
       - if: always()
         uses: actions/upload-artifact@v4
