@@ -64,7 +64,7 @@ fn newest(state: &State, caller: &Caller, query: &AuditQuery, of: impl Fn(&Audit
     let recent = state.audit().rev().take_while(|entry| query.since.is_none_or(|since| entry.at >= since));
     let selected = recent.filter(|entry| of(entry) && matches_query(entry, query));
     let limit = query.limit.unwrap_or(DEFAULT) as usize;
-    let mut found: Vec<_> = selected.take(limit).map(|entry| view::audit(entry, caller)).collect();
+    let mut found: Vec<_> = selected.take(limit).map(|entry| view::audit(state, entry, caller)).collect();
     found.reverse();
     found
 }

@@ -159,6 +159,23 @@ async fn a_conflict_names_its_owner_only_to_callers_who_may_read_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_audit_log_hides_a_refusal_that_also_concerns_another_namespace() {
+    let (control, admin) = start().await;
+    let route = json!({ "host": "merger.test", "port": 80 });
+    publish(&admin, "owner", route.clone()).await.expect(200);
+    let own = json!({ "name": "web", "namespace": "shop", "image": "web" });
+    let foreign = json!({ "name": "payroll", "namespace": "other", "image": "web", "routes": [route] });
+    admin.post("/deployments", &json!({ "deployments": { "a": own, "b": foreign } })).await.expect(409);
+    let shop = shop_token(&admin, "admin").await;
+    for path in ["/namespaces/shop/audit", "/cluster/audit"] {
+        let limited = shop.get(path).await.expect(200).to_string();
+        assert!(limited.contains("object.conflict") && !limited.contains("merger") && !limited.contains("payroll"), "{limited}");
+        assert!(admin.get(path).await.expect(200).to_string().contains("merger.test"));
+    }
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_status_of_a_certificate_follows_its_secret() {
     use CertificateStatus::{Expired, Failed, Valid};
     let (control, admin) = start().await;
