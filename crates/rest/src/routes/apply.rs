@@ -50,7 +50,7 @@ async fn apply_deployments(
     let (force, dry_run) = (query::flag(&query, "force")?, query::flag(&query, "dry_run")?);
     // A commit checks the state again. A plan does not, so it needs the current state.
     let view = if dry_run { StateView::current(&app).await? } else { view };
-    let manifest = parse_manifest(&body, &view.state)?;
+    let manifest = parse_manifest(&body, &caller, &view.state)?;
     check_permissions(&caller, &manifest, &view.state)?;
     auth::check_security_levels(&app, &manifest, &view.state)?;
     let build = |state: &State| command((&app.secret, app.rollout_deadline), state, &request, &manifest, force);
@@ -81,7 +81,7 @@ fn has_anonymous_volumes(state: &State, spec: &DeploymentSpec) -> bool {
     state.deployments_named(&spec.namespace, &spec.name).any(|version| !version.anonymous_volumes.is_empty())
 }
 
-fn parse_manifest(body: &[u8], state: &State) -> Result<Manifest> {
+fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<Manifest> {
     let (mut manifest, mut violations) = Manifest::check_json(body).map_err(|error| match error {
         ManifestError::Syntax { message } => ApiError::new(ErrorCode::ManifestSyntax, message),
         ManifestError::Invalid(violations) => ApiError::invalid(violations),
@@ -93,9 +93,12 @@ fn parse_manifest(body: &[u8], state: &State) -> Result<Manifest> {
         // Older cluster versions always behave like this, and cannot store the difference.
         manifest.deployments.iter_mut().for_each(|entry| entry.spec.reschedule_with_data = false);
     }
-    violations.extend(feasibility::infeasible_ports(&manifest, state));
-    violations.extend(dependencies::violations(&manifest, state));
-    violations.extend(missing_references::driver_mismatches(&manifest, state));
+    // These violations describe existing objects, so a caller without access to a namespace must not get them.
+    if namespaces(&manifest).into_iter().all(|namespace| caller.may_access_namespace(namespace)) {
+        violations.extend(feasibility::infeasible_ports(&manifest, state));
+        violations.extend(dependencies::violations(&manifest, state));
+        violations.extend(missing_references::driver_mismatches(&manifest, state));
+    }
     if violations.is_empty() { Ok(manifest) } else { Err(ApiError::invalid(violations)) }
 }
 

@@ -176,6 +176,19 @@ async fn the_audit_log_hides_a_refusal_that_also_concerns_another_namespace() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_cycle_is_reported_only_to_callers_with_access_to_its_namespace() {
+    let (control, admin) = start().await;
+    let job = |name: &str, dependency: &str| json!({ "name": name, "namespace": "other", "kind": "job", "image": "job", "depends_on": [{ "deployment": dependency }] });
+    admin.post("/deployments", &job("payroll", "export")).await.expect(200);
+    admin.post("/deployments", &job("report", "payroll")).await.expect(200);
+    let closing = job("export", "report");
+    assert!(admin.post("/deployments", &closing).await.expect(422).to_string().contains("payroll"));
+    let limited = shop_token(&admin, "admin").await.post("/deployments", &closing).await.expect(403).to_string();
+    assert!(!limited.contains("payroll"), "{limited}");
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_status_of_a_certificate_follows_its_secret() {
     use CertificateStatus::{Expired, Failed, Valid};
     let (control, admin) = start().await;
