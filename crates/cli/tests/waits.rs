@@ -2,7 +2,7 @@
 
 use crate::support;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Mutex, mpsc};
 
 use crate::support::{Answer, Cut, Home, Request, Stub};
 use serde_json::{Value, json};
@@ -218,6 +218,34 @@ fn output_of_jobs_is_printed_while_they_are_waited_for() {
     assert!(ran.out.ends_with(")\n12 passed\n"), "{}", ran.out);
     assert!(ran.err.starts_with("1 failed\nerror: deployment 'ci/test' failed: exit code 4"), "{}", ran.err);
     assert_eq!(ran.err.matches("1 failed").count(), 1, "its last lines are not repeated");
+}
+
+#[test]
+fn the_result_of_a_job_follows_its_late_output() {
+    let slow = vec![json!({}), json!({}), json!({}), ended(0)];
+    let script = Script::new("created", vec![(FIRST, "lint", vec![ended(0)]), (SECOND, "test", slow)]);
+    let (release, released) = mpsc::channel();
+    let released = Mutex::new(released);
+    let stub = Stub::start(move |request| {
+        if request.path == format!("/deployments/{FIRST}/logs?follow=true") {
+            released.lock().unwrap().recv().unwrap();
+            let line = json!({ "instance": FIRST, "node": "host-1", "stream": "stderr", "line": "no findings" });
+            return Answer::Events(format!("id: 1\ndata: {line}\n\nevent: end\n\n"), Cut::Orderly);
+        }
+        if request.path.ends_with("/logs?follow=true") {
+            return Answer::Events("event: end\n\n".to_owned(), Cut::Orderly);
+        }
+        let answer = script.answer(request);
+        // The client has seen the end of the first job long before its last request for the second one.
+        if script.looks.lock().unwrap().get(SECOND).is_some_and(|looks| *looks >= 4) {
+            release.send(()).unwrap();
+        }
+        answer
+    });
+    let ran = apply(&stub, &manifest(&["lint", "test"]), &["--wait", "--logs"]);
+    assert_eq!(ran.code, 0, "{}", ran.err);
+    assert!(ran.err.starts_with("ci/lint | no findings\ndeployment ci/lint completed"), "{}", ran.err);
+    assert!(ran.err.contains("deployment ci/test completed") && ran.err.ends_with("all 2 deployments are done\n"), "{}", ran.err);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The output of jobs during a wait. Standard output and standard error stay separate.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -31,6 +31,8 @@ pub(super) enum OutputItem {
     Line(LogStream, Vec<u8>),
     /// Output that is not available.
     Problem(String),
+    /// The last item of this job.
+    End(DeploymentId),
 }
 
 /// An item with the name of its job, if there are several jobs.
@@ -40,6 +42,8 @@ pub(super) type LabelledItem = (Option<String>, OutputItem);
 pub(crate) struct JobOutput {
     pieces: mpsc::Receiver<LabelledItem>,
     readers: JoinSet<()>,
+    /// Jobs whose last item has not been received.
+    unfinished: BTreeSet<DeploymentId>,
     /// Whether the terminal shows only the output while the job runs.
     attached: bool,
 }
@@ -47,7 +51,7 @@ pub(crate) struct JobOutput {
 impl JobOutput {
     /// No output.
     pub(crate) fn none() -> Self {
-        Self { pieces: mpsc::channel(1).1, readers: JoinSet::new(), attached: false }
+        Self { pieces: mpsc::channel(1).1, readers: JoinSet::new(), unfinished: BTreeSet::new(), attached: false }
     }
 
     /// Follows the output of these jobs from its beginning.
@@ -56,9 +60,14 @@ impl JobOutput {
         let mut readers = JoinSet::new();
         for (id, name) in jobs {
             let name = (jobs.len() > 1).then(|| name.clone());
-            readers.spawn(read(client.clone(), *id, name, sender.clone()));
+            let (client, id, sender) = (client.clone(), *id, sender.clone());
+            readers.spawn(async move {
+                read(client, id, name, &sender).await;
+                // The receiver is closed if the wait has ended.
+                let _ = sender.send((None, OutputItem::End(id))).await;
+            });
         }
-        Self { pieces, readers, attached: false }
+        Self { pieces, readers, unfinished: jobs.iter().map(|(id, _)| *id).collect(), attached: false }
     }
 
     /// Follows the output of a job as if it ran in this terminal.
@@ -76,7 +85,16 @@ impl JobOutput {
 
     /// The next item. `None` after the end of all output.
     pub(super) async fn next(&mut self) -> Option<LabelledItem> {
-        self.pieces.recv().await
+        let item = self.pieces.recv().await?;
+        if let (_, OutputItem::End(id)) = &item {
+            self.unfinished.remove(id);
+        }
+        Some(item)
+    }
+
+    /// Whether further output of this job can arrive.
+    pub(super) fn expects_more(&self, job: DeploymentId) -> bool {
+        self.unfinished.contains(&job)
     }
 
     /// Whether all output has arrived.
@@ -94,7 +112,7 @@ impl JobOutput {
 }
 
 /// Reads the output of a job to its end, even if control nodes fail.
-async fn read(client: Client, id: DeploymentId, name: Option<String>, to: mpsc::Sender<LabelledItem>) {
+async fn read(client: Client, id: DeploymentId, name: Option<String>, to: &mpsc::Sender<LabelledItem>) {
     let mut items = client.follow_logs(id, &LogQuery::default());
     let mut lines = LineJoiner::default();
     let mut has_problem = false;
@@ -163,6 +181,7 @@ pub(super) fn print((name, piece): &LabelledItem, display: &ProgressDisplay) -> 
             print_warning(&format!("{label}{message}"));
             Ok(())
         }
+        OutputItem::End(_) => Ok(()),
     })
 }
 

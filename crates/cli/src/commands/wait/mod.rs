@@ -10,7 +10,7 @@ mod stall;
 mod text;
 mod watcher;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use ring_api::client::Client;
@@ -83,7 +83,9 @@ impl Wait<'_> {
         let mut state = WaitState::new(watched, output);
         let limit = self.timeout.unwrap_or(Duration::MAX);
         // After the limit, the open deployments remain in the state, and become the failure below.
-        timeout(limit, self.follow(&mut state)).await.unwrap_or(Ok(()))?;
+        let followed = timeout(limit, self.follow(&mut state)).await.unwrap_or(Ok(()));
+        state.print_remaining_results();
+        followed?;
         let ended = state.into_result();
         let failure = if ended.is_good() { None } else { Some(ended.failure(self, !shows_logs).await) };
         Ok((ended.into_states(), failure))
@@ -96,6 +98,7 @@ impl Wait<'_> {
             let found = tokio::select! {
                 Some(piece) = state.output.next() => {
                     job_output::print(&piece, &state.display)?;
+                    state.print_due_results();
                     continue;
                 }
                 found = watcher.next(&state.open) => found,
@@ -146,6 +149,7 @@ impl Wait<'_> {
         for one in removed {
             state.record_deletion(&one, is_fine);
         }
+        state.print_due_results();
         state.update_display(found);
         Ok(())
     }
@@ -164,6 +168,14 @@ pub(crate) async fn wait_for_jobs(
     Ok(done.iter().fold(Reply::default(), |reply, job| reply.note(format!("deployment {} {}", job.full_name(), summary(job)))))
 }
 
+/// The line about the end of one deployment.
+struct ResultLine {
+    /// A job that has ended. Its output precedes the line.
+    after_output_of: Option<DeploymentId>,
+    text: String,
+    is_success: bool,
+}
+
 struct WaitState {
     /// Total number of deployments.
     total: usize,
@@ -174,6 +186,8 @@ struct WaitState {
     display: ProgressDisplay,
     stall: StallDetector,
     output: JobOutput,
+    /// The status of a job can arrive before its last output. Later results wait too, so that a dependent follows its dependency.
+    unprinted: VecDeque<ResultLine>,
     /// The last printed reason of each waiting deployment.
     printed_reasons: Vec<(DeploymentId, Option<String>)>,
     /// The last printed progress of each parallel job, in tenths.
@@ -190,6 +204,7 @@ impl WaitState {
             display: ProgressDisplay::start(),
             stall: StallDetector::start(Instant::now()),
             output,
+            unprinted: VecDeque::new(),
             printed_reasons: Vec::new(),
             printed_progress: BTreeMap::new(),
         }
@@ -205,6 +220,16 @@ impl WaitState {
         Ok(())
     }
 
+    fn print_due_results(&mut self) {
+        let is_due = |line: &&ResultLine| line.after_output_of.is_none_or(|job| !self.output.expects_more(job));
+        let due = self.unprinted.iter().take_while(is_due).count();
+        self.unprinted.drain(..due).for_each(|line| self.display.print_result(&line.text, line.is_success));
+    }
+
+    fn print_remaining_results(&mut self) {
+        self.unprinted.drain(..).for_each(|line| self.display.print_result(&line.text, line.is_success));
+    }
+
     fn into_result(self) -> WaitResult {
         WaitResult { total: self.total, open: self.open, last: self.last, ..self.ended }
     }
@@ -215,7 +240,10 @@ impl WaitState {
         let is_running = !has_start_problem(deployment) && !deployment.is_scheduled();
         let should_print = if until == Until::Started { self.display.is_visible() && is_running } else { self.total > 1 };
         if should_print {
-            self.display.print_result(&format!("deployment {} {}", deployment.full_name(), summary(deployment)), well);
+            // The output of a job that still waits for its start has no end.
+            let has_ended = matches!(deployment.status, DeploymentStatus::Completed | DeploymentStatus::Failed);
+            let text = format!("deployment {} {}", deployment.full_name(), summary(deployment));
+            self.unprinted.push_back(ResultLine { after_output_of: has_ended.then_some(deployment.id), text, is_success: well });
         }
         let list = if well { &mut self.ended.reached } else { &mut self.ended.failed };
         list.push(deployment.clone());
@@ -234,7 +262,8 @@ impl WaitState {
     fn record_deletion(&mut self, one: &WaitTarget, is_fine: bool) {
         self.open.retain(|(id, _)| *id != one.0);
         if self.total > 1 {
-            self.display.print_result(&format!("deployment {} deleted", one.1), is_fine);
+            let text = format!("deployment {} deleted", one.1);
+            self.unprinted.push_back(ResultLine { after_output_of: None, text, is_success: is_fine });
         }
         if !is_fine {
             self.ended.deleted.push(one.1.clone());
