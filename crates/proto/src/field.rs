@@ -11,9 +11,8 @@ use ring_state::{AuditedCommand, Command, Migration, Registration};
 use ring_types::ingress::{IpNet, PortSet};
 use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
-    ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, ContainerOptions, Cpu, DeploymentId, Epoch, EventFilter, ExitStatus,
-    Generation, Health, InstanceId, JoinTokenId, KeyId, MemberId, Memory, Name, NodeId, RequestId, Revision, SecretId, Span,
-    Timestamp, TokenId, UserId, VolumeId, WebhookId,
+    ClusterIncarnation, ClusterVersion, ContainerOptions, Cpu, Epoch, EventFilter, ExitStatus, Generation, Health, KeyId,
+    MemberId, Memory, Name, Revision, Span, Timestamp,
 };
 
 use crate::state::v1::Labels;
@@ -255,19 +254,14 @@ scalars! {
     PortSet as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     SocketAddr as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
     EventFilter as String: ToString::to_string, |v, at| v.parse().map_err(|_| at.unknown(v));
-    ClusterId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    DeploymentId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    InstanceId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    NodeId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    SecretId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    ConfigId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    UserId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    TokenId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    VolumeId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    WebhookId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    JoinTokenId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
-    RequestId as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);
 }
+
+macro_rules! uuid_ids {
+    ($($(#[$doc:meta])* $id:ident;)*) => {
+        scalars! { $(ring_types::$id as Vec<u8>: |v| v.0.into_bytes().to_vec(), |v, at| uuid(&v, at).map(Self);)* }
+    };
+}
+ring_types::with_uuid_ids!(uuid_ids);
 
 fn uuid(bytes: &[u8], at: At) -> Result<uuid::Uuid, WireError> {
     if bytes.is_empty() {

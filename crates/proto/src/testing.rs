@@ -7,9 +7,8 @@ use std::sync::Arc;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use ring_types::{
-    ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, Cpu, DeploymentId, Epoch, EventFilter, Generation, InstanceId,
-    JoinTokenId, KeyId, MemberId, Memory, Name, NodeId, RequestId, Revision, SecretId, Span, Timestamp, TokenId, UserId,
-    VolumeId, WebhookId,
+    ClusterIncarnation, ClusterVersion, Cpu, Epoch, EventFilter, Generation, KeyId, MemberId, Memory, Name, Revision, Span,
+    Timestamp,
 };
 use uuid::Uuid;
 
@@ -88,23 +87,18 @@ sample! {
     Epoch: |s| Self(s.number());
     Generation: |s| Self(s.number());
     Revision: |s| Self(s.number());
-    ClusterId: |s| Self(Uuid::from_bytes(s.bytes()));
-    DeploymentId: |s| Self(Uuid::from_bytes(s.bytes()));
-    InstanceId: |s| Self(Uuid::from_bytes(s.bytes()));
-    NodeId: |s| Self(Uuid::from_bytes(s.bytes()));
-    SecretId: |s| Self(Uuid::from_bytes(s.bytes()));
-    ConfigId: |s| Self(Uuid::from_bytes(s.bytes()));
-    VolumeId: |s| Self(Uuid::from_bytes(s.bytes()));
-    WebhookId: |s| Self(Uuid::from_bytes(s.bytes()));
     EventFilter: |s| s.one_of(&EventFilter::known()).parse().unwrap();
-    UserId: |s| Self(Uuid::from_bytes(s.bytes()));
-    TokenId: |s| Self(Uuid::from_bytes(s.bytes()));
-    JoinTokenId: |s| Self(Uuid::from_bytes(s.bytes()));
-    RequestId: |s| Self(Uuid::from_bytes(s.bytes()));
     String: |s| (*s.one_of(&["", "a", "web", "ü\u{0}\n", "node", "registry.example/x:1"])).to_owned();
     Box<str>: |s| String::sample(s).into();
     Name: |s| s.one_of(&["0", "web", "A-b_c.9"]).parse().unwrap();
 }
+
+macro_rules! uuid_ids {
+    ($($(#[$doc:meta])* $id:ident;)*) => {
+        sample! { $(ring_types::$id: |s| Self(Uuid::from_bytes(s.bytes()));)* }
+    };
+}
+ring_types::with_uuid_ids!(uuid_ids);
 
 impl<T: Sample> Sample for Option<T> {
     fn sample(source: &mut Source<'_>) -> Self {

@@ -36,34 +36,42 @@ macro_rules! uuid_id {
     )*};
 }
 
-uuid_id! {
-    /// A cluster. `ring cluster init` or the first start of a single host creates the id.
-    ClusterId;
-    /// One deployment record. A replaced deployment has a new id; users identify it by `(namespace, name)`.
-    DeploymentId;
-    /// One instance: one execution on one node. It starts at most once.
-    InstanceId;
-    /// A node.
-    NodeId;
-    /// A secret.
-    SecretId;
-    /// A config.
-    ConfigId;
-    /// A named volume.
-    VolumeId;
-    /// A webhook.
-    WebhookId;
-    /// One delivery to a webhook. All its attempts have the same id.
-    DeliveryId;
-    /// A user.
-    UserId;
-    /// An API token or a login session.
-    TokenId;
-    /// A join token.
-    JoinTokenId;
-    /// A client request. Requests with the same id are applied once, except those with [`RequestId::NONE`].
-    RequestId;
+/// The list of all ids that are a UUID. The schemas and the stored format pass a macro that generates their code for each row.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! with_uuid_ids {
+    ($generate:ident) => {
+        $generate! {
+            /// A cluster. `ring cluster init` or the first start of a single host creates the id.
+            ClusterId;
+            /// One deployment record. A replaced deployment has a new id; users identify it by `(namespace, name)`.
+            DeploymentId;
+            /// One instance: one execution on one node. It starts at most once.
+            InstanceId;
+            /// A node.
+            NodeId;
+            /// A secret.
+            SecretId;
+            /// A config.
+            ConfigId;
+            /// A named volume.
+            VolumeId;
+            /// A webhook.
+            WebhookId;
+            /// One delivery to a webhook. All its attempts have the same id.
+            DeliveryId;
+            /// A user.
+            UserId;
+            /// An API token or a login session.
+            TokenId;
+            /// A join token.
+            JoinTokenId;
+            /// A client request. Requests with the same id are applied once, except those with [`RequestId::NONE`].
+            RequestId;
+        }
+    };
 }
+with_uuid_ids!(uuid_id);
 
 impl RequestId {
     /// No id: the command is idempotent and needs no deduplication.

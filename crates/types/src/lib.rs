@@ -39,10 +39,7 @@ pub use error_text::without_error_number;
 pub use exit::{ExitOutcome, ExitStatus, StartFailure, UnknownExit};
 pub use feature::Feature;
 pub use health::{FailingCheck, Health};
-pub use id::{
-    ClusterId, ConfigId, DeliveryId, DeploymentId, Epoch, Generation, InstanceId, JoinTokenId, KeyId, MemberId, NodeId,
-    RequestId, Revision, SecretId, TokenId, UserId, VolumeId, WebhookId,
-};
+pub use id::*;
 pub use incarnation::{ClusterIncarnation, ClusterIncarnationError};
 pub use job::{Concurrency, IndexStatus, Overlap, Parallel, Schedule};
 pub use mount::{Permission, Volume, VolumeDriver, VolumeKind, is_export};

@@ -8,10 +8,9 @@ use utoipa::{PartialSchema, ToSchema};
 
 use crate::ingress::RouteProtocol;
 use crate::{
-    CheckAction, ClusterId, Condition, ConfigId, Constraint, Cpu, DeliveryId, DependencyCondition, DeploymentId,
-    DeploymentStatus, EnvValue, IndexStatus, InstanceId, InstanceState, JoinTokenId, Kind, Memory, Name, NetworkMode, NodeId,
-    NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy, RuntimeKind, SecretId, SecurityLevel, Span, Spread,
-    StopCause, Timestamp, TokenId, UserId, VolumeDriver, VolumeId, VolumeKind, WebhookId,
+    CheckAction, Condition, Constraint, Cpu, DependencyCondition, DeploymentStatus, EnvValue, IndexStatus, InstanceState, Kind,
+    Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy, RuntimeKind, SecurityLevel,
+    Span, Spread, StopCause, Timestamp, VolumeDriver, VolumeKind,
 };
 
 fn text(description: &str) -> ObjectBuilder {
@@ -39,9 +38,14 @@ macro_rules! schemas {
     )+)+};
 }
 
+macro_rules! id_schemas {
+    ($($(#[$doc:meta])* $id:ident;)+) => {
+        schemas! { $(crate::$id),+ => "Id", formatted("A UUID.", "uuid"); }
+    };
+}
+crate::with_uuid_ids!(id_schemas);
+
 schemas! {
-    ClusterId, ConfigId, DeliveryId, DeploymentId, InstanceId, JoinTokenId, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId
-        => "Id", formatted("A UUID.", "uuid");
     Timestamp => "Timestamp", formatted("A time in the form of RFC 3339, in UTC.", "date-time");
     Span => "Duration", text("A duration such as `250ms`, `10s` or `1m30s`.").pattern(Some(Span::PATTERN));
     Cpu => "Cpu", text("A number of processors, or thousandths of a processor with `m`.").pattern(Some(Cpu::PATTERN));
