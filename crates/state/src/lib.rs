@@ -93,7 +93,7 @@ pub use schedule::{Run, RunSchedule, ScheduleProgress};
 pub use slot_home::{SlotHome, SlotKey};
 pub use state::{LoadError, State, Usage};
 pub use switchover::may_start;
-pub use tables::{Row, RowKey, Table};
+pub use tables::{NamedObject, Row, RowKey, Table};
 pub use volume::{CreateVolume, RegistryPassword, Volume};
 pub use webhook::{Backlog, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, Webhook};
 

@@ -24,8 +24,9 @@ use ring_types::{
     SecretId, Timestamp, TokenId, UserId, VolumeId, WebhookId,
 };
 
-use self::declare::{key_part, names, storage_type, tables};
-use self::storage::{HasName, Named, Storage};
+use self::declare::{key_part, named_object, storage_type, tables};
+pub use self::storage::NamedObject;
+use self::storage::{Named, Storage};
 use crate::concurrency::QueueKey;
 use crate::ingress::RouteIndex;
 use crate::network::NetworkIndex;

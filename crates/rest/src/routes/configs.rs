@@ -1,7 +1,5 @@
 //! Requests for configs.
 
-use std::sync::Arc;
-
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, Contents, ObjectReply, PutConfig};
 use ring_api::query;
@@ -31,22 +29,6 @@ impl Served for model::Config {
         delete_flags: &["force"],
         delete_errors: &[409],
     };
-
-    fn rows(state: &State) -> impl Iterator<Item = &Arc<Config>> {
-        state.configs()
-    }
-
-    fn row(state: &State, id: ConfigId) -> Option<&Arc<Config>> {
-        state.config(id)
-    }
-
-    fn row_named<'a>(state: &'a State, namespace: &Name, name: &Name) -> Option<&'a Arc<Config>> {
-        state.config_named(namespace, name)
-    }
-
-    fn row_names(config: &Config) -> (&Name, &Name) {
-        (&config.namespace, &config.name)
-    }
 
     fn view(_: &State, config: &Config) -> Self {
         Self {

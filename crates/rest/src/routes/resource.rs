@@ -1,13 +1,11 @@
 //! The four routes of each resource: list, get, create and delete. They check the namespace of the caller, so no kind can omit that.
 
-use std::sync::Arc;
-
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::routing;
 use ring_api::model::{ObjectReply, RevisionReply};
 use ring_api::resource::Resource;
-use ring_state::{Command, State};
+use ring_state::{Command, NamedObject, State};
 use ring_store::Committed;
 use ring_types::Name;
 use utoipa_axum::router::UtoipaMethodRouter;
@@ -24,20 +22,11 @@ use crate::state_view::{Query, StateView};
 /// The part of a [`Resource`] that only the server knows: its rows in the state, and its commands.
 pub(super) trait Served: Resource {
     /// The stored form.
-    type Row: 'static;
+    type Row: NamedObject<Id = Self::Id>;
 
     const DESCRIPTIONS: Descriptions;
     /// The verb of `POST` in the operation id and in the audit log.
     const CREATE_VERB: &'static str = "create";
-
-    fn rows(state: &State) -> impl Iterator<Item = &Arc<Self::Row>>;
-
-    fn row(state: &State, id: Self::Id) -> Option<&Arc<Self::Row>>;
-
-    fn row_named<'a>(state: &'a State, namespace: &Name, name: &Name) -> Option<&'a Arc<Self::Row>>;
-
-    /// Namespace and name.
-    fn row_names(row: &Self::Row) -> (&Name, &Name);
 
     /// The object in the form of the API.
     fn view(state: &State, row: &Self::Row) -> Self;
@@ -85,7 +74,7 @@ impl Change {
     /// Reads the object after its change. The name finds it, because the state machine can keep an earlier id.
     pub(super) async fn reply<T: Served>(&self, done: Committed, namespace: &Name, name: &Name) -> Result<Json<ObjectReply<T>>> {
         let state = self.app.wait_applied(&done).await?;
-        let row = T::row_named(&state, namespace, name).ok_or_else(|| not_found::<T>(name))?;
+        let row = T::Row::by_name(&state, namespace, name).ok_or_else(|| not_found::<T>(name))?;
         Ok(Json(ObjectReply { object: T::view(&state, row), revision: done.revision.0 }))
     }
 }
@@ -114,8 +103,8 @@ pub(super) fn action<T: Served>(path: &str, verb: &str) -> Option<String> {
 
 /// Returns the row if the caller may access it. A row of another namespace looks like a missing one.
 pub(super) fn find_visible<'a, T: Served>(state: &'a State, caller: &Caller, id: T::Id) -> Result<&'a T::Row> {
-    let row: &T::Row = T::row(state, id).ok_or_else(|| not_found::<T>(id))?;
-    let (namespace, _) = T::row_names(row);
+    let row: &T::Row = T::Row::by_id(state, id).ok_or_else(|| not_found::<T>(id))?;
+    let (namespace, _) = row.names();
     if caller.may_access_namespace(namespace) { Ok(row) } else { Err(not_found::<T>(id).with_denied_namespace(namespace)) }
 }
 
@@ -125,8 +114,8 @@ fn not_found<T: Resource>(reference: impl std::fmt::Display) -> ApiError {
 
 async fn list<T: Served>(caller: Caller, view: StateView, Query(query): Query) -> Json<Vec<T>> {
     let is_selected = namespace_filter(caller, &query);
-    let mut rows: Vec<&T::Row> = T::rows(&view.state).map(AsRef::as_ref).filter(|row| is_selected(T::row_names(row).0)).collect();
-    rows.sort_by_key(|&row| T::row_names(row));
+    let mut rows: Vec<&T::Row> = T::Row::all(&view.state).map(|row| &**row).filter(|row| is_selected(row.names().0)).collect();
+    rows.sort_by_key(|&row| row.names());
     Json(rows.into_iter().map(|row| T::view(&view.state, row)).collect())
 }
 
@@ -149,7 +138,7 @@ async fn create<T: Served>(change: Change, Body(body): Body<T::Create>) -> Resul
 async fn delete<T: Served>(change: Change, Id(id): Id<T::Id>, Query(query): Query) -> Result<Json<RevisionReply>> {
     // A repeated request can find the object already deleted, and must get its first reply again. So the commit decides about a
     // missing object, unless the caller has limited namespaces: the object could be newer than the local copy, and foreign.
-    if T::row(&change.state, id).is_some() || !change.caller.token.namespaces.is_empty() {
+    if T::Row::by_id(&change.state, id).is_some() || !change.caller.token.namespaces.is_empty() {
         find_visible::<T>(&change.state, &change.caller, id)?;
     }
     let done = T::delete(&change, id, &query).await?;

@@ -1,7 +1,5 @@
 //! Requests for secrets. The API never returns their values.
 
-use std::sync::Arc;
-
 use ring_api::model::{self, PutSecret};
 use ring_api::query;
 use ring_ca::{ids, secrets};
@@ -29,22 +27,6 @@ impl Served for model::Secret {
         delete_errors: &[409],
     };
     const CREATE_VERB: &'static str = "put";
-
-    fn rows(state: &State) -> impl Iterator<Item = &Arc<Secret>> {
-        state.secrets()
-    }
-
-    fn row(state: &State, id: SecretId) -> Option<&Arc<Secret>> {
-        state.secret(id)
-    }
-
-    fn row_named<'a>(state: &'a State, namespace: &Name, name: &Name) -> Option<&'a Arc<Secret>> {
-        state.secret_named(namespace, name)
-    }
-
-    fn row_names(secret: &Secret) -> (&Name, &Name) {
-        (&secret.namespace, &secret.name)
-    }
 
     fn view(_: &State, secret: &Secret) -> Self {
         Self {

@@ -1,7 +1,5 @@
 //! Requests for volumes.
 
-use std::sync::Arc;
-
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, CreateVolume};
 use ring_api::query;
@@ -31,22 +29,6 @@ impl Served for model::Volume {
         delete_flags: &["force", "delete_data"],
         delete_errors: &[409, 503],
     };
-
-    fn rows(state: &State) -> impl Iterator<Item = &Arc<Volume>> {
-        state.volumes()
-    }
-
-    fn row(state: &State, id: VolumeId) -> Option<&Arc<Volume>> {
-        state.volume(id)
-    }
-
-    fn row_named<'a>(state: &'a State, namespace: &Name, name: &Name) -> Option<&'a Arc<Volume>> {
-        state.volume_named(namespace, name)
-    }
-
-    fn row_names(volume: &Volume) -> (&Name, &Name) {
-        (&volume.namespace, &volume.name)
-    }
 
     fn view(state: &State, volume: &Volume) -> Self {
         let mut used_by: Vec<_> = state.deployments_mounting(volume).map(|user| user.spec.name.to_string()).collect();

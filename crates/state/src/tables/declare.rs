@@ -35,7 +35,7 @@ macro_rules! tables {
             $(pub(crate) $derived: $derived_type,)*
         }
 
-        $(names!($storage, $row);)*
+        $(named_object!($storage, $table, $field, ($($($part_type),+)?));)*
 
         impl Table {
             /// All tables by number.
@@ -156,16 +156,30 @@ macro_rules! storage_type {
     ([$other:ty], $key:ty, $row:ty) => { $other };
 }
 
-/// Lets a `Named` table read the fields `namespace` and `name` of its objects.
-macro_rules! names {
-    (Named, $row:ty) => {
-        impl HasName for $row {
-            fn full_name(&self) -> (Name, Name) {
-                (self.namespace.clone(), self.name.clone())
+/// The object of a `Named` table has the name of the table, and the fields `namespace` and `name`.
+macro_rules! named_object {
+    (Named, $object:ident, $field:ident, ($id:ty)) => {
+        impl NamedObject for $object {
+            type Id = $id;
+
+            fn all(state: &State) -> impl Iterator<Item = &Arc<Self>> {
+                state.$field.values()
+            }
+
+            fn by_id(state: &State, id: $id) -> Option<&Arc<Self>> {
+                state.$field.get(&id)
+            }
+
+            fn by_name<'a>(state: &'a State, namespace: &Name, name: &Name) -> Option<&'a Arc<Self>> {
+                state.$field.named(namespace, name)
+            }
+
+            fn names(&self) -> (&Name, &Name) {
+                (&self.namespace, &self.name)
             }
         }
     };
-    ($other:tt, $row:ty) => {};
+    ($other:tt, $object:ident, $field:ident, $key:tt) => {};
 }
 
 macro_rules! key_part {
@@ -178,4 +192,4 @@ macro_rules! key_part {
     };
 }
 
-pub(super) use {key_part, names, storage_type, tables};
+pub(super) use {key_part, named_object, storage_type, tables};

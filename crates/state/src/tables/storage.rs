@@ -1,11 +1,12 @@
 //! The containers in which a state keeps the rows of one table.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use imbl::OrdMap;
 use ring_types::{ClusterVersion, Name};
 
-use crate::{Clock, ClusterVersionRow};
+use crate::{Clock, ClusterVersionRow, State};
 
 pub(crate) trait Storage {
     type Key;
@@ -70,9 +71,24 @@ impl<K: Ord + Clone, R: Clone> Storage for OrdMap<K, R> {
     }
 }
 
-pub(crate) trait HasName {
-    /// Namespace and name. They never change, so [`Named`] does not look for an earlier name.
-    fn full_name(&self) -> (Name, Name);
+/// An object with a unique name in its namespace. The row of a `Named` table implements the trait.
+pub trait NamedObject: 'static {
+    type Id;
+
+    /// All objects of the kind by id.
+    fn all(state: &State) -> impl Iterator<Item = &Arc<Self>>;
+
+    fn by_id(state: &State, id: Self::Id) -> Option<&Arc<Self>>;
+
+    fn by_name<'a>(state: &'a State, namespace: &Name, name: &Name) -> Option<&'a Arc<Self>>;
+
+    /// Namespace and name. They never change, so the index does not look for an earlier name.
+    fn names(&self) -> (&Name, &Name);
+}
+
+fn index_key(object: &impl NamedObject) -> (Name, Name) {
+    let (namespace, name) = object.names();
+    (namespace.clone(), name.clone())
 }
 
 /// Rows by id, with an index by namespace and name. It dereferences to the rows, but only for reading, so that the index stays
@@ -110,26 +126,26 @@ impl<K: Ord + Clone, R: Clone> Deref for Named<K, R> {
     }
 }
 
-impl<K: Ord + Clone, R: Clone + HasName> Storage for Named<K, R> {
+impl<K: Ord + Clone, T: NamedObject> Storage for Named<K, Arc<T>> {
     type Key = K;
-    type Row = R;
+    type Row = Arc<T>;
 
-    fn row(&self, key: &K) -> Option<R> {
+    fn row(&self, key: &K) -> Option<Arc<T>> {
         self.by_id.row(key)
     }
 
-    fn rows(&self) -> impl Iterator<Item = R> {
+    fn rows(&self) -> impl Iterator<Item = Arc<T>> {
         self.by_id.rows()
     }
 
-    fn put(&mut self, key: &K, row: R) -> Option<R> {
-        self.ids.insert(row.full_name(), key.clone());
+    fn put(&mut self, key: &K, row: Arc<T>) -> Option<Arc<T>> {
+        self.ids.insert(index_key(&*row), key.clone());
         self.by_id.put(key, row)
     }
 
-    fn delete(&mut self, key: &K) -> Option<R> {
+    fn delete(&mut self, key: &K) -> Option<Arc<T>> {
         let old = self.by_id.delete(key)?;
-        self.ids.remove(&old.full_name());
+        self.ids.remove(&index_key(&*old));
         Some(old)
     }
 
