@@ -3,7 +3,8 @@
 use ring_state::{
     Action, ApplyConfig, ApplyDeployment, AuditedCommand, Bootstrap, CaConfirm, CaStep, Command, CreateVolume, EnrolMember,
     EnrolNode, Entry, LostRuntime, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlacementNote,
-    Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation, TokenUse, UserUpdate,
+    PlainCommand, Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation, TokenUse,
+    UserUpdate,
 };
 
 message! {
@@ -43,7 +44,7 @@ oneof! {
         values {
             Bootstrap, UpdateUser, CreateToken, CreateJoinToken, EnrolNode, EnrolMember, UpdateNode, CreateVolume,
             Audited, BeginGeneration, ConfirmCa, Hook, Rebalance, Reseal, RestartDeployment, RollbackDeployment, RotateCa, RotateDataKey, RotateToken, StepCa,
-            RerunFailed, RunSchedule, Ingress, LoseRuntime, Host,
+            RerunFailed, RunSchedule, Ingress, LoseRuntime, Host, Plain,
         }
         records {
             Apply { namespaces, configs, deployments, force, rollout_deadline },
@@ -81,6 +82,14 @@ oneof! {
             Plan { actions },
             RaiseLevel { level },
         }
+        tuples {}
+    }
+}
+
+oneof! {
+    PlainCommand => PlainCommand in plain_command {
+        values {}
+        records { Put { object, create }, Delete { id, force } }
         tuples {}
     }
 }

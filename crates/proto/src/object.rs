@@ -3,9 +3,9 @@
 use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, CaPhase, CaRotation, Clock, ClusterMeta,
     ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, FailedStart, FailedStarts, Instance,
-    JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PreviousVersion,
-    RegistryPassword, RejectedNodes, RejectionReason, Role, Rollout, RolloutPhase, Run, RuntimeOutage, Scale, ScheduleProgress,
-    Secret, SlotHome, Volume,
+    JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PlainId, PlainObject,
+    PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, Rollout, RolloutPhase, Run, RuntimeOutage, Scale,
+    ScheduleProgress, Secret, SlotHome, Volume,
 };
 use ring_types::{Condition, DeploymentStatus};
 
@@ -63,6 +63,22 @@ message! {
     AuditObject => AuditObject { kind, name, id, outcome }
     AuditRecord => AuditRecord { note, namespace, objects, more, refused, count }
     AuditEntry => AuditEntry { revision, part, at, record }
+}
+
+oneof! {
+    PlainObject => PlainObject in plain_object {
+        values { Config }
+        records {}
+        tuples {}
+    }
+}
+
+oneof! {
+    PlainId => PlainId in plain_id {
+        values { Config }
+        records {}
+        tuples {}
+    }
 }
 
 oneof! {

@@ -19,6 +19,7 @@ mod migration;
 mod named_objects;
 mod network;
 mod outages;
+mod plain;
 mod plan;
 mod rerun;
 mod rollouts;
@@ -37,7 +38,7 @@ use ring_types::{DeploymentId, InstanceId, Name, NodeId, RequestId, Revision, Ti
 use crate::command_properties::Rejection;
 use crate::{
     AppliedEntry, ApplyConfig, ApplyDeployment, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance,
-    PastRequest, Refusal, RefusalReason, Reply, Row, RowChange, RowKey, State, limits,
+    PastRequest, PlainId, Refusal, RefusalReason, Reply, Row, RowChange, RowKey, State, limits,
 };
 
 use deployments::ApplyOptions;
@@ -132,10 +133,10 @@ impl<'a> Tx<'a> {
             }
             Command::DeleteSecret { id, force } => self.delete_secret(*id, *force),
             Command::PutConfig { id, namespace, name, data, binary, labels, create } => {
-                let (namespace, name, data, binary) = (namespace.clone(), name.clone(), data.clone(), binary.clone());
-                self.put_config(&ApplyConfig { id: *id, namespace, name, data, binary, labels: labels.clone() }, *create)
+                self.put_config(*id, (namespace, name), (data, binary), labels, *create)
             }
-            Command::DeleteConfig { id, force } => self.delete_config(*id, *force),
+            Command::DeleteConfig { id, force } => self.delete_plain(PlainId::Config(*id), *force),
+            Command::Plain(command) => self.apply_plain_command(command),
             Command::CreateVolume(request) => self.create_or_continue_volume(request),
             Command::DeleteVolume { id, force } => self.delete_volume_record(*id, *force),
             Command::CreateUser { id, username, password_hash, role } => self.create_user(*id, username, password_hash, *role),

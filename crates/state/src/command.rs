@@ -11,8 +11,8 @@ use ring_types::{
 
 use crate::{
     Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, HostCommand, IngressCommand,
-    InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, Rebalance,
-    RegistryPassword, Rekey, ReplaceDeployment, Role, RunSchedule, TokenRotation, TokenUse, UserUpdate,
+    InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlainId, PlainObject,
+    Rebalance, RegistryPassword, Rekey, ReplaceDeployment, Role, RunSchedule, TokenRotation, TokenUse, UserUpdate,
 };
 
 /// A log entry: a command with the time of the leader.
@@ -166,6 +166,8 @@ pub enum Command {
         /// Deletes the record even if a deployment mounts the volume.
         force: bool,
     },
+    /// Changes an object of a plain kind. Requires cluster version 5.
+    Plain(PlainCommand),
     CreateUser {
         id: UserId,
         /// Login name.
@@ -310,6 +312,22 @@ impl Command {
         }
         command
     }
+}
+
+/// The log entries that all plain kinds share. `tables.rs` lists these kinds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PlainCommand {
+    /// Creates an object and its namespace, or replaces the contents of the object with this name, which keeps its id.
+    Put {
+        object: PlainObject,
+        /// Rejects the command if the name is taken.
+        create: bool,
+    },
+    Delete {
+        id: PlainId,
+        /// Deletes the object even if it is in use.
+        force: bool,
+    },
 }
 
 /// Data of the first log entry.

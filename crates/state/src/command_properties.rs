@@ -3,14 +3,17 @@
 use std::fmt::Display;
 use std::slice::from_ref;
 
-use ring_types::{ConfigId, DeploymentId, Feature, MemberId, Name, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId};
+use ring_types::{DeploymentId, Feature, MemberId, Name, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId};
 
 use self::Access::{Revoked, Unchanged};
 use self::AuditedObjects::{self as Objects, Deployments, Global, Named, Namespace};
 use self::Rejection::{Anytime, BeforeChange};
 use crate::cluster_version as version;
 use crate::webhook::origin;
-use crate::{ApplyConfig, ApplyDeployment, Command, HookCommand, HostCommand, IngressCommand, MigrationRequest, RunSchedule};
+use crate::{
+    ApplyConfig, ApplyDeployment, Command, HookCommand, HostCommand, IngressCommand, MigrationRequest, PlainCommand, PlainId,
+    PlainObject, RunSchedule,
+};
 
 /// All releases can apply the command.
 const ANY: Option<Feature> = None;
@@ -55,7 +58,8 @@ pub(crate) enum AuditedObjects<'c> {
     Namespace(&'c Name),
     Deployments(&'c [DeploymentId]),
     Secret(SecretId),
-    Config(ConfigId),
+    Plain(&'c PlainObject),
+    PlainById(PlainId),
     Volume(VolumeId),
     User(UserId),
     Tokens(&'c [TokenId]),
@@ -105,7 +109,7 @@ impl Command {
             Self::PutConfig { id, namespace, name, binary, .. } => {
                 (version::of_config(binary), Unchanged, BeforeChange, Named("config", namespace, name, id))
             }
-            Self::DeleteConfig { id, .. } => (ANY, Unchanged, Anytime, Objects::Config(*id)),
+            Self::DeleteConfig { id, .. } => (ANY, Unchanged, Anytime, Objects::PlainById(PlainId::Config(*id))),
             Self::CreateVolume(new) => (ANY, Unchanged, Anytime, Named("volume", &new.namespace, &new.name, &new.id)),
             Self::DeleteVolume { id, .. } => (ANY, Unchanged, Anytime, Objects::Volume(*id)),
             Self::CreateUser { id, username, .. } => (ANY, Unchanged, Anytime, Global("user", username.as_str(), id)),
@@ -140,9 +144,21 @@ impl Command {
             Self::Ingress(command) => return command.properties(),
             Self::Host(command) => return command.properties(),
             Self::Hook(command) => return command.properties(),
+            Self::Plain(command) => return command.properties(),
             Self::Plan { actions } => (version::of_plan(actions), Unchanged, Anytime, Objects::None),
         };
         Properties { feature, access, rejection, objects }
+    }
+}
+
+impl PlainCommand {
+    fn properties(&self) -> Properties<'_> {
+        let (id, of_fields, rejection, objects) = match self {
+            Self::Put { object, .. } => (object.id(), object.feature_of_fields(), BeforeChange, Objects::Plain(object)),
+            Self::Delete { id, .. } => (*id, None, Anytime, Objects::PlainById(*id)),
+        };
+        let features = [id.key().table().feature(), of_fields, Some(Feature::PlainObjects)];
+        Properties { feature: Feature::newest(features.into_iter().flatten()), access: Unchanged, rejection, objects }
     }
 }
 

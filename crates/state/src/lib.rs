@@ -60,7 +60,7 @@ pub use attempt_outcome::AttemptOutcome;
 pub use audit::{AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, AuditedCommand};
 pub use authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};
 pub use cluster_version::{ClusterVersionRow, SUPPORTED_VERSION};
-pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry};
+pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, PlainCommand};
 pub use dependencies::dependency_cycle;
 pub use event::{Event, EventKind, EventLevel};
 pub use failed_starts::{FailedStart, FailedStarts};
@@ -76,8 +76,7 @@ pub use network::NetworkSnapshot;
 pub use node_change::{NodeChange, NodeUpdate};
 pub use node_data::NodeData;
 pub use object::{
-    Clock, ClusterMeta, Config, Deployment, Drain, Instance, JoinRole, JoinToken, Member, MemberState, Namespace, Node,
-    PastRequest,
+    Clock, ClusterMeta, Deployment, Drain, Instance, JoinRole, JoinToken, Member, MemberState, Namespace, Node, PastRequest,
 };
 pub use outage::{LostRuntime, RuntimeOutage};
 pub use parallel::IndexProgress;
@@ -93,7 +92,7 @@ pub use schedule::{Run, RunSchedule, ScheduleProgress};
 pub use slot_home::{SlotHome, SlotKey};
 pub use state::{LoadError, State, Usage};
 pub use switchover::may_start;
-pub use tables::{NamedObject, Row, RowKey, Table};
+pub use tables::*;
 pub use volume::{CreateVolume, RegistryPassword, Volume};
 pub use webhook::{Backlog, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, Webhook};
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use ring_types::ingress::IngressSettings;
 use ring_types::network::{AddressPlan, Ipv4Net};
 use ring_types::{
-    ClusterId, ClusterIncarnation, Condition, ConfigId, DeploymentId, DeploymentSpec, DeploymentStatus, Epoch, ExitStatus,
-    Generation, Goal, Health, InstanceId, InstanceState, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId,
-    Revision, SecurityLevel, Span, StopCause, Timestamp,
+    ClusterId, ClusterIncarnation, Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Epoch, ExitStatus, Generation,
+    Goal, Health, InstanceId, InstanceState, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, Revision,
+    SecurityLevel, Span, StopCause, Timestamp,
 };
 
 use crate::ingress::routed_ports;
@@ -297,24 +297,6 @@ impl Node {
         labels.extend(self.labels.clone());
         labels
     }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Config {
-    pub id: ConfigId,
-    pub namespace: Name,
-    pub name: Name,
-    /// Contents by key.
-    pub data: BTreeMap<String, String>,
-    /// Contents that are not UTF-8, by key. No key is in both maps. Requires cluster version 4.
-    pub binary: BTreeMap<String, Vec<u8>>,
-    pub labels: BTreeMap<String, String>,
-    /// Creation time.
-    pub created_at: Timestamp,
-    /// Time of the last change.
-    pub updated_at: Timestamp,
-    /// Index of the log entry that last changed the object.
-    pub version: Revision,
 }
 
 /// The kind of host that a join token admits.

@@ -12,10 +12,24 @@
 //! | `STORAGE` | `Single`, `Map`, `Named` for a unique name in each namespace, or `[Type]` for another [`Storage`]. |
 //! | `indexes` | Optional methods of [`State`] in `index.rs`. They run after the row has changed. |
 //! | `since` | The [`Feature`] that adds the table, because older releases cannot open data with an unknown one. |
+//!
+//! A plain kind is a `Named` table whose objects are stored as a user sends them. Its entry in `plain!` declares the object, and
+//! lets [`crate::PlainCommand`] put and delete it. Each object also has an id, a namespace, a name, two times and a version.
+//!
+//! ```text
+//! Name(ID), in_use(CHECK) { FIELD: TYPE, since FEATURE; }
+//! ```
+//!
+//! | part | meaning |
+//! |---|---|
+//! | `in_use` | Optional method of [`State`] that rejects a deletion without `force`. |
+//! | `since` | Only for a field that is newer than its table: the [`Feature`] that a value other than the default needs. |
 
 mod declare;
+mod plain;
 mod storage;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -25,6 +39,7 @@ use ring_types::{
 };
 
 use self::declare::{key_part, named_object, storage_type, tables};
+use self::plain::plain;
 pub use self::storage::NamedObject;
 use self::storage::{Named, Storage};
 use crate::concurrency::QueueKey;
@@ -32,8 +47,8 @@ use crate::ingress::RouteIndex;
 use crate::network::NetworkIndex;
 use crate::row::{RowReader, RowWriter};
 use crate::{
-    Account, ApiToken, AuditEntry, Backlog, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow, Config, DataKey,
-    Delivery, Deployment, Event, IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, Secret,
+    Account, ApiToken, AuditEntry, Backlog, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow, DataKey, Delivery,
+    Deployment, Event, IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, RefusalReason, Secret,
     SlotHome, SlotKey, State, Usage, Volume, Webhook,
 };
 
@@ -96,6 +111,16 @@ tables! {
         due: OrdSet<(WebhookId, Timestamp, u64)>,
         dead: OrdSet<(WebhookId, u64)>,
         backlogs: OrdMap<WebhookId, Backlog>,
+    }
+}
+
+plain! {
+    Config(ConfigId), in_use(check_config_unused) {
+        /// Contents by key.
+        data: BTreeMap<String, String>;
+        /// Contents that are not UTF-8, by key. No key is in both maps.
+        binary: BTreeMap<String, Vec<u8>>, since BinaryConfigs;
+        labels: BTreeMap<String, String>;
     }
 }
 

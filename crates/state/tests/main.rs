@@ -15,6 +15,7 @@ mod ingress;
 mod keys;
 mod levels;
 mod network;
+mod plain;
 mod refusals;
 mod requests;
 mod webhooks;

@@ -98,6 +98,7 @@ features! {
         SmallerNetworkRanges = "the smaller default ranges of the cluster network";
         /// Before, the state stored the English text.
         RefusalReasons = "a refusal with a reason and arguments";
+        PlainObjects = "a log entry for an object of a plain kind";
     }
 }
 

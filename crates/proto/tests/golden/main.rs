@@ -14,6 +14,7 @@ mod jobs;
 mod names;
 mod network;
 mod object;
+mod plain;
 mod refusal;
 mod reply;
 mod spec;
@@ -133,6 +134,13 @@ fn hosts_keep_their_bytes() {
     }
     for (example, row) in host::rows() {
         check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
+    }
+}
+
+#[test]
+fn commands_for_plain_kinds_keep_their_bytes() {
+    for command in plain::commands() {
+        check_wire(&names::plain(&command), &ring_state::Command::Plain(command));
     }
 }
 
@@ -281,6 +289,7 @@ fn examples_cover_all_kinds_and_files() {
         webhook::commands().iter().map(names::hook).collect(),
         host::commands().iter().map(names::host).collect(),
         ingress::commands().iter().map(names::ingress).collect(),
+        plain::commands().iter().map(names::plain).collect(),
         reply::examples().iter().map(names::reply).collect(),
         [object::examples(), object::rotations()].concat().iter().map(names::row).collect(),
     ]

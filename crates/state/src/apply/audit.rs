@@ -10,8 +10,8 @@ use super::Tx;
 use crate::command_properties::AuditedObjects;
 use crate::webhook::origin;
 use crate::{
-    AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, DeploymentChange, MigrationRequest, Reply, Row, RowKey,
-    State, limits,
+    AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, DeploymentChange, MigrationRequest, PlainId, PlainObject,
+    Reply, Row, RowKey, State, limits,
 };
 
 /// Objects by namespace. None for objects of the cluster.
@@ -106,10 +106,13 @@ fn add_reply_objects(objects: &mut Objects, (before, after): (&State, &State), r
 /// The objects that a command names, with the names that are only in the state. `in_reply` excludes deployments, because the
 /// reply contains them.
 fn command_objects(state: &State, named: &AuditedObjects<'_>, in_reply: bool) -> Objects {
-    let known = |kind, found: Option<(&Name, &Name)>, id: &dyn Display| {
+    let known = |kind: &str, found: Option<(&Name, &Name)>, id: &dyn Display| {
         (found.map(|(namespace, _)| namespace.clone()), object(kind, found.map_or("", |(_, name)| name.as_str()), id, ""))
     };
     let global = |kind, name: Option<&str>, id: &dyn Display| (None, object(kind, name.unwrap_or_default(), id, ""));
+    let plain = |id: PlainId, found: Option<&PlainObject>| {
+        known(&id.key().table().object_name().replace('_', "-"), found.map(PlainObject::names), &id)
+    };
     let found = match *named {
         AuditedObjects::None => Vec::new(),
         AuditedObjects::Manifest(namespaces, configs, deployments) => {
@@ -128,7 +131,8 @@ fn command_objects(state: &State, named: &AuditedObjects<'_>, in_reply: bool) ->
             ids.iter().map(|id| known("deployment", spec(id), id)).collect()
         }
         AuditedObjects::Secret(id) => vec![known("secret", state.secret(id).map(|one| (&one.namespace, &one.name)), &id)],
-        AuditedObjects::Config(id) => vec![known("config", state.config(id).map(|one| (&one.namespace, &one.name)), &id)],
+        AuditedObjects::Plain(new) => vec![plain(new.id(), Some(new))],
+        AuditedObjects::PlainById(id) => vec![plain(id, id.find(state).as_ref())],
         AuditedObjects::Volume(id) => vec![known("volume", state.volume(id).map(|one| (&one.namespace, &one.name)), &id)],
         AuditedObjects::User(id) => vec![global("user", state.user(id).map(|one| one.username.as_str()), &id)],
         AuditedObjects::Tokens(ids) => {

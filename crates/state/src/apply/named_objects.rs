@@ -1,5 +1,6 @@
 //! Commands for namespaces, secrets and configs.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_types::ingress::RouteTls;
@@ -7,7 +8,7 @@ use ring_types::{ConfigId, DeploymentSpec, KeyId, Name, SecretId, SecurityLevel}
 
 use super::{CommandResult, Tx};
 use crate::refusal::{full_name, reason};
-use crate::{ApplyConfig, Config, Deployment, Namespace, RefusalReason, Reply, Row, RowKey, Secret, Table};
+use crate::{ApplyConfig, Config, Deployment, Namespace, RefusalReason, Reply, Row, RowKey, Secret, State, Table};
 
 impl Tx<'_> {
     pub(super) fn ensure_namespace(&mut self, name: &Name) {
@@ -97,45 +98,30 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    pub(super) fn put_config(&mut self, request: &ApplyConfig, create: bool) -> CommandResult {
-        let (namespace, name) = (&request.namespace, &request.name);
-        if create && self.state.config_named(namespace, name).is_some() {
-            return Err(RefusalReason::exists(Table::Config, full_name(namespace, name)));
-        }
-        self.apply_config(request);
-        Ok(Reply::Done)
+    pub(super) fn put_config(
+        &mut self,
+        id: ConfigId,
+        (namespace, name): (&Name, &Name),
+        (data, binary): (&BTreeMap<String, String>, &BTreeMap<String, Vec<u8>>),
+        labels: &BTreeMap<String, String>,
+        create: bool,
+    ) -> CommandResult {
+        self.put_plain(Config::draft(id, namespace.clone(), name.clone(), data.clone(), binary.clone(), labels.clone()), create)
     }
 
-    /// Creates or changes a config. An identical config stays unchanged.
     pub(super) fn apply_config(&mut self, request: &ApplyConfig) {
-        let current = self.state.config_named(&request.namespace, &request.name).cloned();
-        if current.as_ref().is_some_and(|c| c.data == request.data && c.binary == request.binary && c.labels == request.labels) {
-            return;
-        }
-        self.ensure_namespace(&request.namespace);
-        let config = Config {
-            id: current.as_ref().map_or(request.id, |c| c.id),
-            namespace: request.namespace.clone(),
-            name: request.name.clone(),
-            data: request.data.clone(),
-            binary: request.binary.clone(),
-            labels: request.labels.clone(),
-            created_at: current.map_or(self.at, |c| c.created_at),
-            updated_at: self.at,
-            version: self.revision,
-        };
-        self.put(Row::Config(Arc::new(config)));
+        let ApplyConfig { id, namespace, name, data, binary, labels } = request.clone();
+        self.store_plain(Config::draft(id, namespace, name, data, binary, labels));
     }
+}
 
-    pub(super) fn delete_config(&mut self, id: ConfigId, force: bool) -> CommandResult {
-        let config = self.state.config(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::Config, id))?;
+impl State {
+    pub(crate) fn check_config_unused(&self, config: &Config) -> Result<(), RefusalReason> {
         let mounts = |d: &&Arc<Deployment>| !d.deleting && d.spec.config_refs().contains(&config.name.as_str());
-        let user = self.state.deployments_in(&config.namespace).find(mounts).map(|d| d.spec.name.clone());
-        if let Some(user) = user.filter(|_| !force) {
-            return Err(reason!(ConfigInUse, config = full_name(&config.namespace, &config.name), user));
+        match self.deployments_in(&config.namespace).find(mounts) {
+            Some(user) => Err(reason!(ConfigInUse, config = full_name(&config.namespace, &config.name), user = user.spec.name)),
+            None => Ok(()),
         }
-        self.delete(RowKey::Config(id));
-        Ok(Reply::Done)
     }
 }
 

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_types::{
-    ClusterId, ClusterIncarnation, ClusterVersion, DeploymentSpec, DeploymentStatus, Epoch, Goal, InstanceId, InstanceState,
-    JoinTokenId, KeyId, Kind, NodeInfo, RequestId, Revision, RuntimeKind, Span, Timestamp, VolumeDriver,
+    ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, DeploymentSpec, DeploymentStatus, Epoch, Goal, InstanceId,
+    InstanceState, JoinTokenId, KeyId, Kind, NodeInfo, RequestId, Revision, RuntimeKind, Span, Timestamp, VolumeDriver,
 };
 use uuid::Uuid;
 
 use super::*;
 use crate::{
-    Action, ApiToken, AuditContext, AuditObject, AuditedCommand, Bootstrap, CaConfirm, CaPhase, CaStep, CreateVolume,
+    Action, ApiToken, AuditContext, AuditObject, AuditedCommand, Bootstrap, CaConfirm, CaPhase, CaStep, Config, CreateVolume,
     EnrolMember, EnrolNode, Entry, InstanceReport, JoinRole, JoinToken, NewCa, NewDataKey, NewIncarnation, NewWebhook,
     NodeUpdate, PlacementNote, Rebalance, Rekey, ReplaceDeployment, Role, RolloutPhase, SUPPORTED_VERSION, State, TokenRotation,
     UserUpdate,
@@ -63,6 +63,10 @@ fn put_config(binary: BTreeMap<String, Vec<u8>>) -> Command {
     Command::PutConfig { id, namespace, name, data: BTreeMap::new(), binary, labels: BTreeMap::new(), create: false }
 }
 
+fn draft(binary: BTreeMap<String, Vec<u8>>) -> PlainObject {
+    Config::draft(ConfigId(ID), name("ns"), name("settings"), BTreeMap::new(), binary, BTreeMap::new())
+}
+
 fn create_volume() -> Command {
     let (namespace, name, driver) = (name("ns"), name("data"), VolumeDriver::Local);
     Command::CreateVolume(CreateVolume {
@@ -105,6 +109,8 @@ fn deployments_and_objects() -> Vec<Case> {
     let replace = ReplaceDeployment { id: DeploymentId(ID), successor: DeploymentId(Uuid::from_u128(2)), rollout_deadline: None };
     let manifest = "ns: namespace ns, config settings, deployment web";
     let (secret, config, volume) = (SecretId(ID), ConfigId(ID), VolumeId(ID));
+    let put = PlainCommand::Put { object: draft(BTreeMap::new()), create: false };
+    let delete = PlainCommand::Delete { id: PlainId::Config(config), force: false };
     let lost_runtime = crate::LostRuntime { node: NodeId(ID), runtime: RuntimeKind::Docker, since: Timestamp(0) };
     vec![
         (bootstrap(), 1, Unchanged, Anytime, ""),
@@ -136,6 +142,8 @@ fn deployments_and_objects() -> Vec<Case> {
         (put_config(BTreeMap::new()), 1, Unchanged, BeforeChange, "ns: config settings"),
         (put_config([("logo".to_owned(), vec![0xff])].into()), 4, Unchanged, BeforeChange, "ns: config settings"),
         (Command::DeleteConfig { id: config, force: false }, 1, Unchanged, Anytime, "ns: config settings"),
+        (Command::Plain(put), 5, Unchanged, BeforeChange, "ns: config settings"),
+        (Command::Plain(delete), 5, Unchanged, Anytime, "ns: config settings"),
         (create_volume(), 1, Unchanged, Anytime, "ns: volume data"),
         (Command::DeleteVolume { id: volume, force: false }, 1, Unchanged, Anytime, "ns: volume data"),
     ]
@@ -316,6 +324,7 @@ variants!(
         DeleteConfig,
         CreateVolume,
         DeleteVolume,
+        Plain,
         CreateUser,
         UpdateUser,
         DeleteUser,
@@ -460,4 +469,10 @@ fn the_newest_feature_decides_the_version() {
     assert_eq!(report(None, false), (ClusterVersion(2), "a stop after a lost connection"));
     assert_eq!(report(Some(Epoch(1)), false), (ClusterVersion(3), "a report with an epoch"));
     assert_eq!(report(Some(Epoch(1)), true), (ClusterVersion(4), "a report about a prepared instance"));
+}
+
+#[test]
+fn a_later_field_of_a_plain_kind_needs_its_feature_only_with_a_value() {
+    assert_eq!(draft(BTreeMap::new()).feature_of_fields(), None);
+    assert_eq!(draft([("logo".to_owned(), vec![0xff])].into()).feature_of_fields(), Some(Feature::BinaryConfigs));
 }

@@ -1,0 +1,48 @@
+//! Commands for the objects of all plain kinds.
+
+use super::{CommandResult, Tx};
+use crate::refusal::{full_name, reason};
+use crate::{PlainCommand, PlainId, PlainObject, RefusalReason, Reply};
+
+impl Tx<'_> {
+    pub(super) fn apply_plain_command(&mut self, command: &PlainCommand) -> CommandResult {
+        match command {
+            PlainCommand::Put { object, create } => {
+                // `PutConfig` shares `put_plain`, and must give the same result as in releases without this check.
+                let id = object.id();
+                if !object.is_name_taken(self.state) && id.find(self.state).is_some() {
+                    return Err(reason!(IdTaken, kind = id.key().table().object_name(), id));
+                }
+                self.put_plain(object.clone(), *create)
+            }
+            PlainCommand::Delete { id, force } => self.delete_plain(*id, *force),
+        }
+    }
+
+    pub(super) fn put_plain(&mut self, object: PlainObject, create: bool) -> CommandResult {
+        if create && object.is_name_taken(self.state) {
+            let (namespace, name) = object.names();
+            return Err(RefusalReason::exists(object.id().key().table(), full_name(namespace, name)));
+        }
+        self.store_plain(object);
+        Ok(Reply::Done)
+    }
+
+    /// An object with the same contents stays unchanged, and keeps its version.
+    pub(super) fn store_plain(&mut self, object: PlainObject) {
+        let namespace = object.names().0.clone();
+        if let Some(row) = object.into_changed_row(self.state, self.at, self.revision) {
+            self.ensure_namespace(&namespace);
+            self.put(row);
+        }
+    }
+
+    pub(super) fn delete_plain(&mut self, id: PlainId, force: bool) -> CommandResult {
+        let object = id.find(self.state).ok_or_else(|| RefusalReason::not_found(id.key().table(), id))?;
+        if !force {
+            object.check_unused(self.state)?;
+        }
+        self.delete(id.key());
+        Ok(Reply::Done)
+    }
+}
