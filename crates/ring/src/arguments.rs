@@ -20,10 +20,10 @@ use rustix::io::{FdFlags, fcntl_setfd};
 const PLACEHOLDER: &str = "hidden-argument-";
 
 /// Long options whose value is a secret.
-const LONG_OPTIONS: &[&str] = &["--token", "--password", "--value"];
+const LONG_OPTIONS: &[&str] = &["--token", "--password", "--value", "--secret"];
 
 /// Short options whose value is a secret, with their commands.
-const SHORT_OPTIONS: &[(&str, &str)] = &[("login", "-p"), ("user", "-p"), ("secret", "-v")];
+const SHORT_OPTIONS: &[(&str, &str)] = &[("login", "-p"), ("user", "-p"), ("secret", "-v"), ("webhook", "-s")];
 
 /// Maximum size of all secrets. A pipe accepts this much before a reader exists.
 const MAX_SECRETS_SIZE: usize = 32 << 10;
@@ -135,6 +135,9 @@ mod tests {
             ("ring user create -u a -ps", vec![(5, 2)]),
             ("ring user update a --password -", vec![]),
             ("ring secret create a -v s", vec![(5, 0)]),
+            ("ring webhook create URL -s s", vec![(5, 0)]),
+            ("ring webhook create URL --secret=s", vec![(4, 9)]),
+            ("ring webhook create URL --secret-file f", vec![]),
             ("ring deployment list -p s", vec![]),
             ("ring doctor", vec![]),
         ] {

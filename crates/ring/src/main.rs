@@ -1,7 +1,7 @@
 //! The program `ring`. With the feature `node`, it contains the control node and the agent. Otherwise, it contains only the
 //! client.
 
-#[cfg(feature = "node")]
+#[cfg(target_os = "linux")]
 mod arguments;
 #[cfg(feature = "node")]
 mod node;
@@ -22,9 +22,10 @@ fn main() -> ExitCode {
     }
     // This fails if a provider is already installed, which is sufficient.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    #[cfg(feature = "node")]
+    #[cfg(target_os = "linux")]
     let arguments = arguments::original();
-    #[cfg(not(feature = "node"))]
+    // Hiding secrets needs `/proc`.
+    #[cfg(not(target_os = "linux"))]
     let arguments = std::env::args_os();
     match parse(arguments) {
         #[cfg(feature = "node")]

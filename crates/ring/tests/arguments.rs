@@ -1,5 +1,5 @@
 //! Tests that other users cannot read secrets in the arguments of a running `ring`.
-#![cfg(all(feature = "node", target_os = "linux"))]
+#![cfg(target_os = "linux")]
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
