@@ -8,6 +8,7 @@ use ring_api::model::{
 };
 use serde_json::Value;
 
+use crate::amounts::{exact_memory, is_memory_field};
 use crate::error::CliError;
 use crate::format::Format;
 use crate::output::{ObjectView, TerminalInfo, View};
@@ -108,7 +109,7 @@ const fn describe_strategy(strategy: Manner) -> &'static str {
 
 fn field_lines(change: &FieldChange, style: DiffStyle, lines: &mut Vec<String>) {
     let path = &change.path;
-    match (&change.from, &change.to) {
+    match (&with_exact_memory(path, &change.from), &with_exact_memory(path, &change.to)) {
         (Value::String(old), Value::String(new)) if old.contains('\n') || new.contains('\n') => {
             lines.push(format!("    {path}:"));
             lines.extend(text_changes(old, new, style));
@@ -123,6 +124,17 @@ fn field_lines(change: &FieldChange, style: DiffStyle, lines: &mut Vec<String>) 
         (old, new) => {
             lines.push(format!("  ~ {path}: {} -> {}", style.removed(&format_value(old)), style.added(&format_value(new))));
         }
+    }
+}
+
+/// An added or removed `resources.limits` is one change, so the amount can be inside the value.
+fn with_exact_memory(path: &str, value: &Value) -> Value {
+    match value {
+        Value::String(text) if is_memory_field(path) => exact_memory(text).into(),
+        Value::Object(fields) => {
+            fields.iter().map(|(key, field)| (key.clone(), with_exact_memory(&format!("{path}.{key}"), field))).collect()
+        }
+        other => other.clone(),
     }
 }
 
@@ -235,5 +247,21 @@ deployments:
         plain.push_str(rest);
         assert_ne!(plain, coloured);
         assert_eq!(plain, PlanView(plan()).render(Format::Table, TerminalInfo::default()).unwrap());
+    }
+
+    #[test]
+    fn memory_has_a_unit_only_for_people() {
+        let mut plan = plan();
+        let change = |path: &str, from: Value, to: Value| FieldChange { path: path.to_owned(), from, to };
+        plan.deployments[0].changes = vec![
+            change("resources.limits.memory", "500000000".into(), "1536Mi".into()),
+            change("resources.requests", Value::Null, serde_json::json!({ "memory": "107374183" })),
+            change("environment.memory", Value::Null, "1000".into()),
+        ];
+        let render = |format| PlanView(plan.clone()).render(format, TerminalInfo::default()).unwrap();
+        for part in ["500M -> 1536Mi", r#"{"memory":"0.1Gi"}"#, "environment.memory: 1000"] {
+            assert!(render(Format::Table).contains(part), "{part}");
+        }
+        assert!(render(Format::Json).contains("500000000"));
     }
 }

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::cell::{Cell, CellStyle};
 use super::table_width::TableCells;
+use crate::amounts::{exact_memory, is_memory_field};
 use crate::error::CliError;
 use crate::format::Format;
 use crate::time::{format_time, now};
@@ -159,6 +160,7 @@ fn properties(value: &impl Serialize) -> Result<String, CliError> {
     // The tree keeps the order of the fields, which a `serde_json::Value` would sort.
     let mut tree = Node::from_json(&json).map_err(|error| CliError::Format("a table", error.to_string()))?;
     localize_times(&mut tree);
+    shorten_memory(&mut tree, "");
     let mut lines = Vec::new();
     write(&tree, 0, &mut lines);
     Ok(lines.join("\n"))
@@ -180,6 +182,18 @@ fn localize_times(node: &mut Node) {
                     *text = format_time(time);
                 }
                 localize_times(&mut entry.value);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn shorten_memory(node: &mut Node, path: &str) {
+    match &mut node.value {
+        Value::Text(text) if is_memory_field(path) => *text = exact_memory(text),
+        Value::Map(entries) => {
+            for entry in entries {
+                shorten_memory(&mut entry.value, format!("{path}.{}", entry.key).trim_start_matches('.'));
             }
         }
         _ => {}

@@ -197,4 +197,12 @@ mod tests {
         let again = Deployment { status: DeploymentStatus::Running, replicas: 1, ready_replicas: Some(1), ..job() };
         assert_eq!(replicas(&again), "1/1", "another attempt runs");
     }
+
+    #[test]
+    fn memory_has_a_unit_only_for_people() {
+        let mut worker = worker();
+        worker.resources.limits.memory = Some(ring_types::Memory(500_000_000));
+        let render = |format| DeploymentView(worker.clone()).render(format, TerminalInfo::default()).unwrap();
+        assert!(render(Format::Table).contains(" 500M") && render(Format::Json).contains("\"500000000\""));
+    }
 }
