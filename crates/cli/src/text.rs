@@ -1,4 +1,5 @@
-//! Decodes text and values from files and standard input, as the editors and shells of all systems write them.
+//! Decodes text and values from files and standard input, as the editors and shells of all systems write them. Also spells
+//! identifiers for people.
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark. The result does not contain the mark.
 ///
@@ -45,6 +46,11 @@ pub(crate) fn trim_piped(bytes: Vec<u8>) -> Vec<u8> {
 /// Removes one line ending from the end, `\n` or `\r\n`.
 pub(crate) fn without_line_ending(text: &str) -> &str {
     text.strip_suffix('\n').map_or(text, |line| line.strip_suffix('\r').unwrap_or(line))
+}
+
+/// The words of a reason or condition of the API, for sentences. Statuses keep their spelling, because options accept them.
+pub(crate) fn in_words(identifier: &str) -> String {
+    if identifier == "oom_killed" { "out of memory".to_owned() } else { identifier.replace('_', " ") }
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use crate::error::CliError;
 use crate::format::Format;
 use crate::output::{Cell, ObjectView, Row, TerminalInfo, View};
 use crate::resolve::Named;
+use crate::text::in_words;
 
 /// All fields of a deployment. Formats for people show [`status_word`] as its status.
 pub(crate) struct DeploymentView(pub(crate) Deployment);
@@ -98,9 +99,10 @@ pub(super) fn status(deployment: &Deployment) -> Cell {
 
 /// The reason for the status, and all conditions.
 pub(super) fn reason_and_conditions(deployment: &Deployment) -> String {
-    let reason = deployment.message.as_deref().or(deployment.reason.as_deref());
-    let conditions = deployment.conditions.iter().map(|condition| condition.as_str()).filter(|word| Some(*word) != reason);
-    reason.into_iter().chain(conditions).collect::<Vec<_>>().join("; ")
+    let reason = deployment.message.clone().or_else(|| deployment.reason.as_deref().map(in_words));
+    let conditions = deployment.conditions.iter().map(|condition| in_words(condition.as_str()));
+    let conditions = conditions.filter(|words| Some(words) != reason.as_ref());
+    reason.clone().into_iter().chain(conditions).collect::<Vec<_>>().join("; ")
 }
 
 impl Named for Deployment {
@@ -204,5 +206,12 @@ mod tests {
         worker.resources.limits.memory = Some(ring_types::Memory(500_000_000));
         let render = |format| DeploymentView(worker.clone()).render(format, TerminalInfo::default()).unwrap();
         assert!(render(Format::Table).contains(" 500M") && render(Format::Json).contains("\"500000000\""));
+    }
+
+    #[test]
+    fn reasons_and_conditions_are_words() {
+        let conditions = vec![ring_types::Condition::NotPlaced, ring_types::Condition::BackingOff];
+        let waiting = Deployment { reason: Some("not_placed".into()), conditions, ..worker() };
+        assert_eq!(reason_and_conditions(&waiting), "not placed; backing off");
     }
 }

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::deployment::{reason_and_conditions, replicas, status};
 use crate::output::{Cell, Row};
 use crate::resolve::{Named, SHORT_ID, id_end};
+use crate::text::in_words;
 
 /// An instance with its deployment.
 #[derive(Serialize)]
@@ -73,7 +74,7 @@ fn worker_end(exit: &ExitStatus, cause: Option<StopCause>) -> Cell {
     match cause {
         // The process never ran, or its end is unknown.
         _ if exit.code.is_none() && exit.signal.is_none() => {
-            Cell::status(&exit.reason.clone().unwrap_or_else(|| exit_text(exit)))
+            Cell::status(&exit.reason.as_deref().map_or_else(|| exit_text(exit), in_words))
         }
         // This cause does not say whether the instance crashed, or was lost and stopped later.
         Some(StopCause::Cleared) => format!("ended ({})", exit_text(exit)).into(),
@@ -130,7 +131,7 @@ mod tests {
             (Some(0), None, "crashed (exit 0)"),
             (Some(0), Some(StopCause::Unhealthy), "unhealthy (exit 0)"),
             (Some(143), Some(StopCause::ScaledDown), "stopped (exit 143)"),
-            (None, None, "node_lost"),
+            (None, None, "node lost"),
         ] {
             let mut worker = worker();
             let reason = code.is_none().then(|| "node_lost".to_owned());

@@ -6,6 +6,7 @@ use ring_types::DeploymentStatus;
 use super::instance::exit_text;
 use crate::output::{Cell, Row};
 use crate::resolve::{Named, SHORT_ID, id_end, named};
+use crate::text::in_words;
 use crate::time::{format_age, format_duration, format_time, now};
 
 impl Row for Schedule {
@@ -45,7 +46,7 @@ fn result(run: &ScheduleRun) -> Cell {
         (DeploymentStatus::Failed, None | Some("exit_code" | "signal"), Some(exit)) => {
             Cell::status(&format!("failed ({})", exit_text(exit)))
         }
-        (DeploymentStatus::Failed, Some(reason), _) => Cell::status(&format!("failed ({reason})")),
+        (DeploymentStatus::Failed, Some(reason), _) => Cell::status(&format!("failed ({})", in_words(reason))),
         (DeploymentStatus::Pending, Some("queued"), _) => Cell::status("queued"),
         (status, ..) => Cell::status(status.as_str()),
     }
@@ -77,7 +78,7 @@ impl Row for JobIndex {
             self.index.to_string().into(),
             Cell::status(self.status.as_str()),
             self.attempts.to_string().into(),
-            exit.map(|exit| exit.reason.clone().unwrap_or_else(|| exit_text(exit))).unwrap_or_default().into(),
+            exit.map(|exit| exit.reason.as_deref().map_or_else(|| exit_text(exit), in_words)).unwrap_or_default().into(),
             duration.map(format_duration).unwrap_or_default().into(),
             self.node.as_deref().unwrap_or_default().into(),
             self.instance_id.map(|id| id_end(id, SHORT_ID)).unwrap_or_default().into(),

@@ -11,6 +11,7 @@ use crate::commands::scheduled::start_hint;
 use crate::error::CliError;
 use crate::resolve::Named;
 use crate::rows::status_word;
+use crate::text::in_words;
 use crate::time::format_duration;
 
 /// Number of log lines that are shown for a failed deployment.
@@ -131,8 +132,8 @@ pub(super) fn state_summary(deployment: &Deployment) -> String {
         Kind::Worker => format!(", {} of {} ready", ready(deployment), deployment.desired_replicas),
         Kind::Job => deployment.indexes.map(|counts| format!(", {}", indexes::progress(counts))).unwrap_or_default(),
     };
-    let reason =
-        deployment.message.as_ref().or(deployment.reason.as_ref()).map(|reason| format!(": {reason}")).unwrap_or_default();
+    let reason = deployment.message.clone().or_else(|| deployment.reason.as_deref().map(in_words));
+    let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
     format!("{}{replicas}{reason}", deployment.status)
 }
 
@@ -143,7 +144,7 @@ pub(crate) fn summary(deployment: &Deployment) -> String {
     }
     let facts = exit_summary(deployment);
     let cause = if is_successful(deployment.status) { None } else { further_cause(deployment, &facts) };
-    let parts: Vec<_> = [Some(facts.as_str()).filter(|facts| !facts.is_empty()), cause].into_iter().flatten().collect();
+    let parts: Vec<_> = [Some(facts).filter(|facts| !facts.is_empty()), cause].into_iter().flatten().collect();
     if parts.is_empty() { deployment.status.to_string() } else { format!("{}: {}", deployment.status, parts.join("; ")) }
 }
 
@@ -165,7 +166,7 @@ fn describe_exit(exit: &ExitStatus) -> String {
             parts.push(format!("ended by signal {signal}{shell}"));
         }
         (None, Some(code)) => parts.push(format!("exit code {code}")),
-        (None, None) => parts.extend(exit.reason.clone()),
+        (None, None) => parts.extend(exit.reason.as_deref().map(in_words)),
     }
     if let (Some(start), Some(end)) = (exit.started_at, exit.finished_at) {
         parts.push(format!("after {}", format_duration(end.since(start))));
@@ -175,22 +176,23 @@ fn describe_exit(exit: &ExitStatus) -> String {
 }
 
 /// The part of the message or the reason that the text of the exit status does not contain.
-fn further_cause<'a>(deployment: &'a Deployment, facts: &str) -> Option<&'a str> {
+fn further_cause(deployment: &Deployment, facts: &str) -> Option<String> {
     // The facts of a parallel job are counts, not its exit status.
     let exit = deployment.exit_status.as_ref().filter(|_| deployment.indexes.is_none());
     let Some(message) = deployment.message.as_deref() else {
         let names_the_exit = |reason: &str| exit.is_some() && matches!(reason, "exit_code" | "signal" | "oom_killed");
-        return deployment.reason.as_deref().filter(|reason| !facts.contains(reason) && !names_the_exit(reason));
+        let reason = deployment.reason.as_deref().filter(|reason| !names_the_exit(reason));
+        return reason.map(in_words).filter(|words| !facts.contains(words));
     };
     let repeated = match exit.map(|exit| (exit.signal, exit.code)) {
         Some((Some(signal), _)) => format!("killed by signal {signal}"),
         Some((None, Some(code))) => format!("exited with code {code}"),
-        _ => return Some(message),
+        _ => return Some(message.to_owned()),
     };
     match message.strip_prefix(&repeated) {
         Some("") => None,
         // Without the colon, the number only starts with the same digits.
-        rest => rest.and_then(|rest| rest.strip_prefix(": ")).or(Some(message)),
+        rest => Some(rest.and_then(|rest| rest.strip_prefix(": ")).unwrap_or(message).to_owned()),
     }
 }
 
@@ -255,7 +257,7 @@ mod tests {
     fn the_state_text_counts_ready_instances() {
         let mut worker = worker();
         (worker.ready_replicas, worker.reason) = (Some(1), Some("not_ready".into()));
-        assert_eq!(state_summary(&worker), "running, 1 of 3 ready: not_ready");
+        assert_eq!(state_summary(&worker), "running, 1 of 3 ready: not ready");
         assert_eq!(state_summary(&Deployment { status: DeploymentStatus::Running, ..job() }), "running");
     }
 
@@ -270,7 +272,7 @@ mod tests {
         (exit.code, exit.signal, exit.oom_killed, exit.started_at) = (None, None, false, None);
         exit.reason = Some("node_lost".into());
         job.reason = Some("node_lost".into());
-        assert_eq!(summary(&job), "failed: node_lost on host-1");
+        assert_eq!(summary(&job), "failed: node lost on host-1");
     }
 
     #[test]
@@ -281,7 +283,7 @@ mod tests {
             (None, "exit_code", Some("exited with code 7: no such file"), "; no such file"),
             (None, "exit_code", Some("exited with code 70"), "; exited with code 70"),
             (Some(9), "signal", Some("killed by signal 9"), ""),
-            (Some(9), "timed_out", None, "; timed_out"),
+            (Some(9), "timed_out", None, "; timed out"),
         ] {
             let mut job = Deployment { reason: Some(reason.into()), message: message.map(str::to_owned), ..job() };
             job.exit_status.as_mut().unwrap().signal = signal;
