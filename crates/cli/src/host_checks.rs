@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use futures::future::BoxFuture;
-use ring_config::RuntimeSection;
+use ring_config::{ConfigFile, RuntimeSection};
 use ring_types::network::TunnelStatus;
 
 /// The result of one host check.
@@ -23,6 +23,12 @@ pub trait HostChecks: fmt::Debug + Sync {
     /// Checks the requirements of micro-VMs with this configuration and data directory. The results are in the order in which a
     /// user would fix them. The checks take a few seconds at most and change nothing.
     fn micro_vms<'a>(&'a self, section: &'a RuntimeSection, data_dir: &'a Path) -> BoxFuture<'a, Vec<Finding>>;
+
+    /// The problems that a node finds in this file at its start, beyond [`ConfigFile::invalid_values`]. The environment has no
+    /// effect, because a service has its own.
+    fn invalid_settings(&self, _file: &ConfigFile) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Tests the tunnels of the node with this data directory. `None` if this host has no tunnel.
     fn tunnels(&self, _data_dir: &Path) -> Option<Result<TunnelStatus, String>> {

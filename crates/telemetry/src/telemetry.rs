@@ -16,6 +16,8 @@ use crate::{LogLayer, Sources, Tracer, metrics, values};
 /// Longest wait for the last export.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
+const SIGNALS: [Signal; 3] = [Signal::Traces, Signal::Metrics, Signal::Logs];
+
 static CURRENT: OnceLock<Telemetry> = OnceLock::new();
 
 /// The enabled signals of this process.
@@ -41,16 +43,26 @@ impl Drop for ExportGuard {
     }
 }
 
+fn disabled_warning(signal: Signal, reason: &str) -> String {
+    format!("the export of {} is disabled: {reason}", signal.name())
+}
+
 impl Telemetry {
+    /// The warnings of [`Self::start`] about invalid settings. The call starts nothing.
+    pub fn invalid_settings(sources: &Sources<'_>) -> Vec<String> {
+        let warning = |signal| sources.read(signal, &mut BTreeSet::new()).err().map(|reason| disabled_warning(signal, &reason));
+        SIGNALS.into_iter().filter_map(warning).collect()
+    }
+
     /// Starts the enabled signals, once for a process. Returns a warning for each signal that cannot start,
     /// and for each ignored variable.
     pub fn start(sources: &Sources<'_>) -> (Option<ExportGuard>, Vec<String>) {
         let (mut telemetry, mut exporters, mut warnings) = (Self::default(), Vec::new(), Vec::new());
         let mut ignored = BTreeSet::new();
-        for signal in [Signal::Traces, Signal::Metrics, Signal::Logs] {
+        for signal in SIGNALS {
             match sources.read(signal, &mut ignored).and_then(|settings| settings.map(Transport::new).transpose()) {
                 Ok(transport) => exporters.extend(transport.map(|transport| telemetry.add(transport))),
-                Err(reason) => warnings.push(format!("the export of {} is disabled: {reason}", signal.name())),
+                Err(reason) => warnings.push(disabled_warning(signal, &reason)),
             }
         }
         warnings.extend(ignored);

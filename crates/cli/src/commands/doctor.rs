@@ -54,9 +54,13 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
 async fn local_checks(context: &Context, host: Option<&dyn HostChecks>, args: &DoctorArgs, platform: Platform) -> Vec<Check> {
     // The other checks read cgroups and suggest systemd commands, and one creates the data directory.
     if platform != Platform::Linux {
-        return vec![configuration(context), clock(), Check::missing("node", false, "not checked: nodes run only on Linux")];
+        return vec![
+            configuration(context, host),
+            clock(),
+            Check::missing("node", false, "not checked: nodes run only on Linux"),
+        ];
     }
-    let mut checks = host_checks(context).await;
+    let mut checks = host_checks(context, host).await;
     // Programs that read the list get all checks.
     let is_data = matches!(args.output.format, Format::Json | Format::Yaml);
     if args.micro_vms || is_data || wants_micro_vms(&context.file.server.runtime) {
@@ -72,10 +76,10 @@ fn wants_micro_vms(runtime: &RuntimeSection) -> bool {
 }
 
 /// Checks this host, except for micro-VMs.
-async fn host_checks(context: &Context) -> Vec<Check> {
+async fn host_checks(context: &Context, host: Option<&dyn HostChecks>) -> Vec<Check> {
     let (port, runtime) = (context.file.api_port().unwrap_or(ring_api::API_PORT), &context.file.server.runtime);
     vec![
-        configuration(context),
+        configuration(context, host),
         secret_key(&KeyLocation::find(&context.paths)),
         data_dir(&context.paths.data_dir),
         disk(&context.paths.data_dir),
@@ -90,7 +94,7 @@ async fn host_checks(context: &Context) -> Vec<Check> {
 
 /// Returns a line for each problem that prevents the use of this configuration, for `ring init`.
 pub(super) async fn problems(context: &Context, host: Option<&dyn HostChecks>) -> Vec<String> {
-    let mut checks = host_checks(context).await;
+    let mut checks = host_checks(context, host).await;
     if wants_micro_vms(&context.file.server.runtime) {
         checks.extend(micro_vms(host, &context.file.server.runtime, &context.paths.data_dir).await);
     }
@@ -98,12 +102,13 @@ pub(super) async fn problems(context: &Context, host: Option<&dyn HostChecks>) -
     failed.map(|check| format!("{}: {}", check.check, check.detail)).collect()
 }
 
-fn configuration(context: &Context) -> Check {
+fn configuration(context: &Context, host: Option<&dyn HostChecks>) -> Check {
     let path = context.paths.config_file.display();
     if !context.paths.config_file.exists() {
         return Check::missing("configuration", false, format!("{path} does not exist; to create it: ring init"));
     }
     let mut problems: Vec<_> = context.file.invalid_values().iter().map(ToString::to_string).collect();
+    problems.extend(host.into_iter().flat_map(|host| host.invalid_settings(&context.file)));
     let unknown = context.file.unknown_keys();
     if !unknown.is_empty() {
         problems.push(format!("unknown keys, which have no effect: {}; remove them", unknown.join(", ")));

@@ -36,6 +36,10 @@ pub(super) async fn stop(host: &AgentHost) {
     ring_ingress::stop(&host.data_dir.join(DIR), GRACE).await;
 }
 
+pub(super) fn invalid_setting(section: &IngressSection) -> Option<String> {
+    read(section, &|_| None).err()
+}
+
 fn read(section: &IngressSection, variable: &dyn Fn(&str) -> Option<String>) -> Result<Settings, String> {
     let given = |key: &str, configured: Option<String>| {
         Given::new(variable, &format!("RING_INGRESS_{}", key.to_uppercase()), format!("server.ingress.{key}"), configured)

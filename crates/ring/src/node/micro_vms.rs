@@ -4,10 +4,11 @@ use std::path::Path;
 
 use futures::future::BoxFuture;
 use ring_cli::{Finding, HostChecks};
-use ring_config::RuntimeSection;
+use ring_config::{ConfigFile, RuntimeSection};
 use ring_runtime_vm::requirements::{Requirement, RequirementPaths, Severity, requirements};
 use ring_runtime_vm::{SettingError, Settings, VmConfig};
 use ring_server::node::AgentHost;
+use ring_telemetry::{Sources, Telemetry};
 use ring_types::network::TunnelStatus;
 
 /// Directory for all files of micro-VMs, below the data directory of the agent.
@@ -58,6 +59,20 @@ impl HostChecks for Drivers {
                 Err(error) => vec![Finding { name: "configuration".to_owned(), result: Err(error.to_string()), required: true }],
             }
         })
+    }
+
+    fn invalid_settings(&self, file: &ConfigFile) -> Vec<String> {
+        let server = &file.server;
+        let configured = |signal: &str, key: &str| server.telemetry.text(signal, key);
+        let mut found = super::options::invalid_settings(server);
+        found.extend(super::network::invalid_setting(&server.network));
+        found.extend(super::ingress::invalid_setting(&server.ingress));
+        found.extend(Telemetry::invalid_settings(&Sources {
+            configured: &configured,
+            variable: &|_| None,
+            is_control_node: true,
+        }));
+        found
     }
 
     fn tunnels(&self, data_dir: &Path) -> Option<Result<TunnelStatus, String>> {
@@ -143,5 +158,26 @@ mod tests {
         }
         let refused = runtime.block_on(Drivers.micro_vms(&section("cloud_hypervisor.seccomp = \"x\""), dir.path()));
         assert!(matches!(refused.as_slice(), [Finding { required: true, result: Err(why), .. }] if why.contains("seccomp: 'x'")));
+    }
+
+    #[test]
+    fn the_doctor_finds_the_values_that_a_node_checks_at_its_start() {
+        let dir = tempfile::tempdir().expect("a directory can be created");
+        let path = dir.path().join("config.toml");
+        let problems = |text: &str| {
+            std::fs::write(&path, text).expect("the file can be written");
+            Drivers.invalid_settings(&ConfigFile::load(&path).expect("the file is accepted"))
+        };
+        assert_eq!(problems("server.network.mtu = 1400\nserver.telemetry.logs.enabled = true"), [""; 0]);
+        for (key, value) in [
+            ("server.network.mtu", "1"),
+            ("server.ingress.address", "'here'"),
+            ("server.telemetry.logs.protocol", "'udp'\nserver.telemetry.logs.enabled = true"),
+            ("server.members.remove_dead_after", "'1s'"),
+            ("server.dashboard.listen_address", "'here'\nserver.dashboard.enabled = true"),
+        ] {
+            let found = problems(&format!("{key} = {value}"));
+            assert!(matches!(&found[..], [one] if one.contains(key)), "{key}: {found:?}");
+        }
     }
 }

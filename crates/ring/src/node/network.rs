@@ -6,10 +6,11 @@ mod settings;
 use std::path::Path;
 use std::sync::Arc;
 
-use ring_config::ConfigFile;
+use ring_config::{ConfigFile, NetworkSection};
 use ring_network::{NetworkClient, NetworkConfig, Settings, Unavailable};
 use ring_runtime::ClusterNetwork;
 use ring_server::node::AgentHost;
+use ring_types::NodeId;
 use ring_types::network::TunnelStatus;
 use tokio::task::JoinSet;
 
@@ -17,6 +18,11 @@ use super::options::variable;
 
 /// Directory of the network process, below the data directory of the agent.
 pub(super) const DIR: &str = "network";
+
+pub(super) fn invalid_setting(section: &NetworkSection) -> Option<String> {
+    // The id of the node has no effect on the checks.
+    settings::read(section, &|_| None, &mut Settings::new(NodeId(Default::default()))).err()
+}
 
 /// The cluster network of this host. The network process continues after a drop.
 pub(super) struct HostNetwork {

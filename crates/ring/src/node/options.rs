@@ -1,12 +1,13 @@
 //! Converts the environment and the configuration to the settings of a node.
 
+use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ring_cli::{NodeSettings, password_file};
-use ring_config::{DashboardSection, SecuritySection, TlsMode, WebhooksSection, read_secret_key};
+use ring_config::{DashboardSection, SecuritySection, ServerSection, TlsMode, WebhooksSection, read_secret_key};
 use ring_server::node::{
     ApiSettings, ApiTlsMode, CallerLimits, ConnectionLimits, DashboardFile, DashboardSettings, SecurityPolicy, Settings,
     WebhookOptions,
@@ -38,7 +39,7 @@ pub(super) fn settings(settings: &NodeSettings) -> anyhow::Result<Settings> {
     if let Some(text) = variable("RING_SECRET_KEY") {
         found.secret_key = Some(SecretKey::from_base64(&text).context("RING_SECRET_KEY")?);
     }
-    found.api = api(settings)?;
+    found.api = api(&settings.config.server)?;
     // A timer cannot have the period zero. The configuration has a warning for this value.
     if let Some(interval) = settings.config.server.scheduler.interval.filter(|interval| *interval != Span::ZERO) {
         found.controllers.sweep_interval = interval.duration();
@@ -67,6 +68,22 @@ pub(super) fn settings(settings: &NodeSettings) -> anyhow::Result<Settings> {
         found.compaction.every = every;
     }
     Ok(found)
+}
+
+/// The values that prevent the start of a control node, or of its dashboard.
+pub(super) fn invalid_settings(server: &ServerSection) -> Vec<String> {
+    let dashboard_address = server.dashboard.listen_address.as_ref().filter(|_| server.dashboard.enabled);
+    let dashboard_address = dashboard_address.map(|text| {
+        text.parse::<SocketAddr>().with_context(|| format!("server.dashboard.listen_address: '{text}' is not IP:PORT"))
+    });
+    let errors = [
+        api(server).err(),
+        remove_dead_after(server.members.remove_dead_after).err(),
+        webhooks(&mut Settings::default().webhooks, &server.webhooks).err(),
+        security(&server.security).err(),
+        dashboard_address.and_then(Result::err),
+    ];
+    errors.into_iter().flatten().map(|error| format!("{error:#}")).collect()
 }
 
 /// With a shorter time, an upgrade or a restart would remove a member.
@@ -107,8 +124,8 @@ fn webhooks(found: &mut WebhookOptions, section: &WebhooksSection) -> anyhow::Re
 }
 
 /// TLS and limits of the REST API.
-fn api(settings: &NodeSettings) -> anyhow::Result<ApiSettings> {
-    let (tls, limits) = (&settings.config.server.tls, &settings.config.server.limits);
+fn api(server: &ServerSection) -> anyhow::Result<ApiSettings> {
+    let (tls, limits) = (&server.tls, &server.limits);
     let mode = match (&tls.certificate, &tls.key, tls.mode) {
         (Some(_), Some(_), TlsMode::Plain) => {
             bail!("server.tls: mode = \"plain\" cannot be used with a certificate: remove one of them")
@@ -124,7 +141,7 @@ fn api(settings: &NodeSettings) -> anyhow::Result<ApiSettings> {
     Ok(ApiSettings {
         tls: mode,
         names: tls.names.clone(),
-        dashboard: dashboard(&settings.config.server.dashboard),
+        dashboard: dashboard(&server.dashboard),
         connections: ConnectionLimits {
             connections: limits.connections.unwrap_or(default_limits.connections),
             connections_per_address: limits.connections_per_address.unwrap_or(default_limits.connections_per_address),
