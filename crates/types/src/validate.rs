@@ -21,9 +21,10 @@ pub fn check(spec: &DeploymentSpec) -> Vec<Violation> {
     found
 }
 
-/// The codes of rules that only [`validate`] applies, because they reject too much. The first one rejects names such as
-/// `discovery.type`, the second one a port on two addresses.
-const OLD_RULES: [&str; 2] = ["deployment.environment.name.invalid", "deployment.ports.published.duplicate"];
+/// The codes of rules that only [`validate`] applies, because [`check`] has better ones. The first one rejects names such as
+/// `discovery.type`, the second one a port on two addresses, and the third one reports three fields as `interval`.
+const OLD_RULES: [&str; 3] =
+    ["deployment.environment.name.invalid", "deployment.ports.published.duplicate", "deployment.health_checks.zero"];
 
 /// The rules of cluster version 3, in the order of the fields. The state machine uses them for rollbacks. Their results must
 /// never change, or members with different releases would have different states. Add new rules to [`check`].

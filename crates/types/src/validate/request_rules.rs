@@ -16,6 +16,7 @@ pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     ports(spec, found);
     cpu(spec, found);
     memory(spec, found);
+    health_checks(spec, found);
     job::rules(spec, found);
     container::rules(spec, found);
     network::rules(spec, found);
@@ -57,6 +58,16 @@ fn ports(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
             found.push(Violation::new(path, "deployment.ports.published", Rule::Duplicate, message));
         }
         others.insert(address);
+    }
+}
+
+fn health_checks(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+    for (i, check) in spec.health_checks.iter().enumerate() {
+        let values = [("interval", check.interval.0), ("timeout", check.timeout.0), ("threshold", check.threshold.into())];
+        for (field, _) in values.into_iter().filter(|(_, value)| *value == 0) {
+            let message = format!("{field} must be above zero: remove it for the default");
+            found.push(Violation::new(format!("health_checks[{i}].{field}"), "deployment.health_checks", Rule::Zero, message));
+        }
     }
 }
 
