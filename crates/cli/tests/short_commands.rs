@@ -130,6 +130,7 @@ fn all_files_of_an_apply_are_one_request() {
     let shop = json!("shop");
     assert_eq!(names, [(&shop, &json!("api")), (&shop, &json!("db")), (&shop, &json!("web"))]);
     assert_eq!(sent["configs"]["c"]["data"]["k"], "v");
+    assert!(ran.out.contains("config shop/c applied\n"), "{}", ran.out);
 }
 
 #[test]

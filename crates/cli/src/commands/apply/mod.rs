@@ -159,7 +159,7 @@ fn local_warnings<'a>(label: &'a str, warnings: &'a [String]) -> impl Iterator<I
     warnings.iter().map(move |warning| format!("{label}: {warning}"))
 }
 
-/// Prints a line for each deployment, and the warnings of the client and the server without duplicates.
+/// Prints a line for each object, and the warnings of the client and the server without duplicates.
 fn print_applied(manifest: &Manifest, reply: &ApplyReply, print_line: PrintLine) -> Result<(), CliError> {
     let local = manifest.deployments.iter().flat_map(|entry| local_warnings(&entry.label, &entry.warnings));
     let remote = reply.deployments.iter().flat_map(|applied| local_warnings(&applied.label, &applied.warnings));
@@ -169,11 +169,10 @@ fn print_applied(manifest: &Manifest, reply: &ApplyReply, print_line: PrintLine)
     for applied in &reply.deployments {
         print_line(&format!("deployment {} {} (id {})", full_name(applied), applied.outcome, applied.id))?;
     }
-    if reply.deployments.is_empty() {
-        let namespaces = manifest.namespaces.iter().map(|entry| format!("namespace {} applied", entry.name));
-        let configs = manifest.configs.iter().map(|entry| format!("config {}/{} applied", entry.namespace, entry.name));
-        namespaces.chain(configs).try_for_each(|line| print_line(&line))?;
-    }
+    // These lines come last, because scripts take the id from the first line. The reply has no outcomes for them.
+    let namespaces = manifest.namespaces.iter().map(|entry| format!("namespace {} applied", entry.name));
+    let configs = manifest.configs.iter().map(|entry| format!("config {}/{} applied", entry.namespace, entry.name));
+    namespaces.chain(configs).try_for_each(|line| print_line(&line))?;
     reply.outdated.iter().for_each(|outdated| print_warning(&outdated_warning(outdated)));
     Ok(())
 }
