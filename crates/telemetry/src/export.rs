@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::queue::Queue;
-use crate::response::Failure;
+use crate::response::{Accepted, Failure};
 use crate::transport::{Identity, Transport};
 
 /// Time in which items accumulate for a batch. It doubles after each failure.
@@ -95,7 +95,7 @@ impl Exporter {
             match self.transport.send(control.identity.get(), batch).await {
                 Ok(accepted) => {
                     self.queue.remove(count);
-                    self.log_success(outages, accepted.rejected, &mut notes);
+                    self.log_success(outages, &accepted, &mut notes);
                     delay = BATCH_DELAY;
                 }
                 Err(_) if control.stop.is_cancelled() => return,
@@ -117,16 +117,19 @@ impl Exporter {
         }
     }
 
-    fn log_success(&self, outages: &Outages, rejected: u64, [drops, rejections]: &mut [Note; 2]) {
-        let signal = self.transport.settings.signal;
+    fn log_success(&self, outages: &Outages, accepted: &Accepted, [drops, rejections]: &mut [Note; 2]) {
+        let settings = &self.transport.settings;
+        let signal = settings.signal;
         if outages.borrow_mut()[signal as usize].take().is_some() {
             tracing::info!("the collector accepts {} again", signal.name());
         }
         if let Some(dropped) = drops.add(self.queue.take_dropped(), Instant::now()) {
             tracing::info!(dropped, "the export queue for {} was full", signal.name());
         }
-        if let Some(rejected) = rejections.add(rejected, Instant::now()) {
-            tracing::warn!(rejected, "the collector has rejected a part of the {}; see its log for the reason", signal.name());
+        if let Some(rejected) = rejections.add(accepted.rejected, Instant::now()) {
+            let reason = accepted.reason(&settings.url, &settings.headers);
+            let reason = reason.map_or_else(|| "; see its log for the reason".to_owned(), |reason| format!(": {reason}"));
+            tracing::warn!(rejected, "the collector has rejected a part of the {}{reason}", signal.name());
         }
     }
 

@@ -1,6 +1,7 @@
 //! Interprets the response of a collector, as the OTLP specification requires.
 //!
-//! No result contains a text of the collector, because it could repeat a header of the request.
+//! A text of the collector could repeat a header of the request. So no failure contains one, and the reason of a partial
+//! rejection is filtered.
 
 use std::io::Read;
 use std::time::{Duration, SystemTime};
@@ -11,9 +12,14 @@ use flate2::read::GzDecoder;
 use http::header::RETRY_AFTER;
 use http::{HeaderMap, StatusCode};
 use prost::Message;
+use reqwest::Url;
+use ring_api::tls::{self, TlsFailure};
 
 /// Largest response body, in bytes.
 pub(crate) const MAX_BODY: usize = 64 << 10;
+
+/// Longest reason of a collector in the log, in characters.
+const MAX_REASON: usize = 300;
 
 /// A wrong delay must not stop the export for long.
 const MAX_RETRY_AFTER: Duration = Duration::from_mins(5);
@@ -31,6 +37,24 @@ const GRPC_PREFIX: usize = 5;
 pub(crate) struct Accepted {
     /// Number of items that the collector has discarded.
     pub(crate) rejected: u64,
+    /// The unfiltered text of the collector. It can be empty.
+    message: String,
+}
+
+impl Accepted {
+    /// The reason of the collector as one short line without credentials. `None` if there is none that can be shown.
+    pub(crate) fn reason(&self, url: &Url, headers: &HeaderMap) -> Option<String> {
+        // Credentials in a URL reach the collector in another encoding, so a search would miss them.
+        if self.message.trim().is_empty() || !url.username().is_empty() || url.password().is_some() || url.query().is_some() {
+            return None;
+        }
+        // A collector can repeat only the key of `Bearer KEY`.
+        let values: Vec<_> = headers.values().map(|value| String::from_utf8_lossy(value.as_bytes())).collect();
+        let secrets: Vec<_> = values.iter().flat_map(|value| value.split_whitespace()).collect();
+        let is_secret = |word: &str| secrets.iter().any(|secret| word.contains(secret));
+        let words: Vec<_> = self.message.split_whitespace().map(|word| if is_secret(word) { "(hidden)" } else { word }).collect();
+        Some(words.join(" ").chars().filter(|c| !c.is_control()).take(MAX_REASON).collect())
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -44,7 +68,14 @@ pub(crate) struct Failure {
 
 impl Failure {
     /// Uses only the root cause, because the outer error contains the URL.
-    pub(crate) fn of_connection(mut error: &dyn std::error::Error) -> Self {
+    pub(crate) fn of_connection(mut error: &(dyn std::error::Error + 'static)) -> Self {
+        if tls::failure(error) == Some(TlsFailure::Plain) {
+            return Self::new(
+                "the collector does not use TLS: enable it there, or start the endpoint with http://".to_owned(),
+                true,
+                None,
+            );
+        }
         while let Some(source) = error.source() {
             error = source;
         }
@@ -74,6 +105,9 @@ struct ExportResponse {
 struct PartialSuccess {
     #[prost(int64, tag = "1")]
     rejected: i64,
+    /// Bytes, because invalid UTF-8 must not hide the number.
+    #[prost(bytes = "vec", tag = "2")]
+    message: Vec<u8>,
 }
 
 /// The needed parts of `google.rpc.Status`, `google.protobuf.Any`, `google.rpc.RetryInfo` and `google.protobuf.Duration`.
@@ -107,8 +141,11 @@ struct Delay {
 
 /// Reads the body of a successful response. Some collectors send none, or JSON.
 pub(crate) fn accepted(message: &[u8]) -> Accepted {
-    let partial = ExportResponse::decode(message).ok().and_then(|response| response.partial_success);
-    Accepted { rejected: partial.and_then(|partial| u64::try_from(partial.rejected).ok()).unwrap_or(0) }
+    let partial = ExportResponse::decode(message).ok().and_then(|response| response.partial_success).unwrap_or_default();
+    Accepted {
+        rejected: u64::try_from(partial.rejected).unwrap_or(0),
+        message: String::from_utf8_lossy(&partial.message).into_owned(),
+    }
 }
 
 pub(crate) fn of_grpc(trailers: &HeaderMap, body: &[u8]) -> Result<Accepted, Failure> {
@@ -195,9 +232,28 @@ mod tests {
         let partial = ExportLogsPartialSuccess { rejected_log_records: 3, error_message: "too old".to_owned() };
         let message = ExportLogsServiceResponse { partial_success: Some(partial) }.encode_to_vec();
         let framed = [&[0, 0, 0, 0, message.len() as u8], message.as_slice()].concat();
-        assert_eq!(of_grpc(&headers(&[("grpc-status", "0")]), &framed), Ok(Accepted { rejected: 3 }));
+        assert_eq!(
+            of_grpc(&headers(&[("grpc-status", "0")]), &framed),
+            Ok(Accepted { rejected: 3, message: "too old".to_owned() })
+        );
         let compressed = [&[1, 0, 0, 0, 0], crate::transport::compress(&message).unwrap().as_slice()].concat();
-        assert_eq!(of_grpc(&headers(&[("grpc-status", "0")]), &compressed), Ok(Accepted { rejected: 3 }));
+        assert_eq!(
+            of_grpc(&headers(&[("grpc-status", "0")]), &compressed),
+            Ok(Accepted { rejected: 3, message: "too old".to_owned() })
+        );
         assert_eq!([message.as_slice(), b"", b"{}"].map(|body| accepted(body).rejected), [3, 0, 0]);
+    }
+
+    #[test]
+    fn the_reason_of_a_partial_rejection_has_no_credentials() {
+        let reason = |message: &str, url: &str| {
+            let accepted = Accepted { rejected: 1, message: message.to_owned() };
+            accepted.reason(&url.parse().unwrap(), &headers(&[("authorization", "Bearer sesame")]))
+        };
+        assert_eq!(reason("key 'sesame' is\nover its quota", "http://a.test").unwrap(), "key (hidden) is over its quota");
+        assert_eq!(reason(&"x".repeat(1000), "http://a.test").unwrap().len(), MAX_REASON);
+        for (message, url) in [("", "http://a.test"), ("too old", "http://a:b@a.test"), ("too old", "http://a.test?key=b")] {
+            assert_eq!(reason(message, url), None, "{url}");
+        }
     }
 }

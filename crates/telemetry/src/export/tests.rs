@@ -102,6 +102,21 @@ fn a_compressed_request_names_the_cluster_and_has_the_attributes_of_the_environm
 }
 
 #[test]
+fn a_collector_without_tls_is_named_as_the_cause() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let exporter = exporter(&format!("https://{}", listener.local_addr().unwrap()), &[]);
+    std::thread::spawn(move || {
+        let mut stream = listener.accept().unwrap().0;
+        stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").unwrap();
+        // A close with unread data would reset the connection before the client has read the response.
+        let _ = stream.read_to_end(&mut Vec::new());
+    });
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let failure = runtime.block_on(exporter.transport.send(None, Vec::new())).unwrap_err();
+    assert!(failure.is_temporary && failure.reason.starts_with("the collector does not use TLS"), "{failure:?}");
+}
+
+#[test]
 fn a_note_sums_up_the_items_since_the_last_one() {
     let mut note = Note::default();
     let now = Instant::now();
