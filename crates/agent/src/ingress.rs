@@ -50,7 +50,10 @@ fn shorten(mut status: IngressStatus) -> IngressStatus {
     });
     let omitted = all - status.routes.len();
     if omitted > 0 {
-        status.problems.push(format!("the metrics of {omitted} routes exceed the size limit: use fewer or shorter routes"));
+        status.problems.push(format!(
+            "the metrics of {} exceed the size limit: use fewer or shorter routes",
+            ring_types::counted(omitted, "route")
+        ));
     }
     status
 }

@@ -1,8 +1,7 @@
 //! Sizes and counts for people.
 
-use std::fmt::Display;
-
 use ring_types::Memory;
+pub(crate) use ring_types::counted;
 
 /// Formats bytes with one decimal, in the largest unit that does not exceed them.
 pub(crate) fn format_bytes(bytes: u64) -> String {
@@ -41,20 +40,13 @@ pub(crate) fn is_memory_field(path: &str) -> bool {
     matches!(path, "resources.limits.memory" | "resources.requests.memory")
 }
 
-/// A number with its noun: `1 instance`, `2 instances`. The plural of the noun must end in a plain `s`.
-pub(crate) fn counted(count: impl Display, noun: &str) -> String {
-    let count = count.to_string();
-    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn sizes_and_counts_are_readable() {
+    fn sizes_are_readable() {
         assert_eq!([0, 1023, 1536, 24_681_188 << 10, 3 << 40].map(format_bytes), ["0", "1023", "1.5Ki", "23.5Gi", "3.0Ti"]);
-        assert_eq!([0, 1, 11].map(|count| counted(count, "job")), ["0 jobs", "1 job", "11 jobs"]);
     }
 
     #[test]

@@ -36,7 +36,12 @@ pub(crate) struct LogQueue {
 impl LogQueue {
     pub(crate) fn problem(&self) -> Option<String> {
         let lines = self.dropped.load(Relaxed);
-        (lines > 0).then(|| format!("the access log has dropped {lines} lines; check the free space and the speed of the disk"))
+        (lines > 0).then(|| {
+            format!(
+                "the access log has dropped {}; check the free space and the speed of the disk",
+                ring_types::counted(lines, "line")
+            )
+        })
     }
 }
 

@@ -191,7 +191,7 @@ pub enum MemberError {
     #[error("control node {0} is not a member")]
     NotMember(MemberId),
     /// The member has not received enough of the log yet.
-    #[error("control node {id} is missing {behind} log entries: promote it when it has received them")]
+    #[error("control node {id} is missing {}: promote it when it has caught up", ring_types::counted(.behind, "log entry"))]
     Behind {
         id: MemberId,
         /// Number of missing log entries.

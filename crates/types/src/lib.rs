@@ -20,6 +20,7 @@ mod mount;
 mod name;
 pub mod network;
 mod node;
+mod plural;
 mod quantity;
 mod schemas;
 mod security;
@@ -45,6 +46,8 @@ pub use job::{Concurrency, IndexStatus, Overlap, Parallel, Schedule};
 pub use mount::{Permission, Volume, VolumeDriver, VolumeKind, is_export};
 pub use name::{Name, NameError, invisible};
 pub use node::{NodeCapacity, NodeInfo, NodeStatus, RuntimeReport};
+#[doc(hidden)]
+pub use plural::counted;
 pub use quantity::{Cpu, Memory, QuantityError};
 pub use security::{HostPaths, SecurityLevel, export_violation, security_violations};
 pub use spec::{DeploymentSpec, Kind, NetworkMode, OnNodeLoss, RuntimeKind};

@@ -97,7 +97,7 @@ impl AuditRecorder {
             Some(batch) => Some(batch),
         };
         if let Some(batch) = lost {
-            tracing::warn!("lost {} uncommitted audit records at shutdown", batch.records.len());
+            tracing::warn!("lost {} at shutdown", ring_types::counted(batch.records.len(), "uncommitted audit record"));
         }
     }
 

@@ -40,9 +40,9 @@ impl StreamLimiter {
         let count = open.entry(token).or_default();
         if *count >= self.limit {
             let detail = format!(
-                "this token has {} streams on this control node (logs, events, dashboards, exec sessions), the highest allowed \
+                "this token has {} on this control node (logs, events, dashboards, exec sessions), the highest allowed \
                  number; end one, or use another token",
-                self.limit
+                ring_types::counted(self.limit, "stream")
             );
             return Err(ApiError::too_many(Limit::Streams, detail, RETRY_AFTER_SECONDS));
         }

@@ -187,8 +187,9 @@ impl Network {
         let inside: Vec<UsedNetwork> =
             used.iter().filter(|one| one.network != range && range.contains(&one.network)).cloned().collect();
         let free = |one: Addresses| range::conflict(one.guest.trunc(), &inside, &ours).is_none();
-        let slot = range::free_slot(range, &occupied, state.last_slot, free)
-            .ok_or_else(|| io::Error::other(format!("the range {range} is full: it has {} instances", occupied.len())))?;
+        let slot = range::free_slot(range, &occupied, state.last_slot, free).ok_or_else(|| {
+            io::Error::other(format!("the range {range} is full: it has {}", ring_types::counted(occupied.len(), "instance")))
+        })?;
         state.last_slot = slot;
         let number = state.number(namespace)?;
         let mtu = match cluster {

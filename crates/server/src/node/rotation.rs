@@ -55,7 +55,11 @@ impl MemberRotation {
         let expected = trusted_authorities(state).map_err(|e| e.to_string())?.fingerprints();
         if !self.tls.is_current(&expected) {
             renew_now(&self.tls, &self.files, self.source.as_ref()).await?;
-            tracing::info!("this host now trusts {} authorities and uses a certificate of {}", expected.len(), expected[0]);
+            tracing::info!(
+                "this host now trusts {} and uses a certificate of {}",
+                ring_types::counted(expected.len(), "authority"),
+                expected[0]
+            );
         }
         let Some(rotation) = state.ca_rotation().filter(|rotation| !rotation.members.contains(&self.member)) else {
             return Ok(());
@@ -112,8 +116,8 @@ async fn apply_announcement(
     if !tls.is_current(&announced.wanted) {
         renew_now(tls, files, signer).await?;
         tracing::info!(
-            "this host now trusts {} authorities and uses a certificate of {}",
-            announced.wanted.len(),
+            "this host now trusts {} and uses a certificate of {}",
+            ring_types::counted(announced.wanted.len(), "authority"),
             announced.wanted[0]
         );
     }

@@ -126,9 +126,9 @@ impl Replica {
         };
         let silent: Vec<String> = silent.iter().map(named).collect();
         Err(AttemptError::Permanent(MemberError::LosesQuorum(format!(
-            "{when}, the cluster would have {} voters but no responding majority, and could write nothing. No response from {}: \
+            "{when}, the cluster would have {} but no responding majority, and could write nothing. No response from {}: \
              start them, or first remove those that are permanently lost",
-            voters.len(),
+            ring_types::counted(voters.len(), "voter"),
             silent.join(", ")
         ))))
     }

@@ -117,7 +117,8 @@ impl Reader {
     /// All violations, and one with the number of those that were only counted.
     pub(crate) fn into_violations(mut self) -> Vec<Violation> {
         if self.unreported > 0 {
-            let message = format!("{} more mistakes are not listed: correct these first", self.unreported);
+            let mistakes = if self.unreported == 1 { "mistake is" } else { "mistakes are" };
+            let message = format!("{} more {mistakes} not listed: correct these first", self.unreported);
             self.violations.push(Violation::new("", "manifest", Rule::TooMany, message));
         }
         self.violations

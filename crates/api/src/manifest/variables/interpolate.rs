@@ -151,9 +151,11 @@ impl Interpolator<'_> {
 
     fn finish(mut self) -> Interpolated {
         if self.unreported > 0 && self.result.violations.is_empty() {
-            self.result.warnings.push(format!("{} more warnings of this kind are not listed", self.unreported));
+            let warnings = if self.unreported == 1 { "warning of this kind is" } else { "warnings of this kind are" };
+            self.result.warnings.push(format!("{} more {warnings} not listed", self.unreported));
         } else if self.unreported > 0 {
-            let message = format!("{} more mistakes and warnings are not listed", self.unreported);
+            let problems = if self.unreported == 1 { "mistake or warning is" } else { "mistakes and warnings are" };
+            let message = format!("{} more {problems} not listed", self.unreported);
             self.result.violations.push(Violation::new("", "manifest.variable", Rule::TooMany, message));
         }
         self.result
