@@ -149,6 +149,10 @@ fn problem_step(problem: &Problem) -> String {
         ErrorCode::Unauthenticated => "log in with: ring login, or set RING_TOKEN".to_owned(),
         ErrorCode::NoQuorum => "start the missing control nodes; until then, only reads with ?consistency=stale work".to_owned(),
         ErrorCode::RequestInvalid => "correct these fields, then run the command again".to_owned(),
+        // All cluster versions have this text, and no separate code.
+        ErrorCode::ObjectConflict if problem.detail.ends_with("use force to delete it") => {
+            "to delete it anyway, add --force to this command".to_owned()
+        }
         ErrorCode::ObjectConflict | ErrorCode::ObjectForbidden | ErrorCode::ExecRefused | ErrorCode::MemberInvalid => {
             "change the object that the message names, then run the command again".to_owned()
         }
@@ -224,5 +228,11 @@ mod tests {
         std::fs::write(&file, "").unwrap();
         assert!(manifest_step(&file.display().to_string()).ends_with("web.yaml"));
         assert!(manifest_step("standard input").ends_with("--offline FILE"));
+    }
+
+    #[test]
+    fn an_object_in_use_has_the_option_that_deletes_it() {
+        let in_use = Problem::new(ErrorCode::ObjectConflict, "config 'a/b' is used by deployment 'c'; use force to delete it");
+        assert!(step_of(in_use).contains("--force"));
     }
 }

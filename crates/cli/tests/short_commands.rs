@@ -134,6 +134,16 @@ fn all_files_of_an_apply_are_one_request() {
 }
 
 #[test]
+fn the_hint_for_a_wrong_manifest_keeps_the_file_of_variables() {
+    let home = Home::new();
+    home.file("wrong.yaml", "deployments: {db: {name: db, imag: $IMAGE}}");
+    home.file("prod.env", "IMAGE=db");
+    let ran = home.run("127.0.0.1:1", &["apply", "wrong.yaml", "-e", "prod.env"]);
+    assert!(ran.code == 1 && ran.err.contains("unknown field 'imag'"), "{}", ran.err);
+    assert!(ran.err.ends_with("ring apply --dry-run --offline wrong.yaml -e prod.env\n"), "{}", ran.err);
+}
+
+#[test]
 fn one_wrong_file_prevents_the_whole_apply() {
     let (home, stub) = (Home::new(), shop());
     home.file("web.yaml", WEB);

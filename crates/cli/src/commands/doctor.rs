@@ -137,7 +137,7 @@ fn secret_key(key: &KeyLocation) -> Check {
         Ok(Some(_)) if open => Check::failed(NAME, format!("other users can read {display_path}; run: chmod 600 {display_path}")),
         Ok(Some(_)) if of_node => Check::ok(NAME, format!("{display_path}, used by the control node on this host; keep a copy")),
         Ok(Some(_)) => Check::ok(NAME, format!("{display_path}; keep a copy")),
-        Ok(None) => Check::missing(NAME, false, "missing; ring init or the first start creates it"),
+        Ok(None) => Check::missing(NAME, false, "missing; the first start of a control node creates it"),
         Err(error) => Check::failed(NAME, error.to_string()),
     }
 }

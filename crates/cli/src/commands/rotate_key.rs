@@ -77,7 +77,11 @@ fn unreadable_error(rotation: &KeyRotation) -> CliError {
     CliError::Failed {
         message: format!("{} cannot be encrypted with data key {}: the old key remains", values(rotation.left), rotation.key),
         details: rotation.unreadable.clone(),
-        hint: Some("set new values with `ring secret create` or `ring apply`, or delete them; the rotation then finishes".into()),
+        hint: Some(
+            "set new values with `ring secret create NAME -n NAMESPACE` or `ring apply FILE`, or delete them; the \
+             rotation then finishes"
+                .into(),
+        ),
     }
 }
 

@@ -101,7 +101,7 @@ async fn list(client: &Client, args: List) -> Result<Reply, CliError> {
     let reply = args
         .show(client, async |namespace| client.schedules(namespace).await.inspect(|found| is_empty = found.is_empty()))
         .await?;
-    let hint = "no scheduled jobs; add schedule: \"30 2 * * *\" to a job, then run: ring apply";
+    let hint = "no scheduled jobs; add schedule: \"30 2 * * *\" to a job, then run: ring apply FILE";
     Ok(if is_table && is_empty { reply.note(hint) } else { reply })
 }
 

@@ -110,9 +110,8 @@ async fn change_own_password(
     let state = app.store.read().await?;
     let current = state.user(id).map(|user| user.password_hash.clone());
     if !app.passwords().verify(current, body.current_password).await? {
-        return Err(
-            ApiError::forbidden("the current password is wrong").hint("an administrator can set a new one: ring user update")
-        );
+        return Err(ApiError::forbidden("the current password is wrong")
+            .hint("an administrator can set a new one: ring user update USER --password -"));
     }
     app.login_limiter().succeeded(username, from.ip());
     let password_hash = Some(app.passwords().hash(body.new_password).await?);

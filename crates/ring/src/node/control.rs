@@ -42,7 +42,9 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
         return serve(settings, node, !args.no_agent, Start::Again, stop).await;
     }
     if !args.control_nodes.is_empty() {
-        bail!("--control-nodes needs a host that belongs to a cluster; to join a cluster, use: ring cluster join");
+        bail!(
+            "--control-nodes needs a host that belongs to a cluster; to join a cluster, use: ring cluster join ADDRESS --token TOKEN"
+        );
     }
     let advertise = args.advertise.unwrap_or(SINGLE_HOST);
     let mut options = init_options(settings, advertise, args.admin_password_file.as_deref(), args.plain_http)?;
@@ -177,7 +179,9 @@ async fn serve(
         cleanup.await.context("cannot stop the ingress process and the network process")?;
     }
     if let Some(printed) = printed {
-        printed.await.context("cannot print the password of the user 'admin'; set a new one with: ring user reset-password")?;
+        printed
+            .await
+            .context("cannot print the password of the user 'admin'; set a new one with: ring user reset-password admin")?;
     }
     result
 }

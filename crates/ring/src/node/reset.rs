@@ -34,7 +34,7 @@ pub(super) fn run(settings: &NodeSettings, args: &ResetPassword) -> ExitCode {
 
 fn print_result(username: &str, generated: Option<&str>) -> ExitCode {
     print_note(&format!(
-        "The password of '{username}' is reset. The login sessions of the user have ended. The API tokens remain valid: revoke them with `ring token revoke`."
+        "The password of '{username}' is reset. The login sessions of the user have ended. The API tokens remain valid: revoke them with `ring token revoke ID`."
     ));
     let Some(password) = generated else { return ExitCode::SUCCESS };
     print_note("The new password, which is not shown again:");

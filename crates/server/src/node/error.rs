@@ -51,7 +51,7 @@ pub enum NodeError {
         known: String,
     },
     /// The data directory belongs to no cluster.
-    #[error("{} belongs to no cluster yet: join one with `ring cluster join`", .0.display())]
+    #[error("{} belongs to no cluster yet: join one with `ring cluster join ADDRESS --token TOKEN`", .0.display())]
     NotJoined(PathBuf),
     /// The data directory belongs to an agent.
     #[error("{} is the data directory of an agent: use the data directory of a control node", .0.display())]

@@ -10,7 +10,7 @@ pub(crate) fn next_step(section: &str, entry: &Entry) -> Option<String> {
         ("Deployment", "timezone" | "timeZone") => "write timezone in schedule, or set TZ in environment",
         ("Deployment" | "Schedule", "concurrencyPolicy" | "prohibit_overlap") => "write overlap in schedule",
         ("Deployment" | "Schedule", "startingDeadlineSeconds") => "write catch_up in schedule, with a duration such as 1h",
-        ("Schedule", "suspend" | "suspended" | "enabled") => "remove the field, and run ring schedule suspend",
+        ("Schedule", "suspend" | "suspended" | "enabled") => "remove the field, and run ring schedule suspend NAME",
         ("Deployment", "ingress" | "domain" | "domains") => "write routes: [{host: shop.example.com, port: 8080}]",
         ("Route", "hosts" | "domain" | "domains") => "write one route for each name, with the field host",
         ("GPU request", "device_ids" | "capabilities" | "options") => "ring selects the GPUs: write only count",
@@ -23,7 +23,7 @@ pub(crate) fn next_step(section: &str, entry: &Entry) -> Option<String> {
             "ring sends no signal: remove the field, and write on_change: rollout to restart the instances"
         }
         ("Image and user", "stop_timeout") => "write stop_grace in the deployment, with a duration such as 30s",
-        ("Image and user", "restart_interval") => "remove the field, and run ring deployment restart at the intended times",
+        ("Image and user", "restart_interval") => "remove the field, and run ring deployment restart NAME at the intended times",
         _ => return None,
     };
     Some(next.to_owned())
@@ -44,5 +44,5 @@ fn secrets(value: &Node) -> String {
     let name = name.filter(|name| name.len() <= 60).unwrap_or_else(|| "NAME".to_owned());
     let variable = name.to_uppercase().replace(['-', '.'], "_");
     let secret = name.to_lowercase().replace('_', "-");
-    format!("write environment: {{{variable}: {{secretRef: {secret}}}}}, and create the secret with ring secret create")
+    format!("write environment: {{{variable}: {{secretRef: {secret}}}}}, and create the secret with ring secret create {secret}")
 }

@@ -44,7 +44,18 @@ pub(crate) fn load(context: &Context, args: &ManifestArgs, missing: MissingVaria
     let (files, variables) = (args.files()?, variables(args.env_file.as_deref())?);
     let namespace = context.namespace(args.namespace.as_ref());
     let load = |file: &PathBuf| load_file(file, &namespace, &variables, missing);
-    merge::merge(merge::collect(files.iter().map(load).collect())?)
+    let merged = merge::collect(files.iter().map(load).collect()).and_then(merge::merge);
+    merged.map_err(|error| with_env_file(error, args.env_file.as_deref()))
+}
+
+/// The hint for a wrong manifest ends with a command that checks it. That command needs the same variables.
+fn with_env_file(error: CliError, env_file: Option<&Path>) -> CliError {
+    let (CliError::Syntax { .. } | CliError::Invalid { .. }, Some(path), Some(step)) = (&error, env_file, error.next_step())
+    else {
+        return error;
+    };
+    let path = path.to_str().filter(|path| !path.contains(char::is_whitespace)).unwrap_or("ENVFILE");
+    CliError::Failed { message: error.to_string(), details: error.details(), hint: Some(format!("{step} -e {path}")) }
 }
 
 fn load_file(file: &Path, namespace: &Name, variables: &Variables, missing: MissingVariables) -> Result<LoadedFile, CliError> {

@@ -71,7 +71,9 @@ const MAX_NOTES: usize = 5;
 
 fn skipped_summary(jobs: usize, failed: usize) -> String {
     let ends = if failed == 0 { "all of them had completed".to_owned() } else { format!("{failed} of them had failed") };
-    format!("{jobs} jobs did not run again, because they are unchanged; {ends}\nhint: run them again with: ring apply --rerun")
+    format!(
+        "{jobs} jobs did not run again, because they are unchanged; {ends}\nhint: to run them again, add --rerun to this command"
+    )
 }
 
 /// The message for an unchanged job: its last result, and how to run it again.

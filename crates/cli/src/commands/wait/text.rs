@@ -228,7 +228,8 @@ fn hint(deployment: &Deployment) -> String {
             format!("check the image name '{}' and the registry credentials in `config`", deployment.image)
         }
         DeploymentStatus::ConfigError => {
-            "create missing secrets with: ring secret create; list all secrets with: ring secret list".to_owned()
+            let namespace = &deployment.namespace;
+            format!("create missing secrets with: ring secret create NAME -n {namespace}; see: ring secret list -n {namespace}")
         }
         DeploymentStatus::InsufficientResources => "show the resources of the nodes with: ring node list -o wide".to_owned(),
         DeploymentStatus::Failed | DeploymentStatus::CrashLoopBackOff => {
@@ -298,5 +299,11 @@ mod tests {
         let failed =
             Deployment { rollout: Some(ring_api::model::RolloutPhase::Failed), status: DeploymentStatus::Failed, ..worker() };
         assert_eq!(hint(&failed), format!("show the complete output with: ring logs {}", failed.id));
+    }
+
+    #[test]
+    fn the_hint_for_a_missing_secret_names_its_namespace() {
+        let hint = hint(&Deployment { status: DeploymentStatus::ConfigError, ..worker() });
+        assert!(hint.contains("ring secret create NAME -n production;"), "{hint}");
     }
 }
