@@ -12,8 +12,10 @@ Generated with `RING_UPDATE_DOCS=1 cargo test -p ring-api reference::`. Do not e
 message contains its line and the most similar field. ring reports all errors together, and applies nothing if there is an error. A
 field that has no effect beside the other fields is a warning.
 
-Editors complete and check manifests with the [JSON schema](manifest.schema.json). `ring schema` prints it. For editors with the YAML
-language server, write this line at the top of a manifest:
+Editors complete and check manifests with the [JSON schema](manifest.schema.json). `ring schema` prints it. The schema omits the
+inner syntax of texts such as cron expressions and most rules for several fields, and it also checks the range of values that ring ignores,
+so only `ring apply FILE --dry-run --offline` gives the final result. For editors with the YAML language server,
+write this line at the top of a manifest:
 
 ```yaml
 # yaml-language-server: $schema=./manifest.schema.json

@@ -61,6 +61,7 @@ fn mistakes_are_found() {
         "deployments: {a: {image: x, stop_grace: 10}}",
         "deployments: {a: {image: x, ports: [{published: 80}]}}",
         "image: x",
+        "configs: {a: {name: a}}",
     ] {
         assert!(!schema.errors(text).is_empty(), "{text}");
     }

@@ -15,6 +15,7 @@ mod local_mounts;
 mod read;
 mod request;
 mod schema;
+mod schema_forms;
 mod syntax;
 mod table;
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::fields::{DEPLOYMENT, LAYOUTS, MANIFEST};
+use super::schema_forms;
 use super::table::{EXTENSIBLE_SECTIONS, Field, Layout, REQUIRED, Row, Shape};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,11 +74,17 @@ impl Target {
         if self == Self::File && EXTENSIBLE_SECTIONS.contains(&section.title) {
             schema["patternProperties"] = json!({ "^x-": true });
         }
+        if self == Self::File {
+            schema_forms::complete(section.title, &mut schema);
+        }
         schema
     }
 
     fn field(self, field: &Field, row: &Row) -> Value {
         let mut schema = self.value(row.shape);
+        if self == Self::File && field.default != REQUIRED {
+            schema_forms::allow_null(&mut schema);
+        }
         let default = match field.default {
             REQUIRED | "none" => String::new(),
             text => format!("Default: {text}."),
@@ -95,19 +102,20 @@ impl Target {
     fn value(self, shape: Shape) -> Value {
         match shape {
             Shape::Nothing => json!({ "type": "null" }),
-            Shape::Boolean => self.or_variable(json!({ "type": "boolean" })),
+            Shape::Boolean if self == Self::Request => json!({ "type": "boolean" }),
+            Shape::Boolean => json!({ "type": ["boolean", "string"], "pattern": "^(true|True|TRUE|false|False|FALSE)$|\\$" }),
             Shape::Words(words) => self.or_variable(json!({ "type": "string", "enum": words })),
             Shape::Integer(least, most) if self == Self::Request => {
                 json!({ "type": "integer", "minimum": least, "maximum": most })
             }
             Shape::Integer(least, most) => {
-                let digits = if least < 0 { "^-?[0-9]+$|\\$" } else { "^[0-9]+$|\\$" };
+                let digits = if least < 0 { r"^\s*[+-]?[0-9]+\s*$|\$" } else { r"^\s*\+?[0-9]+\s*$|\$" };
                 json!({ "type": ["integer", "string"], "minimum": least, "maximum": most, "pattern": digits })
             }
             Shape::Text(format, examples) => {
                 let mut schema =
                     if let [only] = format.types { json!({ "type": only }) } else { json!({ "type": format.types }) };
-                if let Some(pattern) = format.pattern {
+                if let Some(pattern) = format.file_pattern.filter(|_| self == Self::File).or(format.pattern) {
                     schema["pattern"] = format!("{pattern}{}", if self == Self::File { "|\\$" } else { "" }).into();
                 }
                 if !examples.is_empty() {

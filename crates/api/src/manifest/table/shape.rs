@@ -32,6 +32,8 @@ pub(crate) struct Format {
     /// The JSON types. Numbers and booleans are valid where their spelling can be a valid text.
     pub(crate) types: &'static [&'static str],
     pub(crate) pattern: Option<&'static str>,
+    /// Replaces `pattern` for files, if the reader accepts more spellings than the API documents.
+    pub(crate) file_pattern: Option<&'static str>,
 }
 
 /// The fields of one kind of map. `rows` has the order of `section.fields`.
@@ -60,7 +62,7 @@ impl Layout {
 }
 
 const fn text(noun: &'static str, types: &'static [&'static str], pattern: Option<&'static str>) -> Shape {
-    Shape::Text(Format { noun, types, pattern }, &[])
+    Shape::Text(Format { noun, types, pattern, file_pattern: None }, &[])
 }
 
 pub(crate) const TEXT: Shape = text("text", &["string", "number", "boolean"], None);
@@ -69,11 +71,15 @@ pub(crate) const TEXT_OR_EMPTY: Shape = text("text", &["string", "number", "bool
 pub(crate) const ASSIGNMENT: Shape = text("text", &["string"], Some("=")).such_as(&["NAME=value"]);
 pub(crate) const CONSTRAINT: Shape = text("text", &["string"], Some("[=!]=")).such_as(&["label==value", "label!=value"]);
 pub(crate) const NAME: Shape = text("name", &["string", "number"], Some(Name::PATTERN));
-pub(crate) const DURATION: Shape = text("duration", &["string"], Some(Span::PATTERN));
-pub(crate) const CPU: Shape = text("amount", &["string", "number"], Some(Cpu::PATTERN));
-pub(crate) const MEMORY: Shape = text("amount", &["string", "integer"], Some(Memory::PATTERN));
+pub(crate) const DURATION: Shape =
+    text("duration", &["string"], Some(Span::PATTERN)).in_files(r"^\s*([0-9]+\s*(ms|s|m|h|d)\s*)+$");
+pub(crate) const CPU: Shape =
+    text("amount", &["string", "number"], Some(Cpu::PATTERN)).in_files(r"^\s*(\+?[0-9]+m|[0-9]+(\.[0-9]{1,3})?)\s*$");
+pub(crate) const MEMORY: Shape =
+    text("amount", &["string", "integer"], Some(Memory::PATTERN)).in_files(r"^\s*[0-9]+((\.[0-9]{1,9})?\s*[KMGT]i?)?\s*$");
 /// Memory with the units of Compose.
-pub(crate) const SIZE: Shape = text("amount", &["string", "integer"], Some("^[0-9]+(\\.[0-9]+)? *([KMGTkmgt][Ii]?)?[Bb]?$"));
+pub(crate) const SIZE: Shape = text("amount", &["string", "integer"], Some("^[0-9]+(\\.[0-9]+)? *([KMGTkmgt][Ii]?)?[Bb]?$"))
+    .in_files(r"^\s*[0-9]+((\.[0-9]{1,9})?\s*[KMGTkmgt][Ii]?)?\s*[Bb]?\s*$");
 pub(crate) const PATH: Shape = text("path", &["string"], None);
 pub(crate) const ABSOLUTE_PATH: Shape = text("absolute path", &["string"], Some("^/"));
 pub(crate) const URL: Shape = text("URL", &["string"], Some("^[Hh][Tt][Tt][Pp][Ss]?://"));
@@ -100,6 +106,13 @@ impl Shape {
         match self {
             Self::Text(format, _) => Self::Text(format, examples),
             _ => panic!("only a text has examples"),
+        }
+    }
+
+    const fn in_files(self, pattern: &'static str) -> Self {
+        match self {
+            Self::Text(format, examples) => Self::Text(Format { file_pattern: Some(pattern), ..format }, examples),
+            _ => panic!("only a text has a pattern"),
         }
     }
 
