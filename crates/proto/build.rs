@@ -2,8 +2,12 @@
 
 use std::env;
 use std::error::Error;
+use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use protox::prost_reflect::DescriptorPool;
+use protox::prost_reflect::prost_types::FileDescriptorSet;
 
 fn main() -> Result<(), Box<dyn Error>> {
     // Read at run time: checkouts can share a build directory, so a compiled-in path could belong to another checkout.
@@ -13,6 +17,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut files = Vec::new();
     find(&root, &mut files)?;
     files.sort();
+    let descriptors = protox::compile(files, [root])?;
+    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR")?);
+    fs::write(out.join("fields.txt"), stored_fields(&descriptors)?)?;
     tonic_prost_build::configure()
         // Sorted maps give the same bytes for the same value.
         .btree_map(".")
@@ -20,7 +27,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".ring.raft")
         .skip_debug(SECRET)
         .include_file("packages.rs")
-        .compile_fds(protox::compile(files, [root])?)?;
+        .compile_fds(descriptors)?;
     Ok(())
 }
 
@@ -33,6 +40,32 @@ const SECRET: [&str; 6] = [
     "ring.cluster.v1.JoinReply",
     "ring.state.v1.ServedCertificate",
 ];
+
+/// One line for each stored message, with the number, name and type of its fields. `tests/golden` compares the text.
+fn stored_fields(descriptors: &FileDescriptorSet) -> Result<String, Box<dyn Error>> {
+    const PACKAGE: &str = "ring.state.v1.";
+    let mut lines = Vec::new();
+    for message in DescriptorPool::from_file_descriptor_set(descriptors.clone())?.all_messages() {
+        let Some(name) = message.full_name().strip_prefix(PACKAGE) else { continue };
+        let mut line = name.to_owned();
+        for field in message.fields() {
+            let declared = field.field_descriptor_proto();
+            let kind = declared.type_name.as_deref().and_then(|full| full.rsplit('.').next());
+            let kind = kind.map_or_else(|| format!("{:?}", declared.r#type()).to_lowercase(), str::to_owned);
+            let count = if field.is_list() {
+                "*"
+            } else if declared.proto3_optional() {
+                "?"
+            } else {
+                ""
+            };
+            write!(line, " {}={}:{kind}{count}", field.number(), field.name())?;
+        }
+        lines.push(line + "\n");
+    }
+    lines.sort();
+    Ok(lines.concat())
+}
 
 fn find(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), Box<dyn Error>> {
     for entry in fs::read_dir(folder)? {

@@ -87,7 +87,12 @@ fn check_text(name: &str, text: &str) {
     if updating() {
         fs::write(&path, text).unwrap();
     }
-    assert_eq!(text, fs::read_to_string(path).unwrap(), "{name}");
+    let kept = fs::read_to_string(path).unwrap();
+    let first_change = kept.lines().zip(text.lines()).find(|(old, new)| old != new);
+    assert!(
+        text == kept,
+        "{name} differs, first at {first_change:?}; if no released value changes, write it with UPDATE_GOLDEN=1"
+    );
 }
 
 #[test]
@@ -162,11 +167,12 @@ fn refusals_keep_their_bytes() {
 fn rows_keep_their_bytes() {
     for row in [object::examples(), object::rotations()].concat() {
         let table = row.key().table();
-        check(&names::row(&row), &row, &encode_row(&row), |bytes| decode_row(table, bytes));
+        check(&names::row(table), &row, &encode_row(&row), |bytes| decode_row(table, bytes));
     }
 }
 
-/// The file has the number and an example key of each table, in the order of snapshots, and then the digest of these rows.
+/// The file has the number and an example key of each table, in the order of snapshots, and then the digest of these rows. A
+/// table without an example has only its number.
 #[test]
 fn keys_and_the_digest_keep_their_bytes() {
     let state = State::from_rows(Revision(1), sorted_rows()).unwrap();
@@ -176,7 +182,9 @@ fn keys_and_the_digest_keep_their_bytes() {
         assert_eq!(state.row(&key), Some(row));
         format!("{} {} key={}\n", key.table() as u8, key.table().object_name(), hex::encode(encode_key(&key)))
     };
-    let keys: String = state.rows().map(line).collect();
+    let has_no_example = |table: &Table| state.rows().all(|row| row.key().table() != *table);
+    let others = Table::ALL.into_iter().filter(has_no_example).map(|table| format!("{} {}\n", table as u8, table.object_name()));
+    let keys: String = state.rows().map(line).chain(others).collect();
     // Only the released tables count, so that a new table does not change the expected digest.
     let released = state.rows().filter(|row| row.key().table() <= Table::Certificate);
     let digest = digest(&State::from_rows(Revision(1), released).unwrap());
@@ -281,9 +289,14 @@ fn enums_keep_their_numbers() {
     check_text("enums.txt", &names::enums());
 }
 
+/// All messages encode a type in the same way. So these numbers and types determine the bytes of a kind without an example.
 #[test]
-fn examples_cover_all_kinds_and_files() {
-    let given: Vec<String> = [
+fn fields_keep_their_numbers_and_types() {
+    check_text("fields.txt", include_str!(concat!(env!("OUT_DIR"), "/fields.txt")));
+}
+
+fn names_of_variant_examples() -> Vec<String> {
+    [
         command::examples().iter().map(names::command).collect::<Vec<_>>(),
         command::actions().iter().chain(&command::newer_actions()).map(names::action).collect(),
         webhook::commands().iter().map(names::hook).collect(),
@@ -291,11 +304,19 @@ fn examples_cover_all_kinds_and_files() {
         ingress::commands().iter().map(names::ingress).collect(),
         plain::commands().iter().map(names::plain).collect(),
         reply::examples().iter().map(names::reply).collect(),
-        [object::examples(), object::rotations()].concat().iter().map(names::row).collect(),
+        [object::examples(), object::rotations()].concat().iter().map(|row| names::row(row.key().table())).collect(),
     ]
-    .concat();
-    let wanted: BTreeSet<String> = names::ALL.iter().map(|n| (*n).to_owned()).collect();
-    assert_eq!(given.into_iter().collect::<BTreeSet<_>>(), wanted);
+    .concat()
+}
+
+#[test]
+fn examples_cover_all_kinds_and_files() {
+    let given = names_of_variant_examples();
+    // `fields.txt` covers the rows of plain kinds.
+    let rows = Table::ALL.into_iter().filter(|table| !Table::PLAIN.contains(table)).map(names::row);
+    for wanted in names::ALL.iter().map(|n| (*n).to_owned()).chain(rows) {
+        assert!(given.contains(&wanted), "add an example for {wanted} to crates/proto/tests/golden");
+    }
     if updating() {
         return; // The other tests are writing the files at the same time.
     }
@@ -345,7 +366,7 @@ fn examples_cover_all_kinds_and_files() {
     .chain(jobs::rows().map(|(example, _)| example))
     .chain(object::exits().map(|(example, _)| example))
     .chain(webhook::others().map(|(example, _)| example));
-    let examples: BTreeSet<String> = wanted.into_iter().chain(others.map(str::to_owned)).collect();
+    let examples: BTreeSet<String> = given.into_iter().chain(others.map(str::to_owned)).collect();
     let files = fs::read_dir(file("x").parent().unwrap()).unwrap().map(|f| f.unwrap().path());
     let files = files.filter(|path| path.extension().is_some_and(|e| e == "hex"));
     let files = files.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned());

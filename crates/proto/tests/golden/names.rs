@@ -1,6 +1,6 @@
 //! Names of the examples. The matches are exhaustive: each new variant needs a name here, and each name needs an example.
 
-use ring_state::{Action, Command, HookCommand, HostCommand, IngressCommand, PlainCommand, Reply, Row};
+use ring_state::{Action, Command, HookCommand, HostCommand, IngressCommand, PlainCommand, Reply, Table};
 
 macro_rules! names {
     ($($function:ident($type:ident) { $($variant:ident),* $(,)? })*) => {
@@ -10,7 +10,7 @@ macro_rules! names {
             }
         )*
 
-        /// All required names.
+        /// The required names, apart from those of rows.
         pub(crate) const ALL: &[&str] = &[$($(concat!(stringify!($function), "_", stringify!($variant))),*),*];
     };
 }
@@ -34,10 +34,10 @@ names! {
         NoteRollout, EndRollout, Autoscale, DropMove, ReleaseInstance, ForgiveInstance, AdvanceSchedule, ExpireRun,
     }
     reply(Reply) { Done, Refused, Deployments, Deleted, Member, Node, Epoch, Claims, Planned }
-    row(Row) {
-        Meta, Namespace, Deployment, Instance, Node, Secret, Config, User, Token, JoinToken, Member, Event, Request, Clock,
-        Volume, Audit, Webhook, Delivery, Leader, DataKey, CaRotation, Level, Certificate, SlotHome,
-    }
+}
+
+pub(crate) fn row(table: Table) -> String {
+    format!("row_{table:?}")
 }
 
 macro_rules! enums {
