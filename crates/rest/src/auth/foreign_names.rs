@@ -3,12 +3,14 @@
 //! The state machine stores one refusal for all readers, so only a reply can adapt it to its caller. The filter works on the
 //! finished text, because clusters below version 5 store nothing else.
 
+use ring_api::resource::NOUNS;
 use ring_types::Name;
 
 use super::Caller;
 
-/// The words that precede `'NAMESPACE/NAME'` in these texts. A route has the same form, but is not secret.
-const KINDS: [&str; 6] = ["deployment", "job", "worker", "secret", "config", "volume"];
+/// The words that precede `'NAMESPACE/NAME'` in these texts, besides the nouns of resources. A route has the same form, but is
+/// not secret.
+const WORKLOADS: [&str; 3] = ["deployment", "job", "worker"];
 
 /// Replaces each `KIND 'NAMESPACE/NAME'` whose namespace the caller may not access.
 pub(crate) fn hide_foreign_names(caller: &Caller, text: &str) -> String {
@@ -18,7 +20,7 @@ pub(crate) fn hide_foreign_names(caller: &Caller, text: &str) -> String {
 fn hide(text: &str, is_visible: impl Fn(&Name) -> bool) -> String {
     let (mut shown, mut rest) = (String::new(), text);
     while let Some((before, quoted)) = rest.split_once(" '") {
-        let kind = KINDS.into_iter().find(|kind| before.ends_with(kind));
+        let kind = WORKLOADS.iter().chain(NOUNS).copied().find(|kind| before.ends_with(kind));
         let foreign = quoted.split_once('\'').filter(|(object, _)| {
             object.split_once('/').is_some_and(|(namespace, _)| Name::new(namespace).is_ok_and(|name| !is_visible(&name)))
         });
