@@ -74,7 +74,7 @@ async fn call_route(world: &World, (who, api): &(Caller, Api), route: &Route, qu
 #[tokio::test(flavor = "multi_thread")]
 async fn every_route_enforces_its_specified_permissions() {
     let world = World::start().await;
-    let routes = world.routes().await;
+    let routes = world.routes();
     assert!(routes.len() > 60, "{}", routes.len());
     for route in &routes {
         let wanted = AccessRule::for_route(&route.method, &route.path).permission();
@@ -144,9 +144,7 @@ async fn unauthenticated_requests_are_rejected() {
     let strangers = invalid_callers(&world).await;
     let before = world.everything().await;
     let mut faults = Vec::new();
-    for route in
-        world.routes().await.iter().filter(|route| AccessRule::for_route(&route.method, &route.path) != AccessRule::Public)
-    {
+    for route in world.routes().iter().filter(|route| AccessRule::for_route(&route.method, &route.path) != AccessRule::Public) {
         for (what, api) in &strangers {
             for query in route.queries() {
                 let answer = world.call(api, route, query, false).await;
@@ -179,7 +177,7 @@ async fn lists_are_filtered_by_the_namespaces_of_the_token() {
     let user = world.user("bound", Role::Admin).await;
     let who = Caller { role: Role::Admin, scopes: vec!["admin".to_owned()], namespaces: vec![HERE] };
     let (_, bound) = world.token(user, &who, None).await;
-    for (kind, count) in [("deployments", 2), ("schedules", 1), ("secrets", 1), ("configs", 1), ("volumes", 1)] {
+    for (kind, count) in expected::listed().map(|kind| (kind, 1)).chain([("deployments", 2), ("schedules", 1)]) {
         let listed = bound.get(&format!("/{kind}")).await.expect(200);
         assert_eq!((listed.as_array().unwrap().len(), &listed[0]["namespace"]), (count, &json!(HERE)), "{kind}");
         let asked = bound.get(&format!("/{kind}?namespace[]={ELSEWHERE}")).await.expect(200);
@@ -191,7 +189,7 @@ async fn lists_are_filtered_by_the_namespaces_of_the_token() {
     let network = bound.client().network().await.unwrap();
     assert_eq!(network.namespaces.iter().map(|one| one.name.as_str()).collect::<Vec<_>>(), [HERE]);
     // Other lists must not contain data of other namespaces either.
-    for route in world.routes().await.iter().filter(|route| route.method == "GET" && !route.path.contains('{')) {
+    for route in world.routes().iter().filter(|route| route.method == "GET" && !route.path.contains('{')) {
         let answer = world.call(&bound, route, "", true).await;
         let mut named = Vec::new();
         namespaces(&answer.body, &mut named);

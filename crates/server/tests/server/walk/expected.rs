@@ -1,20 +1,30 @@
 //! The specification of all permissions. The rules of the program are repeated intentionally, so that each change needs two
 //! edits.
 
+use ring_api::resource::Resource;
 use ring_state::Role;
 
-/// The resources in scopes.
-const RESOURCES: [&str; 9] =
-    ["deployments", "secrets", "configs", "volumes", "namespaces", "users", "webhooks", "nodes", "cluster"];
+macro_rules! listed {
+    ($($kind:ident),+) => {
+        /// The kinds with the four common routes. Each one belongs to a namespace, and its scope has the name of its path.
+        pub(super) fn listed() -> impl Iterator<Item = &'static str> {
+            [$(ring_api::model::$kind::PATH),+].into_iter().map(|path| path.trim_start_matches('/'))
+        }
+    };
+}
+ring_api::with_resources!(listed);
 
-/// Resources that belong to a namespace.
-const IN_NAMESPACE: [&str; 5] = ["deployments", "secrets", "configs", "volumes", "namespaces"];
+/// The other resources in scopes.
+const RESOURCES: [&str; 6] = ["deployments", "namespaces", "users", "webhooks", "nodes", "cluster"];
+
+/// The other resources that belong to a namespace.
+const IN_NAMESPACE: [&str; 2] = ["deployments", "namespaces"];
 
 /// Resources that operators can only read.
 const OF_ADMINS: [&str; 4] = ["users", "tokens", "nodes", "cluster"];
 
 pub(super) fn scopes() -> Vec<String> {
-    let each = RESOURCES.iter().flat_map(|resource| [format!("{resource}:read"), format!("{resource}:write")]);
+    let each = listed().chain(RESOURCES).flat_map(|resource| [format!("{resource}:read"), format!("{resource}:write")]);
     each.chain(["admin".to_owned()]).collect()
 }
 
@@ -96,7 +106,7 @@ pub(super) struct Caller {
 pub(super) fn outcome(who: &Caller, method: &str, path: &str, namespace: &str) -> Outcome {
     let AccessRule::Permission { resource, write } = AccessRule::for_route(method, path) else { return Outcome::Through };
     let bound = !who.namespaces.is_empty();
-    let in_namespace = IN_NAMESPACE.contains(&resource.as_str());
+    let in_namespace = listed().chain(IN_NAMESPACE).any(|kind| kind == resource);
     // A token with limited namespaces may not read data of all namespaces.
     let of_all = resource == "webhooks" || path == "/secrets/rotate-key";
     if bound && of_all {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::expected::Caller;
+use super::expected::{Caller, listed};
 use crate::limits::with_callers;
 use crate::schedules::{apply, scheduled};
 use crate::support::{Answer, Api, TestControlNode, job};
@@ -65,6 +65,8 @@ pub(super) struct World {
     pub(super) admin: Api,
     /// Ids of the permanent objects by kind. Objects with a namespace are in [`HERE`].
     standing: BTreeMap<&'static str, String>,
+    /// The OpenAPI document.
+    described: Value,
     made: AtomicU32,
     /// The receiver of the webhook. It accepts no connection, so that nothing leaves this host.
     _receiver: TcpListener,
@@ -79,12 +81,14 @@ impl World {
         let admin = control.admin().await;
         let receiver = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/", receiver.local_addr().unwrap());
-        let mut world = Self { control, admin, standing: BTreeMap::new(), made: AtomicU32::new(0), _receiver: receiver };
-        for kind in ["deployments", "secrets", "configs", "volumes", "schedules", "users", "nodes"] {
+        let described = control.anonymous().get("/openapi.json").await.expect(200);
+        let mut world =
+            Self { control, admin, standing: BTreeMap::new(), described, made: AtomicU32::new(0), _receiver: receiver };
+        for kind in ["deployments"].into_iter().chain(listed()).chain(["schedules", "users", "nodes"]) {
             let id = world.make(kind, HERE, "standing").await.unwrap();
             world.standing.insert(kind, id);
         }
-        for kind in ["deployments", "secrets", "configs", "volumes", "schedules"] {
+        for kind in ["deployments"].into_iter().chain(listed()).chain(["schedules"]) {
             world.make(kind, ELSEWHERE, "standing").await;
         }
         let webhook = json!({ "url": url, "events": ["cluster.leader_changed"] });
@@ -132,19 +136,38 @@ impl World {
         self.made.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// The body that creates an object of a listed kind. A required field gets the example of its schema, or a short text.
+    fn request(&self, kind: &str, namespace: &str, name: &str) -> Value {
+        let content = &self.described["paths"][format!("/{kind}")]["post"]["requestBody"]["content"];
+        let reference = content["application/json"]["schema"]["$ref"].as_str().unwrap();
+        let schema = self.described.pointer(&reference[1..]).unwrap();
+        // These kinds have several optional fields for their contents.
+        let mut body = match kind {
+            "secrets" => json!({ "value": "v" }),
+            "configs" => json!({ "data": { "k": "v" } }),
+            _ => json!({}),
+        };
+        for field in schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            body[field] = schema["properties"][field].get("example").cloned().unwrap_or_else(|| json!("v"));
+        }
+        body["namespace"] = json!(namespace);
+        body["name"] = json!(name);
+        body
+    }
+
     /// Creates an object, or returns `None` for an unsupported kind.
     async fn make(&self, kind: &str, namespace: &str, name: &str) -> Option<String> {
-        let post =
-            async |path: &str, body: Value| self.admin.post(path, &body).await.expect(200)["id"].as_str().map(str::to_owned);
         match kind {
             "deployments" => {
                 let applied = self.admin.post("/deployments", &job(namespace, name)).await.expect(200);
                 applied["deployments"][0]["id"].as_str().map(str::to_owned)
             }
             "schedules" => Some(apply(&self.admin, namespace, &format!("{name}-schedule"), scheduled()).await),
-            "secrets" => post("/secrets", json!({ "namespace": namespace, "name": name, "value": "v" })).await,
-            "configs" => post("/configs", json!({ "namespace": namespace, "name": name, "data": { "k": "v" } })).await,
-            "volumes" => post("/volumes", json!({ "namespace": namespace, "name": name })).await,
+            _ if listed().any(|listed| listed == kind) => {
+                let made = self.admin.post(&format!("/{kind}"), &self.request(kind, namespace, name)).await;
+                assert_eq!(made.status, 200, "give the required fields of POST /{kind} a `#[schema(example)]`: {}", made.body);
+                made.body["id"].as_str().map(str::to_owned)
+            }
             "users" => Some(self.user(name, Role::Viewer).await.to_string()),
             // `/cluster/tokens` and `/tokens` have the same kind, so `new_token` creates them.
             "tokens" => None,
@@ -189,10 +212,9 @@ impl World {
     }
 
     /// All routes in the OpenAPI document.
-    pub(super) async fn routes(&self) -> Vec<Route> {
-        let described = self.control.anonymous().get("/openapi.json").await.expect(200);
+    pub(super) fn routes(&self) -> Vec<Route> {
         let mut routes = Vec::new();
-        for (path, item) in described["paths"].as_object().unwrap() {
+        for (path, item) in self.described["paths"].as_object().unwrap() {
             for (method, operation) in item.as_object().unwrap() {
                 let parameters = operation["parameters"].as_array().cloned().unwrap_or_default();
                 routes.push(Route {
@@ -214,7 +236,12 @@ impl World {
             path = format!("{before}{}{after}", self.parameter(route, through).await);
         }
         let headers: &[(&str, &str)] = if route.path.ends_with("/exec") { &UPGRADE } else { &[] };
-        let body = body(&route.method, &route.path);
+        let kind = route.kind();
+        let is_common = route.path.trim_end_matches("/{id}") == format!("/{kind}") && listed().any(|listed| listed == kind);
+        let body = match route.method.as_str() {
+            "POST" | "PUT" if is_common => Some(self.request(kind, HERE, "standing")),
+            method => body(method, &route.path),
+        };
         let method = Method::from_bytes(route.method.as_bytes()).unwrap();
         api.begin(method, &format!("{path}{query}"), body.as_ref(), headers).await
     }
@@ -222,7 +249,7 @@ impl World {
     /// All objects, without the last use of tokens.
     pub(super) async fn everything(&self) -> Vec<Value> {
         let mut found = Vec::new();
-        for list in ["deployments", "secrets", "configs", "volumes", "namespaces", "users", "nodes", "cluster/tokens", "tokens"] {
+        for list in listed().chain(["deployments", "namespaces", "users", "nodes", "cluster/tokens", "tokens"]) {
             let mut listed = self.admin.get(&format!("/{list}")).await.expect(200);
             for token in listed.as_array_mut().into_iter().flatten().filter(|_| list == "tokens") {
                 token["last_used_at"] = Value::Null;
@@ -238,18 +265,10 @@ impl World {
 
 /// The body of a call. Where possible it changes nothing, or it fails only after the permission check.
 fn body(method: &str, path: &str) -> Option<Value> {
-    let named = |more: Value| {
-        let mut body = json!({ "namespace": HERE, "name": "standing" });
-        body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        Some(body)
-    };
     match (method, path) {
         ("GET" | "DELETE", _) => None,
         (_, "/deployments") => Some(job(HERE, "standing")),
         (_, "/deployments/{id}/scale") => Some(json!({ "replicas": 1 })),
-        (_, "/secrets") => named(json!({ "value": "v" })),
-        (_, "/configs" | "/configs/{id}") => named(json!({ "data": { "k": "v" } })),
-        (_, "/volumes") => named(json!({})),
         (_, "/namespaces") => Some(json!({ "name": HERE })),
         (_, "/cluster/tokens") => Some(json!({ "role": "agent" })),
         (_, "/network" | "/namespaces/{name}/network") => Some(json!({ "enabled": false })),
