@@ -27,12 +27,8 @@ pub(crate) enum CapacityNeed<'a> {
 /// Returns true if an old instance may have to stop before a new one can start.
 pub(crate) fn may_need_capacity(deployment: &Deployment) -> bool {
     let spec = &deployment.spec;
-    needs_whole_units(deployment) || spec.resources.reserved() != Default::default() || spec.data_folders().next().is_some()
-}
-
-/// Returns true if a single instance of the old version often takes all that a node can give to the new one.
-fn needs_whole_units(deployment: &Deployment) -> bool {
-    !deployment.spec.ports.is_empty() || deployment.spec.placement.max_per_node.is_some() || deployment.spec.gpus() > 0
+    let needs_whole_units = !spec.ports.is_empty() || spec.placement.max_per_node.is_some() || spec.gpus() > 0;
+    needs_whole_units || spec.resources.reserved() != Default::default() || spec.data_folders().next().is_some()
 }
 
 /// Returns true if the next instance can be prepared while `evicted` still runs. A prepared container already has its GPUs.
@@ -74,10 +70,12 @@ fn replaceable_instances<'a>(state: &'a State, child: &Deployment) -> Option<Vec
     let named = || state.deployments_named(&child.spec.namespace, &child.spec.name);
     let others = named().filter(|other| other.id != child.id);
     let mut others: Vec<(&Deployment, &Instance)> =
-        others.flat_map(|other| state.instances_of(other.id).map(|i| (&**other, &**i))).filter(|(_, i)| may_run(i)).collect();
-    if others.iter().any(|(_, i)| i.goal > Goal::Run && state.is_reachable(i)) {
+        others.flat_map(|other| state.instances_of(other.id).map(|i| (&**other, &**i))).collect();
+    // An instance that was stopped before its start never runs, but it keeps its capacity until its agent confirms the stop.
+    if others.iter().any(|(_, i)| i.state.is_live() && i.goal > Goal::Run && state.is_reachable(i)) {
         return None;
     }
+    others.retain(|(_, i)| may_run(i));
     let serving: u32 = named().map(|one| state.serving_count(one)).sum();
     let least = state.parent_of(child).map_or(0, |parent| parent.desired_replicas().min(child.desired_replicas()));
     others.retain(|(other, i)| i.goal == Goal::Run && (serving >= least || !state.serves(i, other)));
@@ -114,12 +112,8 @@ impl<'a> DeploymentPlanner<'a, '_> {
             return;
         }
         let need = capacity_need(self.state, child, self.placer);
-        let is_scarce = match need {
-            CapacityNeed::Satisfied => needs_whole_units(child),
-            CapacityNeed::Wait | CapacityNeed::Stop(_) => true,
-            CapacityNeed::Unavailable => false,
-        };
-        if is_scarce {
+        // The new version is planned after this one, so an old instance could take its last node and would have to stop again.
+        if !matches!(need, CapacityNeed::Unavailable) {
             self.max_new = Some(0);
         }
         // If the agent can prepare the new instance first, the old one stops later.

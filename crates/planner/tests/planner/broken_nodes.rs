@@ -169,3 +169,27 @@ fn an_update_without_spare_cpu_stops_one_old_instance_first() {
     assert_eq!(world.run_for(10), 3, "no instance stops for a version that fits nowhere");
     assert!(old.values().all(|i| world.state.instance(i.id).unwrap().goal == Goal::Run));
 }
+
+#[test]
+fn the_old_version_leaves_the_only_free_node_to_the_new_one() {
+    let mut world = World::with_nodes(2);
+    let old = world.create(needs(gated("db", 3, "v1"), 3000, 0));
+    world.run_for(5);
+    let new = world.create(needs(gated("db", 1, "v2"), 2000, 0));
+    let free = world.node("third", 4000, 8000, &[]);
+    world.step();
+    assert_eq!(world.live(new).iter().map(|i| i.node).collect::<Vec<_>>(), [free]);
+    assert_eq!(world.live(old).len(), 2);
+}
+
+#[test]
+fn an_update_waits_for_the_capacity_of_an_instance_that_was_stopped_before_its_start() {
+    let mut world = World::with_nodes(3);
+    let old = world.create(needs(gated("db", 3, "v1"), 3000, 0));
+    world.settle();
+    let new = world.create(needs(gated("db", 3, "v2"), 3000, 0));
+    world.settle();
+    assert_eq!(world.instances(old).iter().filter(|i| i.goal > Goal::Run).count(), 1, "one stop frees enough capacity");
+    world.run_for(40);
+    assert_eq!(world.live(new).len(), 3);
+}
