@@ -1,9 +1,11 @@
 //! Finds and removes leftovers of tests: processes, mounts and control groups.
 //!
 //! The search never uses the name of a command. A process belongs to a test if it uses its network namespaces, control groups or
-//! files.
+//! files, or if it descends from such a process.
 
+use std::collections::BTreeMap;
 use std::fs;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,24 +16,43 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::wait;
 
-/// Kills all processes that `belongs` accepts, including new ones, until none is left.
+/// Kills all processes that `belongs` accepts and their descendants, including new ones, until none is left.
 pub fn kill_all(belongs: impl Fn(i32) -> bool) -> Result<()> {
     wait::eventually(Duration::from_secs(10), "every leftover process to end", || {
-        let found: Vec<i32> = processes()?.into_iter().filter(|&pid| belongs(pid)).collect();
-        for &pid in &found {
-            kill_one(pid, &belongs);
+        let all = processes()?;
+        let found: Vec<i32> = all.iter().copied().filter(|&pid| belongs(pid)).collect();
+        // A workload can leave all files of its test. Only its parent identifies it then, so it is opened before the parent ends.
+        let others = descendants(&found, &all).into_iter().filter(|(pid, _)| !found.contains(pid));
+        let others: Vec<_> = others.filter_map(|(pid, parent)| open_if(pid, |pid| parent_of(pid) == Some(parent))).collect();
+        for handle in found.iter().filter_map(|&pid| open_if(pid, &belongs)).chain(others) {
+            // The process may have ended already.
+            let _ = pidfd_send_signal(handle, Signal::KILL);
         }
         Ok(found.is_empty().then_some(()))
     })
 }
 
-/// Kills a process through a file descriptor. The second check prevents a signal to another process with the same id.
-fn kill_one(pid: i32, belongs: &impl Fn(i32) -> bool) {
-    let Some(handle) = Pid::from_raw(pid).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok()) else { return };
-    if belongs(pid) {
-        // The process may have ended already.
-        let _ = pidfd_send_signal(handle, Signal::KILL);
+/// Returns the descendants of `roots` with their parents.
+fn descendants(roots: &[i32], all: &[i32]) -> Vec<(i32, i32)> {
+    let mut children: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
+    for (pid, parent) in all.iter().filter_map(|&pid| Some((pid, parent_of(pid)?))) {
+        children.entry(parent).or_default().push(pid);
     }
+    let mut found = Vec::new();
+    let mut waiting = roots.to_vec();
+    while let Some(parent) = waiting.pop() {
+        for child in children.remove(&parent).unwrap_or_default() {
+            found.push((child, parent));
+            waiting.push(child);
+        }
+    }
+    found
+}
+
+/// Opens a process. The check follows the opening, because another process could have got the id in between.
+fn open_if(pid: i32, check: impl Fn(i32) -> bool) -> Option<OwnedFd> {
+    let handle = pidfd_open(Pid::from_raw(pid)?, PidfdFlags::empty()).ok()?;
+    check(pid).then_some(handle)
 }
 
 /// Returns the ids of all other processes, without zombies.
@@ -49,9 +70,18 @@ fn processes() -> Result<Vec<i32>> {
 
 /// Returns the state letter of a process as in proc(5). `None` if it does not exist.
 pub fn state(pid: i32) -> Option<char> {
+    stat_field(pid, 0)
+}
+
+fn parent_of(pid: i32) -> Option<i32> {
+    stat_field(pid, 1)
+}
+
+/// Returns a field of `/proc/PID/stat`, counted from the first one after the name of the command.
+fn stat_field<T: std::str::FromStr>(pid: i32, index: usize) -> Option<T> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The name of the command is in parentheses and can contain parentheses.
-    stat.rsplit_once(") ")?.1.chars().next()
+    stat.rsplit_once(") ")?.1.split(' ').nth(index)?.parse().ok()
 }
 
 /// Returns the identity of a namespace: the device and inode of its file.
@@ -143,6 +173,18 @@ mod tests {
         assert!(left(), "the detached child must survive its parent");
         kill_all(|pid| uses(pid, dir.path())).unwrap();
         assert!(!left());
+    }
+
+    #[test]
+    fn a_child_without_a_file_of_the_test_ends_with_its_parent() {
+        let dir = tempfile::tempdir().unwrap();
+        let script = "(cd /; exec sleep 600 >/dev/null 2>&1) & echo $!; wait";
+        let process = Process::spawn("parent", command("sh", ["-c", script]), &dir.path().join("log")).unwrap();
+        let soon = Duration::from_secs(10);
+        let child: i32 = wait::eventually(soon, "the id of the child", || Ok(process.log()?.trim().parse().ok())).unwrap();
+        wait::until(soon, "the child to close the log", || !uses(child, dir.path())).unwrap();
+        kill_all(|pid| uses(pid, dir.path())).unwrap();
+        wait::until(soon, "the end of the child", || matches!(state(child), None | Some('Z' | 'X'))).unwrap();
     }
 
     #[test]
