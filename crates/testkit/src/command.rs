@@ -2,12 +2,13 @@
 
 use std::fs::File;
 use std::io::{Read, Seek};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-
-use crate::wait;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 /// The default deadline of a command.
 pub const DEADLINE: Duration = Duration::from_mins(1);
@@ -63,7 +64,7 @@ pub fn run_within(mut command: Command, deadline: Duration) -> Result<Outcome> {
         .stderr(stderr.try_clone()?)
         .spawn()
         .with_context(|| format!("cannot run `{line}`"))?;
-    let status = wait::eventually(deadline, &format!("`{line}` to end"), || Ok(child.try_wait()?));
+    let status = wait_for_exit(&mut child, deadline).with_context(|| format!("waited {deadline:?} for `{line}` to end"));
     if status.is_err() {
         let _ = child.kill();
         let _ = child.wait();
@@ -71,6 +72,13 @@ pub fn run_within(mut command: Command, deadline: Duration) -> Result<Outcome> {
     let (stdout, stderr) = (contents(&mut stdout)?, contents(&mut stderr)?);
     let status = status.with_context(|| format!("stdout: {stdout}\nstderr: {stderr}"))?;
     Ok(Outcome { command: line, code: status.code(), stdout, stderr })
+}
+
+fn wait_for_exit(child: &mut Child, deadline: Duration) -> Result<ExitStatus> {
+    let handle = pidfd_open(Pid::from_child(child), PidfdFlags::empty())?;
+    let timeout = Timespec::try_from(deadline)?;
+    retry_on_intr(|| poll(&mut [PollFd::new(&handle, PollFlags::IN)], Some(&timeout)))?;
+    child.try_wait()?.context("timed out")
 }
 
 fn contents(file: &mut File) -> Result<String> {

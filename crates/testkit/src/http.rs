@@ -1,15 +1,16 @@
-//! An HTTP client for tests. It uses `curl`, so a request can start on any host of the lab.
+//! An HTTP client for tests. A request can start on any host of the lab.
 
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
+use reqwest::redirect::Policy;
+use reqwest::{Certificate, Client, Url};
 use serde_json::Value;
 
-use crate::command::run_within;
 use crate::place::Place;
 
 #[derive(Debug, Clone)]
@@ -17,7 +18,7 @@ pub struct Request {
     place: Place,
     method: String,
     url: String,
-    headers: Vec<String>,
+    headers: Vec<(String, String)>,
     body: Option<String>,
     timeout: Duration,
     authority: Option<PathBuf>,
@@ -28,7 +29,7 @@ pub struct Request {
 pub struct Response {
     /// The status code.
     pub status: u16,
-    /// The headers, with names in lower case.
+    /// The first value of each header, with names in lower case.
     pub headers: BTreeMap<String, String>,
     /// The body as text.
     pub body: String,
@@ -71,7 +72,7 @@ impl Request {
     /// Adds a header.
     #[must_use]
     pub fn header(mut self, name: &str, value: &str) -> Self {
-        self.headers.push(format!("{name}: {value}"));
+        self.headers.push((name.to_owned(), value.to_owned()));
         self
     }
 
@@ -119,38 +120,44 @@ impl Request {
 
     /// Sends the request. An error means that there was no response, and every status code is a response.
     pub fn send(self) -> Result<Response> {
-        let mut curl = self.place.command("curl");
-        curl.args(["--silent", "--show-error", "--noproxy", "*", "--request", &self.method]);
-        curl.args(["--max-time", &self.timeout.as_secs_f64().to_string()]);
-        // The status and the headers go to stderr, so stdout contains only the body.
-        curl.args(["--write-out", "%{stderr}%{http_code}\n%{header_json}"]);
-        if let Some(file) = &self.authority {
-            curl.arg("--cacert").arg(file);
-        }
-        if let Some(address) = self.address {
-            curl.arg("--connect-to").arg(format!("::{address}:"));
-        }
-        for header in &self.headers {
-            curl.args(["--header", header]);
-        }
-        // The body is in a file, because an argument has at most 128 KiB.
-        let mut body_file = tempfile::NamedTempFile::new()?;
-        if let Some(body) = &self.body {
-            body_file.write_all(body.as_bytes())?;
-            curl.arg("--data-binary").arg(format!("@{}", body_file.path().display()));
-        }
-        curl.arg(&self.url);
-        let outcome = run_within(curl, self.timeout + Duration::from_secs(5))?;
-        if !outcome.success() {
-            bail!("{} {}: no response: {}", self.method, self.url, outcome.stderr.lines().next().unwrap_or_default());
-        }
-        let (status, headers) = outcome.stderr.split_once('\n').context("curl reported no status")?;
-        Ok(Response { status: status.trim().parse()?, headers: parse_headers(headers)?, body: outcome.stdout })
+        let what = format!("{} {}: no response", self.method, self.url);
+        // A thread cannot return from the network of another host, so each request has its own.
+        let exchange = thread::spawn(move || {
+            self.place.enter()?;
+            tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(self.exchange())
+        });
+        exchange.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).context(what)
     }
-}
 
-/// curl returns a list of values for each header. Tests use the first one.
-fn parse_headers(json: &str) -> Result<BTreeMap<String, String>> {
-    let lists: BTreeMap<String, Vec<String>> = serde_json::from_str(json)?;
-    Ok(lists.into_iter().filter_map(|(name, values)| Some((name, values.into_iter().next()?))).collect())
+    async fn exchange(self) -> Result<Response> {
+        let url: Url = self.url.parse()?;
+        let mut request = self.client(&url)?.request(self.method.parse()?, url);
+        for (name, value) in self.headers {
+            request = request.header(name, value);
+        }
+        if let Some(body) = self.body {
+            request = request.body(body);
+        }
+        let reply = request.send().await?;
+        let (status, mut headers) = (reply.status().as_u16(), BTreeMap::new());
+        for (name, value) in reply.headers() {
+            headers.entry(name.to_string()).or_insert_with(|| String::from_utf8_lossy(value.as_bytes()).into_owned());
+        }
+        Ok(Response { status, headers, body: String::from_utf8_lossy(&reply.bytes().await?).into_owned() })
+    }
+
+    /// A client for one request, so that no connection outlives a fault.
+    fn client(&self, url: &Url) -> Result<Client> {
+        // This fails if a provider is already installed, which is sufficient.
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        let authorities = match &self.authority {
+            Some(file) => Certificate::from_pem_bundle(&std::fs::read(file).with_context(|| file.display().to_string())?)?,
+            None => Vec::new(),
+        };
+        let mut client = Client::builder().no_proxy().redirect(Policy::none()).timeout(self.timeout).tls_certs_only(authorities);
+        if let Some(address) = self.address {
+            client = client.resolve(url.domain().context("`via` needs a URL with a host name")?, (address, 0).into());
+        }
+        Ok(client.build()?)
+    }
 }

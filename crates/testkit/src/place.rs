@@ -1,7 +1,11 @@
 //! Selects the network for a process: the network of this machine or that of a lab host.
 
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::process::Command;
+
+use anyhow::{Context, Result};
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 /// The network of a command.
 #[derive(Debug, Clone, Default)]
@@ -14,6 +18,15 @@ pub enum Place {
 }
 
 impl Place {
+    /// Moves the calling thread into this network.
+    pub(crate) fn enter(&self) -> Result<()> {
+        if let Self::Network(file) = self {
+            let file = std::fs::File::open(file).with_context(|| format!("cannot open {}", file.display()))?;
+            move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
+        }
+        Ok(())
+    }
+
     /// Creates a command that runs in this network.
     ///
     /// `nsenter` replaces itself with the program, so the child has the process id of the program. `ip netns exec` would also

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// The time until the next check. Most checks start a process, so a long wait with short pauses would use a whole core.
+/// The time until the next check. A check can start a process, so a long wait with short pauses would use a whole core.
 fn pause(waited: Duration) -> Duration {
     (waited / 4).clamp(Duration::from_millis(15), Duration::from_millis(250))
 }

@@ -5,9 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::{self, JoinHandle};
 
-use anyhow::{Context, Result};
-use rustix::fd::AsFd;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use anyhow::Result;
 
 use crate::command::{Outcome, run};
 use crate::place::Place;
@@ -62,10 +60,7 @@ impl Host {
     pub fn inside<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<Result<T>> {
         let place = self.place.clone();
         thread::spawn(move || {
-            if let Place::Network(file) = &place {
-                let file = std::fs::File::open(file).with_context(|| format!("cannot open {}", file.display()))?;
-                move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
-            }
+            place.enter()?;
             Ok(work())
         })
     }
