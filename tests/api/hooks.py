@@ -4,8 +4,9 @@ import os
 
 import schemathesis
 
-# The user and the member that the test run needs. Requests that would remove them use an unknown id instead.
+# The user, the login session and the member that the test run needs. Requests that would remove them use an unknown id instead.
 OWN_USER = os.environ["RING_FUZZ_USER"]
+OWN_SESSION = os.environ["RING_FUZZ_SESSION"]
 OWN_MEMBER = "1"
 NOBODY = "00000000-0000-0000-0000-000000000000"
 
@@ -16,6 +17,8 @@ def before_call(context, case, kwargs):
     parameters = case.path_parameters or {}
     # A new password, a new role or a deletion of the user would end the login session of the test run.
     if path == "/users/{id}" and method != "GET" and str(parameters.get("id")).lower() == OWN_USER:
+        parameters["id"] = NOBODY
+    if path.startswith("/tokens/{id}") and method != "GET" and str(parameters.get("id")).lower() == OWN_SESSION:
         parameters["id"] = NOBODY
     # The test run needs the only control node.
     if path == "/cluster/members/{id}" and method == "DELETE" and str(parameters.get("id")) == OWN_MEMBER:
