@@ -12,9 +12,13 @@ fn main() -> Result<(), String> {
     for path in ["src", "Cargo.toml", "static_build.rs", "../../Cargo.lock"] {
         println!("cargo::rerun-if-changed={}", guest.join(path).display());
     }
-    let dir = PathBuf::from(var("OUT_DIR")?).join("init");
+    let out = PathBuf::from(var("OUT_DIR")?);
+    // Lints and builds have separate output directories. They share this one, because the dependencies of the init take a minute.
+    let dir = out.ancestors().nth(2).unwrap_or(&out).join("ring-guest-init");
     let whom = if var("PROFILE")? == "release" { static_build::For::Release } else { static_build::For::Debug };
-    let init = static_build::build(&guest.join("Cargo.toml"), &var("TARGET")?, &dir, whom)?;
+    let built = static_build::build(&guest.join("Cargo.toml"), &var("TARGET")?, &dir, whom)?;
+    let init = out.join("ring-guest");
+    std::fs::copy(&built, &init).map_err(|error| format!("cannot copy {}: {error}", built.display()))?;
     println!("cargo::rustc-env=RING_GUEST_INIT={}", init.display());
     Ok(())
 }
