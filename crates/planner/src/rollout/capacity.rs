@@ -31,9 +31,11 @@ pub(crate) fn may_need_capacity(deployment: &Deployment) -> bool {
     needs_whole_units || spec.resources.reserved() != Default::default() || spec.data_folders().next().is_some()
 }
 
-/// Returns true if the next instance can be prepared while `evicted` still runs. A prepared container already has its GPUs.
+/// Returns true if the next instance can be prepared while `evicted` still runs. A prepared container already has its GPUs,
+/// and the state machine lends it only the capacity of its parent.
 fn can_prepare(state: &State, child: &Deployment, evicted: &Instance) -> bool {
-    child.spec.gpus() == 0 && state.node(evicted.node).is_some_and(|node| node.supports_hold())
+    let supports_hold = state.node(evicted.node).is_some_and(|node| node.supports_hold());
+    supports_hold && child.spec.gpus() == 0 && child.parent == Some(evicted.deployment)
 }
 
 /// Returns true if the new version needs another instance and nothing but capacity can prevent it.

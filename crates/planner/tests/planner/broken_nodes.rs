@@ -193,3 +193,20 @@ fn an_update_waits_for_the_capacity_of_an_instance_that_was_stopped_before_its_s
     world.run_for(40);
     assert_eq!(world.live(new).len(), 3);
 }
+
+#[test]
+fn an_update_gets_the_capacity_of_the_update_that_it_supersedes() {
+    let mut world = World::current(2);
+    world.create(needs(gated("db", 2, "v1"), 3000, 0));
+    world.run_for(5);
+    let superseded = world.create(needs(gated("db", 2, "v2"), 3000, 0));
+    for _ in 0..20 {
+        if world.state.serving_count(&world.deployment(superseded)) == 0 {
+            world.run_for(1);
+        }
+    }
+    assert_eq!(world.state.serving_count(&world.deployment(superseded)), 1);
+    let newest = world.create(needs(gated("db", 2, "v3"), 3000, 0));
+    assert!(world.run_for(40) >= 1);
+    assert_eq!((world.live(newest).len(), world.state.deployments().count()), (2, 1));
+}
