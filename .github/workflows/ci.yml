@@ -46,7 +46,6 @@ jobs:
           key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/previous-release', 'scripts/check-api') }}
           restore-keys: native-
       - run: scripts/lib/prepare-cgroups
-      - run: scripts/check-api --setup
       - run: .ci/run
       - if: always()
         uses: actions/upload-artifact@v4
