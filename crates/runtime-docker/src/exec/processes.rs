@@ -16,6 +16,9 @@ const ROUND: Duration = Duration::from_millis(20);
 /// After this number of rounds, the rest of a probe is killed at once.
 const MAX_ROUNDS: u32 = 50;
 
+/// All rounds together wait at most this many times for busy processes.
+const MAX_PAUSES: u32 = 150;
+
 /// One of this many rounds interrupts shells that keep starting children.
 const ROUNDS_PER_INTERRUPT: u32 = 10;
 
@@ -33,6 +36,7 @@ struct Process {
     parent: i32,
     session: i32,
     is_zombie: bool,
+    is_busy: bool,
     catches_interrupt: bool,
 }
 
@@ -44,14 +48,15 @@ impl Command {
         }
     }
 
-    /// Kills a probe with all its descendants, and leaves no zombies. Blocks for about a second at most.
+    /// Kills a probe with all its descendants, and leaves no zombies. Blocks for a few seconds at most.
     pub(super) fn kill_probe(&self) {
         // The trap of the probe's shell makes it exit after its current command: see `super::probe_script`.
         if self.is_in_container(self.leader) {
             signal(self.leader, Signal::URG);
         }
+        let mut pauses = MAX_PAUSES;
         for round in 1..=MAX_ROUNDS {
-            let processes = self.session_and_descendants();
+            let processes = self.at_rest(&mut pauses);
             if processes.iter().all(|process| process.is_zombie) {
                 return;
             }
@@ -69,6 +74,23 @@ impl Command {
         }
         for process in self.session_and_descendants() {
             signal(process.pid, Signal::KILL);
+        }
+    }
+
+    /// Lists the processes when all of them wait. A running shell may be about to start a child, which its end would leave behind.
+    fn at_rest(&self, pauses: &mut u32) -> Vec<Process> {
+        // A process that computes never rests, so one round must not use all pauses.
+        let keep = *pauses / 2;
+        let mut processes = self.session_and_descendants();
+        loop {
+            // Reading `/proc` takes time, so only two equal lists describe one moment.
+            let again = self.session_and_descendants();
+            if *pauses == keep || (again == processes && !again.iter().any(|process| process.is_busy)) {
+                return again;
+            }
+            *pauses -= 1;
+            processes = again;
+            sleep(ROUND);
         }
     }
 
@@ -114,6 +136,7 @@ fn parse(pid: i32, stat: &str) -> Option<Process> {
         parent: fields.get(1)?.parse().ok()?,
         session: fields.get(3)?.parse().ok()?,
         is_zombie: fields.first() == Some(&"Z"),
+        is_busy: matches!(fields.first(), Some(&("R" | "D"))),
         catches_interrupt: caught_signals & (1 << (Signal::INT.as_raw() - 1)) != 0,
     })
 }
@@ -125,7 +148,7 @@ mod tests {
     #[test]
     fn the_fields_follow_the_last_parenthesis() {
         let stat = "7 (a) Z 9 (b) S 4 6 5 0 -1 4194304 1 0 0 0 0 0 0 0 20 0 1 0 99 2654208 2 1 1 1 1 0 0 0 0 4 65538 1 0 0 17";
-        let expected = Process { pid: 7, parent: 4, session: 5, is_zombie: false, catches_interrupt: true };
+        let expected = Process { pid: 7, parent: 4, session: 5, is_zombie: false, is_busy: false, catches_interrupt: true };
         assert_eq!(parse(7, stat), Some(expected));
         assert_eq!(parse(7, "7 (a) S 4"), None);
     }
