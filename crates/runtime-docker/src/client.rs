@@ -22,6 +22,9 @@ pub(crate) const FILES_TIMEOUT: Duration = Duration::from_mins(2);
 /// Timeout that is passed to the client library. Each request sets its real timeout itself.
 const LIBRARY_TIMEOUT: Duration = Duration::from_hours(1);
 
+/// The API of Podman 4 and later. ring does not negotiate it, because Podman needs seconds to report its version on a busy host.
+const PODMAN_API: &ClientVersion = &ClientVersion { major_version: 1, minor_version: 41 };
+
 /// Header with the credentials for a registry.
 const LOGIN: &str = "X-Registry-Auth";
 
@@ -29,7 +32,7 @@ const LOGIN: &str = "X-Registry-Auth";
 pub(crate) struct Client {
     config: DockerConfig,
     connected: Mutex<Option<Docker>>,
-    /// Held while a connection is opened: Podman 4.3 can hang when several clients request its version at the same time.
+    /// Held while a connection is opened, so that concurrent requests share it.
     connecting: tokio::sync::Mutex<()>,
 }
 
@@ -65,7 +68,13 @@ impl Client {
         self.forget();
         self.config.sockets.select().await;
         let docker = self.open_connection().map_err(|error| self.unavailable(&error))?;
-        let negotiated = timeout(REQUEST_TIMEOUT / 2, docker.negotiate_version()).await;
+        let negotiate = async {
+            if self.engine() == Engine::Docker {
+                return docker.negotiate_version().await;
+            }
+            with_version(docker.clone()).ping().await.map(|_| docker)
+        };
+        let negotiated = timeout(REQUEST_TIMEOUT / 2, negotiate).await;
         let docker = with_version(negotiated.map_err(|_| self.timed_out())?.map_err(|error| self.unavailable(&error))?);
         *self.connected.lock().unwrap_or_else(PoisonError::into_inner) = Some(docker.clone());
         Ok(docker)
@@ -137,11 +146,12 @@ impl Client {
     fn open_connection(&self) -> Result<Docker, Error> {
         let address = self.config.address();
         let seconds = LIBRARY_TIMEOUT.as_secs();
+        let version = if self.engine() == Engine::Podman { PODMAN_API } else { API_DEFAULT_VERSION };
         if address.starts_with("unix://") {
-            return Docker::connect_with_unix(&address, seconds, API_DEFAULT_VERSION);
+            return Docker::connect_with_unix(&address, seconds, version);
         }
         if address.starts_with("tcp://") || address.starts_with("http://") {
-            return Docker::connect_with_http(&address, seconds, API_DEFAULT_VERSION);
+            return Docker::connect_with_http(&address, seconds, version);
         }
         Err(Error::UnsupportedURISchemeError { uri: address })
     }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use bollard::Docker;
 use bollard::models::{SystemInfo, SystemInfoCgroupVersionEnum};
 use ring_runtime::RuntimeError;
 use tokio::time::timeout;
@@ -63,9 +64,14 @@ impl ProbeCache {
         let is_podman = client.engine() == Engine::Podman;
         let docker = if is_podman { client.docker().await? } else { client.connect().await? };
         let is_due = self.probes.fetch_add(1, Ordering::Relaxed).is_multiple_of(PROBES_PER_VERSION);
+        let ask = async { docker.version().await.map(|answer| answer.version.unwrap_or_default()) };
         let version = match self.current() {
-            Some(facts) if is_podman && !is_due => docker.ping().await.map(|_| facts.version),
-            _ => docker.version().await.map(|answer| answer.version.unwrap_or_default()),
+            Some(facts) if is_podman && !is_due && !facts.version.is_empty() => docker.ping().await.map(|_| facts.version),
+            _ if is_podman => match timeout(INFO_TIMEOUT, ask).await {
+                Ok(version) => version,
+                Err(_) => return self.without_version(client, &docker).await,
+            },
+            _ => ask.await,
         };
         let version = version.map_err(|error| client.unavailable(&error))?;
         if let Some(description) = self.current().filter(|facts| facts.version == version).and_then(|facts| facts.description) {
@@ -81,6 +87,13 @@ impl ProbeCache {
         };
         *self.facts.lock().unwrap_or_else(PoisonError::into_inner) = Some(facts.clone());
         Ok(facts.description.unwrap_or(version))
+    }
+
+    /// A busy Podman still runs containers, so only a failed ping is a problem.
+    async fn without_version(&self, client: &Client, docker: &Docker) -> Result<String, RuntimeError> {
+        docker.ping().await.map_err(|error| client.unavailable(&error))?;
+        let facts = self.facts.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default().clone();
+        Ok(facts.description.unwrap_or(facts.version))
     }
 
     /// The cached facts. Reads them if they are missing.
@@ -147,7 +160,32 @@ fn describe(version: &str, info: &SystemInfo) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::UnixListener;
+
     use super::*;
+    use crate::config::DockerConfig;
+
+    #[tokio::test]
+    async fn a_podman_that_is_too_busy_for_its_version_is_available() {
+        let dir = tempfile::tempdir().unwrap();
+        let listener = UnixListener::bind(dir.path().join("sock")).unwrap();
+        tokio::spawn(async move {
+            let mut unanswered = Vec::new();
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut request = [0; 4096];
+                let length = stream.read(&mut request).await.unwrap();
+                if String::from_utf8_lossy(&request[..length]).contains("/v1.41/_ping") {
+                    stream.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 2\r\n\r\nOK").await.unwrap();
+                } else {
+                    unanswered.push(stream);
+                }
+            }
+        });
+        let host = Some(format!("unix://{}", dir.path().join("sock").display()));
+        let client = Client::new(DockerConfig { host, engine: Engine::Podman, ..DockerConfig::default() });
+        assert_eq!(ProbeCache::default().probe(&client).await.unwrap(), "");
+    }
 
     #[test]
     fn missing_features_are_reported() {
