@@ -40,7 +40,9 @@ fn init() -> &'static Path {
         let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
         let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
         let whom = if cfg!(debug_assertions) { static_build::For::Debug } else { static_build::For::Release };
-        static_build::build(&manifest, &target, &Path::new(env!("CARGO_TARGET_TMPDIR")).join("init"), whom).unwrap()
+        // The build script of `ring-runtime-vm` uses the same directory, so the init is usually there already.
+        let dir = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("build/ring-guest-init");
+        static_build::build(&manifest, &target, &dir, whom).unwrap()
     })
 }
 
