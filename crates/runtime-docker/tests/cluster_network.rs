@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crate::common::{Daemon, workload};
 use ring_runtime::conformance::exec::run;
@@ -9,7 +10,7 @@ use ring_runtime::{ClusterAttachment, Observed, Runtime, Workload};
 use ring_types::{Name, Span};
 
 fn member(namespace: &str, host: u8) -> Workload {
-    let mut member = workload(&["sleep", "60"]);
+    let mut member = workload(&["sleep", "600"]);
     Arc::make_mut(&mut member.spec).namespace = Name::new(namespace).unwrap();
     member.network = Some(ClusterAttachment {
         address: Ipv4Addr::new(10, 160, 0, host),
@@ -45,7 +46,11 @@ async fn check(daemon: &Daemon, runtime: &dyn Runtime, first: Workload) {
     launch(runtime, &old).await;
     let settings = launch(runtime, &new).await;
     assert!(settings.matches("default via").count() == 1 && settings.contains("default via 10.160.0.33"), "{settings}");
-    assert_eq!(run(runtime, old.instance, &["busybox", "ping", "-c1", "-W5", "api"]).await.2, 0);
+    // The name server of Podman learns a name after the start has returned.
+    let deadline = Instant::now() + Duration::from_mins(1);
+    while run(runtime, old.instance, &["busybox", "ping", "-c1", "-W5", "api"]).await.2 != 0 {
+        assert!(Instant::now() < deadline, "the old container does not reach the new one by its name");
+    }
     let Observed::Running { address, .. } = runtime.inspect(new.instance).await.unwrap() else { panic!("not running") };
     assert_eq!(address.as_deref(), Some("10.160.0.35"));
 

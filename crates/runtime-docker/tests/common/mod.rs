@@ -238,8 +238,10 @@ fn launch_podman(dir: &Path, host: &str) -> Child {
     let path = |name: &str| dir.join(name).display().to_string();
     std::fs::write(dir.join("containers.conf"), "[containers]\ndefault_ulimits = [\"nofile=1024:1024\", \"nproc=1024:1024\"]\n")
         .unwrap();
+    // Podman keeps addresses and its name server in `/run/containers`, so the engines of concurrent tests would share them.
+    let script = "ip link set lo up; mkdir -p /run/containers && mount -t tmpfs tmpfs /run/containers && exec podman \"$@\"";
     Command::new("unshare")
-        .args(["--net", "--mount", "--", "sh", "-c", "ip link set lo up; exec podman \"$@\"", "podman"])
+        .args(["--net", "--mount", "--", "sh", "-c", script, "podman"])
         .args(["--root", &path("root"), "--runroot", &path("run"), "--storage-driver", "vfs"])
         .args(["--network-config-dir", &path("networks")])
         .args(["--cgroup-manager", "cgroupfs", "--events-backend", "file"])
