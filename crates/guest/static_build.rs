@@ -20,7 +20,7 @@ pub(crate) enum For {
 
 /// Profile settings for `cargo --config`.
 const RELEASE: &[&str] = &["opt-level='s'", "lto=true", "codegen-units=1"];
-const DEBUG: &[&str] = &["opt-level=0", "debug=false", "package.'*'.opt-level=0"];
+const DEBUG: &[&str] = &["debug=false"];
 
 /// Builds the init for `target` in `dir` and returns its path. `manifest` is the manifest of this crate.
 ///

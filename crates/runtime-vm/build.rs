@@ -13,7 +13,7 @@ fn main() -> Result<(), String> {
         println!("cargo::rerun-if-changed={}", guest.join(path).display());
     }
     let out = PathBuf::from(var("OUT_DIR")?);
-    // Lints and builds have separate output directories. They share this one, because the dependencies of the init take a minute.
+    // Checks and builds have separate output directories. They share this one, because the dependencies of the init take a minute.
     let dir = out.ancestors().nth(2).unwrap_or(&out).join("ring-guest-init");
     let whom = if var("PROFILE")? == "release" { static_build::For::Release } else { static_build::For::Debug };
     let built = static_build::build(&guest.join("Cargo.toml"), &var("TARGET")?, &dir, whom)?;

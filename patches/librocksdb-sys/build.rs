@@ -82,7 +82,9 @@ fn download() -> Result<PathBuf> {
 fn compile(sources: &Path) -> Result<()> {
     let mut build = cc::Build::new();
     build.cpp(true).std("c++20").warnings(false).flags(["-w", "-include", "cstdint"]);
-    build.opt_level(2).debug(false).force_frame_pointer(false).inherit_rustflags(false);
+    // Optimisation more than doubles the compile time, and tests spend little time in RocksDB.
+    let level = if env::var("OPT_LEVEL")? == "0" { 0 } else { 2 };
+    build.opt_level(level).debug(false).force_frame_pointer(false).inherit_rustflags(false);
     build.includes([sources.join("rocksdb"), sources.join("rocksdb/include"), PathBuf::from("lz4")]);
     for name in DEFINES {
         build.define(name, "1");

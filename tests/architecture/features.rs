@@ -44,12 +44,9 @@ fn documentation_comments_contain_no_tests() {
 
 #[test]
 fn test_builds_optimise_no_crate_of_the_project() {
-    let read = |path: &str| std::fs::read_to_string(root().join(path)).unwrap().parse::<toml::Table>().unwrap();
-    let workspace = read("Cargo.toml");
-    for folder in crate_names() {
-        let manifest = read(&format!("crates/{folder}/Cargo.toml"));
-        let name = manifest["package"]["name"].as_str().unwrap();
-        let level = workspace["profile"]["dev"]["package"].get(name).and_then(|settings| settings.get("opt-level")?.as_integer());
-        assert_eq!(level, Some(0), "add {name} to [profile.dev.package] in Cargo.toml");
-    }
+    let workspace = std::fs::read_to_string(root().join("Cargo.toml")).unwrap().parse::<toml::Table>().unwrap();
+    let profile = &workspace["profile"]["dev"];
+    assert!(profile.get("opt-level").is_none(), "optimise single dependencies in [profile.dev.package]");
+    let own: Vec<_> = profile["package"].as_table().unwrap().keys().filter(|name| name.starts_with("ring-")).collect();
+    assert!(own.is_empty(), "each change of {own:?} would wait for the optimiser");
 }
