@@ -1,0 +1,13 @@
+//! Links test builds at a fixed address.
+
+use std::env;
+
+fn main() {
+    println!("cargo::rerun-if-changed=build.rs");
+    let is = |name: &str, value: &str| env::var(name).is_ok_and(|found| found == value);
+    // Tests start the program thousands of times, and each start of a position-independent program relocates megabytes of data.
+    // Releases stay position-independent, so that the kernel randomises their addresses.
+    if is("PROFILE", "debug") && is("CARGO_CFG_TARGET_OS", "linux") && is("CARGO_CFG_TARGET_ENV", "gnu") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
+}
