@@ -20,7 +20,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     let descriptors = protox::compile(files, [root])?;
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR")?);
     fs::write(out.join("fields.txt"), stored_fields(&descriptors)?)?;
+    let grpc = env::var_os("CARGO_FEATURE_GRPC").is_some();
     tonic_prost_build::configure()
+        .build_client(grpc)
+        .build_server(grpc)
         // Sorted maps give the same bytes for the same value.
         .btree_map(".")
         // Log entries are forwarded without a copy.
