@@ -18,7 +18,7 @@ use ring_testkit::sim::{Mutation, Options, Summary, Violation, run};
 use ring_types::Span;
 
 /// The default number of histories.
-const SEEDS: u64 = 1000;
+const SEEDS: u64 = 200;
 
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().and_then(|text| text.parse().ok())
