@@ -6,8 +6,8 @@ use std::sync::Arc;
 use ring_planner::{IdSource, PlanTime, plan};
 use ring_state::{Action, ApplyDeployment, Command, EnrolNode, Entry, InstanceReport, State};
 use ring_types::{
-    Cpu, DeploymentId, DeploymentSpec, Epoch, InstanceId, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, RequestId,
-    Revision, RuntimeKind, RuntimeReport, Timestamp,
+    Cpu, DeploymentId, Epoch, InstanceId, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, RequestId, Revision, RuntimeKind,
+    RuntimeReport, Specification, Timestamp,
 };
 use uuid::Uuid;
 
@@ -31,7 +31,7 @@ impl World {
         let runtimes = vec![RuntimeReport { kind: RuntimeKind::Docker, version: String::new(), problem: None }];
         let capacity = NodeCapacity { cpu: Cpu(4000), memory: Memory(1 << 30) };
         world.register(Some(NodeInfo { capacity, runtimes, ..NodeInfo::default() }));
-        let spec = DeploymentSpec::new(namespace, web, Kind::Worker, RuntimeKind::Docker, "img");
+        let spec = Specification::new(namespace, web, Kind::Worker, RuntimeKind::Docker, "img");
         let deployments = vec![ApplyDeployment::new(DEPLOYMENT, Arc::new(spec))];
         let (namespaces, configs, rollout_deadline) = (Vec::new(), Vec::new(), None);
         world.apply(Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline });

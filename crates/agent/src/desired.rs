@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use ring_types::network::ADDRESS_VARIABLE;
-use ring_types::{DeploymentId, DeploymentSpec, Generation, Goal, InstanceId, InstanceState, Kind, Parallel, Revision, Span};
+use ring_types::{DeploymentId, Generation, Goal, InstanceId, InstanceState, Kind, Parallel, Revision, Span, Specification};
 
 /// The specification, goal and generation of one instance, as a control node sends them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct Assignment {
     /// Revision of the state that contained the assignment.
     pub revision: Revision,
     /// Specification of the deployment.
-    pub spec: Arc<DeploymentSpec>,
+    pub spec: Arc<Specification>,
     /// What the instance has to do.
     pub goal: Goal,
     /// State of the instance in the cluster.
@@ -117,7 +117,7 @@ impl Desired {
 
 /// Replicas may change within a generation. They do not affect an instance.
 fn is_equivalent(a: &Assignment, b: &Assignment) -> bool {
-    let spec = |of: &Assignment| DeploymentSpec { replicas: 0, ..(*of.spec).clone() };
+    let spec = |of: &Assignment| Specification { replicas: 0, ..(*of.spec).clone() };
     (a.goal, a.hold, a.deployment, &a.gpus) == (b.goal, b.hold, b.deployment, &b.gpus)
         && (Arc::ptr_eq(&a.spec, &b.spec) || spec(a) == spec(b))
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
-use ring_types::{DeploymentSpec, HostPaths, RuntimeKind, RuntimeReport, StartFailure, VolumeKind};
+use ring_types::{HostPaths, RuntimeKind, RuntimeReport, Specification, StartFailure, VolumeKind};
 
 use crate::gpus::Gpus;
 use crate::path_resolver::PathResolver;
@@ -37,7 +37,7 @@ impl HostRules {
         Ok(Workload { spec: Arc::new(spec), ..workload })
     }
 
-    fn check_capabilities(&self, spec: &DeploymentSpec) -> Result<(), RuntimeError> {
+    fn check_capabilities(&self, spec: &Specification) -> Result<(), RuntimeError> {
         let Some(allowed) = &self.capabilities else { return Ok(()) };
         let is_listed = |name: &str| allowed.iter().any(|one| one.to_ascii_uppercase().trim_start_matches("CAP_") == name);
         if is_listed("ALL") || !matches!(spec.runtime, RuntimeKind::Docker | RuntimeKind::Podman) {
@@ -68,10 +68,10 @@ impl HostRules {
 }
 
 async fn resolve_paths(
-    spec: &DeploymentSpec,
+    spec: &Specification,
     allowed: &HostPaths,
     resolver: &PathResolver,
-) -> Result<DeploymentSpec, RuntimeError> {
+) -> Result<Specification, RuntimeError> {
     let mut spec = spec.clone();
     for (i, volume) in spec.volumes.iter_mut().enumerate() {
         let field = format!("volumes[{i}].source");
@@ -134,14 +134,14 @@ fn path_not_allowed(field: &str, path: &str, leads: &str) -> String {
 mod tests {
     use std::os::unix::fs::symlink;
 
-    use ring_types::{ContainerOptions, Device, Kind, Name, Permission, Volume, VolumeDriver};
+    use ring_types::{ContainerOptions, Device, Kind, MountSpec, Name, Permission, VolumeDriver};
 
     use super::*;
 
-    fn spec(runtime: RuntimeKind, source: &str) -> DeploymentSpec {
+    fn spec(runtime: RuntimeKind, source: &str) -> Specification {
         let name = |text| Name::new(text).unwrap();
-        let mut spec = DeploymentSpec::new(name("ns"), name("web"), Kind::Worker, runtime, "web:1");
-        spec.volumes.push(Volume {
+        let mut spec = Specification::new(name("ns"), name("web"), Kind::Worker, runtime, "web:1");
+        spec.volumes.push(MountSpec {
             kind: VolumeKind::Bind,
             source: source.to_owned(),
             destination: "/data".to_owned(),

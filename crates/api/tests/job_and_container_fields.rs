@@ -1,19 +1,19 @@
 //! Tests of the fields for schedules, parallel jobs and containers: serialized forms, variables and error messages.
 
-use ring_api::manifest::{Manifest, ManifestError, Node, Variables, interpolate};
-use ring_types::DeploymentSpec;
+use ring_api::manifest::{ManifestError, Node, ParsedManifest, Variables, interpolate};
+use ring_types::Specification;
 use serde_json::{Value, json};
 
 fn tree(fields: &str) -> Node {
     Node::from_yaml(&format!("deployments: {{a: {{image: i, kind: job, {fields}}}}}")).unwrap()
 }
 
-fn spec(fields: &str) -> DeploymentSpec {
-    Manifest::from_tree(&tree(fields)).unwrap().deployments.remove(0).spec
+fn spec(fields: &str) -> Specification {
+    ParsedManifest::from_tree(&tree(fields)).unwrap().deployments.remove(0).spec
 }
 
-fn from_json(manifest: &Value) -> DeploymentSpec {
-    Manifest::from_json(manifest.to_string().as_bytes()).unwrap().deployments.remove(0).spec
+fn from_json(manifest: &Value) -> Specification {
+    ParsedManifest::from_json(manifest.to_string().as_bytes()).unwrap().deployments.remove(0).spec
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn errors_name_the_next_step() {
         ("tmpfs: '/run:size=1Mi'", "size=64m"),
         ("tmpfs: {'/run:dev': ''}", "value of the key"),
     ] {
-        let Err(ManifestError::Invalid(found)) = Manifest::from_tree(&tree(fields)) else { panic!("{fields} is valid") };
+        let Err(ManifestError::Invalid(found)) = ParsedManifest::from_tree(&tree(fields)) else { panic!("{fields} is valid") };
         assert!(found.len() == 1 && found[0].message.contains(expected), "{fields}: {found:?}");
     }
 }

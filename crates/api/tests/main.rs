@@ -6,5 +6,6 @@ mod job_and_container_fields;
 mod manifest;
 mod reference;
 mod released_names;
+mod released_shapes;
 mod schema;
 mod validator;

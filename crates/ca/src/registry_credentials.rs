@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring_proto::agent::v1::RegistryLogin;
 use ring_state::{Deployment, RegistryPassword, State};
-use ring_types::{DeploymentId, DeploymentSpec, Name};
+use ring_types::{DeploymentId, Name, Specification};
 use serde_json::Value;
 
 use crate::pki::{SealError, SecretKey};
@@ -21,7 +21,7 @@ fn context(namespace: &Name, name: &Name) -> String {
 }
 
 /// Encrypts the password in a manifest for its deployment.
-pub fn seal(key: &SecretKey, state: &State, spec: &DeploymentSpec, password: &str) -> Result<RegistryPassword, SealError> {
+pub fn seal(key: &SecretKey, state: &State, spec: &Specification, password: &str) -> Result<RegistryPassword, SealError> {
     let (namespace, name) = (&spec.namespace, &spec.name);
     let (sealed_with, sealed) = keyring::seal(key, state, &context(namespace, name), password.as_bytes())?;
     let parts: [&[u8]; 4] =
@@ -62,7 +62,7 @@ fn manifest_password(key: &SecretKey, state: &State, deployment: &Deployment) ->
     String::from_utf8(clear.to_vec()).map_err(|_| fault("is not text"))
 }
 
-fn secret_login(key: &SecretKey, state: &State, spec: &DeploymentSpec, name: &str) -> Result<RegistryLogin, String> {
+fn secret_login(key: &SecretKey, state: &State, spec: &Specification, name: &str) -> Result<RegistryLogin, String> {
     let field = "config.image_pull_secret";
     let clear = secrets::open_variable(key, state, &spec.namespace, name).map_err(|reason| format!("{field}: {reason}"))?;
     let registry = spec.config.server.clone().unwrap_or_else(|| registry_of(&spec.image).to_owned());
@@ -158,9 +158,9 @@ mod tests {
 
     use super::*;
 
-    fn spec() -> DeploymentSpec {
+    fn spec() -> Specification {
         let name = |text| Name::new(text).unwrap();
-        DeploymentSpec::new(name("ns"), name("web"), Kind::Worker, RuntimeKind::Docker, "registry.example:5000/team/web:1")
+        Specification::new(name("ns"), name("web"), Kind::Worker, RuntimeKind::Docker, "registry.example:5000/team/web:1")
     }
 
     #[test]

@@ -34,8 +34,12 @@ fn applied(name: &str, outcome: &str) -> Answer {
 
 /// A control node with the worker `shop/web`.
 fn shop() -> Stub {
-    Stub::start(|request| {
-        let web = deployment("shop", "web", &json!({}));
+    shop_with(json!({}))
+}
+
+fn shop_with(fields: Value) -> Stub {
+    Stub::start(move |request| {
+        let web = deployment("shop", "web", &fields);
         match (request.method.as_str(), request.path.as_str()) {
             ("GET", path) if path == format!("/deployments/{ID}") => Answer::Json(200, web.to_string()),
             ("GET", path) if path.contains("other") => Answer::Json(200, "[]".to_owned()),
@@ -103,6 +107,16 @@ fn scaling_changes_only_the_number_of_replicas() {
     assert_eq!((posts[1].0.as_str(), &posts[1].1), ("/deployments", &posts[0].1));
     let sent = &posts[1].1["deployments"]["shop/web"];
     assert_eq!((&sent["replicas"], &sent["image"]), (&json!(3), &json!("web:1")));
+}
+
+#[test]
+fn scaling_keeps_fields_that_only_the_control_node_knows() {
+    let manifest = json!({ "name": "web", "namespace": "shop", "image": "web:1", "replicas": 2, "later_field": true });
+    let stub = shop_with(json!({ "manifest": manifest }));
+    let ran = Home::new().run(&stub.address, &["scale", "web=3"]);
+    assert_eq!(ran.code, 0, "{}", ran.err);
+    let expected = json!({ "name": "web", "namespace": "shop", "image": "web:1", "replicas": 3, "later_field": true });
+    assert_eq!(posted(&stub)[1].1["deployments"]["shop/web"], expected);
 }
 
 #[test]

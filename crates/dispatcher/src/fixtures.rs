@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ring_state::{Action, ApplyDeployment, Bootstrap, Command, EnrolNode, Entry, InstanceReport, RowKey, State};
 use ring_types::{
-    ClusterId, DeploymentId, DeploymentSpec, Epoch, InstanceId, InstanceState, Kind, Name, NodeCapacity, NodeId, NodeInfo,
-    RequestId, Revision, RuntimeKind, RuntimeReport, Timestamp, UserId,
+    ClusterId, DeploymentId, Epoch, InstanceId, InstanceState, Kind, Name, NodeCapacity, NodeId, NodeInfo, RequestId, Revision,
+    RuntimeKind, RuntimeReport, Specification, Timestamp, UserId,
 };
 use uuid::Uuid;
 
@@ -33,7 +33,7 @@ pub(crate) fn cluster() -> State {
 }
 
 /// As [`cluster`], with a changed specification.
-pub(crate) fn cluster_with(change: impl FnOnce(&mut DeploymentSpec)) -> State {
+pub(crate) fn cluster_with(change: impl FnOnce(&mut Specification)) -> State {
     let mut state = State::default();
     let bootstrap = Bootstrap {
         cluster: ClusterId(Uuid::from_u128(3)),
@@ -55,7 +55,7 @@ pub(crate) fn cluster_with(change: impl FnOnce(&mut DeploymentSpec)) -> State {
     let info = NodeInfo { capacity, runtimes, gpus: vec!["0".to_owned(), "1".to_owned()], ..NodeInfo::default() };
     run(&mut state, Command::RegisterNode { node: NODE, boot: RequestId(Uuid::from_u128(5)), info });
     let mut spec =
-        DeploymentSpec { replicas: 2, ..DeploymentSpec::new(name("ns"), name("w"), Kind::Worker, RuntimeKind::Docker, "app:1") };
+        Specification { replicas: 2, ..Specification::new(name("ns"), name("w"), Kind::Worker, RuntimeKind::Docker, "app:1") };
     change(&mut spec);
     let deployments = vec![ApplyDeployment::new(DEPLOYMENT, Arc::new(spec))];
     let (namespaces, configs) = (Vec::new(), Vec::new());

@@ -7,7 +7,7 @@ use ring_ca::pki::SecretKey;
 use ring_ca::{registry_credentials, secrets};
 use ring_proto::agent::v1::{ClaimResult, MountedFile};
 use ring_state::{Deployment, Instance, State};
-use ring_types::{DeploymentSpec, EnvValue, InstanceId, Name, Volume, VolumeDriver, VolumeKind};
+use ring_types::{EnvValue, InstanceId, MountSpec, Name, Specification, VolumeDriver, VolumeKind};
 
 use super::SecurityPolicy;
 
@@ -65,7 +65,7 @@ fn used_data(state: &State, instance: &Instance, deployment: &Deployment) -> Vec
 }
 
 /// Returns the environment variables with values of secrets.
-fn environment(key: &SecretKey, state: &State, spec: &DeploymentSpec) -> Result<BTreeMap<String, String>, String> {
+fn environment(key: &SecretKey, state: &State, spec: &Specification) -> Result<BTreeMap<String, String>, String> {
     let references = spec.environment.iter().filter_map(|(variable, value)| match value {
         EnvValue::Secret(name) => Some((variable, name)),
         EnvValue::Plain(_) => None,
@@ -78,7 +78,7 @@ fn environment(key: &SecretKey, state: &State, spec: &DeploymentSpec) -> Result<
     references.map(open).collect()
 }
 
-fn files(key: &SecretKey, state: &State, spec: &DeploymentSpec) -> Result<Vec<MountedFile>, String> {
+fn files(key: &SecretKey, state: &State, spec: &Specification) -> Result<Vec<MountedFile>, String> {
     let mut found = Vec::new();
     for (i, mount) in spec.volumes.iter().enumerate() {
         let at = |field: &str| format!("volumes[{i}].{field}");
@@ -99,7 +99,7 @@ fn files(key: &SecretKey, state: &State, spec: &DeploymentSpec) -> Result<Vec<Mo
     Ok(found)
 }
 
-fn config(state: &State, spec: &DeploymentSpec, mount: &Volume, at: impl Fn(&str) -> String) -> Result<MountedFile, String> {
+fn config(state: &State, spec: &Specification, mount: &MountSpec, at: impl Fn(&str) -> String) -> Result<MountedFile, String> {
     let (name, namespace) = (&mount.source, &spec.namespace);
     let found = Name::new(name).ok().and_then(|name| state.config_named(namespace, &name));
     let found = found.ok_or_else(|| {
@@ -114,7 +114,7 @@ fn config(state: &State, spec: &DeploymentSpec, mount: &Volume, at: impl Fn(&str
 }
 
 /// Returns the ids of local volumes whose data is stored by id. An old agent would use another directory, so its claim fails.
-fn volume_ids(state: &State, instance: &Instance, spec: &DeploymentSpec) -> Result<BTreeMap<String, String>, String> {
+fn volume_ids(state: &State, instance: &Instance, spec: &Specification) -> Result<BTreeMap<String, String>, String> {
     let by_id = state.mounted_volumes(spec).filter_map(|(_, volume)| volume);
     let by_id = by_id.filter(|volume| volume.driver == VolumeDriver::Local && volume.stored_by_id);
     let found: BTreeMap<_, _> = by_id.map(|volume| (volume.name.to_string(), volume.id.to_string())).collect();
@@ -129,7 +129,7 @@ fn volume_ids(state: &State, instance: &Instance, spec: &DeploymentSpec) -> Resu
 }
 
 /// Returns the exports of NFS volumes.
-fn exports(state: &State, spec: &DeploymentSpec) -> Result<BTreeMap<String, String>, String> {
+fn exports(state: &State, spec: &Specification) -> Result<BTreeMap<String, String>, String> {
     let mut found = BTreeMap::new();
     for (mount, volume) in state.mounted_volumes(spec) {
         let (name, namespace) = (&mount.source, &spec.namespace);

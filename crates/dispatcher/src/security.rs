@@ -1,7 +1,7 @@
 //! The security levels of namespaces and the exceptions in the configuration.
 
 use ring_state::State;
-use ring_types::{DeploymentSpec, HostPaths, Name, SecurityLevel, Violation, export_violation, security_violations};
+use ring_types::{HostPaths, Name, SecurityLevel, Specification, Violation, export_violation, security_violations};
 
 /// The `[server.security]` section of the configuration. All control nodes of a cluster need the same values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,7 +19,7 @@ impl SecurityPolicy {
     }
 
     /// Returns the settings that the security level of the namespace does not allow. Paths are relative to the deployment.
-    pub fn violations(&self, state: &State, spec: &DeploymentSpec) -> Vec<Violation> {
+    pub fn violations(&self, state: &State, spec: &Specification) -> Vec<Violation> {
         let (level, allowed) = (self.level(state, &spec.namespace), &self.allowed_host_paths);
         let exports = spec.volumes.iter().enumerate().filter_map(|(i, mount)| {
             let volume = mount.object().and_then(|name| state.volume_named(&spec.namespace, &name))?;
@@ -33,7 +33,7 @@ impl SecurityPolicy {
     ///
     /// # Errors
     /// The violations, separated by semicolons.
-    pub(super) fn check(&self, state: &State, spec: &DeploymentSpec) -> Result<(), String> {
+    pub(super) fn check(&self, state: &State, spec: &Specification) -> Result<(), String> {
         let messages: Vec<_> =
             self.violations(state, spec).into_iter().map(|one| format!("{}: {}", one.property_path, one.message)).collect();
         if messages.is_empty() { Ok(()) } else { Err(messages.join("; ")) }

@@ -4,8 +4,8 @@
 
 use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason};
 use ring_types::{
-    CheckKind, Cpu, DependencyCondition, DeploymentId, DeploymentSpec, ExitOutcome, Memory, Name, RestartPolicy, RuntimeKind,
-    Span, StartFailure, UnknownExit,
+    CheckKind, Cpu, DependencyCondition, DeploymentId, ExitOutcome, Memory, Name, RestartPolicy, RuntimeKind, Span,
+    Specification, StartFailure, UnknownExit,
 };
 
 use crate::placement::Improvement;
@@ -41,7 +41,7 @@ pub(crate) fn stopped_on_disconnect(outcome: &ExitOutcome) -> String {
 }
 
 /// Returns the number of the attempt and the highest number of attempts.
-pub(crate) fn attempt(number: u32, spec: &DeploymentSpec) -> String {
+pub(crate) fn attempt(number: u32, spec: &Specification) -> String {
     format!("attempt {number} of {}", spec.attempts())
 }
 
@@ -242,7 +242,7 @@ pub(crate) fn waits_for_unstoppable(node: &str) -> String {
 }
 
 /// A user has stopped the worker.
-pub(crate) fn stopped(spec: &DeploymentSpec) -> String {
+pub(crate) fn stopped(spec: &Specification) -> String {
     format!("a user has stopped it; start it with `ring start {}/{}`", spec.namespace, spec.name)
 }
 

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use ring_state::{Command, Entry, Event, InstanceReport, Reply, Row, RowKey, RowReader, Table};
-use ring_types::{DeploymentSpec, ExitStatus, NodeInfo};
+use ring_types::{ExitStatus, NodeInfo, Specification};
 
 use crate::Wire;
 use crate::rows::{decode_row, encode_key, encode_row};
@@ -23,7 +23,7 @@ macro_rules! returns_unchanged {
 }
 
 returns_unchanged! {
-    a_specification_returns_unchanged: DeploymentSpec;
+    a_specification_returns_unchanged: Specification;
     network_update_returns_unchanged: ring_types::network::NetworkUpdate;
     tunnel_status_returns_unchanged: ring_types::network::TunnelStatus;
     ingress_command_returns_unchanged: ring_state::IngressCommand;
@@ -92,7 +92,7 @@ proptest! {
         prop_assert!(decodes_safely::<Entry>(&bytes));
         prop_assert!(decodes_safely::<Command>(&bytes));
         prop_assert!(decodes_safely::<Reply>(&bytes));
-        prop_assert!(decodes_safely::<DeploymentSpec>(&bytes));
+        prop_assert!(decodes_safely::<Specification>(&bytes));
         prop_assert!(decodes_safely::<InstanceReport>(&bytes));
         prop_assert!(decodes_safely::<NodeInfo>(&bytes));
         for table in Table::ALL {

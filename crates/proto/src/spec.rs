@@ -1,14 +1,14 @@
 //! Conversion of deployment specifications.
 
 use ring_types::{
-    Autoscale, CheckAction, CheckKind, Concurrency, Constraint, ContainerOptions, Dependency, DependencyCondition,
-    DeploymentSpec, Device, EnvValue, HealthCheck, ImageConfig, Kind, NetworkMode, OnNodeLoss, Overlap, Parallel, Permission,
-    Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, RuntimeKind, Schedule, SecurityLevel,
-    Spread, Ulimit, UserConfig, Volume, VolumeDriver, VolumeKind,
+    Autoscale, CheckAction, CheckKind, Concurrency, Constraint, ContainerOptions, Dependency, DependencyCondition, Device,
+    EnvValue, HealthCheck, ImageConfig, Kind, MountSpec, NetworkMode, OnNodeLoss, Overlap, Parallel, Permission, Placement, Port,
+    Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, RuntimeKind, Schedule, SecurityLevel, Specification, Spread,
+    Ulimit, UserConfig, VolumeDriver, VolumeKind,
 };
 
 message! {
-    DeploymentSpec => DeploymentSpec {
+    Specification => DeploymentSpec {
         namespace, name, kind, runtime, image, replicas, command, environment, ports, volumes, labels, resources, health_checks,
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
         stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data,
@@ -22,7 +22,7 @@ message! {
     Device => Device { source, destination, permissions }
     Ulimit => Ulimit { soft, hard }
     Port => Port { published, target, host_ip, protocol }
-    Volume => Volume { kind, source, destination, key, driver, permission, rollout_on_change, shared }
+    MountSpec => Volume { kind, source, destination, key, driver, permission, rollout_on_change, shared }
     Resources => Resources { limits, requests }
     ResourceAmounts => ResourceAmounts { cpu, memory }
     HealthCheck => HealthCheck {

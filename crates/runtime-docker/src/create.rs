@@ -7,7 +7,7 @@ use bollard::models::{
     RestartPolicyNameEnum,
 };
 use ring_runtime::Workload;
-use ring_types::{ContainerOptions, DeploymentSpec, NetworkMode, NodeId, Port, RuntimeKind, StartFailure, UserConfig};
+use ring_types::{ContainerOptions, NetworkMode, NodeId, Port, RuntimeKind, Specification, StartFailure, UserConfig};
 
 use crate::labels;
 
@@ -29,7 +29,7 @@ pub(crate) fn container(workload: &Workload, node: Option<NodeId>, mounts: Vec<M
     }
 }
 
-fn host_config(spec: &DeploymentSpec, mounts: Vec<Mount>) -> HostConfig {
+fn host_config(spec: &Specification, mounts: Vec<Mount>) -> HostConfig {
     let limits = spec.resources.limits;
     let memory = limits.memory.and_then(|memory| i64::try_from(memory.0).ok());
     HostConfig {
@@ -78,7 +78,7 @@ pub(crate) fn non_empty<T, C: FromIterator<T>>(items: impl IntoIterator<Item = T
 }
 
 /// Makes the container reachable under the deployment's name in the network of the namespace.
-fn networking(spec: &DeploymentSpec) -> Option<NetworkingConfig> {
+fn networking(spec: &Specification) -> Option<NetworkingConfig> {
     let alias = EndpointSettings { aliases: Some(vec![spec.name.to_string()]), ..EndpointSettings::default() };
     let endpoints = HashMap::from([(labels::network_name(&spec.namespace), alias)]);
     (spec.network == NetworkMode::Bridge).then_some(NetworkingConfig { endpoints_config: Some(endpoints) })

@@ -4,7 +4,7 @@ mod timeouts;
 
 use bollard::models::{ContainerInspectResponse, Health, HealthConfig, HealthStatusEnum, HealthcheckResult};
 use ring_runtime::{NativeHealth, NativeProbe, NativeVerdict};
-use ring_types::{CheckKind, DeploymentSpec, RuntimeKind, Span};
+use ring_types::{CheckKind, RuntimeKind, Span, Specification};
 
 use crate::exec;
 use crate::state::time;
@@ -21,7 +21,7 @@ const TIMEOUT_MARK: &str = ": ring-timeout-ms=";
 
 /// The health check of a container. None for Podman: its checks need systemd timers, which a host may not have. The agent runs
 /// the command instead.
-pub(crate) fn config(spec: &DeploymentSpec) -> Option<HealthConfig> {
+pub(crate) fn config(spec: &Specification) -> Option<HealthConfig> {
     let (_, check) = spec.native_check().filter(|_| spec.runtime == RuntimeKind::Docker)?;
     let CheckKind::Command { command } = &check.kind else { return None };
     let script = format!("{TIMEOUT_MARK}{}; {}", check.timeout.0, exec::probe_script(command));
@@ -87,7 +87,7 @@ mod tests {
 
     use super::*;
 
-    fn spec(runtime: RuntimeKind, readiness: bool) -> DeploymentSpec {
+    fn spec(runtime: RuntimeKind, readiness: bool) -> Specification {
         let name = |text| Name::new(text).unwrap();
         let check = HealthCheck {
             kind: CheckKind::Command { command: "curl -f localhost".to_owned() },
@@ -99,8 +99,8 @@ mod tests {
             min_healthy_time: Span::seconds(10),
             start_period: Span::seconds(30),
         };
-        let spec = DeploymentSpec::new(name("shop"), name("api"), Kind::Worker, runtime, "app:1");
-        DeploymentSpec { health_checks: vec![check], ..spec }
+        let spec = Specification::new(name("shop"), name("api"), Kind::Worker, runtime, "app:1");
+        Specification { health_checks: vec![check], ..spec }
     }
 
     #[test]

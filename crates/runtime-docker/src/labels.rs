@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use ring_runtime::Workload;
-use ring_types::{DeploymentId, DeploymentSpec, InstanceId, Name, NodeId};
+use ring_types::{DeploymentId, InstanceId, Name, NodeId, Specification};
 
 pub(crate) const DEPLOYMENT: &str = "ring_deployment";
 pub(crate) const INSTANCE: &str = "ring_instance";
@@ -47,7 +47,7 @@ pub(crate) fn container_name(workload: &Workload) -> String {
 }
 
 /// Whether a result of [`container_name`] belongs to any version of this deployment.
-pub(crate) fn is_container_of(name: &str, spec: &DeploymentSpec) -> bool {
+pub(crate) fn is_container_of(name: &str, spec: &Specification) -> bool {
     name.rsplit_once('_').is_some_and(|(deployment, _)| deployment == format!("{}_{}", spec.namespace, spec.name))
 }
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use bollard::models::{Mount, MountType, MountVolumeOptions, VolumeCreateRequest};
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
-use ring_types::{Name, Permission, StartFailure, Volume, VolumeDriver, VolumeKind};
+use ring_types::{MountSpec, Name, Permission, StartFailure, VolumeDriver, VolumeKind};
 use sha2::{Digest, Sha256};
 
 use crate::anonymous;
@@ -31,7 +31,7 @@ pub(crate) fn mounts(config: &DockerConfig, workload: &Workload, files: &[PathBu
     of_spec.chain(anonymous::image_mounts(workload).map(Ok)).collect()
 }
 
-fn mount(config: &DockerConfig, workload: &Workload, volume: &Volume, files: &[PathBuf]) -> Result<Mount, RuntimeError> {
+fn mount(config: &DockerConfig, workload: &Workload, volume: &MountSpec, files: &[PathBuf]) -> Result<Mount, RuntimeError> {
     let (typ, source, read_only) = match volume.kind {
         VolumeKind::Bind => (MountType::BIND, Some(volume.source.clone()), volume.permission == Permission::ReadOnly),
         VolumeKind::Volume if is_external(config, workload, volume) => {
@@ -56,7 +56,7 @@ fn mount(config: &DockerConfig, workload: &Workload, volume: &Volume, files: &[P
     })
 }
 
-fn file(workload: &Workload, volume: &Volume, files: &[PathBuf]) -> Result<String, RuntimeError> {
+fn file(workload: &Workload, volume: &MountSpec, files: &[PathBuf]) -> Result<String, RuntimeError> {
     let mut pairs = workload.files.iter().zip(files);
     let found = pairs.find(|(file, _)| file.destination == volume.destination);
     found.map(|(_, path)| path.display().to_string()).ok_or_else(|| {
@@ -97,13 +97,13 @@ async fn check_existing_data(client: &Client, config: &DockerConfig, workload: &
     Ok(())
 }
 
-fn is_external(config: &DockerConfig, workload: &Workload, volume: &Volume) -> bool {
+fn is_external(config: &DockerConfig, workload: &Workload, volume: &MountSpec) -> bool {
     (volume.kind, volume.driver) == (VolumeKind::Volume, VolumeDriver::Local)
         && config.is_external_volume(&workload.spec.namespace, &volume.source)
 }
 
 /// The engine would create a missing volume, and the instance would start without its data.
-async fn check_exists(client: &Client, volume: &Volume) -> Result<(), RuntimeError> {
+async fn check_exists(client: &Client, volume: &MountSpec) -> Result<(), RuntimeError> {
     if volumes::exists(client, &volume.source).await? {
         return Ok(());
     }
@@ -112,7 +112,7 @@ async fn check_exists(client: &Client, volume: &Volume) -> Result<(), RuntimeErr
 
 /// Creates a volume, or checks the owner of an existing one. Two namespaces can produce the same volume name (`a_b` and `c`, `a`
 /// and `b_c`). The second one is rejected.
-async fn ensure(client: &Client, namespace: &Name, volume: &Volume, request: VolumeCreateRequest) -> Result<(), RuntimeError> {
+async fn ensure(client: &Client, namespace: &Name, volume: &MountSpec, request: VolumeCreateRequest) -> Result<(), RuntimeError> {
     let failed = |reason: &str| volume_error(volume, reason);
     let created = client.request(|docker| async move { docker.create_volume(request).await }).await?;
     let created = created.map_err(|error| failed(&error_message(&error)))?;
@@ -125,7 +125,7 @@ async fn ensure(client: &Client, namespace: &Name, volume: &Volume, request: Vol
 }
 
 /// The request that creates the engine's volume for a mount. None for other mounts.
-fn request(workload: &Workload, volume: &Volume) -> Result<Option<VolumeCreateRequest>, RuntimeError> {
+fn request(workload: &Workload, volume: &MountSpec) -> Result<Option<VolumeCreateRequest>, RuntimeError> {
     if volume.kind != VolumeKind::Volume || volume.source.is_empty() && volume.driver == VolumeDriver::Local {
         return Ok(None);
     }
@@ -153,7 +153,7 @@ fn request(workload: &Workload, volume: &Volume) -> Result<Option<VolumeCreateRe
     }))
 }
 
-fn volume_error(volume: &Volume, reason: &str) -> RuntimeError {
+fn volume_error(volume: &MountSpec, reason: &str) -> RuntimeError {
     let message = format!("volume '{}' at '{}': {reason}", volume.source, volume.destination);
     RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
 }
@@ -166,7 +166,7 @@ fn nfs_key(options: &HashMap<String, String>) -> String {
 }
 
 /// Mount options for the engine's `local` driver. Docker reads the server address from `addr`, Podman from the device.
-fn nfs(volume: &Volume) -> Result<HashMap<String, String>, RuntimeError> {
+fn nfs(volume: &MountSpec) -> Result<HashMap<String, String>, RuntimeError> {
     let parts = volume.source.split_once(":/").filter(|(server, _)| !server.is_empty());
     let (server, path) = parts.ok_or_else(|| volume_error(volume, "driver nfs needs a source in the form 'server:/path'"))?;
     // An IPv6 address has brackets only in the device.
@@ -183,7 +183,7 @@ fn nfs(volume: &Volume) -> Result<HashMap<String, String>, RuntimeError> {
 pub(crate) fn missing_path(workload: &Workload, message: &str, host: &str) -> Option<String> {
     let absent = ["bind source path does not exist", "no such file or directory"];
     let missing = absent.iter().any(|words| message.contains(words));
-    let named = |volume: &&Volume| missing && message.contains(&volume.source);
+    let named = |volume: &&MountSpec| missing && message.contains(&volume.source);
     // The message for `/data/db` also contains `/data`, so the longest path is the missing one.
     binds(workload).filter(named).max_by_key(|volume| volume.source.len()).map(|volume| no_such_path(volume, host))
 }
@@ -193,11 +193,11 @@ pub(crate) fn missing_local_path(workload: &Workload, host: &str) -> Option<Stri
     binds(workload).find(|volume| !Path::new(&volume.source).exists()).map(|volume| no_such_path(volume, host))
 }
 
-fn binds(workload: &Workload) -> impl Iterator<Item = &Volume> {
+fn binds(workload: &Workload) -> impl Iterator<Item = &MountSpec> {
     workload.spec.volumes.iter().filter(|volume| volume.kind == VolumeKind::Bind)
 }
 
-fn no_such_path(volume: &Volume, host: &str) -> String {
+fn no_such_path(volume: &MountSpec, host: &str) -> String {
     format!(
         "bind mount of '{}' at '{}': there is no such path on node '{host}'; create it, or list the nodes that have it in placement.nodes",
         volume.source, volume.destination

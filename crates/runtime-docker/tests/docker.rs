@@ -9,7 +9,7 @@ use futures::StreamExt;
 use ring_runtime::conformance::stats::memory_limit;
 use ring_runtime::conformance::{check, launch, outcome, printed, texts};
 use ring_runtime::{ExecRequest, Hint, LogRequest, Observed, Runtime, RuntimeErrorKind};
-use ring_types::{Cpu, DeploymentSpec, ExitOutcome, Memory, NetworkMode, Port, Protocol, PullPolicy, Span, StartFailure};
+use ring_types::{Cpu, ExitOutcome, Memory, NetworkMode, Port, Protocol, PullPolicy, Span, Specification, StartFailure};
 use rustix::process::Signal;
 
 const DEADLINE: Duration = Duration::from_mins(1);
@@ -75,7 +75,7 @@ async fn settings(daemon: &Daemon) {
     let runtime = daemon.runtime();
     let script = "id -u; id -g; grep CapEff /proc/self/status; cat /sys/fs/cgroup/cpu/cpu.cfs_quota_us \
                   /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null || cat /sys/fs/cgroup/cpu.max /sys/fs/cgroup/memory.max";
-    let told = async |change: &(dyn Fn(&mut DeploymentSpec) + Sync)| {
+    let told = async |change: &(dyn Fn(&mut Specification) + Sync)| {
         let mut job = workload(&["sh", "-c", script]);
         change(Arc::make_mut(&mut job.spec));
         launch(&runtime, &job).await;

@@ -10,7 +10,7 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use ring_runtime::conformance::{self as suite, exec, mounts, stats};
 use ring_runtime::{LogRequest, Runtime};
-use ring_types::{ExitOutcome, Permission, Volume, VolumeDriver, VolumeKind};
+use ring_types::{ExitOutcome, MountSpec, Permission, VolumeDriver, VolumeKind};
 use serde_json::json;
 
 /// Known deviations. Podman rejects the start of a command that cannot be executed, instead of storing an exit code. When only
@@ -72,7 +72,7 @@ async fn container_options(driver: &dyn Runtime, dir: &Path) {
     let mut job = workload(&["sh", "-c", include_str!("options.sh")]);
     let spec = Arc::make_mut(&mut job.spec);
     spec.container = serde_json::from_value(options).unwrap();
-    spec.volumes.push(Volume {
+    spec.volumes.push(MountSpec {
         kind: VolumeKind::Volume,
         source: "options".to_owned(),
         destination: "/data".to_owned(),

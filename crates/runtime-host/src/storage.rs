@@ -10,7 +10,7 @@ use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
 use ring_runtime::{RuntimeError, Workload};
-use ring_types::{DeploymentSpec, InstanceId, Permission, Volume, VolumeDriver, VolumeKind};
+use ring_types::{InstanceId, MountSpec, Permission, Specification, VolumeDriver, VolumeKind};
 
 use crate::record::sync_dir;
 
@@ -24,7 +24,7 @@ pub struct Storage {
 }
 
 /// The writable anonymous volumes of a specification, with the numbers of their mounts.
-pub fn anonymous_mounts(spec: &DeploymentSpec) -> impl Iterator<Item = (usize, &Volume)> {
+pub fn anonymous_mounts(spec: &Specification) -> impl Iterator<Item = (usize, &MountSpec)> {
     let wanted = (VolumeKind::Volume, VolumeDriver::Local, Permission::ReadWrite);
     spec.volumes.iter().enumerate().filter(move |(_, v)| (v.kind, v.driver, v.permission) == wanted && v.source.is_empty())
 }

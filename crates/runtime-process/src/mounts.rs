@@ -12,7 +12,7 @@ use std::path::{Component, Path, PathBuf};
 
 use ring_runtime::{AnonymousVolumes, RuntimeError, RuntimeErrorKind, Workload};
 use ring_runtime_host::storage::Storage;
-use ring_types::{InstanceId, Name, Permission, StartFailure, Volume, VolumeDriver, VolumeKind};
+use ring_types::{InstanceId, MountSpec, Name, Permission, StartFailure, VolumeDriver, VolumeKind};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_bind_recursive, mount_change, mount_remount};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
@@ -44,7 +44,7 @@ pub(crate) fn plan(workload: &Workload, dir: &InstanceDir, volumes: &Path) -> Re
 /// None when the path is visible without a mount.
 fn plan_mount(
     workload: &Workload,
-    volume: &Volume,
+    volume: &MountSpec,
     number: usize,
     dir: &InstanceDir,
     volumes: &Path,
@@ -68,7 +68,7 @@ fn plan_mount(
     Ok(Some(Mount { source, destination: destination(volume, dir)?, read_only }))
 }
 
-fn missing(volume: &Volume) -> String {
+fn missing(volume: &MountSpec) -> String {
     let host = rustix::system::uname();
     format!(
         "bind mount of '{}' at '{}': there is no such path on node '{}'; create it, or list the nodes that have it in placement.nodes",
@@ -79,7 +79,7 @@ fn missing(volume: &Volume) -> String {
 }
 
 /// Checks the destination. It must not cover directories that the shim needs.
-fn destination(volume: &Volume, dir: &InstanceDir) -> Result<PathBuf, RuntimeError> {
+fn destination(volume: &MountSpec, dir: &InstanceDir) -> Result<PathBuf, RuntimeError> {
     let path = PathBuf::from(&volume.destination);
     let plain = path.is_absolute() && !path.components().any(|part| part == Component::ParentDir);
     if !plain || dir.path().starts_with(&path) || path.starts_with("/proc") {
@@ -91,7 +91,7 @@ fn destination(volume: &Volume, dir: &InstanceDir) -> Result<PathBuf, RuntimeErr
 
 fn volume_path(
     workload: &Workload,
-    volume: &Volume,
+    volume: &MountSpec,
     number: usize,
     dir: &InstanceDir,
     volumes: &Path,
@@ -109,7 +109,7 @@ fn volume_path(
     Ok(workload.stored_volume(name).dir(volumes))
 }
 
-fn file(workload: &Workload, volume: &Volume) -> Result<usize, RuntimeError> {
+fn file(workload: &Workload, volume: &MountSpec) -> Result<usize, RuntimeError> {
     workload.files.iter().position(|file| file.destination == volume.destination).ok_or_else(|| {
         let message = format!("{} '{}' for '{}' is missing in the claim", volume.kind, volume.source, volume.destination);
         start_error(StartFailure::Config, message)

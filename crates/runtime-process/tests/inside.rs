@@ -101,7 +101,7 @@ async fn named_volumes_are_retained_and_anonymous_ones_removed() {
 async fn unsupported_mounts_are_reported() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
-    let refused = async |change: &dyn Fn(&mut ring_types::Volume)| {
+    let refused = async |change: &dyn Fn(&mut ring_types::MountSpec)| {
         let mut job = shell("true");
         let mut one = volume(VolumeKind::Volume, "files:/export", &temp.path().join("at"), Permission::ReadWrite);
         change(&mut one);
@@ -113,7 +113,7 @@ async fn unsupported_mounts_are_reported() {
     assert!(refused(&|volume| volume.driver = VolumeDriver::Nfs).await.contains("cannot mount nfs"));
     assert!(refused(&|volume| volume.source = "../up".to_owned()).await.contains("'../up'"));
     let over = temp.path().display().to_string();
-    let covering = |volume: &mut ring_types::Volume| {
+    let covering = |volume: &mut ring_types::MountSpec| {
         (volume.source, volume.destination) = ("pages".to_owned(), over.clone());
     };
     assert!(refused(&covering).await.contains("over"));

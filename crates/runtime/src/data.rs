@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use ring_types::{Name, StartFailure, Volume, VolumeDriver, VolumeKind};
+use ring_types::{MountSpec, Name, StartFailure, VolumeDriver, VolumeKind};
 
 use crate::{RuntimeError, RuntimeErrorKind, Workload};
 
@@ -30,21 +30,21 @@ impl Workload {
     }
 
     /// The mounts of named volumes that must exist on this host.
-    pub fn used_volumes(&self) -> impl Iterator<Item = &Volume> {
-        let is_named = |v: &&Volume| (v.kind, v.driver) == (VolumeKind::Volume, VolumeDriver::Local) && !v.source.is_empty();
+    pub fn used_volumes(&self) -> impl Iterator<Item = &MountSpec> {
+        let is_named = |v: &&MountSpec| (v.kind, v.driver) == (VolumeKind::Volume, VolumeDriver::Local) && !v.source.is_empty();
         self.spec.volumes.iter().filter(is_named).filter(|volume| self.data.used.contains(&volume.destination))
     }
 
     /// Checks that each of [`Self::used_volumes`] has its directory below `volumes`.
     pub fn check_volume_dirs(&self, volumes: &Path) -> Result<(), RuntimeError> {
         let is_missing =
-            |volume: &&Volume| Name::new(&volume.source).is_ok_and(|name| !self.stored_volume(name).dir(volumes).is_dir());
+            |volume: &&MountSpec| Name::new(&volume.source).is_ok_and(|name| !self.stored_volume(name).dir(volumes).is_dir());
         let cause = || format!("its directory below {} was deleted, or its disk is not mounted", volumes.display());
         self.used_volumes().find(is_missing).map_or(Ok(()), |volume| Err(self.missing_volume(volume, &cause())))
     }
 
     /// The error for one of [`Self::used_volumes`].
-    pub fn missing_volume(&self, volume: &Volume, cause: &str) -> RuntimeError {
+    pub fn missing_volume(&self, volume: &MountSpec, cause: &str) -> RuntimeError {
         self.missing_data(&format!("volume '{}' at '{}'", volume.source, volume.destination), cause)
     }
 

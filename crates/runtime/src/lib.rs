@@ -160,7 +160,7 @@ pub trait Runtime: Send + Sync + 'static {
     }
 
     /// Results of the runtime's own health check. None when the runtime does not check the instance, so that the agent has to
-    /// probe it. [`ring_types::DeploymentSpec::native_check`] selects the check.
+    /// probe it. [`ring_types::Specification::native_check`] selects the check.
     async fn health(&self, instance: InstanceId) -> Result<Option<NativeHealth>, RuntimeError> {
         let _ = instance;
         Ok(None)

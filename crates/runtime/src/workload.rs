@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ring_types::{DeploymentId, DeploymentSpec, ExitOutcome, Generation, InstanceId, RuntimeKind, Timestamp, VolumeId};
+use ring_types::{DeploymentId, ExitOutcome, Generation, InstanceId, RuntimeKind, Specification, Timestamp, VolumeId};
 
 /// An instance to create. Its environment contains secrets and must not reach a disk or a log.
 #[derive(Clone)]
@@ -16,7 +16,7 @@ pub struct Workload {
     /// Generation of the assignment, for the label.
     pub generation: Generation,
     /// Specification of the deployment.
-    pub spec: Arc<DeploymentSpec>,
+    pub spec: Arc<Specification>,
     /// Complete environment, including the values of secrets.
     pub environment: BTreeMap<String, String>,
     /// Contents of configs and secrets, one for each such mount in the specification.
@@ -150,7 +150,7 @@ mod tests {
 
     fn image(image: &str, digest: Option<&str>) -> String {
         let name = |text| Name::new(text).unwrap();
-        let spec = DeploymentSpec::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Docker, image);
+        let spec = Specification::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Docker, image);
         let workload = Workload {
             instance: "00000000-0000-0000-0000-000000000001".parse().unwrap(),
             deployment: "00000000-0000-0000-0000-000000000002".parse().unwrap(),

@@ -1,6 +1,6 @@
 //! The outcome of one attempt of a job. It depends only on stored facts, so all leaders decide the same way.
 
-use ring_types::{DeploymentSpec, ExitOutcome, ExitStatus, Goal, InstanceState, Span, StartFailure, StopCause};
+use ring_types::{ExitOutcome, ExitStatus, Goal, InstanceState, Span, Specification, StartFailure, StopCause};
 
 use crate::Instance;
 
@@ -20,7 +20,7 @@ pub enum AttemptOutcome {
 impl AttemptOutcome {
     /// Whether the job may start another attempt. An unknown exit can have been a success, so the job decides:
     /// `on_node_loss: reschedule` accepts a second execution.
-    pub fn allows_another(self, instance: &Instance, spec: &DeploymentSpec) -> bool {
+    pub fn allows_another(self, instance: &Instance, spec: &Specification) -> bool {
         let outcome = instance.exit.as_deref().map(|exit| &exit.outcome);
         match self {
             Self::Completed => false,
@@ -40,7 +40,7 @@ impl Instance {
     }
 
     /// The outcome of this attempt. None if the instance has not ended or has never started.
-    pub fn attempt_outcome(&self, spec: &DeploymentSpec) -> Option<AttemptOutcome> {
+    pub fn attempt_outcome(&self, spec: &Specification) -> Option<AttemptOutcome> {
         if self.state < InstanceState::Lost {
             return None;
         }
@@ -83,9 +83,9 @@ mod tests {
 
     use super::*;
 
-    fn spec() -> DeploymentSpec {
+    fn spec() -> Specification {
         let (namespace, name) = (Name::new("ns").unwrap(), Name::new("j").unwrap());
-        let mut spec = DeploymentSpec::new(namespace, name, Kind::Job, RuntimeKind::Process, "");
+        let mut spec = Specification::new(namespace, name, Kind::Job, RuntimeKind::Process, "");
         spec.timeout = Some(Span(2000));
         spec
     }
@@ -176,7 +176,7 @@ mod tests {
             for (policy, wanted) in
                 [(OnNodeLoss::Fail, by_default), (OnNodeLoss::Wait, by_default), (OnNodeLoss::Reschedule, rescheduled)]
             {
-                let spec = DeploymentSpec { on_node_loss: policy, ..spec() };
+                let spec = Specification { on_node_loss: policy, ..spec() };
                 let verdict = instance.attempt_outcome(&spec).unwrap();
                 assert_eq!(verdict.allows_another(&instance, &spec), wanted, "{outcome:?} {policy}");
             }

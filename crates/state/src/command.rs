@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ring_types::network::AddressPlan;
 use ring_types::{
-    ClusterId, ClusterVersion, ConfigId, DeploymentId, DeploymentSpec, Epoch, InstanceId, JoinTokenId, KeyId, MemberId, Name,
-    NodeId, NodeInfo, RequestId, SecretId, SecurityLevel, Span, Timestamp, TokenId, UserId, VolumeId,
+    ClusterId, ClusterVersion, ConfigId, DeploymentId, Epoch, InstanceId, JoinTokenId, KeyId, MemberId, Name, NodeId, NodeInfo,
+    RequestId, SecretId, SecurityLevel, Span, Specification, Timestamp, TokenId, UserId, VolumeId,
 };
 
 use crate::{
@@ -373,7 +373,7 @@ pub struct ApplyConfig {
 pub struct ApplyDeployment {
     pub id: DeploymentId,
     /// The validated specification.
-    pub spec: Arc<DeploymentSpec>,
+    pub spec: Arc<Specification>,
     /// The encrypted registry password from the manifest.
     pub registry_password: Option<RegistryPassword>,
     /// Ids for the local volumes that the deployment mounts and that do not exist yet, by name.
@@ -382,7 +382,7 @@ pub struct ApplyDeployment {
 
 impl ApplyDeployment {
     /// A deployment without a registry password and without new volumes.
-    pub fn new(id: DeploymentId, spec: Arc<DeploymentSpec>) -> Self {
+    pub fn new(id: DeploymentId, spec: Arc<Specification>) -> Self {
         Self { id, spec, registry_password: None, volumes: BTreeMap::new() }
     }
 }

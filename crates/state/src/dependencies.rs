@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ring_types::{DeploymentId, DeploymentSpec, Name};
+use ring_types::{DeploymentId, Name, Specification};
 
 use crate::State;
 use crate::state::uuid_from;
@@ -22,8 +22,8 @@ type Key = (Name, String);
 /// on the first.
 ///
 /// Specifications without dependencies cause no work.
-pub fn dependency_cycle<'s>(state: &State, specs: impl Iterator<Item = &'s DeploymentSpec>) -> Vec<String> {
-    let all: BTreeMap<Key, &DeploymentSpec> = specs.map(|spec| ((spec.namespace.clone(), spec.name.to_string()), spec)).collect();
+pub fn dependency_cycle<'s>(state: &State, specs: impl Iterator<Item = &'s Specification>) -> Vec<String> {
+    let all: BTreeMap<Key, &Specification> = specs.map(|spec| ((spec.namespace.clone(), spec.name.to_string()), spec)).collect();
     let begin = all.iter().filter(|(_, spec)| !spec.depends_on.is_empty()).map(|(key, _)| key.clone());
     let mut graph = dependency_graph(state, &all, begin.collect());
     // Remove names without dependencies in the graph until none is left.
@@ -39,7 +39,7 @@ pub fn dependency_cycle<'s>(state: &State, specs: impl Iterator<Item = &'s Deplo
 }
 
 /// The graph of dependencies that starts at these names.
-fn dependency_graph(state: &State, specs: &BTreeMap<Key, &DeploymentSpec>, mut open: Vec<Key>) -> BTreeMap<Key, BTreeSet<Key>> {
+fn dependency_graph(state: &State, specs: &BTreeMap<Key, &Specification>, mut open: Vec<Key>) -> BTreeMap<Key, BTreeSet<Key>> {
     let mut graph = BTreeMap::new();
     while let Some(key) = open.pop() {
         if graph.contains_key(&key) {

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use ring_types::ingress::IngressSettings;
 use ring_types::network::{AddressPlan, Ipv4Net};
 use ring_types::{
-    ClusterId, ClusterIncarnation, Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Epoch, ExitStatus, Generation,
-    Goal, Health, InstanceId, InstanceState, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, Revision,
-    SecurityLevel, Span, StopCause, Timestamp,
+    ClusterId, ClusterIncarnation, Condition, DeploymentId, DeploymentStatus, Epoch, ExitStatus, Generation, Goal, Health,
+    InstanceId, InstanceState, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, Revision, SecurityLevel,
+    Span, Specification, StopCause, Timestamp,
 };
 
 use crate::ingress::routed_ports;
@@ -72,7 +72,7 @@ pub struct Namespace {
 pub struct Deployment {
     pub id: DeploymentId,
     /// The requested specification.
-    pub spec: Arc<DeploymentSpec>,
+    pub spec: Arc<Specification>,
     /// Creation time.
     pub created_at: Timestamp,
     /// Time of the last change.
@@ -199,7 +199,7 @@ pub struct Instance {
 
 impl Instance {
     /// The instance runs and has passed its readiness checks.
-    pub fn is_ready(&self, spec: &DeploymentSpec) -> bool {
+    pub fn is_ready(&self, spec: &Specification) -> bool {
         self.state == InstanceState::Running && !self.process_ended && (!spec.is_gated() || self.ready_at.is_some())
     }
 
@@ -210,13 +210,13 @@ impl Instance {
     }
 
     /// The instance can receive requests: it is ready, and no stop was requested.
-    pub fn serves(&self, spec: &DeploymentSpec) -> bool {
+    pub fn serves(&self, spec: &Specification) -> bool {
         self.goal == Goal::Run && self.is_ready(spec)
     }
 
     /// Time between the stop request and SIGTERM. It lets proxies and DNS remove the instance first. An instance without
     /// routes has it only if another one takes over, and if it has health checks or an address in the cluster network.
-    pub fn shutdown_delay(&self, spec: &DeploymentSpec) -> Span {
+    pub fn shutdown_delay(&self, spec: &Specification) -> Span {
         use StopCause::{Drained, MakesRoom, Rebalanced, ScaledDown, Superseded};
         let moving = [Superseded, MakesRoom, ScaledDown, Drained, Rebalanced];
         let moves = self.stop_cause.is_some_and(|cause| moving.contains(&cause));

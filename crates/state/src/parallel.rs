@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use imbl::OrdSet;
-use ring_types::{DeploymentId, DeploymentSpec, Goal, IndexStatus, InstanceState, Parallel};
+use ring_types::{DeploymentId, Goal, IndexStatus, InstanceState, Parallel, Specification};
 
 use crate::{AttemptOutcome, Deployment, Instance, State};
 
@@ -126,7 +126,7 @@ impl State {
 }
 
 /// The status of an index without a live instance.
-fn status_after(deciding: &Instance, spec: &DeploymentSpec) -> IndexStatus {
+fn status_after(deciding: &Instance, spec: &Specification) -> IndexStatus {
     match deciding.attempt_outcome(spec) {
         Some(AttemptOutcome::Completed) => IndexStatus::Completed,
         Some(outcome) if outcome.allows_another(deciding, spec) && deciding.attempt < spec.attempts() => IndexStatus::Active,

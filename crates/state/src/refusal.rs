@@ -5,7 +5,7 @@ mod reasons;
 
 use std::fmt;
 
-use ring_types::{ClusterVersion, DeploymentSpec, Feature, Name};
+use ring_types::{ClusterVersion, Feature, Name, Specification};
 
 pub use self::reasons::RefusalReason;
 use crate::Table;
@@ -111,6 +111,6 @@ pub(crate) fn full_name(namespace: &Name, name: &Name) -> String {
     format!("{namespace}/{name}")
 }
 
-pub(crate) fn name_of(spec: &DeploymentSpec) -> String {
+pub(crate) fn name_of(spec: &Specification) -> String {
     full_name(&spec.namespace, &spec.name)
 }

@@ -8,8 +8,8 @@
 use std::sync::Arc;
 
 use ring_types::{
-    ClusterVersion, DeploymentId, DeploymentSpec, Feature, Goal, InstanceState, Kind, Name, NetworkMode, NodeId, NodeStatus,
-    Permission, Span, Timestamp, VolumeKind,
+    ClusterVersion, DeploymentId, Feature, Goal, InstanceState, Kind, Name, NetworkMode, NodeId, NodeStatus, Permission, Span,
+    Specification, Timestamp, VolumeKind,
 };
 
 use crate::{Deployment, Instance, RegistryPassword, State};
@@ -56,7 +56,7 @@ pub struct ReplaceDeployment {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PreviousVersion {
     /// Its specification.
-    pub spec: Arc<DeploymentSpec>,
+    pub spec: Arc<Specification>,
     pub registry_password: Option<RegistryPassword>,
     /// The owner of its anonymous volumes, which stay for a rollback. Requires cluster version 5.
     pub volume_origin: Option<DeploymentId>,
@@ -76,7 +76,7 @@ pub fn parent_replicas(parent: u32, child: u32, ready: u32) -> u32 {
 
 /// Whether several instances write to the same volume. From [`PRIVATE_UNNAMED_VOLUMES`] on, volumes without a name do not count,
 /// because each instance has its own.
-fn writes_shared_volume(spec: &DeploymentSpec, level: ClusterVersion) -> bool {
+fn writes_shared_volume(spec: &Specification, level: ClusterVersion) -> bool {
     spec.volumes.iter().any(|volume| {
         let shared = !level.has(Feature::PrivateUnnamedVolumes) || !volume.source.is_empty();
         volume.kind == VolumeKind::Volume && volume.permission == Permission::ReadWrite && shared
@@ -103,16 +103,16 @@ impl Deployment {
 
 impl State {
     /// Two versions of this deployment must never run at the same time. The reason is a shared writable volume, host networking or
-    /// [`DeploymentSpec::stop_on_disconnect`]. The planner does not know which ports an instance uses on the network of its host.
+    /// [`Specification::stop_on_disconnect`]. The planner does not know which ports an instance uses on the network of its host.
     /// Published ports do not count: the planner places two versions with the same port on different hosts.
-    pub fn is_exclusive(&self, spec: &DeploymentSpec) -> bool {
+    pub fn is_exclusive(&self, spec: &Specification) -> bool {
         spec.network == NetworkMode::Host
             || spec.stop_on_disconnect.is_some()
             || writes_shared_volume(spec, self.cluster_version())
     }
 
     /// The deployment may have one additional instance for a short time. This is not allowed if two instances would write to the same
-    /// volume, if the additional one would lack the data of its slot, or if [`DeploymentSpec::stop_on_disconnect`] is set.
+    /// volume, if the additional one would lack the data of its slot, or if [`Specification::stop_on_disconnect`] is set.
     pub fn may_surge(&self, deployment: &Deployment) -> bool {
         let spec = &deployment.spec;
         // Before this feature, `stop_on_disconnect` allowed an overlap, and old logs must give the same state.
@@ -121,7 +121,7 @@ impl State {
     }
 
     /// Whether the new version can replace the old one, one instance at a time.
-    pub(crate) fn can_roll_out(&self, from: &DeploymentSpec, to: &DeploymentSpec) -> bool {
+    pub(crate) fn can_roll_out(&self, from: &Specification, to: &Specification) -> bool {
         let workers = from.kind == Kind::Worker && to.kind == Kind::Worker;
         workers && !self.is_exclusive(from) && !self.is_exclusive(to)
     }

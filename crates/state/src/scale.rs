@@ -1,6 +1,6 @@
 //! The requested number of instances of a deployment.
 
-use ring_types::{DeploymentSpec, Kind, Timestamp};
+use ring_types::{Kind, Specification, Timestamp};
 
 use crate::Deployment;
 
@@ -24,8 +24,8 @@ impl Deployment {
 
     /// The number of instances that a new version inherits. It prevents that an update starts with fewer instances than the load
     /// needs.
-    pub fn inherited_scale(&self, spec: &DeploymentSpec) -> Option<Scale> {
-        let scales = |spec: &DeploymentSpec| spec.kind == Kind::Worker && spec.autoscale.is_some();
+    pub fn inherited_scale(&self, spec: &Specification) -> Option<Scale> {
+        let scales = |spec: &Specification| spec.kind == Kind::Worker && spec.autoscale.is_some();
         let at = self.scale.and_then(|scale| scale.at);
         (scales(&self.spec) && scales(spec)).then(|| Scale { replicas: self.desired_replicas(), at })
     }

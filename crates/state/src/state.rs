@@ -4,8 +4,8 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use ring_types::{
-    ConfigId, Cpu, DeploymentId, DeploymentSpec, InstanceId, JoinTokenId, MemberId, Memory, Name, NodeId, RequestId, Revision,
-    SecretId, Timestamp, TokenId, UserId, VolumeId,
+    ConfigId, Cpu, DeploymentId, InstanceId, JoinTokenId, MemberId, Memory, Name, NodeId, RequestId, Revision, SecretId,
+    Specification, Timestamp, TokenId, UserId, VolumeId,
 };
 
 use crate::tables::Tables;
@@ -252,8 +252,8 @@ impl State {
     /// The named volumes of a specification with their mounts. A missing volume is None.
     pub fn mounted_volumes<'a>(
         &'a self,
-        spec: &'a DeploymentSpec,
-    ) -> impl Iterator<Item = (&'a ring_types::Volume, Option<&'a Arc<Volume>>)> {
+        spec: &'a Specification,
+    ) -> impl Iterator<Item = (&'a ring_types::MountSpec, Option<&'a Arc<Volume>>)> {
         spec.named_volumes().map(|(mount, name)| (mount, self.volume_named(&spec.namespace, &name)))
     }
 

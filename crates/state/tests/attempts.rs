@@ -3,8 +3,8 @@
 use crate::common::{World, deployment_id, instance_id, job, name, worker};
 use ring_state::{Action, ApplyDeployment, AttemptOutcome, Command, EventKind, RefusalCode, Reply, State, dependency_cycle};
 use ring_types::{
-    Autoscale, Condition, Dependency, DependencyCondition, DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal,
-    InstanceState, NodeId, OnNodeLoss, StopCause,
+    Autoscale, Condition, Dependency, DependencyCondition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState,
+    NodeId, OnNodeLoss, Specification, StopCause,
 };
 
 fn attempt(world: &mut World, instance: u128, deployment: DeploymentId, attempt: u32, node: NodeId) -> u32 {
@@ -22,7 +22,7 @@ fn end(world: &mut World, instance: u128, node: NodeId, outcome: ExitOutcome) {
 fn an_attempt_follows_only_an_end_that_allows_it() {
     let mut world = World::new();
     let node = world.node(1);
-    let (id, _) = world.apply(1, DeploymentSpec { retries: 1, ..job("j") });
+    let (id, _) = world.apply(1, Specification { retries: 1, ..job("j") });
     assert_eq!(attempt(&mut world, 1, id, 1, node), 0);
     assert_eq!(attempt(&mut world, 2, id, 2, node), 1, "the first attempt may still run");
     end(&mut world, 1, node, ExitOutcome::Code(1));
@@ -37,7 +37,7 @@ fn an_attempt_follows_only_an_end_that_allows_it() {
 fn no_attempt_follows_a_success() {
     let mut world = World::new();
     let node = world.node(1);
-    let (id, _) = world.apply(1, DeploymentSpec { retries: 5, ..job("j") });
+    let (id, _) = world.apply(1, Specification { retries: 5, ..job("j") });
     attempt(&mut world, 1, id, 1, node);
     end(&mut world, 1, node, ExitOutcome::Code(0));
     assert_eq!(attempt(&mut world, 2, id, 2, node), 1);
@@ -48,7 +48,7 @@ fn a_lost_attempt_is_retried_only_when_configured() {
     for (policy, skipped) in [(OnNodeLoss::Fail, 1), (OnNodeLoss::Wait, 1), (OnNodeLoss::Reschedule, 0)] {
         let mut world = World::new();
         let (a, b) = (world.node(1), world.node(2));
-        let (id, _) = world.apply(1, DeploymentSpec { retries: 1, on_node_loss: policy, ..job("j") });
+        let (id, _) = world.apply(1, Specification { retries: 1, on_node_loss: policy, ..job("j") });
         attempt(&mut world, 1, id, 1, a);
         world.claim(a, 1, 1);
         world.lose_node(a, 1);
@@ -62,7 +62,7 @@ fn a_lost_attempt_is_retried_only_when_configured() {
 fn a_late_plan_neither_times_out_nor_revives_a_completed_job() {
     let mut world = World::new();
     let node = world.node(1);
-    let (id, _) = world.apply(1, DeploymentSpec { retries: 1, timeout: Some(ring_types::Span(1)), ..job("j") });
+    let (id, _) = world.apply(1, Specification { retries: 1, timeout: Some(ring_types::Span(1)), ..job("j") });
     attempt(&mut world, 1, id, 1, node);
     world.claim(node, 1, 1);
     world.report(node, 1, InstanceState::Running, None);
@@ -88,7 +88,7 @@ fn a_late_plan_neither_times_out_nor_revives_a_completed_job() {
 fn a_late_plan_does_not_retry_a_finished_job() {
     let mut world = World::new();
     let node = world.node(1);
-    let (id, _) = world.apply(1, DeploymentSpec { retries: 3, ..job("j") });
+    let (id, _) = world.apply(1, Specification { retries: 3, ..job("j") });
     attempt(&mut world, 1, id, 1, node);
     end(&mut world, 1, node, ExitOutcome::Code(1));
     let (reason, message, conditions) = (String::new(), String::new(), Vec::new());
@@ -113,9 +113,9 @@ fn the_leader_records_the_start_time_once() {
     assert_eq!(world.instance(1).running_since, Some(since));
 }
 
-fn on(spec: DeploymentSpec, names: &[&str]) -> DeploymentSpec {
+fn on(spec: Specification, names: &[&str]) -> Specification {
     let one = |name: &&str| Dependency { deployment: (*name).to_owned(), condition: DependencyCondition::Completed };
-    DeploymentSpec { depends_on: names.iter().map(one).collect(), ..spec }
+    Specification { depends_on: names.iter().map(one).collect(), ..spec }
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn instances_beyond_the_scale_are_ignored() {
     let mut world = World::new();
     let node = world.node(1);
     let autoscale = Some(Autoscale { min: 1, max: 3, target_cpu: 50 });
-    let (id, _) = world.apply(1, DeploymentSpec { autoscale, ..worker("w", 1) });
+    let (id, _) = world.apply(1, Specification { autoscale, ..worker("w", 1) });
     let create = |slot: u32| Action::CreateInstance {
         id: instance_id(slot.into()),
         deployment: id,

@@ -4,7 +4,7 @@ use crate::common;
 use crate::common::{World, job, join_token, name, worker};
 use ring_state::{Action, Command, EnrolMember, MemberState, NewIncarnation, RefusalCode, Reply};
 use ring_types::{
-    ClusterIncarnation, DeploymentSpec, Epoch, ExitOutcome, Generation, InstanceState, MemberId, Schedule, Timestamp, UnknownExit,
+    ClusterIncarnation, Epoch, ExitOutcome, Generation, InstanceState, MemberId, Schedule, Specification, Timestamp, UnknownExit,
 };
 
 fn second() -> ClusterIncarnation {
@@ -95,7 +95,7 @@ fn a_possibly_started_job_is_not_restarted_and_its_report_is_accepted() {
 #[test]
 fn a_restored_schedule_repeats_no_run() {
     let mut world = World::new();
-    let (deployment, _) = world.apply(1, DeploymentSpec { schedule: Some(Schedule::new("* * * * *")), ..job("backup") });
+    let (deployment, _) = world.apply(1, Specification { schedule: Some(Schedule::new("* * * * *")), ..job("backup") });
     let time = Timestamp(world.now + 60_000);
     world.now += 120_000;
     begin(&mut world, second(), 1);

@@ -13,8 +13,8 @@ use ring_state::{
 use ring_types::ingress::{IngressSettings, IngressView, Route, RouteProtocol, RouteTls};
 use ring_types::network::{NodeNetwork, NodeTunnel};
 use ring_types::{
-    CheckAction, CheckKind, DeploymentSpec, ExitOutcome, Goal, HealthCheck, InstanceState, KeyId, NodeInfo, Revision,
-    RuntimeKind, SecretId, Span, StopCause, Timestamp,
+    CheckAction, CheckKind, ExitOutcome, Goal, HealthCheck, InstanceState, KeyId, NodeInfo, Revision, RuntimeKind, SecretId,
+    Span, Specification, StopCause, Timestamp,
 };
 use uuid::Uuid;
 
@@ -56,7 +56,7 @@ fn with_secret(path: &str) -> Route {
 }
 
 /// A worker with a health check, so that its updates roll.
-fn web(namespace: &str, label: &str, routes: Vec<Route>) -> DeploymentSpec {
+fn web(namespace: &str, label: &str, routes: Vec<Route>) -> Specification {
     let check = HealthCheck {
         kind: CheckKind::Tcp { port: 80 },
         interval: Span::seconds(1),
@@ -67,16 +67,16 @@ fn web(namespace: &str, label: &str, routes: Vec<Route>) -> DeploymentSpec {
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
     };
-    DeploymentSpec { namespace: name(namespace), routes, health_checks: vec![check], ..worker(label, 1) }
+    Specification { namespace: name(namespace), routes, health_checks: vec![check], ..worker(label, 1) }
 }
 
-fn labelled(namespace: &str, label: &str, path: &str) -> DeploymentSpec {
+fn labelled(namespace: &str, label: &str, path: &str) -> Specification {
     let labels = [("enable", "true"), ("http.w.host", "a.test"), ("http.w.path", path)];
     let labels = labels.map(|(key, value)| (format!("sozune.{key}"), value.to_owned())).into();
-    DeploymentSpec { labels, ..web(namespace, label, Vec::new()) }
+    Specification { labels, ..web(namespace, label, Vec::new()) }
 }
 
-fn manifest(first: u128, specs: Vec<DeploymentSpec>) -> Command {
+fn manifest(first: u128, specs: Vec<Specification>) -> Command {
     let deployments = (first..).zip(specs).map(|(n, spec)| ApplyDeployment::new(deployment_id(n), Arc::new(spec))).collect();
     Command::Apply { namespaces: Vec::new(), configs: Vec::new(), deployments, force: false, rollout_deadline: None }
 }
@@ -214,8 +214,8 @@ fn labels_lose_conflicts_without_a_rejection() {
     assert_eq!(owners(&world), ["second"]);
 }
 
-fn changed(spec: DeploymentSpec, n: u128) -> DeploymentSpec {
-    DeploymentSpec { command: vec![format!("v{n}")], ..spec }
+fn changed(spec: Specification, n: u128) -> Specification {
+    Specification { command: vec![format!("v{n}")], ..spec }
 }
 
 #[test]
@@ -223,8 +223,8 @@ fn a_host_from_labels_keeps_its_owner_through_updates() {
     let mut world = cluster();
     // Both routes have the same age.
     world.run(manifest(1, vec![labelled("a", "first", "/"), labelled("b", "second", "/")]));
-    let replaced = DeploymentSpec { health_checks: Vec::new(), ..labelled("a", "first", "/new") };
-    let in_manifest = DeploymentSpec { health_checks: Vec::new(), ..web("a", "first", vec![route("/")]) };
+    let replaced = Specification { health_checks: Vec::new(), ..labelled("a", "first", "/new") };
+    let in_manifest = Specification { health_checks: Vec::new(), ..web("a", "first", vec![route("/")]) };
     let rolling = labelled("a", "first", "/");
     for (n, spec) in (3..).zip([rolling.clone(), rolling, replaced.clone(), in_manifest, replaced]) {
         world.apply(n, changed(spec, n));

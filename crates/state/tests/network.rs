@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use ring_state::{Action, ClusterVersionRow, Command, NetworkSnapshot, Reply, Row, SUPPORTED_VERSION, State};
 use ring_types::network::{AddressPlan, NetworkView, NodeNetwork, NodeTunnel, subnet_of};
 use ring_types::{
-    ClusterVersion, DeploymentSpec, ExitOutcome, Goal, InstanceState, NetworkMode, NodeInfo, RuntimeKind, Span, StopCause,
+    ClusterVersion, ExitOutcome, Goal, InstanceState, NetworkMode, NodeInfo, RuntimeKind, Span, Specification, StopCause,
 };
 
 fn join(world: &mut World, n: u128, key: u8, host_network: &str) {
@@ -29,12 +29,12 @@ fn cluster() -> World {
     world
 }
 
-fn service(namespace: &str, label: &str, allow_from: &[&str]) -> DeploymentSpec {
-    DeploymentSpec { namespace: name(namespace), allow_from: allow_from.iter().map(|&a| a.into()).collect(), ..worker(label, 1) }
+fn service(namespace: &str, label: &str, allow_from: &[&str]) -> Specification {
+    Specification { namespace: name(namespace), allow_from: allow_from.iter().map(|&a| a.into()).collect(), ..worker(label, 1) }
 }
 
 /// Runs deployment `n` with instance `n`.
-fn start(world: &mut World, n: u128, node: u128, spec: DeploymentSpec) {
+fn start(world: &mut World, n: u128, node: u128, spec: Specification) {
     world.apply(n, spec);
     world.create(n, deployment_id(n), node_id(node));
     world.claim(node_id(node), 1, n);
@@ -104,7 +104,7 @@ fn a_full_subnet_gets_a_second_one_and_a_full_block_gives_no_address() {
     assert_eq!((view(&world.state, 1).subnets.len(), view(&world.state, 1).endpoints.len()), (2, 27));
     (101..=162).for_each(|n| start(&mut world, n, 1, service(&format!("n{n}"), "w", &[])));
     assert!(world.instance(161).network_address.is_some() && world.instance(162).network_address.is_none());
-    start(&mut world, 200, 2, DeploymentSpec { network: NetworkMode::Host, ..worker("host", 1) });
+    start(&mut world, 200, 2, Specification { network: NetworkMode::Host, ..worker("host", 1) });
     assert_eq!(world.instance(200).network_address, None);
 }
 

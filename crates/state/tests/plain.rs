@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Command, Config, PlainCommand, PlainId, RefusalCode, Reply};
-use ring_types::{ClusterVersion, ConfigId, Permission, Revision, Timestamp, Volume, VolumeDriver, VolumeKind};
+use ring_types::{ClusterVersion, ConfigId, MountSpec, Permission, Revision, Timestamp, VolumeDriver, VolumeKind};
 use uuid::Uuid;
 
 use crate::common::{World, job, name};
@@ -56,7 +56,7 @@ fn only_force_deletes_an_object_in_use() {
     let mut world = World::new();
     world.run(put(1, "a", "", true));
     let mut spec = job("reader");
-    spec.volumes = vec![Volume {
+    spec.volumes = vec![MountSpec {
         kind: VolumeKind::Config,
         source: "a".into(),
         destination: "/a".into(),

@@ -143,7 +143,7 @@ fn scales_checks_nodes_and_leaders_emit_events() {
     assert_eq!(check.message, "health check 0 fails: HTTP 503");
 }
 
-fn checked(replicas: u32, image: &str) -> ring_types::DeploymentSpec {
+fn checked(replicas: u32, image: &str) -> ring_types::Specification {
     let mut spec = worker("web", replicas);
     spec.image = image.into();
     spec.health_checks = vec![ring_types::HealthCheck {

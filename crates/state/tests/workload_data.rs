@@ -8,7 +8,7 @@ use ring_state::{
     Action, ApplyDeployment, Command, CreateVolume, DeploymentChange, RefusalCode, RegistryPassword, Reply, RowKey, State, Volume,
 };
 use ring_types::{
-    DeploymentId, DeploymentSpec, InstanceState, KeyId, NodeId, NodeInfo, Permission, VolumeDriver, VolumeId, VolumeKind,
+    DeploymentId, InstanceState, KeyId, NodeId, NodeInfo, Permission, Specification, VolumeDriver, VolumeId, VolumeKind,
 };
 use uuid::Uuid;
 
@@ -16,9 +16,9 @@ fn volume_id(n: u128) -> VolumeId {
     VolumeId(Uuid::from_u128(n))
 }
 
-fn mount(source: &str, driver: VolumeDriver) -> ring_types::Volume {
+fn mount(source: &str, driver: VolumeDriver) -> ring_types::MountSpec {
     let (kind, destination) = (VolumeKind::Volume, format!("/{source}"));
-    ring_types::Volume {
+    ring_types::MountSpec {
         kind,
         source: source.into(),
         destination,
@@ -30,13 +30,13 @@ fn mount(source: &str, driver: VolumeDriver) -> ring_types::Volume {
     }
 }
 
-fn mounting(label: &str, sources: &[&str]) -> DeploymentSpec {
+fn mounting(label: &str, sources: &[&str]) -> Specification {
     let volumes = sources.iter().map(|source| mount(source, VolumeDriver::Local)).collect();
-    DeploymentSpec { volumes, ..worker(label, 1) }
+    Specification { volumes, ..worker(label, 1) }
 }
 
 /// Applies a specification. Its new volumes get the ids from 100 on.
-fn apply(world: &mut World, n: u128, spec: DeploymentSpec) -> (DeploymentId, DeploymentChange) {
+fn apply(world: &mut World, n: u128, spec: Specification) -> (DeploymentId, DeploymentChange) {
     let ids = spec.named_volumes().zip(100..).map(|((_, name), id)| (name.to_string(), volume_id(id)));
     let volumes: BTreeMap<_, _> = ids.collect();
     world.send(ApplyDeployment { volumes, ..ApplyDeployment::new(deployment_id(n), Arc::new(spec)) })
@@ -125,7 +125,7 @@ fn hosts_store_a_new_volume_under_its_id_when_its_agent_can() {
 fn an_nfs_volume_is_unbound_and_never_created_implicitly() {
     let mut world = World::new();
     let (n1, n2) = (world.node(1), world.node(2));
-    let spec = |label| DeploymentSpec { volumes: vec![mount("share", VolumeDriver::Nfs)], ..worker(label, 1) };
+    let spec = |label| Specification { volumes: vec![mount("share", VolumeDriver::Nfs)], ..worker(label, 1) };
     let (a, _) = apply(&mut world, 1, spec("a"));
     let (b, _) = apply(&mut world, 2, spec("b"));
     assert_eq!(world.state.volumes().count(), 0);
@@ -244,7 +244,7 @@ fn every_reference_of_a_deployment_keeps_its_object() {
     }
     let mut spec = worker("w", 1);
     spec.environment.insert("V".into(), ring_types::EnvValue::Secret("variable".into()));
-    spec.volumes = vec![ring_types::Volume { kind: VolumeKind::Secret, ..mount("file", VolumeDriver::Local) }];
+    spec.volumes = vec![ring_types::MountSpec { kind: VolumeKind::Secret, ..mount("file", VolumeDriver::Local) }];
     spec.config.image_pull_secret = Some("pull".into());
     world.apply(1, spec);
     for n in 1..=3 {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::{DeploymentSpec, Kind, OnNodeLoss, Permission, Volume, VolumeKind};
+use crate::{Kind, MountSpec, OnNodeLoss, Permission, Specification, VolumeKind};
 
 /// Folders of devices, kernel interfaces and sockets. Their contents do not survive a restart of the host.
 const TRANSIENT: [&str; 6] = ["/dev", "/proc", "/sys", "/run", "/var/run", "/tmp/.X11-unix"];
@@ -10,7 +10,7 @@ const TRANSIENT: [&str; 6] = ["/dev", "/proc", "/sys", "/run", "/var/run", "/tmp
 /// Hosts mount real disks below these transient folders.
 const MOUNTED_DISKS: [&str; 2] = ["/run/media", "/run/mnt"];
 
-impl Volume {
+impl MountSpec {
     /// A writable path of one host that is neither a socket nor a device. Only the name decides, because all control nodes need
     /// the same answer before any host has seen the path.
     pub fn is_data_folder(&self) -> bool {
@@ -22,9 +22,9 @@ impl Volume {
     }
 }
 
-impl DeploymentSpec {
+impl Specification {
     /// The mounts of host folders with data.
-    pub fn data_folders(&self) -> impl Iterator<Item = &Volume> {
+    pub fn data_folders(&self) -> impl Iterator<Item = &MountSpec> {
         self.volumes.iter().filter(|mount| mount.is_data_folder())
     }
 
@@ -48,8 +48,8 @@ mod tests {
     use super::*;
     use crate::VolumeDriver;
 
-    fn bind(source: &str) -> Volume {
-        Volume {
+    fn bind(source: &str) -> MountSpec {
+        MountSpec {
             kind: VolumeKind::Bind,
             source: source.to_owned(),
             destination: "/data".to_owned(),
@@ -69,7 +69,7 @@ mod tests {
         for path in ["/var/run/docker.sock", "/srv/app.sock", "/dev/ttyUSB0", "/run/dbus", "/sys/fs/cgroup", "/proc"] {
             assert!(!bind(path).is_data_folder(), "{path}");
         }
-        assert!(!Volume { permission: Permission::ReadOnly, ..bind("/srv/pg") }.is_data_folder());
-        assert!(!Volume { shared: true, ..bind("/srv/pg") }.is_data_folder());
+        assert!(!MountSpec { permission: Permission::ReadOnly, ..bind("/srv/pg") }.is_data_folder());
+        assert!(!MountSpec { shared: true, ..bind("/srv/pg") }.is_data_folder());
     }
 }

@@ -1,6 +1,6 @@
 //! The features that need a cluster version. No other file of the product contains a version number.
 
-use crate::{ClusterVersion, DeploymentSpec, Volume};
+use crate::{ClusterVersion, MountSpec, Specification};
 
 /// Declares [`Feature`]. A row is `Variant = "name in error messages";`, in the block of its cluster version.
 macro_rules! features {
@@ -129,7 +129,7 @@ impl ClusterVersion {
     }
 }
 
-impl DeploymentSpec {
+impl Specification {
     /// The features that the specification uses, possibly with repetitions.
     pub fn features(&self) -> impl Iterator<Item = Feature> {
         // The pattern has no `..`, so that a new field does not compile without a decision about its version.
@@ -179,8 +179,8 @@ impl DeploymentSpec {
     }
 }
 
-fn mount_features(mount: &Volume) -> impl Iterator<Item = Feature> {
-    let Volume { kind: _, source: _, destination: _, key: _, driver: _, permission: _, rollout_on_change, shared } = mount;
+fn mount_features(mount: &MountSpec) -> impl Iterator<Item = Feature> {
+    let MountSpec { kind: _, source: _, destination: _, key: _, driver: _, permission: _, rollout_on_change, shared } = mount;
     Feature::used([(*rollout_on_change, Feature::RolloutOnChange), (*shared, Feature::SharedMounts)])
 }
 
@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn a_specification_requires_the_version_of_its_newest_feature() {
         let name = Name::new("web").unwrap();
-        let mut spec = DeploymentSpec::new(name.clone(), name, Kind::Job, RuntimeKind::Docker, "web");
+        let mut spec = Specification::new(name.clone(), name, Kind::Job, RuntimeKind::Docker, "web");
         assert_eq!(ClusterVersion::required_for(spec.features()), ClusterVersion::FIRST);
         spec.stop_on_disconnect = Some(Span::seconds(30));
         assert_eq!(ClusterVersion::required_for(spec.features()), ClusterVersion(2));

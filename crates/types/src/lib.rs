@@ -22,6 +22,7 @@ pub mod network;
 mod node;
 mod plural;
 mod quantity;
+mod released;
 mod schemas;
 mod security;
 mod spec;
@@ -43,14 +44,15 @@ pub use health::{FailingCheck, Health};
 pub use id::*;
 pub use incarnation::{ClusterIncarnation, ClusterIncarnationError};
 pub use job::{Concurrency, IndexStatus, Overlap, Parallel, Schedule};
-pub use mount::{Permission, Volume, VolumeDriver, VolumeKind, is_export};
+pub use mount::{MountSpec, Permission, VolumeDriver, VolumeKind, is_export};
 pub use name::{Name, NameError, invisible};
 pub use node::{NodeCapacity, NodeInfo, NodeStatus, RuntimeReport};
 #[doc(hidden)]
 pub use plural::counted;
 pub use quantity::{Cpu, Memory, QuantityError};
+pub use released::{DeploymentSpec, Volume};
 pub use security::{HostPaths, SecurityLevel, export_violation, security_violations};
-pub use spec::{DeploymentSpec, Kind, NetworkMode, OnNodeLoss, RuntimeKind};
+pub use spec::{Kind, NetworkMode, OnNodeLoss, RuntimeKind, Specification};
 pub use spec_parts::{
     Autoscale, CheckAction, CheckKind, Constraint, Dependency, DependencyCondition, EnvValue, HealthCheck, ImageConfig,
     Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, Spread, UserConfig,

@@ -4,7 +4,6 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::Name;
 use crate::status::words;
@@ -53,9 +52,8 @@ pub enum VolumeDriver {
 words!(VolumeDriver { Local = "local", Nfs = "nfs" });
 
 /// A mount.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(as = Mount)]
-pub struct Volume {
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MountSpec {
     /// Source type.
     #[serde(rename = "type")]
     pub kind: VolumeKind,
@@ -72,7 +70,6 @@ pub struct Volume {
     pub permission: Permission,
     /// With `on_change: rollout`, the deployment restarts when the mounted config changes.
     #[serde(default, rename = "on_change", skip_serializing_if = "std::ops::Not::not", with = "on_change")]
-    #[schema(value_type = on_change::OnChange)]
     pub rollout_on_change: bool,
     /// All nodes share this host folder, so it ties no slot to a node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -80,27 +77,27 @@ pub struct Volume {
 }
 
 /// The manifest values `ignore` and `rollout`.
-mod on_change {
+pub(crate) mod on_change {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     #[derive(Serialize, Deserialize, utoipa::ToSchema)]
     #[serde(rename_all = "snake_case")]
-    pub(super) enum OnChange {
+    pub(crate) enum OnChange {
         Ignore,
         Rollout,
     }
 
     #[allow(clippy::trivially_copy_pass_by_ref)] // serde requires this signature.
-    pub(super) fn serialize<S: Serializer>(rollout: &bool, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(rollout: &bool, serializer: S) -> Result<S::Ok, S::Error> {
         if *rollout { OnChange::Rollout } else { OnChange::Ignore }.serialize(serializer)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
         OnChange::deserialize(deserializer).map(|value| matches!(value, OnChange::Rollout))
     }
 }
 
-impl Volume {
+impl MountSpec {
     /// The NFS export `server:/path` if the mount names one directly.
     pub fn export(&self) -> Option<&str> {
         let direct = self.kind == VolumeKind::Volume && self.driver == VolumeDriver::Nfs && is_export(&self.source);

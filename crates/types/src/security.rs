@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::mount::is_export;
 use crate::status::words;
-use crate::{CheckKind, DeploymentSpec, NetworkMode, Rule, RuntimeKind, Violation, VolumeKind};
+use crate::{CheckKind, NetworkMode, Rule, RuntimeKind, Specification, Violation, VolumeKind};
 
 /// The security level of a namespace, from the most access to the least.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ fn path_of(text: &str) -> (&str, &str) {
 }
 
 /// All fields of `spec` that the security level of its namespace does not allow. The paths are relative to the deployment.
-pub fn security_violations(spec: &DeploymentSpec, level: SecurityLevel, allowed: &HostPaths) -> Vec<Violation> {
+pub fn security_violations(spec: &Specification, level: SecurityLevel, allowed: &HostPaths) -> Vec<Violation> {
     if level == SecurityLevel::Privileged {
         return Vec::new();
     }
@@ -95,7 +95,7 @@ pub fn security_violations(spec: &DeploymentSpec, level: SecurityLevel, allowed:
 
 /// The violation of a named volume with an NFS export that the level does not allow.
 pub fn export_violation(
-    spec: &DeploymentSpec,
+    spec: &Specification,
     (level, allowed): (SecurityLevel, &HostPaths),
     mount: usize,
     export: &str,
@@ -109,7 +109,7 @@ pub fn export_violation(
 }
 
 struct SecurityCheck<'a> {
-    spec: &'a DeploymentSpec,
+    spec: &'a Specification,
     level: SecurityLevel,
     violations: Vec<Violation>,
 }

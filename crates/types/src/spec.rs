@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::ingress::Route;
 use crate::status::words;
 use crate::{
-    Autoscale, CheckKind, Concurrency, ContainerOptions, Dependency, EnvValue, HealthCheck, ImageConfig, Name, Parallel,
-    Placement, Port, Resources, RestartPolicy, Schedule, Span, Volume, VolumeKind,
+    Autoscale, CheckKind, Concurrency, ContainerOptions, Dependency, EnvValue, HealthCheck, ImageConfig, MountSpec, Name,
+    Parallel, Placement, Port, Resources, RestartPolicy, Schedule, Span, VolumeKind,
 };
 
 /// Worker or job.
@@ -72,7 +72,7 @@ words!(OnNodeLoss { Reschedule = "reschedule", Wait = "wait", Fail = "fail" });
 
 /// A deployment as requested, with all defaults filled in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeploymentSpec {
+pub struct Specification {
     pub namespace: Name,
     /// Name. It is unique in the namespace, except for deployments that are being deleted.
     pub name: Name,
@@ -91,7 +91,7 @@ pub struct DeploymentSpec {
     /// Published ports.
     pub ports: Vec<Port>,
     /// Mounts.
-    pub volumes: Vec<Volume>,
+    pub volumes: Vec<MountSpec>,
     pub labels: BTreeMap<String, String>,
     /// Requests and limits.
     pub resources: Resources,
@@ -142,7 +142,7 @@ pub struct DeploymentSpec {
     pub routes: Vec<Route>,
 }
 
-impl DeploymentSpec {
+impl Specification {
     /// A specification with these values and defaults for everything else.
     pub fn new(namespace: Name, name: Name, kind: Kind, runtime: RuntimeKind, image: &str) -> Self {
         Self {
@@ -250,7 +250,7 @@ impl DeploymentSpec {
     }
 
     /// The mounts of named volumes. Anonymous volumes and direct NFS exports have no name.
-    pub fn named_volumes(&self) -> impl Iterator<Item = (&Volume, Name)> {
+    pub fn named_volumes(&self) -> impl Iterator<Item = (&MountSpec, Name)> {
         self.volumes.iter().filter_map(|volume| volume.object().map(|name| (volume, name)))
     }
 }

@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 
 use crate::spec_limits::{MAX_DEPENDENCIES, MAX_REPLICAS, MAX_RETRIES};
 use crate::{
-    CheckKind, DeploymentSpec, EnvValue, Kind, Name, NetworkMode, Permission, Rule, RuntimeKind, Span, Violation, Volume,
+    CheckKind, EnvValue, Kind, MountSpec, Name, NetworkMode, Permission, Rule, RuntimeKind, Span, Specification, Violation,
     VolumeDriver, VolumeKind, invisible,
 };
 
 /// Checks a specification that a client applies. Paths are relative to the deployment. An empty result means valid.
-pub fn check(spec: &DeploymentSpec) -> Vec<Violation> {
+pub fn check(spec: &Specification) -> Vec<Violation> {
     let mut found = validate(spec);
     found.retain(|violation| !OLD_RULES.contains(&violation.code.as_str()));
     request_rules::rules(spec, &mut found);
@@ -28,7 +28,7 @@ const OLD_RULES: [&str; 3] =
 
 /// The rules of cluster version 3, in the order of the fields. The state machine uses them for rollbacks. Their results must
 /// never change, or members with different releases would have different states. Add new rules to [`check`].
-pub fn validate(spec: &DeploymentSpec) -> Vec<Violation> {
+pub fn validate(spec: &Specification) -> Vec<Violation> {
     let mut found = Vec::new();
     image(spec, &mut found);
     replicas(spec, &mut found);
@@ -45,7 +45,7 @@ pub fn validate(spec: &DeploymentSpec) -> Vec<Violation> {
     found
 }
 
-fn image(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn image(spec: &Specification, found: &mut Vec<Violation>) {
     if spec.image.trim().is_empty() && spec.runtime != RuntimeKind::Process {
         found.push(Violation::new("image", "deployment.image", Rule::Required, "image is required"));
     }
@@ -61,7 +61,7 @@ fn image(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     }
 }
 
-fn replicas(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn replicas(spec: &Specification, found: &mut Vec<Violation>) {
     if spec.replicas > MAX_REPLICAS {
         let message = format!("replicas is {}, at most {MAX_REPLICAS} are allowed", spec.replicas);
         found.push(Violation::new("replicas", "deployment.replicas", Rule::TooMany, message));
@@ -72,7 +72,7 @@ fn replicas(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     }
 }
 
-fn environment(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn environment(spec: &Specification, found: &mut Vec<Violation>) {
     for (name, value) in &spec.environment {
         let path = format!("environment.{name}");
         let mut chars = name.chars();
@@ -105,7 +105,7 @@ fn secret_name(name: &str, path: &str, code: &str, found: &mut Vec<Violation>) {
     }
 }
 
-fn ports(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn ports(spec: &Specification, found: &mut Vec<Violation>) {
     if spec.network == NetworkMode::Host && !spec.ports.is_empty() {
         let message = "with network mode host, the instance uses the ports of the host: remove ports, or use mode bridge";
         found.push(Violation::new("ports", "deployment.network.host", Rule::Ports, message));
@@ -127,7 +127,7 @@ fn ports(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     }
 }
 
-fn volumes(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn volumes(spec: &Specification, found: &mut Vec<Violation>) {
     let mut destinations = BTreeSet::new();
     for (i, volume) in spec.volumes.iter().enumerate() {
         let path = |field: &str| format!("volumes[{i}].{field}");
@@ -152,7 +152,7 @@ fn volumes(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     }
 }
 
-fn source(volume: &Volume, path: &str, found: &mut Vec<Violation>) {
+fn source(volume: &MountSpec, path: &str, found: &mut Vec<Violation>) {
     let anonymous = volume.kind == VolumeKind::Volume && volume.driver == VolumeDriver::Local;
     if volume.source.is_empty() {
         if !anonymous {
@@ -174,7 +174,7 @@ fn source(volume: &Volume, path: &str, found: &mut Vec<Violation>) {
     }
 }
 
-fn resources(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn resources(spec: &Specification, found: &mut Vec<Violation>) {
     let (limits, requests) = (&spec.resources.limits, &spec.resources.requests);
     if let (Some(limit), Some(request)) = (limits.cpu, requests.cpu)
         && request > limit
@@ -190,7 +190,7 @@ fn resources(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     }
 }
 
-fn checks(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn checks(spec: &Specification, found: &mut Vec<Violation>) {
     for (i, check) in spec.health_checks.iter().enumerate() {
         let path = |field: &str| format!("health_checks[{i}].{field}");
         if check.readiness && spec.kind == Kind::Job {
@@ -222,7 +222,7 @@ fn checks(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     }
 }
 
-fn credentials(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn credentials(spec: &Specification, found: &mut Vec<Violation>) {
     let config = &spec.config;
     let sources = [config.username.is_some(), config.use_host_auth, config.image_pull_secret.is_some()];
     if sources.into_iter().filter(|set| *set).count() > 1 {
@@ -234,7 +234,7 @@ fn credentials(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     }
 }
 
-fn autoscale(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn autoscale(spec: &Specification, found: &mut Vec<Violation>) {
     let Some(auto) = spec.autoscale else { return };
     if spec.kind == Kind::Job {
         found.push(Violation::new("autoscale", "deployment.autoscale", Rule::Job, "a job has one instance: remove autoscale"));
@@ -258,13 +258,13 @@ fn autoscale(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
 /// The minimum of `stop_on_disconnect`. Shorter interruptions occur with each change of the leader.
 const MIN_DISCONNECT: Span = Span::seconds(10);
 
-fn disconnect(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn disconnect(spec: &Specification, found: &mut Vec<Violation>) {
     let Some(limit) = spec.stop_on_disconnect.filter(|limit| *limit < MIN_DISCONNECT) else { return };
     let message = format!("stop_on_disconnect is {limit}, at least {MIN_DISCONNECT} is needed: increase or remove it");
     found.push(Violation::new("stop_on_disconnect", "deployment.stop_on_disconnect", Rule::Range, message));
 }
 
-fn job_only(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn job_only(spec: &Specification, found: &mut Vec<Violation>) {
     if spec.kind == Kind::Job {
         if spec.timeout.is_some_and(|timeout| timeout.0 == 0) {
             found.push(Violation::new(
@@ -293,7 +293,7 @@ fn job_only(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     }
 }
 
-fn dependencies(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn dependencies(spec: &Specification, found: &mut Vec<Violation>) {
     if spec.depends_on.len() > MAX_DEPENDENCIES {
         let message = format!("{} dependencies, at most {MAX_DEPENDENCIES} are allowed", spec.depends_on.len());
         found.push(Violation::new("depends_on", "deployment.depends_on", Rule::TooMany, message));
@@ -316,11 +316,11 @@ mod tests {
     use super::*;
     use crate::{Autoscale, Dependency, DependencyCondition, Port, Protocol, Span};
 
-    fn spec() -> DeploymentSpec {
-        DeploymentSpec::new(Name::new("ns").unwrap(), Name::new("web").unwrap(), Kind::Worker, RuntimeKind::Docker, "web:1")
+    fn spec() -> Specification {
+        Specification::new(Name::new("ns").unwrap(), Name::new("web").unwrap(), Kind::Worker, RuntimeKind::Docker, "web:1")
     }
 
-    fn codes(spec: &DeploymentSpec) -> Vec<String> {
+    fn codes(spec: &Specification) -> Vec<String> {
         validate(spec).into_iter().map(|v| v.code).collect()
     }
 
@@ -352,24 +352,24 @@ mod tests {
 
     #[test]
     fn job_settings_are_bounded() {
-        let mut job = DeploymentSpec { kind: Kind::Job, timeout: Some(Span::ZERO), retries: 101, ..spec() };
+        let mut job = Specification { kind: Kind::Job, timeout: Some(Span::ZERO), retries: 101, ..spec() };
         assert_eq!(codes(&job), ["deployment.timeout.zero", "deployment.retries.too_many"]);
         (job.timeout, job.retries) = (Some(Span(1)), 100);
         assert_eq!(validate(&job), []);
-        let worker = DeploymentSpec { kind: Kind::Worker, ..job };
+        let worker = Specification { kind: Kind::Worker, ..job };
         assert_eq!(codes(&worker), ["deployment.timeout.worker", "deployment.retries.worker"]);
     }
 
     #[test]
     fn self_and_duplicate_dependencies_are_rejected() {
         let on = |name: &str| Dependency { deployment: name.to_owned(), condition: DependencyCondition::Completed };
-        let spec = DeploymentSpec { depends_on: vec![on("web"), on("db"), on("db")], ..spec() };
+        let spec = Specification { depends_on: vec![on("web"), on("db"), on("db")], ..spec() };
         assert_eq!(codes(&spec), ["deployment.depends_on.cycle", "deployment.depends_on.duplicate"]);
     }
 
     #[test]
     fn autoscaled_workers_are_validated_at_their_maximum() {
-        let mut spec = DeploymentSpec { autoscale: Some(Autoscale { min: 2, max: 4, target_cpu: 50 }), ..spec() };
+        let mut spec = Specification { autoscale: Some(Autoscale { min: 2, max: 4, target_cpu: 50 }), ..spec() };
         assert_eq!((spec.wanted(), spec.most()), (2, 4), "the initial number must be within the bounds");
         spec.network = NetworkMode::Host;
         assert_eq!(codes(&spec), ["deployment.network.host.replicas"]);

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, now};
-use ring_types::{DeploymentSpec, Kind, StartFailure, Timestamp, Volume};
+use ring_types::{Kind, MountSpec, Specification, StartFailure, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::file::SavedValue;
@@ -80,7 +80,7 @@ impl Folders {
     }
 
     /// Remembers the unknown folders of an instance that runs already.
-    pub(crate) async fn adopt(&self, spec: &DeploymentSpec, slot: u32) {
+    pub(crate) async fn adopt(&self, spec: &Specification, slot: u32) {
         let mut found = Vec::new();
         for volume in spec.volumes.iter().filter(|volume| volume.is_data_folder()) {
             let key = key(spec, slot, volume);
@@ -96,7 +96,7 @@ impl Folders {
     pub(crate) fn explain(workload: &Workload, error: RuntimeError) -> RuntimeError {
         let names_missing_path = ["there is no such path", "there is no path", "the path does not exist"];
         let is_missing = names_missing_path.iter().any(|words| error.message.contains(words));
-        let is_named = |volume: &&Volume| is_missing && error.message.contains(&format!("'{}'", volume.source));
+        let is_named = |volume: &&MountSpec| is_missing && error.message.contains(&format!("'{}'", volume.source));
         let mut used = workload.spec.volumes.iter().filter(|v| v.is_data_folder() && workload.data.used.contains(&v.destination));
         let named = used.find(is_named);
         named.map_or(error, |volume| missing(workload, volume))
@@ -119,19 +119,19 @@ impl Folders {
     }
 }
 
-fn key(spec: &DeploymentSpec, slot: u32, volume: &Volume) -> String {
+fn key(spec: &Specification, slot: u32, volume: &MountSpec) -> String {
     format!("{}/{}/{slot} {}", spec.namespace, spec.name, volume.source)
 }
 
-fn describe(volume: &Volume) -> String {
+fn describe(volume: &MountSpec) -> String {
     format!("the folder '{}' at '{}'", volume.source, volume.destination)
 }
 
-fn missing(workload: &Workload, volume: &Volume) -> RuntimeError {
+fn missing(workload: &Workload, volume: &MountSpec) -> RuntimeError {
     workload.missing_data(&describe(volume), "its disk is not mounted, because the folder does not exist")
 }
 
-fn unreadable(workload: &Workload, volume: &Volume, error: &io::Error) -> RuntimeError {
+fn unreadable(workload: &Workload, volume: &MountSpec, error: &io::Error) -> RuntimeError {
     if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) {
         return missing(workload, volume);
     }

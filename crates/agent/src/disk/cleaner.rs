@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ring_proto::agent::v1::{PruneProgress, PrunedImage};
 use ring_runtime::{ImageStore, RuntimeError, RuntimeErrorKind, by_digest, now};
-use ring_types::{DeploymentSpec, PullPolicy, RuntimeKind, Span};
+use ring_types::{PullPolicy, RuntimeKind, Span, Specification};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_mins(1);
 const PULL_TIME: Span = Span::seconds(600);
 
 /// The specification and the image digest of each assignment.
-pub(crate) type Assigned = Vec<(Arc<DeploymentSpec>, Option<String>)>;
+pub(crate) type Assigned = Vec<(Arc<Specification>, Option<String>)>;
 
 pub(super) enum Request {
     /// The agent needs space. `done` receives the number of deleted images.

@@ -11,7 +11,7 @@ use ring_runtime::{
     StoredImage, Workload,
 };
 use ring_types::{
-    DeploymentId, DeploymentSpec, Generation, InstanceId, Kind, Name, RuntimeKind, RuntimeReport, Span, StartFailure,
+    DeploymentId, Generation, InstanceId, Kind, Name, RuntimeKind, RuntimeReport, Span, Specification, StartFailure,
 };
 use tokio::sync::Notify;
 use uuid::Uuid;
@@ -171,7 +171,7 @@ impl Run {
             instance: InstanceId(Uuid::nil()),
             deployment: DeploymentId(Uuid::nil()),
             generation: Generation(1),
-            spec: Arc::new(DeploymentSpec::new(name("shop"), name("web"), Kind::Worker, RuntimeKind::Docker, image)),
+            spec: Arc::new(Specification::new(name("shop"), name("web"), Kind::Worker, RuntimeKind::Docker, image)),
             environment: BTreeMap::new(),
             files: Vec::new(),
             registry: None,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use ring_runtime::{Runtime, RuntimeError, RuntimeErrorKind};
 use ring_types::{
-    CheckKind, DeploymentSpec, HealthCheck, InstanceId, NetworkMode, RuntimeKind, Span, Timestamp, without_error_number,
+    CheckKind, HealthCheck, InstanceId, NetworkMode, RuntimeKind, Span, Specification, Timestamp, without_error_number,
 };
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -24,7 +24,7 @@ const MAX_OUTPUT_CHARS: usize = 200;
 /// The instance to probe.
 pub(crate) struct ProbeTarget {
     pub(crate) instance: InstanceId,
-    pub(crate) spec: Arc<DeploymentSpec>,
+    pub(crate) spec: Arc<Specification>,
     pub(crate) runtime: Arc<dyn Runtime>,
     /// Network address of the instance, if it has its own.
     pub(crate) address: Option<String>,

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use ring_runtime::AnonymousVolumes;
-use ring_types::{DeploymentSpec, Goal, InstanceId, InstanceState, Permission, Volume};
+use ring_types::{Goal, InstanceId, InstanceState, MountSpec, Permission, Specification};
 
 use super::{InstanceEntry, Instances};
 use crate::desired::Desired;
@@ -14,7 +14,7 @@ use crate::mailbox::Presence;
 
 impl Instances {
     /// Whether an instance that the cluster has given up may still write to the data of `instance`.
-    pub(crate) fn has_other_writer(&self, instance: InstanceId, spec: &DeploymentSpec, slot_volumes: &AnonymousVolumes) -> bool {
+    pub(crate) fn has_other_writer(&self, instance: InstanceId, spec: &Specification, slot_volumes: &AnonymousVolumes) -> bool {
         if slot_volumes.is_empty() && data(spec).next().is_none() {
             return false;
         }
@@ -26,9 +26,10 @@ impl Instances {
 }
 
 impl InstanceEntry {
-    fn may_write_to(&self, spec: &DeploymentSpec) -> bool {
+    fn may_write_to(&self, spec: &Specification) -> bool {
         // Each runtime has its own volumes, so only host folders connect two runtimes.
-        let can_reach = self.mailbox.runtime().is_none_or(|kind| kind == spec.runtime) || data(spec).any(Volume::is_data_folder);
+        let can_reach =
+            self.mailbox.runtime().is_none_or(|kind| kind == spec.runtime) || data(spec).any(MountSpec::is_data_folder);
         let is_given_up = match &self.desired {
             Desired::Unknown => false,
             Desired::Unassigned => true,
@@ -41,12 +42,12 @@ impl InstanceEntry {
 }
 
 /// The writable named volumes and data folders.
-fn data(spec: &DeploymentSpec) -> impl Iterator<Item = &Volume> {
+fn data(spec: &Specification) -> impl Iterator<Item = &MountSpec> {
     spec.volumes.iter().filter(|v| v.is_data_folder() || (v.permission == Permission::ReadWrite && v.object().is_some()))
 }
 
-fn shares_data(a: &DeploymentSpec, b: &DeploymentSpec) -> bool {
-    let overlap = |one: &Volume, other: &Volume| {
+fn shares_data(a: &Specification, b: &Specification) -> bool {
+    let overlap = |one: &MountSpec, other: &MountSpec| {
         let (first, second) = (Path::new(&one.source), Path::new(&other.source));
         let same_scope = one.kind == other.kind && (one.is_data_folder() || a.namespace == b.namespace);
         same_scope && (first.starts_with(second) || second.starts_with(first))

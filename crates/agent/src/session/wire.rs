@@ -9,8 +9,8 @@ use ring_proto::state::v1::Goal as WireGoal;
 use ring_runtime::{MountedFile, RegistryLogin};
 use ring_state::InstanceReport;
 use ring_types::{
-    ClusterVersion, DeploymentId, DeploymentSpec, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Revision,
-    Span,
+    ClusterVersion, DeploymentId, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Revision, Span,
+    Specification,
 };
 
 use crate::desired::Assignment;
@@ -48,13 +48,13 @@ fn assignment(
     instance: InstanceId,
     revision: Revision,
     message: wire::Assignment,
-    jobs: &mut BTreeMap<DeploymentId, Arc<DeploymentSpec>>,
+    jobs: &mut BTreeMap<DeploymentId, Arc<Specification>>,
 ) -> Result<Assignment, String> {
     let goal = WireGoal::try_from(message.goal).map_err(|e| e.to_string())?;
     let state = u16::try_from(message.state).ok().and_then(InstanceState::from_number);
     let deployment: DeploymentId = message.deployment_id.parse().map_err(|_| "the assignment has no valid deployment id")?;
     let spec = match message.spec {
-        Some(spec) => Arc::new(DeploymentSpec::from_wire(spec).map_err(|e| e.to_string())?),
+        Some(spec) => Arc::new(Specification::from_wire(spec).map_err(|e| e.to_string())?),
         None => Arc::clone(jobs.get(&deployment).ok_or("the assignment has no specification")?),
     };
     if spec.parallel.is_some() {
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn the_indexes_of_a_job_share_one_specification() {
-        let mut spec = DeploymentSpec::clone(&sample(InstanceState::Running, Goal::Run).spec);
+        let mut spec = Specification::clone(&sample(InstanceState::Running, Goal::Run).spec);
         spec.parallel = Some(ring_types::Parallel { completions: 2, parallelism: 2, max_failed: None });
         let first = wire::Assignment { spec: Some(spec.to_wire()), ..message() };
         let second = wire::Assignment { spec: None, slot: 1, ..message() };

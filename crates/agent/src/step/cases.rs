@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ring_runtime::{Observed, Prepared};
 use ring_types::{
-    DeploymentId, DeploymentSpec, ExitOutcome, ExitStatus, Generation, Goal, Health, InstanceId, InstanceState, Kind, Name,
-    NodeId, Revision, RuntimeKind, Span, StartFailure, Timestamp, UnknownExit,
+    DeploymentId, ExitOutcome, ExitStatus, Generation, Goal, Health, InstanceId, InstanceState, Kind, Name, NodeId, Revision,
+    RuntimeKind, Span, Specification, StartFailure, Timestamp, UnknownExit,
 };
 use uuid::Uuid;
 
@@ -28,7 +28,7 @@ pub(crate) fn assignment(state: InstanceState, goal: Goal) -> Assignment {
         deployment: DeploymentId(Uuid::from_u128(2)),
         generation: Generation(1 + goal as u64),
         revision: Revision(10),
-        spec: Arc::new(DeploymentSpec::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Docker, "job:1")),
+        spec: Arc::new(Specification::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Docker, "job:1")),
         goal,
         state,
         shutdown_delay: Span::ZERO,

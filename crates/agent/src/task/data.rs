@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_runtime::{AnonymousVolumes, ExistingData, Prepared, Runtime, RuntimeError, Workload};
-use ring_types::{DeploymentSpec, EnvValue, Kind, Volume, VolumeDriver};
+use ring_types::{EnvValue, Kind, MountSpec, Specification, VolumeDriver};
 
 use super::InstanceTask;
 use crate::context::Context;
@@ -71,7 +71,7 @@ impl InstanceTask {
     /// Remembers the folders of a worker that an earlier release has started, or that has changed its slot.
     pub(super) fn adopt_folders(&mut self) {
         let Desired::Assigned(assignment) = &self.desired else { return };
-        let has_folders = assignment.spec.kind == Kind::Worker && assignment.spec.volumes.iter().any(Volume::is_data_folder);
+        let has_folders = assignment.spec.kind == Kind::Worker && assignment.spec.volumes.iter().any(MountSpec::is_data_folder);
         if has_folders && self.folders_slot.replace(assignment.slot) != Some(assignment.slot) {
             let (context, spec, slot) = (Arc::clone(&self.context), Arc::clone(&assignment.spec), assignment.slot);
             // Each path has a timeout, so this task ends by itself.
@@ -113,11 +113,11 @@ pub(super) async fn prepare(
 }
 
 /// The specification with the exports of volumes on a file server, because drivers do not know these volumes by name.
-fn with_exports(spec: &Arc<DeploymentSpec>, exports: &BTreeMap<String, String>) -> Arc<DeploymentSpec> {
+fn with_exports(spec: &Arc<Specification>, exports: &BTreeMap<String, String>) -> Arc<Specification> {
     if exports.is_empty() {
         return Arc::clone(spec);
     }
-    let mut spec = DeploymentSpec::clone(spec);
+    let mut spec = Specification::clone(spec);
     for volume in spec.volumes.iter_mut().filter(|volume| volume.object().is_some()) {
         if let Some(export) = exports.get(&volume.source) {
             volume.source.clone_from(export);

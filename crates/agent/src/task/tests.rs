@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU32;
 use std::thread;
 
 use ring_runtime::{FakeCall, FakeRuntime};
-use ring_types::{ExitOutcome, HostPaths, NodeId, Permission, Volume, VolumeDriver, VolumeKind};
+use ring_types::{ExitOutcome, HostPaths, MountSpec, NodeId, Permission, VolumeDriver, VolumeKind};
 use tokio::sync::mpsc;
 
 use super::*;
@@ -67,7 +67,7 @@ async fn a_stop_does_not_wait_for_a_hung_host_path() {
     );
     let (dir, runtime) = (tempfile::tempdir().unwrap(), FakeRuntime::new(RuntimeKind::Docker));
     let mut run = assignment(InstanceState::Claimed, Goal::Run);
-    Arc::make_mut(&mut run.spec).volumes.push(Volume {
+    Arc::make_mut(&mut run.spec).volumes.push(MountSpec {
         kind: VolumeKind::Bind,
         source: "/mnt/data".to_owned(),
         destination: "/data".to_owned(),

@@ -8,18 +8,18 @@ use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::{Assignments, KeptVolumes};
 use ring_runtime::{AnonymousVolumes, FakeCall, FakeScript, Observed};
 use ring_types::{
-    DeploymentSpec, ExitOutcome, Goal, InstanceId, InstanceState, Kind, Permission, Span, StartFailure, Volume, VolumeDriver,
+    ExitOutcome, Goal, InstanceId, InstanceState, Kind, MountSpec, Permission, Span, Specification, StartFailure, VolumeDriver,
     VolumeKind,
 };
 
 use crate::host::{Host, job};
 
-fn worker(volumes: Vec<Volume>) -> DeploymentSpec {
-    DeploymentSpec { kind: Kind::Worker, volumes, stop_grace: Span::seconds(600), ..job() }
+fn worker(volumes: Vec<MountSpec>) -> Specification {
+    Specification { kind: Kind::Worker, volumes, stop_grace: Span::seconds(600), ..job() }
 }
 
-fn mount(kind: VolumeKind, source: &str) -> Volume {
-    Volume {
+fn mount(kind: VolumeKind, source: &str) -> MountSpec {
+    MountSpec {
         kind,
         source: source.to_owned(),
         destination: "/data".to_owned(),
@@ -31,12 +31,12 @@ fn mount(kind: VolumeKind, source: &str) -> Volume {
     }
 }
 
-fn folder(path: &Path) -> DeploymentSpec {
+fn folder(path: &Path) -> Specification {
     worker(vec![mount(VolumeKind::Bind, path.to_str().unwrap())])
 }
 
 /// A host in a cluster of this version. Its image declares a volume.
-async fn host_of(spec: DeploymentSpec, version: u32) -> Host {
+async fn host_of(spec: Specification, version: u32) -> Host {
     let mut host = Host::of(spec).await;
     host.runtime.script_default(FakeScript { image_volumes: vec!["/image".to_owned()], ..FakeScript::default() });
     host.plane.state().level = version;

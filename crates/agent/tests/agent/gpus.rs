@@ -2,7 +2,7 @@
 
 use ring_agent::Gpus;
 use ring_proto::agent::v1::{Welcome, control_message::Message};
-use ring_types::{DeploymentSpec, InstanceState, Parallel};
+use ring_types::{InstanceState, Parallel, Specification};
 
 use crate::host::{Host, job};
 
@@ -13,7 +13,7 @@ fn ids() -> Vec<String> {
 #[tokio::test]
 async fn an_instance_receives_its_index_and_its_gpus() {
     let parallel = Some(Parallel { completions: 9, parallelism: 1, max_failed: None });
-    let mut host = Host::of(DeploymentSpec { parallel, ..job() }).await;
+    let mut host = Host::of(Specification { parallel, ..job() }).await;
     host.rules.gpus = Gpus::new(ids()).unwrap();
     let instance = host.plane.assign(1);
     host.plane.state().instances.entry(instance).and_modify(|known| (known.slot, known.gpus) = (7, ids()));

@@ -4,7 +4,7 @@ use ring_proto::agent::v1::question::{About, HealthHistory};
 use ring_proto::agent::v1::{ProbeResult, answer};
 use ring_runtime::{FakeCall, FakeExec, FakeScript, NativeHealth, NativeProbe, NativeVerdict};
 use ring_types::{
-    CheckAction, CheckKind, DeploymentSpec, Goal, Health, HealthCheck, InstanceId, InstanceState, Kind, NetworkMode, Span,
+    CheckAction, CheckKind, Goal, Health, HealthCheck, InstanceId, InstanceState, Kind, NetworkMode, Span, Specification,
     Timestamp,
 };
 
@@ -28,15 +28,15 @@ fn tcp(port: u16) -> HealthCheck {
     HealthCheck { kind: CheckKind::Tcp { port }, readiness: false, ..command() }
 }
 
-fn worker(health_checks: Vec<HealthCheck>) -> DeploymentSpec {
-    DeploymentSpec { kind: Kind::Worker, network: NetworkMode::Host, health_checks, ..job() }
+fn worker(health_checks: Vec<HealthCheck>) -> Specification {
+    Specification { kind: Kind::Worker, network: NetworkMode::Host, health_checks, ..job() }
 }
 
 fn exits(code: i32) -> FakeScript {
     FakeScript { exec: FakeExec::Exits(code, format!("says {code}")), ..FakeScript::default() }
 }
 
-async fn started(spec: DeploymentSpec, script: FakeScript) -> Host {
+async fn started(spec: Specification, script: FakeScript) -> Host {
     let mut host = Host::of(spec).await;
     host.runtime.script_default(script);
     host.start();

@@ -9,7 +9,7 @@ use ring_agent::{
     Agent, AgentConfig, AgentError, AgentTiming, ConnectError, ControlConnector, HostRules, Ledger, LedgerError, Record,
 };
 use ring_runtime::{FakeCall, FakeRuntime, Ingress, Runtime};
-use ring_types::{DeploymentSpec, InstanceId, Kind, Name, NodeId, RuntimeKind};
+use ring_types::{InstanceId, Kind, Name, NodeId, RuntimeKind, Specification};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -50,9 +50,9 @@ struct Running {
     stop: oneshot::Sender<()>,
 }
 
-pub(crate) fn job() -> DeploymentSpec {
+pub(crate) fn job() -> Specification {
     let name = |text| Name::new(text).unwrap();
-    DeploymentSpec::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Docker, "job:1")
+    Specification::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Docker, "job:1")
 }
 
 impl Host {
@@ -62,7 +62,7 @@ impl Host {
     }
 
     /// A host whose instances have this specification.
-    pub(crate) async fn of(spec: DeploymentSpec) -> Self {
+    pub(crate) async fn of(spec: Specification) -> Self {
         let plane = Plane::start(spec).await;
         let runtime = FakeRuntime::new(RuntimeKind::Docker);
         let addresses = vec![plane.address.to_string()];

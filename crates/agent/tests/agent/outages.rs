@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ring_runtime::{FakeCall, FakeRuntime, FakeScript, Observed};
 use ring_types::{
-    CheckAction, CheckKind, DeploymentSpec, ExitOutcome, Goal, HealthCheck, InstanceId, InstanceState, Kind, NetworkMode,
-    RuntimeKind, Span,
+    CheckAction, CheckKind, ExitOutcome, Goal, HealthCheck, InstanceId, InstanceState, Kind, NetworkMode, RuntimeKind, Span,
+    Specification,
 };
 use tokio::net::TcpListener;
 
@@ -42,7 +42,7 @@ fn tcp(port: u16) -> HealthCheck {
 
 /// A host with a running worker.
 async fn running(health_checks: Vec<HealthCheck>) -> (Host, InstanceId) {
-    let mut host = Host::of(DeploymentSpec { kind: Kind::Worker, network: NetworkMode::Host, health_checks, ..job() }).await;
+    let mut host = Host::of(Specification { kind: Kind::Worker, network: NetworkMode::Host, health_checks, ..job() }).await;
     host.runtime.script_default(FakeScript { visible_process: true, ..FakeScript::default() });
     host.plane.state().level = 5;
     host.start();

@@ -17,7 +17,7 @@ use ring_proto::agent::v1::{
     KeptVolumes, LeaveReply, LogLine, Question, ReportReply, ReportRequest, StreamEnd, Welcome, exec_output,
 };
 use ring_state::InstanceReport;
-use ring_types::{DeploymentSpec, ExitOutcome, Goal, Health, InstanceId, InstanceState, NodeInfo};
+use ring_types::{ExitOutcome, Goal, Health, InstanceId, InstanceState, NodeInfo, Specification};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::{Request, Response, Status, Streaming};
@@ -90,12 +90,12 @@ pub(crate) struct State {
 pub(crate) struct Plane {
     state: Arc<Mutex<State>>,
     changed: Arc<watch::Sender<u64>>,
-    pub(crate) spec: Arc<DeploymentSpec>,
+    pub(crate) spec: Arc<Specification>,
     pub(crate) address: SocketAddr,
 }
 
 impl Plane {
-    pub(crate) async fn start(spec: DeploymentSpec) -> Self {
+    pub(crate) async fn start(spec: Specification) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let plane = Self { state: Arc::default(), changed: Arc::default(), spec: Arc::new(spec), address };

@@ -13,10 +13,10 @@ use super::{Client, ClientError};
 use crate::LOGS_INCOMPLETE;
 use crate::model::{
     ApplyReply, AuditEntry, ClusterStatus, Config, CreateJoinToken, CreateNamespace, CreateSecret, CreateToken, CreateUser,
-    CreateVolume, Deployment, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken, KeyRotation, LogGaps,
-    LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage, ObjectReply, PlanReply,
-    Prune, PruneReply, PutSecret, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret, Token, TransferLeader,
-    UpdateUser, User, Volume,
+    CreateVolume, Deployment, DeploymentDetails, DeploymentEvent, DeploymentMetrics, Health, HealthCheckResult, JoinToken,
+    KeyRotation, LogGaps, LogItem, LogLine, LoginReply, LoginRequest, Member, Move, Namespace, Node, NodePatch, NodeUsage,
+    ObjectReply, PlanReply, Prune, PruneReply, PutSecret, Rebalance, RebalanceRequest, RevisionReply, ScaleDeployment, Secret,
+    Token, TransferLeader, UpdateUser, User, Volume,
 };
 use crate::query::{AuditQuery, DeploymentQuery, EventQuery, HealthCheckQuery, LogQuery};
 
@@ -90,6 +90,11 @@ impl Client {
 
     /// Returns a deployment.
     pub async fn deployment(&self, id: DeploymentId) -> Reply<Deployment> {
+        self.get_at(&format!("/deployments/{id}")).await
+    }
+
+    /// Returns a deployment with its complete specification.
+    pub async fn deployment_details(&self, id: DeploymentId) -> Reply<DeploymentDetails> {
         self.get_at(&format!("/deployments/{id}")).await
     }
 

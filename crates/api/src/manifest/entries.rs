@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{DeploymentSpec, Name};
+use ring_types::{Name, Specification};
 
-/// A valid manifest with all defaults filled in.
+/// A valid manifest with all defaults filled in. It gains fields, so other programs use `Manifest`.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Manifest {
+pub struct ParsedManifest {
     /// Namespaces in the order of the text.
     pub namespaces: Vec<NamespaceEntry>,
     /// Configs in the order of the text.
     pub configs: Vec<ConfigEntry>,
     /// Deployments in the order of the text.
-    pub deployments: Vec<DeploymentEntry>,
+    pub deployments: Vec<ParsedDeployment>,
 }
 
 /// A namespace of a manifest.
@@ -42,21 +43,22 @@ pub struct ConfigEntry {
 }
 
 /// A deployment of a manifest.
+#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq)]
-pub struct DeploymentEntry {
+pub struct ParsedDeployment {
     /// Key in the manifest.
     pub label: String,
     /// Specification.
-    pub spec: DeploymentSpec,
+    pub spec: Specification,
     /// The value of `config.password`. It is stored encrypted and is never part of the specification.
     pub registry_password: Option<String>,
     /// Warnings about the deployment.
     pub warnings: Vec<String>,
 }
 
-impl std::fmt::Debug for DeploymentEntry {
+impl std::fmt::Debug for ParsedDeployment {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut out = f.debug_struct("DeploymentEntry");
+        let mut out = f.debug_struct("ParsedDeployment");
         out.field("label", &self.label).field("spec", &self.spec).field("warnings", &self.warnings).finish_non_exhaustive()
     }
 }

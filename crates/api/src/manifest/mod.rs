@@ -3,7 +3,7 @@
 //! The parser converts the text to a tree with line numbers. Then variables are replaced in the tree, so that a value cannot
 //! change the structure. Finally, the tree is converted to specifications. All errors are collected and reported.
 //!
-//! Each field is one row of a table. The parser, the JSON schema, the reference and [`to_manifest`] follow from these rows.
+//! Each field is one row of a table. The parser, the JSON schema, the reference and `to_manifest` follow from these rows.
 
 mod compat;
 pub mod compose;
@@ -13,6 +13,7 @@ mod fields;
 mod files;
 mod local_mounts;
 mod read;
+mod released;
 mod request;
 mod schema;
 mod schema_forms;
@@ -24,10 +25,11 @@ mod variables;
 mod write;
 
 pub use defaults::{Defaults, set_defaults};
-pub use entries::{ConfigEntry, DeploymentEntry, Manifest, NamespaceEntry};
+pub use entries::{ConfigEntry, NamespaceEntry, ParsedDeployment, ParsedManifest};
 pub use fields::SECTIONS;
 pub use files::{take_in_files, take_in_files_as_bytes};
 pub use local_mounts::convert_local_mounts;
+pub use released::{DeploymentEntry, Manifest};
 pub use schema::{request_schemas, schema};
 pub use syntax::{Entry, MAX_DEPLOYMENTS, MAX_MISTAKES, ManifestError, Node, Value};
 pub use table::{Field, Section};

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use ring_types::{Rule, Violation};
 
-use super::entries::{DeploymentEntry, Manifest};
+use super::entries::{ParsedDeployment, ParsedManifest};
 use super::fields::{MANIFEST, read_deployment};
 use super::syntax::{ManifestError, Node, documents, foreign};
 use super::table::{FieldPath, Reader};
 
-impl Manifest {
+impl ParsedManifest {
     /// Reads the JSON form that the command line sends. A single deployment is also valid.
     ///
     /// # Errors
@@ -80,7 +80,7 @@ impl Manifest {
 }
 
 /// The labels of deployments in a dependency cycle. Empty if there is none.
-fn find_cycle(entries: &[DeploymentEntry]) -> Vec<String> {
+fn find_cycle(entries: &[ParsedDeployment]) -> Vec<String> {
     let mut by_name = BTreeMap::new();
     for (i, entry) in entries.iter().enumerate() {
         by_name.insert((entry.spec.namespace.as_str(), entry.spec.name.as_str()), i);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ring_types::{DeploymentSpec, Feature, Kind};
+use ring_types::{Feature, Kind, Specification};
 use serde_json::{Map, Value as Json};
 
 use super::fields::{DEPLOYMENT, DeploymentFields};
@@ -13,12 +13,14 @@ use crate::model::{Deployment, DeploymentOptions};
 ///
 /// Fields that need a cluster version appear only if the specification uses them, so servers of earlier releases accept the
 /// result. A specification has no registry password: a caller has to add `config.password` beside `config.username`.
-pub fn to_manifest(spec: &DeploymentSpec) -> Json {
+#[doc(hidden)]
+pub fn to_manifest(spec: &Specification) -> Json {
     DeploymentFields::from(spec).to_json()
 }
 
 /// The features of the cluster that the manifest of a specification needs.
-pub fn required_features(spec: &DeploymentSpec) -> BTreeSet<Feature> {
+#[doc(hidden)]
+pub fn required_features(spec: &Specification) -> BTreeSet<Feature> {
     let mut found = BTreeSet::new();
     add_features(&to_manifest(spec), DEPLOYMENT.shape(), &mut found);
     found
@@ -35,7 +37,9 @@ fn add_features(value: &Json, shape: Shape, found: &mut BTreeSet<Feature>) {
     }
 }
 
-/// The deployment in a reply of the server as one deployment of a manifest, without its state and its registry password.
+/// The reply of a control node before cluster version 5 as one deployment of a manifest, without its state and its registry
+/// password. Later control nodes send `DeploymentDetails::manifest`, which also has the later fields.
+#[doc(hidden)]
 pub fn reply_to_manifest(deployment: &Deployment) -> Map<String, Json> {
     // A reply has the names and forms of a manifest, with the following exceptions.
     let mut reply = serde_json::json!(deployment);
@@ -51,8 +55,9 @@ pub fn reply_to_manifest(deployment: &Deployment) -> Map<String, Json> {
     }
 }
 
-impl From<&DeploymentSpec> for DeploymentOptions {
-    fn from(spec: &DeploymentSpec) -> Self {
+#[doc(hidden)]
+impl From<&Specification> for DeploymentOptions {
+    fn from(spec: &Specification) -> Self {
         // Each of these fields needs a feature. The check keeps lists of thousands of plain deployments fast.
         if spec.features().next().is_none() {
             return Self::default();

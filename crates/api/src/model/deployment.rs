@@ -201,6 +201,29 @@ pub struct Deployment {
     pub version: u64,
 }
 
+/// A deployment with its complete specification.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DeploymentDetails {
+    #[serde(flatten)]
+    pub deployment: Deployment,
+    /// The specification as one deployment of a manifest, without the registry password. Only here are the fields of cluster
+    /// version 5 and later. Control nodes of earlier releases omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<ManifestDeployment>)]
+    pub manifest: Option<serde_json::Map<String, serde_json::Value>>,
+}
+
+/// Names the schema that `manifest::request_schemas` puts in its place.
+#[derive(ToSchema)]
+struct ManifestDeployment {}
+
+impl DeploymentDetails {
+    pub const fn new(deployment: Deployment, manifest: Option<serde_json::Map<String, serde_json::Value>>) -> Self {
+        Self { deployment, manifest }
+    }
+}
+
 impl Deployment {
     /// True if this is the current version of its name. It is not deleted, not a failed update, and not being replaced.
     pub fn stands(&self) -> bool {

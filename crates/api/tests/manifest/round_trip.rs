@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use ring_api::manifest::{Manifest, Node, required_features, to_manifest};
+use ring_api::manifest::{Node, ParsedManifest, required_features, to_manifest};
 use ring_api::model::DeploymentOptions;
-use ring_types::{DeploymentSpec, EnvValue, Feature};
+use ring_types::{EnvValue, Feature, Specification};
 use serde_json::{Value, json};
 
 use super::{ROWS, deployment};
 use crate::validator::Schema;
 
-fn read(deployment: &Value) -> Option<DeploymentSpec> {
-    Some(Manifest::from_json(deployment.to_string().as_bytes()).ok()?.deployments.remove(0).spec)
+fn read(deployment: &Value) -> Option<Specification> {
+    Some(ParsedManifest::from_json(deployment.to_string().as_bytes()).ok()?.deployments.remove(0).spec)
 }
 
 /// Lists are joined and maps are merged, so that the fields of one map also occur together.
@@ -29,7 +29,7 @@ fn merge(all: &mut Value, more: Value) {
 }
 
 /// Adds each example that keeps the deployment valid.
-fn combine(examples: Vec<&str>) -> DeploymentSpec {
+fn combine(examples: Vec<&str>) -> Specification {
     let mut all = json!({ "name": "w", "namespace": "n", "image": "i:1" });
     for example in examples {
         let mut larger = all.clone();
@@ -42,7 +42,7 @@ fn combine(examples: Vec<&str>) -> DeploymentSpec {
     read(&all).unwrap()
 }
 
-fn specs() -> impl Strategy<Value = DeploymentSpec> {
+fn specs() -> impl Strategy<Value = Specification> {
     let examples = ROWS.iter().map(|row| row.2).chain(["on_node_loss: reschedule"; 5]).filter(|written| !written.is_empty());
     let examples = prop::collection::vec(prop::sample::select(examples.collect::<Vec<_>>()), 0..30);
     (examples, "[^\\x00]{0,8}|true|null|1\\.10|\\$A").prop_map(|(examples, text)| {
@@ -54,7 +54,7 @@ fn specs() -> impl Strategy<Value = DeploymentSpec> {
     })
 }
 
-fn assert_round_trip(spec: &DeploymentSpec) {
+fn assert_round_trip(spec: &Specification) {
     let mut written = to_manifest(spec);
     if spec.config.username.is_some() {
         written["config"]["password"] = "p".into();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use ring_api::client::Client;
 use ring_api::errors::ErrorCode;
-use ring_api::manifest::Manifest;
+use ring_api::manifest::ParsedManifest;
 use ring_api::query::DeploymentQuery;
 use ring_types::DeploymentStatus;
 
@@ -64,7 +64,7 @@ fn report(object: &str, deleted: Result<(), CliError>) -> Result<Option<CliError
     }
 }
 
-async fn delete_deployments(client: &Client, manifest: &Manifest) -> Result<Vec<CliError>, CliError> {
+async fn delete_deployments(client: &Client, manifest: &ParsedManifest) -> Result<Vec<CliError>, CliError> {
     let namespaces: BTreeSet<_> = manifest.deployments.iter().map(|entry| entry.spec.namespace.to_string()).collect();
     if namespaces.is_empty() {
         return Ok(Vec::new());
@@ -92,7 +92,7 @@ async fn delete_deployments(client: &Client, manifest: &Manifest) -> Result<Vec<
     Ok(failures)
 }
 
-async fn delete_configs(client: &Client, manifest: &Manifest) -> Result<Vec<CliError>, CliError> {
+async fn delete_configs(client: &Client, manifest: &ParsedManifest) -> Result<Vec<CliError>, CliError> {
     if manifest.configs.is_empty() {
         return Ok(Vec::new());
     }
@@ -113,7 +113,7 @@ async fn delete_configs(client: &Client, manifest: &Manifest) -> Result<Vec<CliE
 }
 
 /// Deletes the namespaces when their instances have stopped. A namespace with other objects stays.
-async fn delete_namespaces(client: &Client, manifest: &Manifest) -> Result<Vec<CliError>, CliError> {
+async fn delete_namespaces(client: &Client, manifest: &ParsedManifest) -> Result<Vec<CliError>, CliError> {
     let mut failures = Vec::new();
     for name in manifest.namespaces.iter().map(|entry| entry.name.as_str()) {
         let (namespaces, statuses) = (vec![name.to_owned()], vec![DeploymentStatus::Deleted]);

@@ -204,7 +204,7 @@ fn job_result(job: Option<&Deployment>, failure: Option<CliError>) -> (Result<Re
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use ring_api::manifest::Manifest;
+    use ring_api::manifest::ParsedManifest;
 
     use super::*;
 
@@ -214,10 +214,10 @@ mod tests {
         run: Run,
     }
 
-    fn spec(line: &[&str]) -> ring_types::DeploymentSpec {
+    fn spec(line: &[&str]) -> ring_types::Specification {
         let run = Line::try_parse_from([&["run"][..], line].concat()).unwrap().run;
         let namespace = run.namespace.clone().unwrap_or_else(|| Name::new("default").unwrap());
-        let manifest = Manifest::from_json(manifest(&run, &namespace, "a").to_string().as_bytes()).unwrap();
+        let manifest = ParsedManifest::from_json(manifest(&run, &namespace, "a").to_string().as_bytes()).unwrap();
         manifest.deployments[0].spec.clone()
     }
 

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use ring_state::{ApplyDeployment, Command, EnrolNode, Entry, InstanceReport, Reply, RowKey, State};
 use ring_store::{Change, Committed, Leadership, MemberError, MemberVersion, ProposeError, StoreStatus, Update};
 use ring_types::{
-    Cpu, DeploymentId, DeploymentSpec, ExitOutcome, ExitStatus, InstanceId, InstanceState, Kind, MemberId, Memory, Name,
-    NodeCapacity, NodeId, NodeInfo, RequestId, RuntimeKind, RuntimeReport, Timestamp,
+    Cpu, DeploymentId, ExitOutcome, ExitStatus, InstanceId, InstanceState, Kind, MemberId, Memory, Name, NodeCapacity, NodeId,
+    NodeInfo, RequestId, RuntimeKind, RuntimeReport, Specification, Timestamp,
 };
 use tokio::sync::{broadcast, watch};
 use uuid::Uuid;
@@ -187,7 +187,7 @@ impl FakeCluster {
         *self.0.proposals.borrow()
     }
 
-    pub(crate) fn create(&self, spec: DeploymentSpec) -> DeploymentId {
+    pub(crate) fn create(&self, spec: Specification) -> DeploymentId {
         let id = DeploymentId(Uuid::now_v7());
         self.apply(Command::Apply {
             namespaces: Vec::new(),
@@ -200,7 +200,7 @@ impl FakeCluster {
     }
 
     /// Creates a deployment without a notification.
-    pub(crate) fn create_unnotified(&self, spec: DeploymentSpec) -> DeploymentId {
+    pub(crate) fn create_unnotified(&self, spec: Specification) -> DeploymentId {
         let id = DeploymentId(Uuid::now_v7());
         Self::write(
             &mut lock(&self.0.state),
@@ -262,14 +262,14 @@ impl FakeCluster {
     }
 }
 
-fn spec(name: &str, kind: Kind) -> DeploymentSpec {
-    DeploymentSpec::new(Name::new("ns").unwrap(), Name::new(name).unwrap(), kind, RuntimeKind::Docker, "img")
+fn spec(name: &str, kind: Kind) -> Specification {
+    Specification::new(Name::new("ns").unwrap(), Name::new(name).unwrap(), kind, RuntimeKind::Docker, "img")
 }
 
-pub(crate) fn job(name: &str) -> DeploymentSpec {
+pub(crate) fn job(name: &str) -> Specification {
     spec(name, Kind::Job)
 }
 
-pub(crate) fn worker(name: &str, replicas: u32) -> DeploymentSpec {
-    DeploymentSpec { replicas, ..spec(name, Kind::Worker) }
+pub(crate) fn worker(name: &str, replicas: u32) -> Specification {
+    Specification { replicas, ..spec(name, Kind::Worker) }
 }

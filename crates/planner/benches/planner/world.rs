@@ -6,8 +6,8 @@ use std::sync::Arc;
 use ring_planner::{IdSource, Plan, PlanTime, plan};
 use ring_state::{ApplyDeployment, Command, EnrolNode, Entry, Reply, State};
 use ring_types::{
-    ConfigId, Cpu, DeploymentId, DeploymentSpec, EnvValue, InstanceId, KeyId, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo,
-    RequestId, RuntimeKind, RuntimeReport, SecretId, Timestamp,
+    ConfigId, Cpu, DeploymentId, EnvValue, InstanceId, KeyId, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, RequestId,
+    RuntimeKind, RuntimeReport, SecretId, Specification, Timestamp,
 };
 use uuid::Uuid;
 
@@ -59,9 +59,9 @@ pub(crate) fn name(text: &str) -> Name {
 }
 
 /// Returns a typical worker.
-pub(crate) fn worker(namespace: &str, label: &str, replicas: u32) -> DeploymentSpec {
+pub(crate) fn worker(namespace: &str, label: &str, replicas: u32) -> Specification {
     let image = "registry.example.com/team/service:1.4.2";
-    let mut spec = DeploymentSpec::new(name(namespace), name(label), Kind::Worker, RuntimeKind::Docker, image);
+    let mut spec = Specification::new(name(namespace), name(label), Kind::Worker, RuntimeKind::Docker, image);
     spec.replicas = replicas;
     spec.resources.requests.cpu = Some(Cpu(250));
     spec.resources.requests.memory = Some(Memory(512 << 20));
@@ -125,7 +125,7 @@ impl World {
         all
     }
 
-    pub(crate) fn apply(&mut self, specs: Vec<DeploymentSpec>) -> Vec<DeploymentId> {
+    pub(crate) fn apply(&mut self, specs: Vec<Specification>) -> Vec<DeploymentId> {
         let one = |spec| ApplyDeployment::new(DeploymentId(self.ids.random()), Arc::new(spec));
         let deployments = specs.into_iter().map(one).collect();
         match self.run(apply(deployments)) {

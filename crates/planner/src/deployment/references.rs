@@ -3,7 +3,7 @@
 use std::fmt;
 
 use ring_state::State;
-use ring_types::{DeploymentSpec, EnvValue, Name, VolumeDriver, VolumeKind};
+use ring_types::{EnvValue, Name, Specification, VolumeDriver, VolumeKind};
 
 /// A missing object, with the field that references it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,12 +53,12 @@ impl fmt::Display for MissingReference {
 }
 
 /// Returns the first missing object.
-pub(crate) fn find_missing(state: &State, spec: &DeploymentSpec) -> Option<MissingReference> {
+pub(crate) fn find_missing(state: &State, spec: &Specification) -> Option<MissingReference> {
     let found = missing_secret(state, spec).or_else(|| missing_config(state, spec)).or_else(|| missing_volume(state, spec));
     found.map(|(fault, field)| MissingReference { fault, field, namespace: spec.namespace.clone() })
 }
 
-fn missing_secret(state: &State, spec: &DeploymentSpec) -> Option<(Fault, String)> {
+fn missing_secret(state: &State, spec: &Specification) -> Option<(Fault, String)> {
     let environment = spec.environment.iter().filter_map(|(variable, value)| match value {
         EnvValue::Secret(name) => Some((name, format!("environment.{variable}"))),
         EnvValue::Plain(_) => None,
@@ -71,7 +71,7 @@ fn missing_secret(state: &State, spec: &DeploymentSpec) -> Option<(Fault, String
     all.find(|(name, _)| !exists(name)).map(|(name, field)| (Fault::Secret(name.clone()), field))
 }
 
-fn missing_config(state: &State, spec: &DeploymentSpec) -> Option<(Fault, String)> {
+fn missing_config(state: &State, spec: &Specification) -> Option<(Fault, String)> {
     let mut mounts = spec.volumes.iter().enumerate().filter(|(_, volume)| volume.kind == VolumeKind::Config);
     mounts.find_map(|(i, volume)| {
         let name = &volume.source;
@@ -82,7 +82,7 @@ fn missing_config(state: &State, spec: &DeploymentSpec) -> Option<(Fault, String
     })
 }
 
-fn missing_volume(state: &State, spec: &DeploymentSpec) -> Option<(Fault, String)> {
+fn missing_volume(state: &State, spec: &Specification) -> Option<(Fault, String)> {
     spec.volumes.iter().enumerate().find_map(|(i, mount)| {
         let name = mount.object()?;
         let field = format!("volumes[{i}].source");

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ring_state::{Deployment, Node, RejectionReason, Usage, Volume};
-use ring_types::{ClusterVersion, Constraint, DeploymentSpec, Feature, NetworkMode, NodeId, NodeStatus, Port, Protocol};
+use ring_types::{ClusterVersion, Constraint, Feature, NetworkMode, NodeId, NodeStatus, Port, Protocol, Specification};
 
 use super::{InstanceCounts, Placer};
 
@@ -13,7 +13,7 @@ pub(super) fn label<'n>(node: &'n Node, key: &str) -> Option<&'n str> {
 }
 
 /// Returns the highest number of instances of all versions of a deployment on one node.
-fn instance_limit(spec: &DeploymentSpec) -> Option<u32> {
+fn instance_limit(spec: &Specification) -> Option<u32> {
     if spec.network == NetworkMode::Host { Some(1) } else { spec.placement.max_per_node }
 }
 
@@ -79,14 +79,14 @@ impl Placer<'_> {
     }
 
     /// Rejects an ingress node if the ingress needs a published port. Unlike a port of an instance, it does not become free.
-    fn ingress_port(&self, node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason> {
+    fn ingress_port(&self, node: &Node, spec: &Specification) -> Option<RejectionReason> {
         let is_needed =
             |port: &&Port| node.ingress && port.protocol == Protocol::Tcp && self.state.is_ingress_port(port.published);
         let port = spec.ports.iter().find(is_needed)?.published;
         Some(RejectionReason::Constraint(format!("no ingress role (the ingress uses port {port})")))
     }
 
-    fn port_taken(&self, node: NodeId, spec: &DeploymentSpec) -> Option<RejectionReason> {
+    fn port_taken(&self, node: NodeId, spec: &Specification) -> Option<RejectionReason> {
         let is_used = |port: &&Port| {
             let planned = self.ports.get(&node).into_iter().flatten().copied();
             let holders = self.state.instances_publishing(node, port.published).filter(|i| !self.released.contains(&i.id));
@@ -101,13 +101,13 @@ fn not_ready(node: &Node) -> Option<RejectionReason> {
     (node.status != NodeStatus::Ready).then_some(RejectionReason::NotReady)
 }
 
-fn runtime_missing(node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason> {
+fn runtime_missing(node: &Node, spec: &Specification) -> Option<RejectionReason> {
     let usable = node.info.runtimes.iter().any(|report| report.kind == spec.runtime && report.problem.is_none());
     (!usable).then(|| RejectionReason::RuntimeMissing(spec.runtime.to_string()))
 }
 
 /// Returns the oldest version of agents that supports all fields. An older agent would ignore them.
-pub(super) fn required_agent(spec: &DeploymentSpec) -> ClusterVersion {
+pub(super) fn required_agent(spec: &Specification) -> ClusterVersion {
     // Control nodes alone implement the other features. An ingress node reaches only the instances of agents that know routes.
     let needs_agent = |feature: &Feature| {
         matches!(feature, Feature::ParallelJobs | Feature::ContainerOptions | Feature::Routes | Feature::StopOnDisconnect)
@@ -115,33 +115,33 @@ pub(super) fn required_agent(spec: &DeploymentSpec) -> ClusterVersion {
     ClusterVersion::required_for(spec.features().filter(needs_agent))
 }
 
-fn agent_too_old(node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason> {
+fn agent_too_old(node: &Node, spec: &Specification) -> Option<RejectionReason> {
     (node.info.level < required_agent(spec)).then_some(RejectionReason::AgentTooOld)
 }
 
 /// Returns true if the placement rules of the deployment exclude this node.
-pub(super) fn is_excluded(node: &Node, spec: &DeploymentSpec) -> bool {
+pub(super) fn is_excluded(node: &Node, spec: &Specification) -> bool {
     is_not_named(node, spec) || violated_constraint(node, spec).is_some()
 }
 
-fn violated_rule(node: &Node, spec: &DeploymentSpec) -> Option<RejectionReason> {
+fn violated_rule(node: &Node, spec: &Specification) -> Option<RejectionReason> {
     if is_not_named(node, spec) {
         return Some(RejectionReason::Constraint(format!("node in {}", spec.placement.nodes.join(", "))));
     }
     violated_constraint(node, spec).map(|constraint| RejectionReason::Constraint(constraint.to_string()))
 }
 
-fn is_not_named(node: &Node, spec: &DeploymentSpec) -> bool {
+fn is_not_named(node: &Node, spec: &Specification) -> bool {
     let named = &spec.placement.nodes;
     !named.is_empty() && !named.iter().any(|name| name == node.name.as_str())
 }
 
-fn violated_constraint<'s>(node: &Node, spec: &'s DeploymentSpec) -> Option<&'s Constraint> {
+fn violated_constraint<'s>(node: &Node, spec: &'s Specification) -> Option<&'s Constraint> {
     spec.placement.constraints.iter().find(|c| (label(node, &c.label) == Some(c.value.as_str())) != c.equal)
 }
 
 /// The state machine uses the same calculation when it checks the placement.
-fn insufficient_capacity(node: &Node, usage: Usage, spec: &DeploymentSpec) -> Option<RejectionReason> {
+fn insufficient_capacity(node: &Node, usage: Usage, spec: &Specification) -> Option<RejectionReason> {
     let (cpu, memory) = spec.resources.reserved();
     let gap = |used: u64, requested: u64, capacity: u64| used.saturating_add(requested).saturating_sub(capacity.max(used));
     let cpu_gap = gap(usage.cpu.0, cpu.0, node.info.capacity.cpu.0);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Node, State};
-use ring_types::{DeploymentSpec, InstanceId, NodeId, Spread};
+use ring_types::{InstanceId, NodeId, Specification, Spread};
 
 use super::filter::label;
 use crate::deployment::view::InstanceView;
@@ -17,7 +17,7 @@ pub(crate) struct InstanceCounts {
 
 impl InstanceCounts {
     /// Counts all instances that may run.
-    pub(crate) fn from_views(state: &State, spec: &DeploymentSpec, views: &[InstanceView<'_>]) -> Self {
+    pub(crate) fn from_views(state: &State, spec: &Specification, views: &[InstanceView<'_>]) -> Self {
         let mut own = Self::default();
         for view in views.iter().filter(|view| view.may_run()) {
             own.add(state.node(view.node).map(|node| &**node), view.node, spec);
@@ -26,7 +26,7 @@ impl InstanceCounts {
     }
 
     /// Counts all instances on their nodes after the planned migrations. The migration of `but` does not count.
-    pub(crate) fn after_moves(state: &State, spec: &DeploymentSpec, views: &[InstanceView<'_>], but: InstanceId) -> Self {
+    pub(crate) fn after_moves(state: &State, spec: &Specification, views: &[InstanceView<'_>], but: InstanceId) -> Self {
         let mut own = Self::default();
         for view in views.iter().filter(|view| view.may_run()) {
             let pending = view.pending_move().filter(|_| view.id != but);
@@ -36,7 +36,7 @@ impl InstanceCounts {
         own
     }
 
-    pub(super) fn add(&mut self, node: Option<&Node>, id: NodeId, spec: &DeploymentSpec) {
+    pub(super) fn add(&mut self, node: Option<&Node>, id: NodeId, spec: &Specification) {
         *self.nodes.entry(id).or_default() += 1;
         if let (Some(node), Spread::Label(key)) = (node, &spec.placement.spread) {
             let value = label(node, key).unwrap_or_default();
@@ -45,7 +45,7 @@ impl InstanceCounts {
     }
 
     /// Returns the counts without one instance on this node.
-    pub(super) fn without_one(&self, node: &Node, spec: &DeploymentSpec) -> Self {
+    pub(super) fn without_one(&self, node: &Node, spec: &Specification) -> Self {
         let mut rest = self.clone();
         if let Some(count) = rest.nodes.get_mut(&node.id) {
             *count = count.saturating_sub(1);

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use ring_state::{Deployment, Instance, Node, State, Usage, may_run};
 use ring_types::{
-    ClusterVersion, Constraint, Cpu, DeploymentId, DeploymentSpec, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, VolumeId,
+    ClusterVersion, Constraint, Cpu, DeploymentId, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, Specification, VolumeId,
 };
 
 pub(crate) use improvement::Improvement;
@@ -47,7 +47,7 @@ pub(crate) struct Placer<'a> {
     state: &'a State,
     used: BTreeMap<NodeId, Usage>,
     /// Specifications with published ports that this plan has placed, by node.
-    ports: BTreeMap<NodeId, Vec<&'a DeploymentSpec>>,
+    ports: BTreeMap<NodeId, Vec<&'a Specification>>,
     /// Volumes that this plan has bound to a node.
     volumes: BTreeMap<VolumeId, NodeId>,
     cursor: Option<NodeId>,

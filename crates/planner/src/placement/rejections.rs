@@ -1,7 +1,7 @@
 //! Collects the reasons why no node is suitable for an instance.
 
 use ring_state::{Node, PlacementFailure, RejectedNodes, RejectionReason};
-use ring_types::{DeploymentSpec, NodeStatus};
+use ring_types::{NodeStatus, Specification};
 
 /// No node is suitable.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(super) struct RejectionCounts {
 }
 
 impl RejectionCounts {
-    pub(super) fn add(&mut self, node: &Node, reason: RejectionReason, spec: &DeploymentSpec) {
+    pub(super) fn add(&mut self, node: &Node, reason: RejectionReason, spec: &Specification) {
         self.check_size(node, spec);
         let Some(same) = self.reasons.iter_mut().find(|known| same_reason(&known.reason, &reason)) else {
             self.reasons.push(RejectedNodes { reason, nodes: 1 });
@@ -43,7 +43,7 @@ impl RejectionCounts {
         }
     }
 
-    fn check_size(&mut self, node: &Node, spec: &DeploymentSpec) {
+    fn check_size(&mut self, node: &Node, spec: &Specification) {
         let (cpu, memory) = spec.resources.reserved();
         let capacity = node.info.capacity;
         let has_runtime = node.info.runtimes.iter().any(|report| report.kind == spec.runtime);

@@ -1,7 +1,7 @@
 //! Scores suitable nodes.
 
 use ring_state::{Deployment, FailedStart, Node, State, Usage};
-use ring_types::{DeploymentSpec, NodeId, Span, Spread};
+use ring_types::{NodeId, Span, Specification, Spread};
 
 use super::{InstanceCounts, filter::label};
 
@@ -32,7 +32,7 @@ pub(super) struct Score {
     pub(super) instances: u32,
 }
 
-pub(super) fn score(node: &Node, usage: Usage, spec: &DeploymentSpec, counts: &InstanceCounts) -> Score {
+pub(super) fn score(node: &Node, usage: Usage, spec: &Specification, counts: &InstanceCounts) -> Score {
     let group = match &spec.placement.spread {
         Spread::Node => 0,
         Spread::Label(key) => counts.in_group(label(node, key).unwrap_or_default()),
@@ -40,7 +40,7 @@ pub(super) fn score(node: &Node, usage: Usage, spec: &DeploymentSpec, counts: &I
     Score { group, on_node: counts.on_node(node.id), load: load(node, usage, spec), instances: usage.instances }
 }
 
-fn load(node: &Node, usage: Usage, spec: &DeploymentSpec) -> u64 {
+fn load(node: &Node, usage: Usage, spec: &Specification) -> u64 {
     let (cpu, memory) = spec.resources.reserved();
     let capacity = node.info.capacity;
     let cpu = thousandths(usage.cpu.0.saturating_add(cpu.0), capacity.cpu.0);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ring_planner::{PendingDeployments, affected};
 use ring_state::{Command, Entry, RowKey, State};
-use ring_types::{DeploymentId, DeploymentSpec, EnvValue, ExitOutcome, KeyId, NodeStatus, RequestId, SecretId};
+use ring_types::{DeploymentId, EnvValue, ExitOutcome, KeyId, NodeStatus, RequestId, SecretId, Specification};
 
 use crate::world::{World, job, name, needs, worker};
 
@@ -85,7 +85,7 @@ fn the_exit_of_a_predecessor_affects_its_successor() {
     let old = world.create(worker("w", 1));
     world.settle();
     world.run_all(old);
-    let new = world.create(DeploymentSpec { image: "other".to_owned(), ..worker("w", 1) });
+    let new = world.create(Specification { image: "other".to_owned(), ..worker("w", 1) });
     world.settle();
     let first = world.live(old)[0].id;
     assert_eq!(changed(&mut world, |w| w.end(first, ExitOutcome::Code(0))), BTreeSet::from([old, new]));

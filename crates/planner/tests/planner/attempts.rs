@@ -1,20 +1,20 @@
 //! Tests timeouts and retries of jobs.
 
 use ring_types::{
-    Condition, DeploymentSpec, DeploymentStatus, ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeStatus,
-    OnNodeLoss, Span, StartFailure, StopCause,
+    Condition, DeploymentStatus, ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeStatus, OnNodeLoss, Span,
+    Specification, StartFailure, StopCause,
 };
 
 use crate::world::{World, creates, job};
 
 const TERMINATED: ExitOutcome = ExitOutcome::Signal { signal: 15, oom_killed: false };
 
-fn tried(retries: u32) -> DeploymentSpec {
-    DeploymentSpec { retries, ..job("j") }
+fn tried(retries: u32) -> Specification {
+    Specification { retries, ..job("j") }
 }
 
-fn timed(seconds: u64) -> DeploymentSpec {
-    DeploymentSpec { timeout: Some(Span::seconds(seconds)), ..job("j") }
+fn timed(seconds: u64) -> Specification {
+    Specification { timeout: Some(Span::seconds(seconds)), ..job("j") }
 }
 
 /// Returns the running instance of a job.
@@ -191,7 +191,7 @@ fn a_command_that_cannot_be_run_is_not_retried() {
 #[test]
 fn a_timeout_uses_an_attempt() {
     let mut world = World::with_nodes(1);
-    let id = world.create(DeploymentSpec { retries: 1, ..timed(2) });
+    let id = world.create(Specification { retries: 1, ..timed(2) });
     for number in 1..=2 {
         let instance = running(&mut world, id);
         assert_eq!(world.state.instance(instance).unwrap().attempt, number);
@@ -255,7 +255,7 @@ fn an_unknown_exit_is_final_by_default() {
 /// Creates a job whose lost attempt was replaced by another one. With `on_node_loss: reschedule`, both may run.
 fn lost_and_followed() -> (World, ring_types::DeploymentId, InstanceId, InstanceId) {
     let mut world = World::with_nodes(2);
-    let id = world.create(DeploymentSpec { on_node_loss: OnNodeLoss::Reschedule, ..tried(1) });
+    let id = world.create(Specification { on_node_loss: OnNodeLoss::Reschedule, ..tried(1) });
     let first = running(&mut world, id);
     let node = world.live(id)[0].node;
     world.set_node(node, NodeStatus::Lost);

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use ring_planner::{AutoscaleOptions, Load, autoscale};
 use ring_state::{Action, Command, EventKind, Reply};
-use ring_types::{Autoscale, Cpu, DeploymentId, DeploymentSpec, Goal, InstanceId, NodeId, Span};
+use ring_types::{Autoscale, Cpu, DeploymentId, Goal, InstanceId, NodeId, Span, Specification};
 
 use crate::world::{World, needs, worker};
 
-fn scaled(replicas: u32, min: u32, max: u32) -> DeploymentSpec {
-    DeploymentSpec { autoscale: Some(Autoscale { min, max, target_cpu: 50 }), ..needs(worker("w", replicas), 1000, 1) }
+fn scaled(replicas: u32, min: u32, max: u32) -> Specification {
+    Specification { autoscale: Some(Autoscale { min, max, target_cpu: 50 }), ..needs(worker("w", replicas), 1000, 1) }
 }
 
 /// Creates a cluster with one such worker that has been running for a long time.
@@ -149,7 +149,7 @@ fn the_scale_is_kept_when_the_manifest_changes() {
     act(&mut world, &busy);
     let events: Vec<_> = world.state.events(id).filter(|e| e.kind == EventKind::Autoscaled).map(|e| e.message.clone()).collect();
     assert_eq!(events, ["replicas 4 to 8: cpu at 100 % of 1, target 50 %"]);
-    assert_eq!(world.create(DeploymentSpec { replicas: 2, ..scaled(4, 1, 10) }), id);
+    assert_eq!(world.create(Specification { replicas: 2, ..scaled(4, 1, 10) }), id);
     assert_eq!(world.deployment(id).desired_replicas(), 8, "replicas is only the initial number");
     let new = world.create(scaled(2, 1, 6));
     assert_ne!(new, id);

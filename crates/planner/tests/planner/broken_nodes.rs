@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ring_planner::{LeaseOptions, check_leases};
 use ring_state::{Command, InstanceReport, NodeUpdate};
 use ring_types::{
-    DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeId, NodeInfo, NodeStatus, Span, StartFailure,
+    DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeId, NodeInfo, NodeStatus, Span, Specification, StartFailure,
 };
 
 use crate::data_world::with_folder;
@@ -33,11 +33,11 @@ fn end_grace_period(world: &mut World) -> usize {
     lost.len()
 }
 
-fn unchecked(image: &str) -> DeploymentSpec {
-    DeploymentSpec { image: image.to_owned(), ..worker("db", 3) }
+fn unchecked(image: &str) -> Specification {
+    Specification { image: image.to_owned(), ..worker("db", 3) }
 }
 
-fn started(spec: DeploymentSpec) -> World {
+fn started(spec: Specification) -> World {
     let mut world = World::current(3);
     world.create(spec);
     world.run_for(5);
@@ -93,7 +93,7 @@ fn an_update_stops_no_healthy_instance_while_another_cannot_be_stopped() {
 
 #[test]
 fn a_dead_process_delays_neither_an_update_nor_a_drain() {
-    for spec in [unchecked as fn(&str) -> DeploymentSpec, |image| gated("db", 3, image)] {
+    for spec in [unchecked as fn(&str) -> Specification, |image| gated("db", 3, image)] {
         let mut world = started(spec("v1"));
         let dead = world.slots()[&0].clone();
         stop_engine(&mut world, dead.node);
@@ -114,7 +114,7 @@ fn an_outage_on_most_nodes_or_with_stop_on_disconnect_replaces_nothing() {
     }
     assert_eq!(end_grace_period(&mut world), 0);
 
-    let mut world = started(DeploymentSpec { stop_on_disconnect: Some(Span::seconds(10)), ..worker("db", 1) });
+    let mut world = started(Specification { stop_on_disconnect: Some(Span::seconds(10)), ..worker("db", 1) });
     let instance = world.slots()[&0].clone();
     stop_engine(&mut world, instance.node);
     assert_eq!(end_grace_period(&mut world), 1);

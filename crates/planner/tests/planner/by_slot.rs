@@ -1,12 +1,12 @@
 //! Tests updates of several replicas with data. `run_for` checks that no slot has two writers.
 
 use ring_state::Command;
-use ring_types::{DeploymentSpec, ExitOutcome, NodeStatus};
+use ring_types::{ExitOutcome, NodeStatus, Specification};
 
 use crate::data_world::with_folder;
 use crate::world::{World, gated, needs};
 
-fn started(spec: DeploymentSpec, nodes: u32) -> World {
+fn started(spec: Specification, nodes: u32) -> World {
     let mut world = World::current(nodes);
     world.create(spec);
     world.run_for(15);
@@ -19,9 +19,9 @@ fn image(world: &World) -> String {
 
 #[test]
 fn slots_are_replaced_one_at_a_time_on_their_nodes() {
-    let variants: [fn(&str) -> DeploymentSpec; 3] = [
+    let variants: [fn(&str) -> Specification; 3] = [
         |image| with_folder(3, image),
-        |image| DeploymentSpec { health_checks: Vec::new(), ..with_folder(3, image) },
+        |image| Specification { health_checks: Vec::new(), ..with_folder(3, image) },
         |image| needs(with_folder(3, image), 1300, 0),
     ];
     for (spec, nodes) in variants.into_iter().flat_map(|spec| [(spec, 3), (spec, 1)]) {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use ring_state::{Command, DeploymentChange as Done, NodeUpdate, RejectionReason, may_run};
 use ring_types::{
-    Condition, DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeId, NodeStatus, Port,
-    Protocol, Span, StartFailure, StopCause, UnknownExit,
+    Condition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeId, NodeStatus, Port, Protocol, Span,
+    Specification, StartFailure, StopCause, UnknownExit,
 };
 
 use crate::rollouts::{create_ready, make_ready, remove_stopped, wanted};
@@ -15,11 +15,11 @@ fn port(published: u16) -> Vec<Port> {
     vec![Port { published, target: 80, host_ip: "0.0.0.0".to_owned(), protocol: Protocol::Tcp }]
 }
 
-fn ported(replicas: u32, image: &str) -> DeploymentSpec {
-    DeploymentSpec { ports: port(80), ..gated("w", replicas, image) }
+fn ported(replicas: u32, image: &str) -> Specification {
+    Specification { ports: port(80), ..gated("w", replicas, image) }
 }
 
-fn limited(replicas: u32, image: &str, most: u32) -> DeploymentSpec {
+fn limited(replicas: u32, image: &str, most: u32) -> Specification {
     let mut spec = gated("w", replicas, image);
     spec.placement.max_per_node = Some(most);
     spec
@@ -107,7 +107,7 @@ fn where_no_host_has_the_port_free_one_at_a_time_is_replaced() {
 #[test]
 fn a_restart_with_published_ports_replaces_one_instance_at_a_time() {
     let mut world = World::with_nodes(2);
-    let old = create_ready(&mut world, DeploymentSpec { ports: port(80), ..worker("w", 2) });
+    let old = create_ready(&mut world, Specification { ports: port(80), ..worker("w", 2) });
     let outcome = world.restart_or_rollback(old, Command::RestartDeployment).unwrap();
     assert_eq!(outcome.outcome, Done::Updated(old));
     for _ in 0..8 {
@@ -160,9 +160,9 @@ fn old_instances_stay_if_stopping_them_frees_no_usable_capacity() {
 #[test]
 fn old_instances_stay_if_another_deployment_holds_the_port() {
     let mut world = World::with_nodes(1);
-    let other = create_ready(&mut world, DeploymentSpec { ports: port(81), ..gated("other", 1, "v1") });
+    let other = create_ready(&mut world, Specification { ports: port(81), ..gated("other", 1, "v1") });
     let old = create_ready(&mut world, ported(1, "v1"));
-    let new = world.create(DeploymentSpec { ports: port(81), ..ported(1, "v2") });
+    let new = world.create(Specification { ports: port(81), ..ported(1, "v2") });
     world.settle();
     assert_eq!((wanted(&world, old), wanted(&world, new), wanted(&world, other)), (1, 0, 1));
     assert!(world.deployment(new).placement_failure.is_some());

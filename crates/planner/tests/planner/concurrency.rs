@@ -1,17 +1,17 @@
 //! Tests concurrency groups.
 
 use ring_state::{Action, Command, Reply};
-use ring_types::{Concurrency, Dependency, DependencyCondition, DeploymentSpec, ExitOutcome, InstanceId};
+use ring_types::{Concurrency, Dependency, DependencyCondition, ExitOutcome, InstanceId, Specification};
 
 use crate::affected::changed;
 use crate::world::{World, job, name};
 
-fn grouped(job_name: &str, limit: u32) -> DeploymentSpec {
-    DeploymentSpec { concurrency: Some(Concurrency { group: name("migrations"), limit }), ..job(job_name) }
+fn grouped(job_name: &str, limit: u32) -> Specification {
+    Specification { concurrency: Some(Concurrency { group: name("migrations"), limit }), ..job(job_name) }
 }
 
 /// Runs all jobs. Returns the names of the jobs that ran together, for each round.
-fn rounds(specs: impl IntoIterator<Item = DeploymentSpec>) -> Vec<String> {
+fn rounds(specs: impl IntoIterator<Item = Specification>) -> Vec<String> {
     let mut world = World::with_nodes(3);
     for spec in specs {
         world.create(spec);
@@ -33,19 +33,19 @@ fn jobs_start_in_order_within_the_lowest_limit() {
     assert_eq!(rounds(["c", "a", "b"].map(|job| grouped(job, 1))), ["c", "a", "b"]);
     assert_eq!(rounds(["a", "b", "c"].map(|job| grouped(job, 2))), ["ab", "c"]);
     assert_eq!(rounds([grouped("a", 3), grouped("b", 1), grouped("c", 3), grouped("d", 3)]), ["a", "b", "cd"]);
-    assert_eq!(rounds([grouped("a", 1), DeploymentSpec { namespace: name("other"), ..grouped("b", 1) }]), ["ab"]);
+    assert_eq!(rounds([grouped("a", 1), Specification { namespace: name("other"), ..grouped("b", 1) }]), ["ab"]);
 }
 
 #[test]
 fn a_job_does_not_block_its_own_dependency() {
     let depends_on = vec![Dependency { deployment: "b".into(), condition: DependencyCondition::Completed }];
-    assert_eq!(rounds([DeploymentSpec { depends_on, ..grouped("a", 1) }, grouped("b", 1), grouped("c", 1)]), ["b", "a", "c"]);
+    assert_eq!(rounds([Specification { depends_on, ..grouped("a", 1) }, grouped("b", 1), grouped("c", 1)]), ["b", "a", "c"]);
 }
 
 #[test]
 fn the_state_machine_enforces_the_limit_also_between_attempts() {
     let mut world = World::with_nodes(1);
-    let (first, deployment) = (world.create(DeploymentSpec { retries: 1, ..grouped("a", 1) }), world.create(grouped("b", 1)));
+    let (first, deployment) = (world.create(Specification { retries: 1, ..grouped("a", 1) }), world.create(grouped("b", 1)));
     world.settle();
     world.run_all(first);
     let instance = world.live(first).remove(0);

@@ -2,21 +2,21 @@
 
 use ring_state::{Command, DeploymentChange, InstanceReport};
 use ring_types::{
-    ClusterVersion, DeploymentSpec, DeploymentStatus, ExitOutcome, Feature, Goal, InstanceState, NodeStatus, Port, Protocol,
-    Span, StartFailure, VolumeKind,
+    ClusterVersion, DeploymentStatus, ExitOutcome, Feature, Goal, InstanceState, NodeStatus, Port, Protocol, Span, Specification,
+    StartFailure, VolumeKind,
 };
 
 use crate::data_world::{mount, with_folder};
 use crate::world::{World, gated, job, needs, worker};
 
 /// A database with each kind of data.
-fn databases(image: &str) -> [DeploymentSpec; 3] {
-    let named = DeploymentSpec { volumes: vec![mount(VolumeKind::Volume, "data")], ..gated("db", 1, image) };
+fn databases(image: &str) -> [Specification; 3] {
+    let named = Specification { volumes: vec![mount(VolumeKind::Volume, "data")], ..gated("db", 1, image) };
     [with_folder(1, image), gated("db", 1, &format!("volume-{image}")), named]
 }
 
 /// Starts a database, and fills its node afterwards, so that the score prefers every other node.
-fn started(spec: DeploymentSpec) -> World {
+fn started(spec: Specification) -> World {
     let mut world = World::current(3);
     for (_, volume) in spec.named_volumes() {
         world.create_volume(volume.as_str());
@@ -112,7 +112,7 @@ fn scaling_before_the_first_report_does_not_give_up_the_volumes_of_the_image() {
     let mut world = World::current(3);
     world.create(gated("db", 1, "volume"));
     // `ring scale db=1` repeats the specification with the shown default of `on_node_loss`.
-    world.change(DeploymentSpec { reschedule_with_data: true, ..gated("db", 1, "volume") }, false);
+    world.change(Specification { reschedule_with_data: true, ..gated("db", 1, "volume") }, false);
     world.run_for(5);
     assert!(world.state.keeps_anonymous_volumes(&world.deployment(world.db())));
 }
@@ -248,13 +248,13 @@ fn an_empty_start_after_missing_data_stays_with_the_remaining_data() {
 fn shared_folders_and_an_explicit_reschedule_move_and_change_in_place() {
     let mut shared = with_folder(1, "v1");
     shared.volumes[0].shared = true;
-    for spec in [shared, DeploymentSpec { reschedule_with_data: true, ..with_folder(1, "v1") }] {
+    for spec in [shared, Specification { reschedule_with_data: true, ..with_folder(1, "v1") }] {
         let mut world = started(with_folder(1, "v1"));
         let instance = world.slots()[&0].clone();
         assert_eq!(world.change(spec.clone(), false).outcome, DeploymentChange::Scaled);
         world.run_for(3);
         assert_eq!(world.slots()[&0].id, instance.id, "nothing restarts");
-        world.create(DeploymentSpec { image: "v2".to_owned(), ..spec });
+        world.create(Specification { image: "v2".to_owned(), ..spec });
         assert_eq!(world.run_for(15), 1, "the new instance starts first");
         let node = world.slots()[&0].node;
         world.set_node(node, NodeStatus::Lost);
@@ -270,7 +270,7 @@ fn shared_folders_and_an_explicit_reschedule_move_and_change_in_place() {
 fn an_explicit_reschedule_never_puts_two_versions_on_one_folder() {
     let mut world = World::current(1);
     for image in ["v1", "v2"] {
-        world.create(DeploymentSpec { reschedule_with_data: true, ..with_folder(1, image) });
+        world.create(Specification { reschedule_with_data: true, ..with_folder(1, image) });
         world.run_for(15);
         assert_eq!((world.slots().len(), world.state.deployments().count()), (1, 1));
     }
@@ -319,7 +319,7 @@ fn a_failed_first_start_binds_no_data() {
 #[test]
 fn a_retry_of_a_job_finds_its_folder() {
     let mut world = World::current(3);
-    let id = world.create(DeploymentSpec { retries: 1, volumes: with_folder(1, "").volumes, ..job("backup") });
+    let id = world.create(Specification { retries: 1, volumes: with_folder(1, "").volumes, ..job("backup") });
     world.settle();
     let first = world.live(id)[0].clone();
     world.run(first.id);
@@ -336,7 +336,7 @@ fn a_retry_of_a_job_finds_its_folder() {
 #[test]
 fn a_single_replica_keeps_the_node_of_its_port_until_that_node_leaves() {
     let port = Port { published: 8089, target: 80, host_ip: "0.0.0.0".to_owned(), protocol: Protocol::Tcp };
-    let web = |image| DeploymentSpec { ports: vec![port.clone()], ..gated("db", 1, image) };
+    let web = |image| Specification { ports: vec![port.clone()], ..gated("db", 1, image) };
     let mut world = started(web("v1"));
     let node = world.slots()[&0].node;
     for (image, seconds) in [("v2", 15), ("broken", 140), ("v3", 15)] {
@@ -353,7 +353,7 @@ fn a_single_replica_keeps_the_node_of_its_port_until_that_node_leaves() {
 #[test]
 fn volumes_that_a_deployment_mounts_together_get_one_node() {
     let mut world = World::current(3);
-    let mounting = |name, volumes: &[&str]| DeploymentSpec {
+    let mounting = |name, volumes: &[&str]| Specification {
         volumes: volumes.iter().map(|volume| mount(VolumeKind::Volume, volume)).collect(),
         ..worker(name, 1)
     };

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use ring_state::{Command, Instance, InstanceReport, NodeUpdate, Refusal, Reply, SUPPORTED_VERSION};
 use ring_types::{
-    DeploymentId, DeploymentSpec, ExitOutcome, Goal, InstanceState, NodeId, Permission, Span, StartFailure, Volume, VolumeDriver,
-    VolumeKind,
+    DeploymentId, ExitOutcome, Goal, InstanceState, MountSpec, NodeId, Permission, Span, Specification, StartFailure,
+    VolumeDriver, VolumeKind,
 };
 
 use crate::world::{World, gated, name};
 
-pub(crate) fn mount(kind: VolumeKind, source: &str) -> Volume {
-    Volume {
+pub(crate) fn mount(kind: VolumeKind, source: &str) -> MountSpec {
+    MountSpec {
         kind,
         source: source.to_owned(),
         destination: format!("/data/{}", source.replace('/', "")),
@@ -25,8 +25,8 @@ pub(crate) fn mount(kind: VolumeKind, source: &str) -> Volume {
 }
 
 /// The worker `db` with a writable host folder.
-pub(crate) fn with_folder(replicas: u32, image: &str) -> DeploymentSpec {
-    DeploymentSpec { volumes: vec![mount(VolumeKind::Bind, "/srv/db")], ..gated("db", replicas, image) }
+pub(crate) fn with_folder(replicas: u32, image: &str) -> Specification {
+    Specification { volumes: vec![mount(VolumeKind::Bind, "/srv/db")], ..gated("db", replicas, image) }
 }
 
 impl World {

@@ -5,20 +5,20 @@ use std::collections::BTreeSet;
 use ring_planner::{PendingDeployments, affected};
 use ring_state::{RowKey, State};
 use ring_types::{
-    Condition, Dependency, DependencyCondition, DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, HealthCheck, Span,
+    Condition, Dependency, DependencyCondition, DeploymentId, DeploymentStatus, ExitOutcome, HealthCheck, Span, Specification,
 };
 
 use crate::world::{World, creates, job, worker};
 
-fn after(spec: DeploymentSpec, name: &str, condition: DependencyCondition) -> DeploymentSpec {
-    DeploymentSpec { depends_on: vec![Dependency { deployment: name.to_owned(), condition }], ..spec }
+fn after(spec: Specification, name: &str, condition: DependencyCondition) -> Specification {
+    Specification { depends_on: vec![Dependency { deployment: name.to_owned(), condition }], ..spec }
 }
 
-fn completed(spec: DeploymentSpec, name: &str) -> DeploymentSpec {
+fn completed(spec: Specification, name: &str) -> Specification {
     after(spec, name, DependencyCondition::Completed)
 }
 
-fn runs(spec: DeploymentSpec, name: &str) -> DeploymentSpec {
+fn runs(spec: Specification, name: &str) -> Specification {
     after(spec, name, DependencyCondition::Running)
 }
 
@@ -80,7 +80,7 @@ fn a_failed_dependency_is_reported_and_recovers_after_an_apply() {
     assert!(message.contains("'migrate' has the status failed (exited with code 3): correct it and apply it"), "{message}");
     assert_eq!(reason(&world, front), (DeploymentStatus::Pending, "dependency_failed".to_owned()), "its dependent is blocked");
     let mut again = None;
-    let found = woken(&mut world, |w| again = Some(w.create(DeploymentSpec { image: "img:2".to_owned(), ..job("migrate") })));
+    let found = woken(&mut world, |w| again = Some(w.create(Specification { image: "img:2".to_owned(), ..job("migrate") })));
     assert!(found.contains(&api));
     world.settle();
     assert_eq!(reason(&world, api), (DeploymentStatus::Pending, "dependency_waiting".to_owned()));
@@ -118,7 +118,7 @@ fn a_running_dependency_must_pass_its_readiness_check() {
         min_healthy_time: Span::ZERO,
         start_period: Span::ZERO,
     };
-    let db = world.create(DeploymentSpec { health_checks: vec![gate], ..worker("db", 1) });
+    let db = world.create(Specification { health_checks: vec![gate], ..worker("db", 1) });
     let api = world.create(runs(worker("api", 1), "db"));
     world.settle();
     world.run_all(db);
@@ -149,7 +149,7 @@ fn a_started_deployment_does_not_wait_again() {
 #[test]
 fn a_job_that_is_retried_is_still_waited_for() {
     let mut world = World::with_nodes(1);
-    let migrate = world.create(DeploymentSpec { retries: 1, ..job("migrate") });
+    let migrate = world.create(Specification { retries: 1, ..job("migrate") });
     let api = world.create(completed(worker("api", 1), "migrate"));
     finish(&mut world, migrate, 1);
     world.now = world.settle().wake_at.unwrap();

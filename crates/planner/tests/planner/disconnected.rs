@@ -2,8 +2,8 @@
 
 use ring_state::{Command, NodeChange, RejectionReason, SUPPORTED_VERSION};
 use ring_types::{
-    DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, InstanceId, InstanceState, NodeId, NodeInfo, NodeStatus,
-    OnNodeLoss, RequestId, Span, StopCause, Timestamp, UnknownExit,
+    DeploymentId, DeploymentStatus, ExitOutcome, InstanceId, InstanceState, NodeId, NodeInfo, NodeStatus, OnNodeLoss, RequestId,
+    Span, Specification, StopCause, Timestamp, UnknownExit,
 };
 
 use crate::world::{World, job, worker};
@@ -11,7 +11,7 @@ use crate::world::{World, job, worker};
 /// The time from the last heartbeat until the instance has certainly stopped: `stop_on_disconnect`, `stop_grace` and a margin.
 const CERTAIN: Span = Span::seconds(30 + 5 + 15);
 
-fn alone(mut spec: DeploymentSpec) -> DeploymentSpec {
+fn alone(mut spec: Specification) -> Specification {
     (spec.stop_on_disconnect, spec.stop_grace) = (Some(Span::seconds(30)), Span::seconds(5));
     spec
 }
@@ -36,7 +36,7 @@ fn lose(world: &mut World, node: NodeId, silent_since: Timestamp) {
 }
 
 /// Creates a running instance whose node is lost. Returns its ids, its node and the time of the last heartbeat.
-fn cut_off(world: &mut World, spec: DeploymentSpec) -> (DeploymentId, InstanceId, NodeId, Timestamp) {
+fn cut_off(world: &mut World, spec: Specification) -> (DeploymentId, InstanceId, NodeId, Timestamp) {
     let id = world.create(alone(spec));
     world.settle();
     world.run_all(id);
@@ -124,7 +124,7 @@ fn an_instance_on_a_removed_node_counts_as_stopped() {
 }
 
 /// The agent has stopped the instance, and the node is connected again before the instance counts as lost.
-fn back_in_time(spec: DeploymentSpec) -> (World, DeploymentId, InstanceId) {
+fn back_in_time(spec: Specification) -> (World, DeploymentId, InstanceId) {
     let mut world = world(2);
     let (id, first, node, _) = cut_off(&mut world, spec);
     world.register(node, 4000, 8000);

@@ -2,8 +2,8 @@
 
 use ring_state::{Command, NodeUpdate, Reply, may_run};
 use ring_types::{
-    DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeId, Permission, Port, Protocol, Span,
-    StopCause, Timestamp, Volume, VolumeDriver, VolumeKind,
+    DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, MountSpec, NodeId, Permission, Port, Protocol, Span,
+    Specification, StopCause, Timestamp, VolumeDriver, VolumeKind,
 };
 
 use crate::rollouts::{create_ready, make_ready, remove_stopped, wanted};
@@ -197,7 +197,7 @@ fn an_unstarted_job_moves_within_the_same_attempt() {
 }
 
 /// Drains the node of a worker and returns the highest number of instances that may run at the same time.
-fn most_at_once(spec: DeploymentSpec) -> usize {
+fn most_at_once(spec: Specification) -> usize {
     let mut world = World::with_nodes(2);
     let id = create_ready(&mut world, spec);
     let (node, _) = busiest(&world, id);
@@ -215,13 +215,13 @@ fn most_at_once(spec: DeploymentSpec) -> usize {
 
 #[test]
 fn a_worker_that_must_run_alone_stops_before_it_starts_elsewhere() {
-    let alone = DeploymentSpec { stop_on_disconnect: Some(Span::seconds(30)), ..gated("alone", 1, "v1") };
+    let alone = Specification { stop_on_disconnect: Some(Span::seconds(30)), ..gated("alone", 1, "v1") };
     assert_eq!(most_at_once(alone), 1);
 }
 
 #[test]
 fn a_volume_without_a_name_belongs_to_one_instance() {
-    let anonymous = Volume {
+    let anonymous = MountSpec {
         kind: VolumeKind::Volume,
         source: String::new(),
         destination: "/cache".to_owned(),
@@ -231,6 +231,6 @@ fn a_volume_without_a_name_belongs_to_one_instance() {
         rollout_on_change: false,
         shared: false,
     };
-    let spec = DeploymentSpec { volumes: vec![anonymous], ..gated("w", 1, "v1") };
+    let spec = Specification { volumes: vec![anonymous], ..gated("w", 1, "v1") };
     assert_eq!(most_at_once(spec), 2, "the new instance is ready before the old one stops");
 }

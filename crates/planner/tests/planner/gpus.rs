@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use ring_state::{Command, SUPPORTED_VERSION, may_start};
-use ring_types::{ContainerOptions, DeploymentSpec, DeploymentStatus, NodeInfo, Span};
+use ring_types::{ContainerOptions, DeploymentStatus, NodeInfo, Span, Specification};
 
 use crate::world::{World, gated, job, worker};
 
-fn with_gpus(spec: DeploymentSpec, gpus: u32) -> DeploymentSpec {
-    DeploymentSpec { container: Some(Box::new(ContainerOptions { gpus, ..ContainerOptions::default() })), ..spec }
+fn with_gpus(spec: Specification, gpus: u32) -> Specification {
+    Specification { container: Some(Box::new(ContainerOptions { gpus, ..ContainerOptions::default() })), ..spec }
 }
 
 /// Two nodes. The second one has the GPUs `a`, `b` and `c`.
@@ -41,7 +41,7 @@ fn updates_complete_without_a_free_gpu_and_never_share_one() {
     for spec in [worker("model", 3), gated("model", 3, "old")] {
         let mut world = world();
         for image in ["old", "new"] {
-            let id = world.create(with_gpus(DeploymentSpec { image: image.into(), ..spec.clone() }, 1));
+            let id = world.create(with_gpus(Specification { image: image.into(), ..spec.clone() }, 1));
             for _ in 0..25 {
                 world.settle();
                 let mut used = BTreeSet::new();

@@ -1,12 +1,12 @@
 //! Tests the effects of health checks on workers.
 
-use ring_types::{CheckAction, Condition, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, Span, StopCause};
+use ring_types::{CheckAction, Condition, DeploymentStatus, ExitOutcome, Goal, InstanceState, Span, Specification, StopCause};
 
 use crate::world::{World, check, gated, is_jittered, worker};
 
-fn checked(replicas: u32, actions: &[CheckAction]) -> DeploymentSpec {
+fn checked(replicas: u32, actions: &[CheckAction]) -> Specification {
     let health_checks = actions.iter().map(|action| check(false, *action)).collect();
-    DeploymentSpec { health_checks, ..worker("w", replicas) }
+    Specification { health_checks, ..worker("w", replicas) }
 }
 
 fn signal() -> ExitOutcome {

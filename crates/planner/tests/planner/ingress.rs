@@ -3,13 +3,13 @@
 use ring_planner::{PendingDeployments, affected};
 use ring_state::{Command, IngressCommand, RowKey, SUPPORTED_VERSION};
 use ring_types::ingress::{Route, RouteProtocol, RouteTls};
-use ring_types::{DeploymentSpec, Goal, Port, Protocol, Span};
+use ring_types::{Goal, Port, Protocol, Span, Specification};
 
 use crate::world::{World, gated, worker};
 
-fn routed(spec: DeploymentSpec) -> DeploymentSpec {
+fn routed(spec: Specification) -> Specification {
     let route = Route { listen: Some(5432), port: 1, protocol: RouteProtocol::Tcp, tls: RouteTls::Off, ..Route::default() };
-    DeploymentSpec { routes: vec![route], ..spec }
+    Specification { routes: vec![route], ..spec }
 }
 
 #[test]
@@ -20,7 +20,7 @@ fn published_ports_of_the_ingress_avoid_its_nodes() {
     let db = world.create(routed(worker("db", 0)));
     let [http, tcp, udp] = [(80, Protocol::Tcp), (5432, Protocol::Tcp), (443, Protocol::Udp)].map(|(published, protocol)| {
         let ports = vec![Port { published, target: 1, host_ip: "0.0.0.0".into(), protocol }];
-        world.create(DeploymentSpec { ports, ..worker(&format!("w{published}"), 1) })
+        world.create(Specification { ports, ..worker(&format!("w{published}"), 1) })
     });
     world.settle();
     assert_eq!([http, tcp, udp].map(|id| world.live(id).len()), [0, 0, 1]);
@@ -41,7 +41,7 @@ fn a_replaced_instance_with_routes_has_a_shutdown_delay() {
     for spec in [worker("db", 1), gated("db", 1, "old")].map(routed) {
         let (mut world, mut delays) = (World::with_agents(2, SUPPORTED_VERSION), Vec::new());
         for image in ["old", "new"] {
-            world.create(DeploymentSpec { image: image.into(), ..spec.clone() });
+            world.create(Specification { image: image.into(), ..spec.clone() });
             for _ in 0..10 {
                 world.settle();
                 let stopping = world.state.instances().filter(|i| i.goal > Goal::Run && i.state.is_live());

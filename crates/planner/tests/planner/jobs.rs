@@ -184,7 +184,7 @@ fn a_late_plan_that_marks_an_instance_lost_has_no_further_effect() {
 fn a_job_that_may_have_run_is_never_recreated() {
     for policy in [OnNodeLoss::Fail, OnNodeLoss::Reschedule] {
         let mut world = World::with_nodes(2);
-        let id = world.create(ring_types::DeploymentSpec { on_node_loss: policy, ..job("j") });
+        let id = world.create(ring_types::Specification { on_node_loss: policy, ..job("j") });
         world.settle();
         let first = world.live(id)[0].clone();
         world.claim(first.id);
@@ -199,7 +199,7 @@ fn a_job_that_may_have_run_is_never_recreated() {
 #[test]
 fn a_job_that_waits_for_its_node_continues_when_it_returns() {
     let mut world = World::with_nodes(2);
-    let id = world.create(ring_types::DeploymentSpec { on_node_loss: OnNodeLoss::Wait, ..job("j") });
+    let id = world.create(ring_types::Specification { on_node_loss: OnNodeLoss::Wait, ..job("j") });
     world.settle();
     world.run_all(id);
     let first = world.live(id)[0].clone();

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use ring_planner::outdated_workers;
 use ring_state::Command;
-use ring_types::{ConfigId, DeploymentId, DeploymentSpec, Permission, Span, Volume, VolumeDriver, VolumeKind};
+use ring_types::{ConfigId, DeploymentId, MountSpec, Permission, Span, Specification, VolumeDriver, VolumeKind};
 
 use crate::rollouts::{create_ready, make_ready, remove_stopped};
 use crate::world::{World, gated, name};
 
-fn mounts(rollout_on_change: bool) -> DeploymentSpec {
-    let volume = Volume {
+fn mounts(rollout_on_change: bool) -> Specification {
+    let volume = MountSpec {
         kind: VolumeKind::Config,
         source: "settings".to_owned(),
         destination: "/etc/app".to_owned(),
@@ -20,7 +20,7 @@ fn mounts(rollout_on_change: bool) -> DeploymentSpec {
         rollout_on_change,
         shared: false,
     };
-    DeploymentSpec { volumes: vec![volume], ..gated("w", 1, "v1") }
+    Specification { volumes: vec![volume], ..gated("w", 1, "v1") }
 }
 
 fn put(world: &mut World, value: &str) {
@@ -80,7 +80,7 @@ fn a_restart_that_failed_is_not_repeated() {
 #[test]
 fn a_change_during_an_update_restarts_the_new_version_afterwards() {
     let (mut world, old) = begun(true);
-    let new = world.create(DeploymentSpec { image: "v2".to_owned(), ..mounts(true) });
+    let new = world.create(Specification { image: "v2".to_owned(), ..mounts(true) });
     world.settle();
     put(&mut world, "second");
     assert!(outdated_workers(&world.state).is_empty(), "the current update has priority");

@@ -2,16 +2,16 @@
 
 use ring_state::{Command, Reply, SUPPORTED_VERSION, State};
 use ring_types::{
-    DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, ExitStatus, NodeStatus, Parallel, Span, StartFailure,
+    DeploymentId, DeploymentStatus, ExitOutcome, ExitStatus, NodeStatus, Parallel, Span, Specification, StartFailure,
 };
 
 use crate::world::{World, job};
 
-fn spec(completions: u32, parallelism: u32, max_failed: Option<u32>) -> DeploymentSpec {
-    DeploymentSpec { parallel: Some(Parallel { completions, parallelism, max_failed }), ..job("shards") }
+fn spec(completions: u32, parallelism: u32, max_failed: Option<u32>) -> Specification {
+    Specification { parallel: Some(Parallel { completions, parallelism, max_failed }), ..job("shards") }
 }
 
-fn create(spec: DeploymentSpec) -> (World, DeploymentId) {
+fn create(spec: Specification) -> (World, DeploymentId) {
     let mut world = World::with_agents(2, SUPPORTED_VERSION);
     let id = world.create(spec);
     (world, id)
@@ -41,7 +41,7 @@ fn run_to_end(world: &mut World, id: DeploymentId, code: impl Fn(u32, u32) -> i3
 
 #[test]
 fn each_index_has_its_own_retries() {
-    let (mut world, id) = create(DeploymentSpec { retries: 1, ..spec(5, 2, None) });
+    let (mut world, id) = create(Specification { retries: 1, ..spec(5, 2, None) });
     let started = run_to_end(&mut world, id, |index, attempt| i32::from(index % 2 == 1 && attempt == 1));
     assert_eq!(started, [0, 1, 1, 2, 3, 4, 3]);
     assert_eq!(world.deployment(id).status, DeploymentStatus::Completed);

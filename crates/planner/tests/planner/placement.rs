@@ -1,7 +1,7 @@
 //! Tests placement.
 
 use ring_state::{Command, NodeUpdate, RejectionReason};
-use ring_types::{Condition, DeploymentSpec, DeploymentStatus, NetworkMode, NodeStatus, Port, Protocol, Spread};
+use ring_types::{Condition, DeploymentStatus, NetworkMode, NodeStatus, Port, Protocol, Specification, Spread};
 
 use crate::world::{World, job, name, needs, worker};
 
@@ -119,9 +119,9 @@ fn the_instance_limit_per_node_is_enforced() {
     let mut limited = worker("limited", 5);
     limited.placement.max_per_node = Some(2);
     let limited = world.create(limited);
-    let host = world.create(DeploymentSpec { network: NetworkMode::Host, ..worker("host", 3) });
+    let host = world.create(Specification { network: NetworkMode::Host, ..worker("host", 3) });
     let port = Port { published: 80, target: 80, host_ip: "0.0.0.0".to_owned(), protocol: Protocol::Tcp };
-    let published = world.create(DeploymentSpec { ports: vec![port.clone()], ..worker("published", 3) });
+    let published = world.create(Specification { ports: vec![port.clone()], ..worker("published", 3) });
     world.settle();
     assert_eq!(world.live(limited).len(), 4);
     assert_eq!(reasons(&world, limited), [(RejectionReason::Full, 2)]);
@@ -130,7 +130,7 @@ fn the_instance_limit_per_node_is_enforced() {
     assert_eq!(world.live(published).len(), 2);
     assert_eq!(reasons(&world, published), [(RejectionReason::Port(80), 2)]);
     let udp = Port { protocol: Protocol::Udp, ..port };
-    let other = world.create(DeploymentSpec { ports: vec![udp], ..worker("other", 2) });
+    let other = world.create(Specification { ports: vec![udp], ..worker("other", 2) });
     world.settle();
     assert_eq!(world.live(other).len(), 2);
 }
@@ -140,7 +140,7 @@ fn a_node_publishes_a_port_once_on_each_address() {
     let mut world = World::with_nodes(1);
     let mut publish = |name: &str, addresses: &[&str]| {
         let port = |address: &&str| Port { published: 80, target: 80, host_ip: (*address).into(), protocol: Protocol::Tcp };
-        let id = world.create(DeploymentSpec { ports: addresses.iter().map(port).collect(), ..worker(name, 1) });
+        let id = world.create(Specification { ports: addresses.iter().map(port).collect(), ..worker(name, 1) });
         world.settle();
         (world.live(id).len(), id)
     };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use ring_state::{Action, Command, Reply};
-use ring_types::{DeploymentSpec, Goal};
+use ring_types::{Goal, Specification};
 
 use crate::properties::{apply_step, steps, within_capacity};
 use crate::world::{World, creates, job, needs, worker};
@@ -38,7 +38,7 @@ fn spec() -> impl Strategy<Value = (bool, u32, u64, u64)> {
 
 fn create(world: &mut World, number: usize, (is_job, replicas, cpu, memory): (bool, u32, u64, u64)) {
     let label = format!("d{number}");
-    let spec: DeploymentSpec = if is_job { job(&label) } else { worker(&label, replicas) };
+    let spec: Specification = if is_job { job(&label) } else { worker(&label, replicas) };
     world.create(needs(spec, cpu, memory));
 }
 

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use ring_state::{Command, Usage};
 use ring_types::{
-    CheckAction, ClusterVersion, Dependency, DependencyCondition, DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome,
-    Goal, HealthCheck, InstanceId, InstanceState, Kind, NodeId, NodeStatus, OnNodeLoss, Span, StartFailure, UnknownExit,
+    CheckAction, ClusterVersion, Dependency, DependencyCondition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, HealthCheck,
+    InstanceId, InstanceState, Kind, NodeId, NodeStatus, OnNodeLoss, Span, Specification, StartFailure, UnknownExit,
 };
 
 use crate::world::{World, check, job, needs, worker};
@@ -89,10 +89,10 @@ fn outcome(n: u8) -> ExitOutcome {
     }
 }
 
-fn try_again(spec: DeploymentSpec, (retries, timeout, loss): (u8, u8, u8)) -> DeploymentSpec {
+fn try_again(spec: Specification, (retries, timeout, loss): (u8, u8, u8)) -> Specification {
     let timeout = (timeout > 0).then(|| Span(u64::from(timeout) * 10_000));
     let on_node_loss = [OnNodeLoss::Fail, OnNodeLoss::Fail, OnNodeLoss::Wait, OnNodeLoss::Reschedule][usize::from(loss)];
-    DeploymentSpec { retries: u32::from(retries), timeout, on_node_loss, ..spec }
+    Specification { retries: u32::from(retries), timeout, on_node_loss, ..spec }
 }
 
 fn dependency(name: u8) -> Dependency {
@@ -110,7 +110,7 @@ pub(crate) fn apply_step(world: &mut World, step: &Step) {
             let spec = needs(spec, u64::from(cpu) * 1000, 1);
             let spec = if kind { try_again(spec, tried) } else { spec };
             let health_checks = if kind { Vec::new() } else { some_checks(checks) };
-            world.change(DeploymentSpec { image: image.to_string(), health_checks, depends_on, ..spec }, force);
+            world.change(Specification { image: image.to_string(), health_checks, depends_on, ..spec }, force);
         }
         Step::Follow(n, back) => {
             let all: Vec<_> = world.state.deployments().map(|d| d.id).collect();

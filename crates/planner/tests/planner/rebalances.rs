@@ -6,8 +6,8 @@ use proptest::prelude::*;
 use ring_planner::{PlannedMove, rebalance};
 use ring_state::{Command, MigrationRequest, NodeUpdate, Rebalance, Reply};
 use ring_types::{
-    DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, NetworkMode, NodeId, NodeStatus,
-    Permission, Port, Protocol, Span, Spread, StopCause, Volume, VolumeDriver, VolumeKind,
+    DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, MountSpec, NetworkMode, NodeId, NodeStatus, Permission,
+    Port, Protocol, Span, Specification, Spread, StopCause, VolumeDriver, VolumeKind,
 };
 
 use crate::properties::within_capacity;
@@ -151,7 +151,7 @@ fn instances_without_requests_are_balanced_by_count() {
 #[test]
 fn ineligible_instances_do_not_migrate() {
     let mut world = World::with_nodes(1);
-    let volume = |driver, permission| Volume {
+    let volume = |driver, permission| MountSpec {
         kind: VolumeKind::Volume,
         source: if driver == VolumeDriver::Local { "tied" } else { "shared" }.to_owned(),
         destination: "/data".to_owned(),
@@ -167,8 +167,8 @@ fn ineligible_instances_do_not_migrate() {
     pinned.placement.nodes = vec!["n0".to_owned()];
     let mut updating = gated("updating", 2, "v1");
     create_ready(&mut world, updating.clone());
-    let tied = DeploymentSpec { volumes: vec![volume(VolumeDriver::Local, Permission::ReadOnly)], ..gated("tied", 2, "v1") };
-    let writes = DeploymentSpec { volumes: vec![volume(VolumeDriver::Nfs, Permission::ReadWrite)], ..gated("writes", 1, "v1") };
+    let tied = Specification { volumes: vec![volume(VolumeDriver::Local, Permission::ReadOnly)], ..gated("tied", 2, "v1") };
+    let writes = Specification { volumes: vec![volume(VolumeDriver::Nfs, Permission::ReadWrite)], ..gated("writes", 1, "v1") };
     world.put_volume("shared", Some("files:/shared"), None);
     for spec in [tied, writes] {
         world.apply_with_volumes(spec);
@@ -276,7 +276,7 @@ fn a_drain_has_priority_over_a_migration() {
     assert_eq!(world.live(id).len(), 4);
 }
 
-fn some_spec(n: usize, (replicas, cpu, kind): (u8, u8, u8)) -> DeploymentSpec {
+fn some_spec(n: usize, (replicas, cpu, kind): (u8, u8, u8)) -> Specification {
     let name = format!("d{n}");
     let mut spec = match kind % 4 {
         0 => worker(&name, u32::from(replicas)),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ring_state::{Command, DeploymentChange as Done};
 use ring_types::{
-    ClusterVersion, DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceId, RestartPolicy, Span, Timestamp,
+    ClusterVersion, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId, RestartPolicy, Span, Specification, Timestamp,
 };
 
 use crate::world::{World, gated, job, needs, worker};
@@ -12,15 +12,15 @@ use crate::world::{World, gated, job, needs, worker};
 const KILLED: ExitOutcome = ExitOutcome::Signal { signal: 9, oom_killed: false };
 
 /// Returns a worker with the default restart policy.
-fn patient(replicas: u32) -> DeploymentSpec {
-    DeploymentSpec { restart: RestartPolicy::default(), ..worker("w", replicas) }
+fn patient(replicas: u32) -> Specification {
+    Specification { restart: RestartPolicy::default(), ..worker("w", replicas) }
 }
 
-fn limited(replicas: u32, max: u32) -> DeploymentSpec {
-    DeploymentSpec { restart: RestartPolicy { max, ..RestartPolicy::default() }, ..worker("w", replicas) }
+fn limited(replicas: u32, max: u32) -> Specification {
+    Specification { restart: RestartPolicy { max, ..RestartPolicy::default() }, ..worker("w", replicas) }
 }
 
-fn running(world: &mut World, spec: DeploymentSpec) -> DeploymentId {
+fn running(world: &mut World, spec: Specification) -> DeploymentId {
     let id = world.create(spec);
     world.settle();
     world.run_all(id);
@@ -115,7 +115,7 @@ fn an_apply_restarts_a_failed_worker() {
 fn a_running_worker_is_scaled_and_updated_in_any_status() {
     let mut world = World::of_release(ClusterVersion(3));
     world.node("n0", 4000, 8000, &[]);
-    let spec = |replicas, image: &str| DeploymentSpec {
+    let spec = |replicas, image: &str| Specification {
         restart: RestartPolicy { max: 1, ..RestartPolicy::default() },
         ..gated("w", replicas, image)
     };
@@ -153,7 +153,7 @@ fn another_restart_policy_alone_replaces_nothing() {
     assert!(after.iter().zip(&before).all(|(after, before)| after.generation > before.generation), "the generation must grow");
     assert_eq!(world.change(patient(2), false).outcome, Done::Unchanged);
 
-    let stored = DeploymentSpec { restart: RestartPolicy { max: 5, ..RestartPolicy::default() }, ..job("j") };
+    let stored = Specification { restart: RestartPolicy { max: 5, ..RestartPolicy::default() }, ..job("j") };
     let id = world.create(stored);
     world.settle();
     world.run_all(id);
@@ -227,8 +227,8 @@ fn a_worker_without_replicas_reports_it() {
 #[test]
 fn prune_removes_only_finished_deployments() {
     let mut world = World::with_nodes(1);
-    let ended = |world: &mut World, name: &str, spec: DeploymentSpec, outcome| {
-        let id = running(world, DeploymentSpec { name: crate::world::name(name), ..spec });
+    let ended = |world: &mut World, name: &str, spec: Specification, outcome| {
+        let id = running(world, Specification { name: crate::world::name(name), ..spec });
         world.end(world.live(id)[0].id, outcome);
         world.settle();
         id
@@ -238,8 +238,8 @@ fn prune_removes_only_finished_deployments() {
     let given_up = ended(&mut world, "given-up", limited(1, 0), ExitOutcome::Code(1));
     let partly = ended(&mut world, "partly", limited(2, 0), ExitOutcome::Code(1));
     let crashing = ended(&mut world, "crashing", patient(1), ExitOutcome::Code(1));
-    let zero = world.create(DeploymentSpec { name: crate::world::name("zero"), ..patient(0) });
-    let waits = world.create(DeploymentSpec { name: crate::world::name("waits"), ..needs(patient(1), 9000, 1) });
+    let zero = world.create(Specification { name: crate::world::name("zero"), ..patient(0) });
+    let waits = world.create(Specification { name: crate::world::name("waits"), ..needs(patient(1), 9000, 1) });
     world.settle();
     let named: BTreeSet<_> = world.state.prunable(&crate::world::name("ns"), false).map(|d| d.id).collect();
     assert_eq!(named, BTreeSet::from([done, failed, given_up]));

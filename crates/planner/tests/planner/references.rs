@@ -6,14 +6,14 @@ use std::sync::Arc;
 use ring_planner::{PendingDeployments, affected};
 use ring_state::{ApplyDeployment, Command, CreateVolume, RejectionReason, RowKey};
 use ring_types::{
-    Condition, ConfigId, DeploymentId, DeploymentSpec, DeploymentStatus, Goal, KeyId, NodeId, NodeStatus, Permission, SecretId,
-    Volume, VolumeDriver, VolumeId, VolumeKind,
+    Condition, ConfigId, DeploymentId, DeploymentStatus, Goal, KeyId, MountSpec, NodeId, NodeStatus, Permission, SecretId,
+    Specification, VolumeDriver, VolumeId, VolumeKind,
 };
 
 use crate::world::{World, job, name, needs, worker};
 
-fn mount(kind: VolumeKind, source: &str, key: Option<&str>) -> Volume {
-    Volume {
+fn mount(kind: VolumeKind, source: &str, key: Option<&str>) -> MountSpec {
+    MountSpec {
         kind,
         source: source.to_owned(),
         destination: format!("/{source}"),
@@ -25,16 +25,16 @@ fn mount(kind: VolumeKind, source: &str, key: Option<&str>) -> Volume {
     }
 }
 
-fn mounting(spec: DeploymentSpec, volumes: Vec<Volume>) -> DeploymentSpec {
-    DeploymentSpec { volumes, ..spec }
+fn mounting(spec: Specification, volumes: Vec<MountSpec>) -> Specification {
+    Specification { volumes, ..spec }
 }
 
-fn volume(source: &str) -> Volume {
+fn volume(source: &str) -> MountSpec {
     mount(VolumeKind::Volume, source, None)
 }
 
-fn shared(source: &str) -> Volume {
-    Volume { driver: VolumeDriver::Nfs, ..volume(source) }
+fn shared(source: &str) -> MountSpec {
+    MountSpec { driver: VolumeDriver::Nfs, ..volume(source) }
 }
 
 impl World {
@@ -82,7 +82,7 @@ impl World {
     }
 
     /// Applies the specification like a control node, with ids for new volumes.
-    pub(crate) fn apply_with_volumes(&mut self, spec: DeploymentSpec) -> DeploymentId {
+    pub(crate) fn apply_with_volumes(&mut self, spec: Specification) -> DeploymentId {
         let id = DeploymentId(self.new_uuid());
         let names: Vec<_> = spec.named_volumes().map(|(_, name)| name.to_string()).collect();
         let volumes = names.into_iter().map(|name| (name, VolumeId(self.new_uuid()))).collect();
@@ -110,7 +110,7 @@ fn a_missing_reference_is_reported_with_its_field_until_it_exists() {
     variable.environment.insert("DB".to_owned(), ring_types::EnvValue::Secret("db".to_owned()));
     let config = |label, key| mounting(job(label), vec![mount(VolumeKind::Config, "settings", Some(key))]);
     type Heal = fn(&mut World);
-    let cases: Vec<(DeploymentSpec, &str, Heal)> = vec![
+    let cases: Vec<(Specification, &str, Heal)> = vec![
         (
             variable,
             "secret 'db' does not exist in namespace 'ns', named in environment.DB: create it with `ring secret create db -n ns`",

@@ -2,21 +2,21 @@
 
 use ring_state::{Action, Command, DeploymentChange as Done, may_start};
 use ring_types::{
-    ClusterVersion, DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, Port, Protocol, Span, StartFailure,
+    ClusterVersion, DeploymentId, DeploymentStatus, ExitOutcome, Goal, Port, Protocol, Span, Specification, StartFailure,
 };
 
 use crate::rollouts::{make_ready, remove_stopped, wanted};
 use crate::world::{DEADLINE, World, creates, gated, needs, worker};
 
-fn version(replicas: u32, image: &str) -> DeploymentSpec {
-    DeploymentSpec { image: image.to_owned(), ..worker("w", replicas) }
+fn version(replicas: u32, image: &str) -> Specification {
+    Specification { image: image.to_owned(), ..worker("w", replicas) }
 }
 
 fn modern(nodes: u32) -> World {
     World::with_agents(nodes, ring_state::SUPPORTED_VERSION)
 }
 
-fn running(world: &mut World, spec: DeploymentSpec) -> DeploymentId {
+fn running(world: &mut World, spec: Specification) -> DeploymentId {
     let id = world.create(spec);
     world.settle();
     world.run_all(id);
@@ -125,7 +125,7 @@ fn a_corrected_version_replaces_one_that_could_not_be_prepared() {
 fn a_crashing_version_is_rolled_back() {
     let mut world = modern(1);
     let old = running(&mut world, version(2, "v1"));
-    let new = world.create(DeploymentSpec { restart: ring_types::RestartPolicy::default(), ..version(2, "v2") });
+    let new = world.create(Specification { restart: ring_types::RestartPolicy::default(), ..version(2, "v2") });
     world.settle();
     world.prepare_all(new);
     remove_stopped(&mut world, old);
@@ -151,7 +151,7 @@ fn a_crashing_version_is_rolled_back() {
 #[test]
 fn a_version_is_prepared_on_a_host_that_its_predecessor_fills() {
     let ports = vec![Port { published: 80, target: 80, host_ip: String::new(), protocol: Protocol::Tcp }];
-    let large = |image: &str| DeploymentSpec { ports: ports.clone(), ..needs(version(1, image), 3000, 6000) };
+    let large = |image: &str| Specification { ports: ports.clone(), ..needs(version(1, image), 3000, 6000) };
     let mut world = modern(1);
     let old = running(&mut world, large("v1"));
     let other = world.create(needs(worker("other", 1), 1000, 1000));
@@ -237,7 +237,7 @@ fn agents_that_cannot_hold_are_updated_as_before() {
 fn forced_updates_and_restarts_of_exclusive_workers_prepare_first() {
     for force in [true, false] {
         let mut world = modern(1);
-        let exclusive = DeploymentSpec { network: ring_types::NetworkMode::Host, ..version(1, "v1") };
+        let exclusive = Specification { network: ring_types::NetworkMode::Host, ..version(1, "v1") };
         let old = running(&mut world, exclusive.clone());
         let outcome = if force {
             world.change(exclusive, true)
@@ -257,7 +257,7 @@ fn forced_updates_and_restarts_of_exclusive_workers_prepare_first() {
 fn a_rolling_update_prepares_an_instance_before_another_makes_room_for_it() {
     let ported = |image: &str| {
         let ports = vec![Port { published: 80, target: 80, host_ip: String::new(), protocol: Protocol::Tcp }];
-        DeploymentSpec { ports, ..gated("w", 2, image) }
+        Specification { ports, ..gated("w", 2, image) }
     };
     let mut world = modern(2);
     let old = crate::rollouts::create_ready(&mut world, ported("v1"));

@@ -1,7 +1,7 @@
 //! Tests restarts and rollbacks.
 
 use ring_state::{Command, DeploymentChange as Done, RefusalCode};
-use ring_types::{ClusterVersion, DeploymentSpec, DeploymentStatus, EnvValue, ExitOutcome, Span};
+use ring_types::{ClusterVersion, DeploymentStatus, EnvValue, ExitOutcome, Span, Specification};
 
 use crate::rollouts::{create_ready, make_ready, remove_stopped, wanted};
 use crate::world::{World, gated, job, worker};
@@ -46,7 +46,7 @@ fn a_rollback_keeps_the_replicas_of_any_valid_specification() {
     world.settle();
     make_ready(&mut world, second);
     remove_stopped(&mut world, first);
-    world.create(DeploymentSpec { replicas: 2, ..dotted("v2") });
+    world.create(Specification { replicas: 2, ..dotted("v2") });
     world.settle();
     make_ready(&mut world, second);
     let back = world.restart_or_rollback(second, Command::RollbackDeployment).unwrap();

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use ring_planner::Plan;
 use ring_state::{Command, Deployment, Instance, may_run};
 use ring_types::{
-    DeploymentId, DeploymentSpec, ExitOutcome, Goal, InstanceId, InstanceState, Name, Port, Protocol, Span, StartFailure,
+    DeploymentId, ExitOutcome, Goal, InstanceId, InstanceState, Name, Port, Protocol, Span, Specification, StartFailure,
 };
 
 use crate::world::{DEADLINE, World, gated, name};
@@ -56,9 +56,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..150)
 }
 
-fn version(replicas: u32, image: &str, port: Option<u32>) -> DeploymentSpec {
+fn version(replicas: u32, image: &str, port: Option<u32>) -> Specification {
     let published = Port { published: 80, target: 80, host_ip: "0.0.0.0".to_owned(), protocol: Protocol::Tcp };
-    DeploymentSpec { ports: port.iter().map(|_| published.clone()).collect(), ..gated("w", replicas, image) }
+    Specification { ports: port.iter().map(|_| published.clone()).collect(), ..gated("w", replicas, image) }
 }
 
 struct Rolling {

@@ -2,14 +2,14 @@
 
 use ring_state::{Command, DeploymentChange as Done, RefusalCode};
 use ring_types::{
-    CheckAction, Condition, DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, NetworkMode,
-    NodeStatus, Span, StartFailure,
+    CheckAction, Condition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, NetworkMode, NodeStatus, Span,
+    Specification, StartFailure,
 };
 
 use crate::world::{DEADLINE, World, check, gated, worker};
 
 /// Creates a deployment with ready instances.
-pub(crate) fn create_ready(world: &mut World, spec: DeploymentSpec) -> DeploymentId {
+pub(crate) fn create_ready(world: &mut World, spec: Specification) -> DeploymentId {
     let id = world.create(spec);
     world.settle();
     world.run_all(id);
@@ -105,7 +105,7 @@ fn a_new_leader_stops_no_old_instances_before_nodes_report() {
     let mut world = World::with_nodes(2);
     let plain = |image: &str| {
         let health_checks = vec![check(false, CheckAction::Alert)];
-        DeploymentSpec { health_checks, image: image.to_owned(), ..worker("w", 1) }
+        Specification { health_checks, image: image.to_owned(), ..worker("w", 1) }
     };
     let old = world.create(plain("v1"));
     world.settle();
@@ -146,7 +146,7 @@ fn without_a_readiness_check_a_stable_instance_counts_as_ready() {
     let mut world = World::with_nodes(1);
     let plain = |image: &str| {
         let health_checks = vec![check(false, CheckAction::Alert)];
-        DeploymentSpec { health_checks, image: image.to_owned(), ..worker("w", 1) }
+        Specification { health_checks, image: image.to_owned(), ..worker("w", 1) }
     };
     let old = world.create(plain("v1"));
     world.settle();
@@ -252,7 +252,7 @@ fn a_child_in_a_crash_loop_fails_at_once() {
     assert_eq!(wanted(&world, old), 2);
     let mut world = World::with_nodes(1);
     let old = create_ready(&mut world, gated("w", 1, "v1"));
-    let new = world.create(DeploymentSpec { ..crate::world::needs(gated("w", 1, "v2"), 9000, 1) });
+    let new = world.create(Specification { ..crate::world::needs(gated("w", 1, "v2"), 9000, 1) });
     world.settle();
     let failed = world.deployment(new);
     assert_eq!((failed.status, failed.reason.as_str()), (DeploymentStatus::Failed, "insufficient_resources"));
@@ -378,11 +378,11 @@ fn deleting_either_side_ends_the_update() {
 
 #[test]
 fn an_exclusive_worker_is_replaced_without_overlap() {
-    let on_host = |image: &str| DeploymentSpec { network: NetworkMode::Host, ..gated("w", 1, image) };
-    let cases: [(DeploymentSpec, DeploymentSpec, bool); 4] = [
-        (worker("w", 1), DeploymentSpec { image: "v2".into(), ..worker("w", 1) }, false),
+    let on_host = |image: &str| Specification { network: NetworkMode::Host, ..gated("w", 1, image) };
+    let cases: [(Specification, Specification, bool); 4] = [
+        (worker("w", 1), Specification { image: "v2".into(), ..worker("w", 1) }, false),
         (on_host("v1"), on_host("v2"), false),
-        (gated("w", 1, "v1"), DeploymentSpec { health_checks: Vec::new(), ..gated("w", 1, "v2") }, false),
+        (gated("w", 1, "v1"), Specification { health_checks: Vec::new(), ..gated("w", 1, "v2") }, false),
         (gated("w", 1, "v1"), gated("w", 1, "v2"), true),
     ];
     for (before, after, force) in cases {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_state::{Command, Deployment, EventKind, Reply, RunSchedule, limits};
 use ring_types::{
-    DeploymentId, DeploymentSpec, DeploymentStatus, EnvValue, ExitOutcome, Goal, Overlap, Schedule, Span, StartFailure, Timestamp,
+    DeploymentId, DeploymentStatus, EnvValue, ExitOutcome, Goal, Overlap, Schedule, Span, Specification, StartFailure, Timestamp,
 };
 
 use crate::affected::changed;
@@ -12,9 +12,9 @@ use crate::world::{World, job, name};
 
 const HOUR: i64 = 3_600_000;
 
-fn spec(overlap: Overlap) -> DeploymentSpec {
+fn spec(overlap: Overlap) -> Specification {
     let schedule = Schedule { overlap, catch_up: Span::seconds(600), keep: 2, ..Schedule::new("0 * * * *") };
-    DeploymentSpec { schedule: Some(schedule), ..job("backup") }
+    Specification { schedule: Some(schedule), ..job("backup") }
 }
 
 fn hourly(overlap: Overlap) -> (World, DeploymentId) {
@@ -84,12 +84,12 @@ fn after_an_outage_only_the_latest_run_within_catch_up_starts() {
 fn an_update_loses_no_due_run_and_starts_no_past_one() {
     let (mut world, _) = hourly(Overlap::Allow);
     world.now = Timestamp(HOUR + 1);
-    world.create(DeploymentSpec { image: "new".into(), ..spec(Overlap::Allow) });
+    world.create(Specification { image: "new".into(), ..spec(Overlap::Allow) });
     assert_eq!(hours_at(&mut world, HOUR + 1), [1]);
     assert_eq!(runs(&world)[0].spec.image, "new");
     world.now = Timestamp(2 * HOUR - 1);
     let schedule = Some(Schedule { overlap: Overlap::Allow, ..Schedule::new("30 * * * *") });
-    world.create(DeploymentSpec { schedule, ..job("backup") });
+    world.create(Specification { schedule, ..job("backup") });
     assert_eq!(hours_at(&mut world, 2 * HOUR), [1]);
 }
 
@@ -187,7 +187,7 @@ fn a_corrected_version_replaces_runs_that_cannot_start() {
         }
         hours_at(&mut world, 2 * HOUR);
         world.advance(Span(1));
-        world.create(DeploymentSpec { image: "corrected".into(), ..spec(overlap) });
+        world.create(Specification { image: "corrected".into(), ..spec(overlap) });
         assert_eq!(hours_at(&mut world, 3 * HOUR).last(), Some(&3));
         assert_eq!(world.deployment(broken).reason, "replaced");
         assert_eq!(world.live(runs(&world).last().unwrap().id).len(), 1);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_types::{
-    CheckAction, DeploymentId, DeploymentSpec, DeploymentStatus, EnvValue, ExitOutcome, InstanceState, Span, StartFailure,
+    CheckAction, DeploymentId, DeploymentStatus, EnvValue, ExitOutcome, InstanceState, Span, Specification, StartFailure,
 };
 
 use crate::world::{World, check, gated, job, needs, worker};
@@ -11,14 +11,14 @@ use crate::world::{World, check, gated, job, needs, worker};
 type Scenario = fn(&mut World) -> DeploymentId;
 
 /// Creates a deployment and runs its instance.
-fn running(world: &mut World, spec: DeploymentSpec) -> DeploymentId {
+fn running(world: &mut World, spec: Specification) -> DeploymentId {
     let id = world.create(spec);
     world.settle();
     world.run_all(id);
     id
 }
 
-fn ends_with(world: &mut World, spec: DeploymentSpec, outcome: ExitOutcome) -> DeploymentId {
+fn ends_with(world: &mut World, spec: Specification, outcome: ExitOutcome) -> DeploymentId {
     let id = running(world, spec);
     world.end(world.live(id)[0].id, outcome);
     id
@@ -54,7 +54,7 @@ fn scenarios() -> BTreeMap<DeploymentStatus, Vec<(&'static str, Scenario)>> {
     };
     let stopped: Scenario = |world| {
         let health_checks = vec![check(false, CheckAction::Stop)];
-        let id = running(world, DeploymentSpec { health_checks, ..worker("w", 1) });
+        let id = running(world, Specification { health_checks, ..worker("w", 1) });
         let instance = world.live(id)[0].id;
         world.health(instance, true, &[0]);
         world.settle();

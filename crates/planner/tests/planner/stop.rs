@@ -1,13 +1,13 @@
 //! Tests stopped workers, and jobs that ring interrupts.
 
 use ring_state::{Command, Reply};
-use ring_types::{DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome, InstanceState, Span};
+use ring_types::{DeploymentId, DeploymentStatus, ExitOutcome, InstanceState, Span, Specification};
 
 use crate::data_world::with_folder;
 use crate::world::{World, job};
 
 fn running_job(world: &mut World, retries: u32) -> DeploymentId {
-    let id = world.create(DeploymentSpec { retries, ..job("migrate") });
+    let id = world.create(Specification { retries, ..job("migrate") });
     world.settle();
     world.run_all(id);
     world.advance(Span::seconds(5));

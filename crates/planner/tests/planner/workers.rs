@@ -2,7 +2,7 @@
 
 use ring_state::Command;
 use ring_types::{
-    Condition, DeploymentSpec, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, OnNodeLoss, Span, StartFailure,
+    Condition, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeStatus, OnNodeLoss, Span, Specification, StartFailure,
     UnknownExit,
 };
 
@@ -167,7 +167,7 @@ fn lost_instances_are_replaced_and_removed_when_the_node_returns() {
 fn losing_a_node_can_be_waited_for_or_be_a_failure() {
     for (policy, status) in [(OnNodeLoss::Wait, DeploymentStatus::Running), (OnNodeLoss::Fail, DeploymentStatus::Failed)] {
         let mut world = World::with_nodes(2);
-        let id = world.create(DeploymentSpec { on_node_loss: policy, ..worker("w", 1) });
+        let id = world.create(Specification { on_node_loss: policy, ..worker("w", 1) });
         world.settle();
         world.run_all(id);
         let first = world.live(id)[0].clone();
@@ -186,7 +186,7 @@ fn losing_a_node_can_be_waited_for_or_be_a_failure() {
 fn a_removed_node_cannot_return() {
     for lost_first in [false, true] {
         let mut world = World::with_nodes(2);
-        let id = world.create(DeploymentSpec { on_node_loss: OnNodeLoss::Fail, ..worker("w", 1) });
+        let id = world.create(Specification { on_node_loss: OnNodeLoss::Fail, ..worker("w", 1) });
         world.settle();
         world.run_all(id);
         let node = world.live(id)[0].node;
@@ -212,7 +212,7 @@ fn a_replacement_starts_when_the_old_one_has_stopped() {
     let old = world.create(worker("w", 2));
     world.settle();
     world.run_all(old);
-    let new = world.create(DeploymentSpec { image: "other".to_owned(), ..worker("w", 2) });
+    let new = world.create(Specification { image: "other".to_owned(), ..worker("w", 2) });
     assert_ne!(old, new);
     world.settle();
     assert!(world.live(new).is_empty());

@@ -9,9 +9,9 @@ use ring_state::{
     Refusal, ReplaceDeployment, Reply, SUPPORTED_VERSION, State,
 };
 use ring_types::{
-    CheckAction, CheckKind, ClusterVersion, Cpu, DeploymentId, DeploymentSpec, ExitOutcome, ExitStatus, FailingCheck, Goal,
-    Health, HealthCheck, InstanceId, InstanceState, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId,
-    Revision, RuntimeKind, RuntimeReport, Span, StartFailure, StopCause, Timestamp,
+    CheckAction, CheckKind, ClusterVersion, Cpu, DeploymentId, ExitOutcome, ExitStatus, FailingCheck, Goal, Health, HealthCheck,
+    InstanceId, InstanceState, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId, Revision, RuntimeKind,
+    RuntimeReport, Span, Specification, StartFailure, StopCause, Timestamp,
 };
 use uuid::Uuid;
 
@@ -42,8 +42,8 @@ pub(crate) fn name(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 
-pub(crate) fn worker(name: &str, replicas: u32) -> DeploymentSpec {
-    let mut spec = DeploymentSpec::new(self::name("ns"), self::name(name), Kind::Worker, RuntimeKind::Docker, "img");
+pub(crate) fn worker(name: &str, replicas: u32) -> Specification {
+    let mut spec = Specification::new(self::name("ns"), self::name(name), Kind::Worker, RuntimeKind::Docker, "img");
     spec.replicas = replicas;
     spec.restart.max = 5;
     spec
@@ -64,16 +64,16 @@ pub(crate) fn check(readiness: bool, on_failure: CheckAction) -> HealthCheck {
 }
 
 /// Returns a worker with a readiness check.
-pub(crate) fn gated(name: &str, replicas: u32, image: &str) -> DeploymentSpec {
+pub(crate) fn gated(name: &str, replicas: u32, image: &str) -> Specification {
     let health_checks = vec![check(true, CheckAction::Restart)];
-    DeploymentSpec { health_checks, image: image.to_owned(), ..worker(name, replicas) }
+    Specification { health_checks, image: image.to_owned(), ..worker(name, replicas) }
 }
 
-pub(crate) fn job(name: &str) -> DeploymentSpec {
-    DeploymentSpec::new(self::name("ns"), self::name(name), Kind::Job, RuntimeKind::Docker, "img")
+pub(crate) fn job(name: &str) -> Specification {
+    Specification::new(self::name("ns"), self::name(name), Kind::Job, RuntimeKind::Docker, "img")
 }
 
-pub(crate) fn needs(mut spec: DeploymentSpec, cpu: u64, memory: u64) -> DeploymentSpec {
+pub(crate) fn needs(mut spec: Specification, cpu: u64, memory: u64) -> Specification {
     spec.resources.requests.cpu = Some(Cpu(cpu));
     spec.resources.requests.memory = Some(Memory(memory));
     spec
@@ -140,12 +140,12 @@ impl World {
         self.apply(Command::SetNodeStatus { changes: vec![NodeChange { node, epoch, status, held: false, silent_since: None }] });
     }
 
-    pub(crate) fn create(&mut self, spec: DeploymentSpec) -> DeploymentId {
+    pub(crate) fn create(&mut self, spec: Specification) -> DeploymentId {
         self.change(spec, false).id
     }
 
     /// Applies one deployment.
-    pub(crate) fn change(&mut self, spec: DeploymentSpec, force: bool) -> DeploymentOutcome {
+    pub(crate) fn change(&mut self, spec: Specification, force: bool) -> DeploymentOutcome {
         let id = DeploymentId(self.new_uuid());
         let deployments = vec![ApplyDeployment::new(id, Arc::new(spec))];
         let (namespaces, configs) = (Vec::new(), Vec::new());

@@ -9,8 +9,8 @@ use ring_state::{
     Rebalance, Rekey, RekeyedValue, ReplaceDeployment, Role, RolloutPhase, SealedValue, TokenRotation, TokenUse, UserUpdate,
 };
 use ring_types::{
-    ClusterVersion, Condition, DeploymentSpec, DeploymentStatus, Epoch, ExitOutcome, Goal, InstanceState, KeyId, MemberId,
-    NodeInfo, NodeStatus, Revision, SecurityLevel, Span, StartFailure, StopCause, UnknownExit, VolumeDriver,
+    ClusterVersion, Condition, DeploymentStatus, Epoch, ExitOutcome, Goal, InstanceState, KeyId, MemberId, NodeInfo, NodeStatus,
+    Revision, SecurityLevel, Span, Specification, StartFailure, StopCause, UnknownExit, VolumeDriver,
 };
 
 use crate::object::{self, exit, failure, health, info, join_token, password, token};
@@ -216,7 +216,7 @@ fn bootstrap(change: impl Fn(Bootstrap) -> Bootstrap) -> Command {
 /// Commands for `stop_on_disconnect`: an apply, missing heartbeats, the version of an agent, and reports with and without an
 /// epoch.
 pub(crate) fn cut_off() -> [(&'static str, Command); 5] {
-    let spec = Arc::new(DeploymentSpec { stop_on_disconnect: Some(Span(30_000)), ..crate::spec::plain() });
+    let spec = Arc::new(Specification { stop_on_disconnect: Some(Span(30_000)), ..crate::spec::plain() });
     let deployments = vec![ApplyDeployment::new(DEPLOYMENT, spec)];
     let apply = Command::Apply { namespaces: vec![], configs: vec![], deployments, force: false, rollout_deadline: None };
     let (node, epoch, status) = (NODE, Epoch(5), NodeStatus::Lost);

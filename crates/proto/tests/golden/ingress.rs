@@ -7,7 +7,7 @@ use ring_state::{
     IssuedCertificate, Node, Rekey, RekeyedValue, Row, SealedValue,
 };
 use ring_types::ingress::{IngressSettings, Route, RouteProtocol, RouteTls};
-use ring_types::{DeploymentSpec, KeyId, Revision, Span};
+use ring_types::{KeyId, Revision, Span, Specification};
 
 use crate::{AT, LATER, NODE, object, spec};
 
@@ -79,7 +79,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 5] {
         Route { tls: RouteTls::Secret("tls".into()), redirect: Some("https://www.shop.example".into()), ..base() },
         Route { protocol: RouteProtocol::Tcp, listen: Some(5432), tls: RouteTls::Off, proxy_protocol: true, ..base() },
     ];
-    let spec = Arc::new(DeploymentSpec { routes, ..spec::plain() });
+    let spec = Arc::new(Specification { routes, ..spec::plain() });
     let routed_since = [(HOST.to_owned(), AT), (format!("{HOST}/"), LATER)].into();
     let access = IngressSettings {
         trusted_headers: vec!["x-forwarded-host".into()],

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ring_state::{Command, Deployment, Instance, Node, ReplaceDeployment, Row, Run, RunSchedule, ScheduleProgress};
-use ring_types::{Concurrency, ContainerOptions, DeploymentSpec, Device, Memory, NodeInfo, Overlap, Parallel, Schedule, Ulimit};
+use ring_types::{Concurrency, ContainerOptions, Device, Memory, NodeInfo, Overlap, Parallel, Schedule, Specification, Ulimit};
 
 use crate::{AT, DEPLOYMENT, LATER, OLDER, map, name, object, spec};
 
@@ -28,7 +28,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 3] {
         tmpfs: map(&[("/tmp", "size=1m")]),
         read_only: true,
     };
-    let spec = DeploymentSpec {
+    let spec = Specification {
         schedule: Some(Schedule { overlap: Overlap::Queue, ..Schedule::new("30 2 * * *") }),
         parallel: Some(Parallel { completions: 9, parallelism: 3, max_failed: Some(0) }),
         concurrency: Some(Concurrency { group: name("migrations"), limit: 2 }),

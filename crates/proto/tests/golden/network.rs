@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_state::{ClusterMeta, Command, Deployment, Instance, Namespace, Node, Row};
 use ring_types::network::{AddressPlan, NodeNetwork, NodeTunnel};
-use ring_types::{DeploymentSpec, NodeInfo, Revision, RuntimeKind};
+use ring_types::{NodeInfo, Revision, RuntimeKind, Specification};
 
 use crate::{AT, name, object, spec};
 
@@ -25,7 +25,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 5] {
         host_networks: vec![AddressPlan::EARLIER_RANGES[1]],
     };
     let info = NodeInfo { network: Some(Box::new(network)), ..object::info() };
-    let spec = Arc::new(DeploymentSpec { allow_from: vec!["staging".into()], ..spec::plain() });
+    let spec = Arc::new(Specification { allow_from: vec!["staging".into()], ..spec::plain() });
     let (virtual_ip, network_address) = (Some([10, 175, 0, 9].into()), Some([10, 160, 0, 34].into()));
     let namespace = Namespace { name: name("production"), security: None, network: true, created_at: AT, version: Revision(3) };
     [

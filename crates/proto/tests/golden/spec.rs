@@ -1,21 +1,21 @@
 //! Two specifications: one with all fields set, and one with defaults.
 
 use ring_types::{
-    Autoscale, CheckAction, CheckKind, Constraint, Cpu, Dependency, DependencyCondition, DeploymentSpec, EnvValue, HealthCheck,
-    ImageConfig, Kind, Memory, NetworkMode, OnNodeLoss, Permission, Placement, Port, Protocol, PullPolicy, ResourceAmounts,
-    Resources, RestartPolicy, RuntimeKind, Span, Spread, UserConfig, Volume, VolumeDriver, VolumeKind,
+    Autoscale, CheckAction, CheckKind, Constraint, Cpu, Dependency, DependencyCondition, EnvValue, HealthCheck, ImageConfig,
+    Kind, Memory, MountSpec, NetworkMode, OnNodeLoss, Permission, Placement, Port, Protocol, PullPolicy, ResourceAmounts,
+    Resources, RestartPolicy, RuntimeKind, Span, Specification, Spread, UserConfig, VolumeDriver, VolumeKind,
 };
 
 use crate::{map, name};
 
-pub(crate) fn plain() -> DeploymentSpec {
-    let spec = DeploymentSpec::new(name("default"), name("migrate"), Kind::Job, RuntimeKind::Process, "");
+pub(crate) fn plain() -> Specification {
+    let spec = Specification::new(name("default"), name("migrate"), Kind::Job, RuntimeKind::Process, "");
     // The default of the first release.
-    DeploymentSpec { restart: RestartPolicy { max: 5, ..RestartPolicy::default() }, ..spec }
+    Specification { restart: RestartPolicy { max: 5, ..RestartPolicy::default() }, ..spec }
 }
 
-pub(crate) fn full() -> DeploymentSpec {
-    DeploymentSpec {
+pub(crate) fn full() -> Specification {
+    Specification {
         namespace: name("shop"),
         name: name("web"),
         kind: Kind::Worker,
@@ -76,8 +76,8 @@ pub(crate) fn full() -> DeploymentSpec {
     }
 }
 
-fn volumes() -> Vec<Volume> {
-    let volume = |kind, source: &str, key: Option<&str>, driver, permission| Volume {
+fn volumes() -> Vec<MountSpec> {
+    let volume = |kind, source: &str, key: Option<&str>, driver, permission| MountSpec {
         kind,
         source: source.to_owned(),
         destination: "/data".to_owned(),

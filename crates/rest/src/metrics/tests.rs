@@ -8,8 +8,8 @@ use ring_proto::agent::v1::{InstanceStats, NodeMetrics};
 use ring_state::{Action, ApplyDeployment, Bootstrap, Command, EnrolNode, Entry, InstanceReport, State};
 use ring_store::Update;
 use ring_types::{
-    ClusterId, Cpu, DeploymentId, DeploymentSpec, Epoch, InstanceId, InstanceState, Kind, Memory, Name, NodeCapacity, NodeId,
-    NodeInfo, RequestId, Revision, RuntimeKind, RuntimeReport, Schedule, Timestamp, UserId,
+    ClusterId, Cpu, DeploymentId, Epoch, InstanceId, InstanceState, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo,
+    RequestId, Revision, RuntimeKind, RuntimeReport, Schedule, Specification, Timestamp, UserId,
 };
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -62,8 +62,8 @@ fn cluster(nodes: u128) -> State {
     state
 }
 
-fn with_deployment(kind: Kind, change: fn(&mut DeploymentSpec)) -> State {
-    let (mut state, mut spec) = (cluster(2), DeploymentSpec::new(name("ns"), name("app"), kind, RuntimeKind::Docker, "app:1"));
+fn with_deployment(kind: Kind, change: fn(&mut Specification)) -> State {
+    let (mut state, mut spec) = (cluster(2), Specification::new(name("ns"), name("app"), kind, RuntimeKind::Docker, "app:1"));
     change(&mut spec);
     let deployments = vec![ApplyDeployment::new(DeploymentId(ID), Arc::new(spec))];
     let (namespaces, configs) = (Vec::new(), Vec::new());

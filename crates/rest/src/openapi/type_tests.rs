@@ -104,9 +104,8 @@ fn every_integer_has_its_real_range() {
 #[test]
 fn a_reply_contains_every_field_of_a_manifest() {
     let document = document();
-    let paths: BTreeSet<_> = schemas(&document).into_iter().map(|(path, _)| path).collect();
-    for field in paths.iter().filter_map(|path| path.strip_prefix("ManifestDeployment.")) {
-        let is_in = |object: &&str| paths.contains(&format!("{object}.{field}"));
-        assert!(["Deployment", "DeploymentOptions"].iter().any(is_in), "ring scale would lose {field}");
-    }
+    let details = document["components"]["schemas"]["DeploymentDetails"].to_string();
+    assert!(details.contains("#/components/schemas/ManifestDeployment"), "{details}");
+    assert!(schemas(&document).iter().any(|(path, _)| path == "ManifestMount.shared"));
+    assert!(schemas(&document).iter().any(|(path, _)| path == "ManifestDeployment.volumes"));
 }

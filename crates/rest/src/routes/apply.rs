@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use axum::extract::State as Shared;
 use ring_api::errors::ErrorCode;
-use ring_api::manifest::{DeploymentEntry, Manifest, ManifestError};
+use ring_api::manifest::{ManifestError, ParsedDeployment, ParsedManifest};
 use ring_api::model::{Applied, ApplyAnswer, ApplyOutcome, ApplyReply, ApplyRequest};
 use ring_api::query;
 use ring_ca::pki::SecretKey;
 use ring_ca::registry_credentials;
 use ring_state::{ApplyConfig, ApplyDeployment, Command, DeploymentChange, DeploymentOutcome, Reply, State};
-use ring_types::{ConfigId, DeploymentId, DeploymentSpec, Name, RestartPolicy, Span, VolumeDriver, VolumeId};
+use ring_types::{ConfigId, DeploymentId, Name, RestartPolicy, Span, Specification, VolumeDriver, VolumeId};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -65,7 +65,7 @@ async fn apply_deployments(
         return Err(ApiError::internal(format!("unexpected reply to an apply command: {:?}", done.reply)));
     };
     let mut applied = reply(&manifest, outcomes, &view.state, done.revision.0);
-    let mounts = |entry: &DeploymentEntry| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
+    let mounts = |entry: &ParsedDeployment| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
     // Most requests need no warning from the new state, and do not wait until this control node has it.
     if !manifest.configs.is_empty() || manifest.deployments.iter().any(mounts) {
         let after = app.wait_applied(&done).await?;
@@ -77,12 +77,12 @@ async fn apply_deployments(
     Ok(Json(ApplyAnswer::Applied(applied)))
 }
 
-fn has_anonymous_volumes(state: &State, spec: &DeploymentSpec) -> bool {
+fn has_anonymous_volumes(state: &State, spec: &Specification) -> bool {
     state.deployments_named(&spec.namespace, &spec.name).any(|version| !version.anonymous_volumes.is_empty())
 }
 
-fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<Manifest> {
-    let (mut manifest, mut violations) = Manifest::check_json(body).map_err(|error| match error {
+fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<ParsedManifest> {
+    let (mut manifest, mut violations) = ParsedManifest::check_json(body).map_err(|error| match error {
         ManifestError::Syntax { message } => ApiError::new(ErrorCode::ManifestSyntax, message),
         ManifestError::Invalid(violations) => ApiError::invalid(violations),
     })?;
@@ -104,7 +104,7 @@ fn parse_manifest(body: &[u8], caller: &Caller, state: &State) -> Result<Manifes
 
 /// Restores the old default of the restart limit. Below cluster version 4, a changed limit replaces the instances. So an
 /// unchanged manifest must keep its old default.
-const fn restore_old_restart_limit(spec: &mut DeploymentSpec) {
+const fn restore_old_restart_limit(spec: &mut Specification) {
     const DEFAULT_BEFORE: u32 = 5;
     if spec.restart.max == RestartPolicy::UNLIMITED {
         spec.restart.max = DEFAULT_BEFORE;
@@ -112,12 +112,12 @@ const fn restore_old_restart_limit(spec: &mut DeploymentSpec) {
 }
 
 /// All namespaces that a manifest affects.
-fn namespaces(manifest: &Manifest) -> BTreeSet<&Name> {
+fn namespaces(manifest: &ParsedManifest) -> BTreeSet<&Name> {
     let deployments = manifest.deployments.iter().map(|d| &d.spec.namespace);
     deployments.chain(manifest.configs.iter().map(|c| &c.namespace)).chain(manifest.namespaces.iter().map(|n| &n.name)).collect()
 }
 
-fn check_permissions(caller: &Caller, manifest: &Manifest, state: &State) -> Result<()> {
+fn check_permissions(caller: &Caller, manifest: &ParsedManifest, state: &State) -> Result<()> {
     let touched = namespaces(manifest);
     touched.iter().try_for_each(|namespace| caller.require_namespace(namespace))?;
     if touched.iter().any(|namespace| state.namespace(namespace).is_none()) {
@@ -134,7 +134,7 @@ fn command(
     (key, deadline): (&SecretKey, Span),
     state: &State,
     request: &RequestContext,
-    manifest: &Manifest,
+    manifest: &ParsedManifest,
     force: bool,
 ) -> Result<Command> {
     let config = |entry: &ring_api::manifest::ConfigEntry| ApplyConfig {
@@ -157,9 +157,9 @@ fn command(
 fn deployments(
     (key, state): (&SecretKey, &State),
     request: &RequestContext,
-    manifest: &Manifest,
+    manifest: &ParsedManifest,
 ) -> Result<Vec<ApplyDeployment>> {
-    let one = |(i, entry): (usize, &DeploymentEntry)| {
+    let one = |(i, entry): (usize, &ParsedDeployment)| {
         let password =
             entry.registry_password.as_deref().map(|password| registry_credentials::seal(key, state, &entry.spec, password));
         Ok(ApplyDeployment {
@@ -172,14 +172,14 @@ fn deployments(
 }
 
 /// Ids for the local volumes of a deployment, in case they do not exist yet.
-fn volumes(request: &RequestContext, entry: &DeploymentEntry) -> BTreeMap<String, VolumeId> {
+fn volumes(request: &RequestContext, entry: &ParsedDeployment) -> BTreeMap<String, VolumeId> {
     let spec = &entry.spec;
     let local = spec.named_volumes().filter(|(mount, _)| mount.driver == VolumeDriver::Local);
     let id = |name: &Name| VolumeId(request.derive_id(&format!("volume/{}/{name}", spec.namespace)).0);
     local.map(|(_, name)| (name.to_string(), id(&name))).collect()
 }
 
-fn reply(manifest: &Manifest, outcomes: &[DeploymentOutcome], state: &State, revision: u64) -> ApplyReply {
+fn reply(manifest: &ParsedManifest, outcomes: &[DeploymentOutcome], state: &State, revision: u64) -> ApplyReply {
     let applied = manifest.deployments.iter().zip(outcomes).map(|(entry, outcome)| Applied {
         label: entry.label.clone(),
         id: outcome.id,

@@ -1,7 +1,7 @@
 //! Warnings about the data of a deployment: which anonymous volumes a new version discards, and what ties it to its nodes.
 
 use ring_state::{Deployment, State};
-use ring_types::{DeploymentSpec, Kind, VolumeKind};
+use ring_types::{Kind, Specification, VolumeKind};
 
 /// Warns that a deployment can start without its data. `before` is the state before the request.
 pub(super) fn discarded(before: &State, new: &Deployment) -> Option<String> {
@@ -41,11 +41,11 @@ fn discarded_volumes(before: &State, new: &Deployment) -> Option<String> {
 }
 
 /// The first of these paths that has no named volume or host folder in `spec`.
-fn unmounted<'a>(spec: &DeploymentSpec, paths: &'a [String]) -> Option<&'a String> {
+fn unmounted<'a>(spec: &Specification, paths: &'a [String]) -> Option<&'a String> {
     paths.iter().find(|path| !spec.volumes.iter().any(|mount| mount.destination == **path && !mount.source.is_empty()))
 }
 
-fn advice(spec: &DeploymentSpec, path: &str) -> String {
+fn advice(spec: &Specification, path: &str) -> String {
     // Only one replica may write to a named volume.
     let (source, limit) = if spec.most() > 1 {
         (format!("/srv/{}", spec.name), " and placement: {max_per_node: 1}")
@@ -56,7 +56,7 @@ fn advice(spec: &DeploymentSpec, path: &str) -> String {
 }
 
 /// Explains for `ring diff` why an existing deployment stays on its nodes.
-pub(super) fn ties(spec: &DeploymentSpec) -> Option<String> {
+pub(super) fn ties(spec: &Specification) -> Option<String> {
     if let Some(folder) = spec.data_folders().next().filter(|_| spec.stays_with_data()) {
         let updates = if spec.kind == Kind::Worker { ", and an update stops its old instance first" } else { "" };
         let next = "if all nodes share this folder, set shared: true on the mount";

@@ -1,15 +1,15 @@
 //! Checks the dependencies of a manifest together with the existing deployments.
 
-use ring_api::manifest::{DeploymentEntry, Manifest};
+use ring_api::manifest::{ParsedDeployment, ParsedManifest};
 use ring_state::{State, dependency_cycle};
-use ring_types::{Dependency, DependencyCondition, DeploymentSpec, Kind, Name, Rule, Violation};
+use ring_types::{Dependency, DependencyCondition, Kind, Name, Rule, Specification, Violation};
 
 /// Cycles that include existing deployments, and dependencies that can never be fulfilled.
-pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
+pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
     let mut found: Vec<_> = manifest.deployments.iter().flat_map(|entry| never_completed(manifest, entry, state)).collect();
     found.extend(manifest.deployments.iter().flat_map(|entry| on_schedules(manifest, entry, state)));
     let cycle = dependency_cycle(state, manifest.deployments.iter().map(|entry| &entry.spec));
-    let in_cycle = |entry: &&DeploymentEntry| cycle.iter().any(|name| *name == entry.spec.name.as_str());
+    let in_cycle = |entry: &&ParsedDeployment| cycle.iter().any(|name| *name == entry.spec.name.as_str());
     if let Some(entry) = manifest.deployments.iter().filter(|e| !e.spec.depends_on.is_empty()).find(in_cycle) {
         let message = format!("these deployments depend on each other: {}", cycle.join(", "));
         let path = format!("deployments.{}.depends_on", entry.label);
@@ -19,7 +19,7 @@ pub(super) fn violations(manifest: &Manifest, state: &State) -> Vec<Violation> {
 }
 
 /// Dependencies on the completion of a worker. A worker never completes.
-fn never_completed(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
+fn never_completed(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
     let waits = entry.spec.depends_on.iter().enumerate().filter(|(_, d)| d.condition == DependencyCondition::Completed);
     let endless =
         waits.filter(|(_, dependency)| spec_of(manifest, entry, dependency, state).is_some_and(|spec| spec.kind == Kind::Worker));
@@ -33,7 +33,7 @@ fn never_completed(manifest: &Manifest, entry: &DeploymentEntry, state: &State) 
 }
 
 /// Dependencies on a scheduled job. Only its runs start and complete.
-fn on_schedules(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
+fn on_schedules(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
     let violation = |(i, dependency): (usize, &Dependency)| {
         let name = &spec_of(manifest, entry, dependency, state).filter(|spec| spec.schedule.is_some())?.name;
         let message = format!("'{name}' has a schedule and never completes: remove it from depends_on");
@@ -45,11 +45,11 @@ fn on_schedules(manifest: &Manifest, entry: &DeploymentEntry, state: &State) -> 
 
 /// The specification of a dependency after the manifest is applied, or `None` if it does not exist.
 fn spec_of<'a>(
-    manifest: &'a Manifest,
-    entry: &DeploymentEntry,
+    manifest: &'a ParsedManifest,
+    entry: &ParsedDeployment,
     dependency: &Dependency,
     state: &'a State,
-) -> Option<&'a DeploymentSpec> {
+) -> Option<&'a Specification> {
     let namespace = &entry.spec.namespace;
     let name = Name::new(&dependency.deployment).ok()?;
     let new = manifest.deployments.iter().find(|e| e.spec.namespace == *namespace && e.spec.name == name);

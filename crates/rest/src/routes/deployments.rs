@@ -100,10 +100,10 @@ fn runs_on(state: &State, deployment: &Deployment, node: &str) -> bool {
         .any(|i| i.node.to_string() == node || state.node(i.node).is_some_and(|n| n.name.as_str() == node))
 }
 
-/// One deployment with its instances.
+/// One deployment with its instances and its complete specification.
 #[utoipa::path(get, path = "/deployments/{id}", tag = "deployments",
     params(("id" = String, Path), ("If-None-Match" = Option<String>, Header), ("Prefer" = Option<String>, Header)),
-    responses((status = 200, body = model::Deployment), (status = 304), (status = 404, body = ring_api::problem::Problem)))]
+    responses((status = 200, body = model::DeploymentDetails), (status = 304), (status = 404, body = ring_api::problem::Problem)))]
 async fn get_deployment(
     Shared(app): Shared<App>,
     caller: Caller,
@@ -113,7 +113,7 @@ async fn get_deployment(
 ) -> Result<Response> {
     let read = |state: &State, caller: &Caller| {
         let found = find(state, caller, id)?;
-        Ok(view::deployment(state, &found))
+        Ok(view::deployment_details(state, &found))
     };
     conditional.answer(&app, caller, view.state, vec![Topic::Deployment(id)], read).await
 }

@@ -1,17 +1,17 @@
 //! Rejects manifests that need more nodes than the cluster has.
 
-use ring_api::manifest::{DeploymentEntry, Manifest};
+use ring_api::manifest::{ParsedDeployment, ParsedManifest};
 use ring_state::{Node, State};
-use ring_types::{DeploymentSpec, Kind, NodeStatus, Rule, Violation};
+use ring_types::{Kind, NodeStatus, Rule, Specification, Violation};
 
 /// Each replica that publishes a port needs its own node.
-pub(super) fn infeasible_ports(manifest: &Manifest, state: &State) -> Vec<Violation> {
-    let check = |entry: &DeploymentEntry| too_few_nodes(&entry.spec, state, format!("deployments.{}.replicas", entry.label));
+pub(super) fn infeasible_ports(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
+    let check = |entry: &ParsedDeployment| too_few_nodes(&entry.spec, state, format!("deployments.{}.replicas", entry.label));
     manifest.deployments.iter().filter_map(check).collect()
 }
 
 /// The violation of one specification. `path` is the field with its replicas.
-pub(super) fn too_few_nodes(spec: &DeploymentSpec, state: &State, path: String) -> Option<Violation> {
+pub(super) fn too_few_nodes(spec: &Specification, state: &State, path: String) -> Option<Violation> {
     let replicas = spec.wanted();
     if spec.kind != Kind::Worker || spec.ports.is_empty() || replicas <= 1 {
         return None;
@@ -26,7 +26,7 @@ pub(super) fn too_few_nodes(spec: &DeploymentSpec, state: &State, path: String) 
     Some(Violation::new(path, "deployment.ports.published", Rule::Nodes, message))
 }
 
-fn is_feasible(node: &Node, spec: &DeploymentSpec) -> bool {
+fn is_feasible(node: &Node, spec: &Specification) -> bool {
     let placement = &spec.placement;
     let labels = node.all_labels();
     node.status != NodeStatus::Lost

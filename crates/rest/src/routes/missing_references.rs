@@ -1,22 +1,22 @@
 //! Warns about referenced objects that do not exist yet.
 
-use ring_api::manifest::{DeploymentEntry, Manifest};
+use ring_api::manifest::{ParsedDeployment, ParsedManifest};
 use ring_state::State;
 use ring_types::ingress::RouteTls;
-use ring_types::{DeploymentSpec, Name, Rule, Violation, Volume, VolumeDriver, VolumeKind};
+use ring_types::{MountSpec, Name, Rule, Specification, Violation, VolumeDriver, VolumeKind};
 
 /// Volume mounts whose driver differs from the driver of the volume.
-pub(super) fn driver_mismatches(manifest: &Manifest, state: &State) -> Vec<Violation> {
+pub(super) fn driver_mismatches(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
     manifest.deployments.iter().flat_map(|entry| driver_mismatch(entry, state)).collect()
 }
 
-fn driver_mismatch(entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
+fn driver_mismatch(entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
     let spec = &entry.spec;
-    let wrong = |mount: &Volume| {
+    let wrong = |mount: &MountSpec| {
         let known = mount.object().and_then(|name| state.volume_named(&spec.namespace, &name));
         mount.driver == VolumeDriver::Nfs && known.is_some_and(|volume| volume.driver == VolumeDriver::Local)
     };
-    let violation = |(i, mount): (usize, &Volume)| {
+    let violation = |(i, mount): (usize, &MountSpec)| {
         let message = format!("volume '{}' has the driver local; omit the driver or use another volume", mount.source);
         let path = format!("deployments.{}.volumes[{i}].driver", entry.label);
         Violation::new(path, "deployment.volumes.driver", Rule::Mismatch, message)
@@ -25,7 +25,7 @@ fn driver_mismatch(entry: &DeploymentEntry, state: &State) -> Vec<Violation> {
 }
 
 /// Warnings for missing secrets, configs, config keys and NFS volumes, and for `replicas` outside the range of autoscaling.
-pub(super) fn missing(entry: &DeploymentEntry, manifest: &Manifest, state: &State) -> Vec<String> {
+pub(super) fn missing(entry: &ParsedDeployment, manifest: &ParsedManifest, state: &State) -> Vec<String> {
     let spec = &entry.spec;
     let (namespace, mut warnings) = (&spec.namespace, Vec::new());
     if spec.autoscale.is_some() && spec.wanted() != spec.replicas {
@@ -57,7 +57,7 @@ pub(super) fn missing(entry: &DeploymentEntry, manifest: &Manifest, state: &Stat
     warnings
 }
 
-fn config(spec: &DeploymentSpec, mount: &Volume, manifest: &Manifest, state: &State) -> Option<String> {
+fn config(spec: &Specification, mount: &MountSpec, manifest: &ParsedManifest, state: &State) -> Option<String> {
     let (namespace, name) = (&spec.namespace, Name::new(&mount.source).ok()?);
     let key = mount.key.as_deref().unwrap_or_default();
     let in_manifest = manifest.configs.iter().find(|config| config.namespace == *namespace && config.name == name);

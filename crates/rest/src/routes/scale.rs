@@ -3,7 +3,7 @@
 use axum::extract::State as Shared;
 use ring_api::model::{self, ObjectReply};
 use ring_state::{Command, State};
-use ring_types::{DeploymentId, DeploymentSpec, Kind};
+use ring_types::{DeploymentId, Kind, Specification};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -35,7 +35,7 @@ async fn scale_deployment(
     let spec = find(&state, &caller, id)?.spec.clone();
     // The commit rejects jobs and autoscaling, and returns the first result of a repeated request.
     if spec.kind == Kind::Worker && spec.autoscale.is_none() && state.past_request(request.0).is_none() {
-        check(&app, &state, &DeploymentSpec { replicas, ..DeploymentSpec::clone(&spec) })?;
+        check(&app, &state, &Specification { replicas, ..Specification::clone(&spec) })?;
     }
     let (done, state) = app.commit_and_read(&request, Command::ScaleDeployment { id, replicas }).await?;
     let scaled = find(&state, &caller, id)?;
@@ -43,7 +43,7 @@ async fn scale_deployment(
 }
 
 /// Applies the rules for manifests.
-fn check(app: &App, state: &State, spec: &DeploymentSpec) -> Result<()> {
+fn check(app: &App, state: &State, spec: &Specification) -> Result<()> {
     let mut violations = ring_types::check(spec);
     violations.extend(too_few_nodes(spec, state, "replicas".to_owned()));
     violations.extend(app.security.violations(state, spec));

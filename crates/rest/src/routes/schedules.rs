@@ -5,7 +5,7 @@ use ring_api::errors::ErrorCode;
 use ring_api::model::{self, ObjectReply};
 use ring_api::query;
 use ring_state::{Command, Deployment, RunSchedule, State};
-use ring_types::{DeploymentId, DeploymentSpec, EnvValue};
+use ring_types::{DeploymentId, EnvValue, Specification};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -79,7 +79,7 @@ async fn run_schedule(
 
 /// Checks the job with the additional variables like a manifest.
 fn check_run(app: &App, state: &State, job: &Deployment, run: &model::StartRun) -> Result<()> {
-    let mut spec = DeploymentSpec::clone(&job.spec);
+    let mut spec = Specification::clone(&job.spec);
     spec.environment.extend(run.environment.iter().map(|(key, value)| (key.clone(), EnvValue::Plain(value.clone()))));
     let mut violations = ring_types::check(&spec);
     violations.extend(app.security.violations(state, &spec));

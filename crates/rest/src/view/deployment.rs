@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ring_api::manifest::to_manifest;
 use ring_api::model;
 use ring_state::{Deployment, Event, EventKind, EventLevel, Instance, RolloutPhase, State};
 use ring_types::{InstanceState, NodeId};
@@ -46,7 +47,7 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         ports: spec.ports.clone(),
         labels: spec.labels.clone(),
         environment: spec.environment.clone(),
-        volumes: spec.volumes.clone(),
+        volumes: spec.volumes.iter().cloned().map(Into::into).collect(),
         resources: spec.resources,
         health_checks: spec.health_checks.clone(),
         config: spec.config.clone(),
@@ -72,6 +73,10 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         instances: newest_first(state, deployment, jobs::embedded_instances(state, deployment)),
         version: deployment.version.0,
     }
+}
+
+pub(crate) fn deployment_details(state: &State, found: &Deployment) -> model::DeploymentDetails {
+    model::DeploymentDetails::new(deployment(state, found), to_manifest(&found.spec).as_object().cloned())
 }
 
 /// Counts running and ready instances. In a parallel job, only open indexes can have them.

@@ -18,7 +18,7 @@ pub(super) use access::{account, role_of, token};
 pub(super) use audit::audit;
 pub(super) use certificate::{certificates, replace_certificate_step};
 pub(super) use cluster::{join_role_of, join_token, member, node, node_details, node_with_data};
-pub(super) use deployment::{check_type, deployment, event, instances, on_node_loss};
+pub(super) use deployment::{check_type, deployment, deployment_details, event, instances, on_node_loss};
 pub(super) use ingress::{ingress_node, ingress_settings, listed_route};
 pub(super) use jobs::{index, schedule};
 pub(super) use network::{network, network_namespace, network_node};

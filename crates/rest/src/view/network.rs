@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ring_api::model;
 use ring_state::{Namespace, Node, State};
 use ring_types::network::AddressPlan;
-use ring_types::{DeploymentSpec, Name, NetworkMode};
+use ring_types::{Name, NetworkMode, Specification};
 
 use super::deployment::node_name;
 
@@ -40,10 +40,10 @@ pub(crate) fn network_node(state: &State, node: &Node) -> model::NetworkNode {
 
 pub(crate) fn network_namespace(state: &State, namespace: &Namespace) -> model::NetworkNamespace {
     // All versions of a deployment share one entry.
-    let mut missing: BTreeMap<&Name, (&DeploymentSpec, u32, BTreeSet<String>)> = BTreeMap::new();
+    let mut missing: BTreeMap<&Name, (&Specification, u32, BTreeSet<String>)> = BTreeMap::new();
     for deployment in state.deployments_in(&namespace.name).filter(|d| d.spec.network != NetworkMode::Host) {
         for instance in state.instances_of(deployment.id).filter(|i| i.state.is_live() && i.network_address.is_none()) {
-            let spec: &DeploymentSpec = &deployment.spec;
+            let spec: &Specification = &deployment.spec;
             let (_, count, nodes) = missing.entry(&spec.name).or_insert_with(|| (spec, 0, BTreeSet::new()));
             *count += 1;
             nodes.extend(node_name(state, instance.node));

@@ -9,7 +9,7 @@ use super::*;
 
 pub(crate) fn workload() -> Workload {
     let name = |text| Name::new(text).unwrap();
-    let mut spec = DeploymentSpec::new(name("shop"), name("api"), Kind::Worker, RuntimeKind::Docker, "app:1");
+    let mut spec = Specification::new(name("shop"), name("api"), Kind::Worker, RuntimeKind::Docker, "app:1");
     spec.labels.insert("team".to_owned(), "blue".to_owned());
     Workload {
         instance: "01890000-0000-7000-8000-0000deadbeef".parse().unwrap(),
@@ -27,7 +27,7 @@ pub(crate) fn workload() -> Workload {
     }
 }
 
-fn made(change: impl FnOnce(&mut DeploymentSpec)) -> ContainerCreateBody {
+fn made(change: impl FnOnce(&mut Specification)) -> ContainerCreateBody {
     let mut workload = workload();
     change(Arc::make_mut(&mut workload.spec));
     container(&workload, None, Vec::new())

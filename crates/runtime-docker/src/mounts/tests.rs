@@ -7,8 +7,8 @@ use ring_runtime::MountedFile;
 use super::*;
 use crate::create::tests::workload;
 
-fn volume(kind: VolumeKind, source: &str, destination: &str) -> Volume {
-    Volume {
+fn volume(kind: VolumeKind, source: &str, destination: &str) -> MountSpec {
+    MountSpec {
         kind,
         source: source.to_owned(),
         destination: destination.to_owned(),
@@ -20,7 +20,7 @@ fn volume(kind: VolumeKind, source: &str, destination: &str) -> Volume {
     }
 }
 
-fn with(volumes: Vec<Volume>) -> Workload {
+fn with(volumes: Vec<MountSpec>) -> Workload {
     let mut workload = workload();
     Arc::make_mut(&mut workload.spec).volumes = volumes;
     workload

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use ring_runtime::conformance::{launch as launch_instance, outcome, texts};
 use ring_runtime::{AnonymousVolumes, LogRequest, Runtime as _, Workload};
 use ring_runtime_docker::{DockerConfig, DockerRuntime, Engine};
-use ring_types::{DeploymentSpec, Generation, InstanceId, Kind, Name, PullPolicy, RuntimeKind};
+use ring_types::{Generation, InstanceId, Kind, Name, PullPolicy, RuntimeKind, Specification};
 
 /// Image of the tests. It contains only busybox.
 pub(crate) const IMAGE: &str = "ring-test/busybox:1";
@@ -268,7 +268,7 @@ pub(crate) fn id() -> InstanceId {
 
 pub(crate) fn workload(command: &[&str]) -> Workload {
     let name = |text| Name::new(text).unwrap();
-    let mut spec = DeploymentSpec::new(name("shop"), name("job"), Kind::Job, RuntimeKind::Docker, IMAGE);
+    let mut spec = Specification::new(name("shop"), name("job"), Kind::Job, RuntimeKind::Docker, IMAGE);
     spec.command = command.iter().map(ToString::to_string).collect();
     spec.config.image_pull_policy = PullPolicy::IfNotPresent;
     Workload {

@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures::StreamExt;
 use ring_runtime::{Hint, LogLine, LogRequest, Observed, Runtime, Workload};
 use ring_runtime_process::{ProcessConfig, ProcessRuntime};
-use ring_types::{DeploymentSpec, ExitOutcome, Generation, InstanceId, Kind, Name, RuntimeKind};
+use ring_types::{ExitOutcome, Generation, InstanceId, Kind, Name, RuntimeKind, Specification};
 
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
@@ -34,7 +34,7 @@ pub(crate) fn id() -> InstanceId {
 
 pub(crate) fn workload(command: &[&str]) -> Workload {
     let name = |text| Name::new(text).unwrap();
-    let mut spec = DeploymentSpec::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Process, "");
+    let mut spec = Specification::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Process, "");
     spec.command = command.iter().map(ToString::to_string).collect();
     Workload {
         instance: id(),

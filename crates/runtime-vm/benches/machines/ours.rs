@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use ring_runtime::{Observed, Runtime, RuntimeError, Workload};
 use ring_runtime_vm::{HostResources, RootImage, RootfsProvider, VmConfig, VmRuntime};
-use ring_types::{DeploymentSpec, ExitOutcome, Generation, InstanceId, Kind, Memory, Name, RuntimeKind, Span};
+use ring_types::{ExitOutcome, Generation, InstanceId, Kind, Memory, Name, RuntimeKind, Span, Specification};
 use uuid::Uuid;
 
 use crate::{CMDLINE, MEMORY, VmFiles};
@@ -84,7 +84,7 @@ impl RingRuntime {
 
 fn workload() -> Workload {
     let name = |text| Name::new(text).unwrap();
-    let mut spec = DeploymentSpec::new(name("ns"), name("job"), Kind::Job, RuntimeKind::CloudHypervisor, "test:1");
+    let mut spec = Specification::new(name("ns"), name("job"), Kind::Job, RuntimeKind::CloudHypervisor, "test:1");
     spec.command = vec!["app".to_owned()];
     spec.resources.limits.memory = Some(Memory(MEMORY));
     Workload {

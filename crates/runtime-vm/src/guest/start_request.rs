@@ -115,13 +115,13 @@ fn realtime(name: &str) -> Option<i32> {
 
 #[cfg(test)]
 mod tests {
-    use ring_types::{DeploymentSpec, Generation, Kind, Memory, Name, RuntimeKind};
+    use ring_types::{Generation, Kind, Memory, Name, RuntimeKind, Specification};
 
     use super::*;
 
     fn record(image: RootImage) -> InstanceRecord {
         let name = |text| Name::new(text).unwrap();
-        let spec = DeploymentSpec::new(name("ns"), name("web"), Kind::Job, RuntimeKind::CloudHypervisor, "app:1");
+        let spec = Specification::new(name("ns"), name("web"), Kind::Job, RuntimeKind::CloudHypervisor, "app:1");
         let deployment = "00000000-0000-0000-0000-000000000001".parse().unwrap();
         InstanceRecord {
             deployment,

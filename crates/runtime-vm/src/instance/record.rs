@@ -7,7 +7,7 @@ use ring_guest::{Mount, Network};
 use ring_runtime::Workload;
 use ring_runtime_host::proc::ProcessId;
 pub(crate) use ring_runtime_host::record::{read, sync_dir, write, write_new};
-use ring_types::{DeploymentId, DeploymentSpec, ExitOutcome, Generation, ImageConfig, Memory, Timestamp, VolumeId};
+use ring_types::{DeploymentId, ExitOutcome, Generation, ImageConfig, Memory, Specification, Timestamp, VolumeId};
 use serde::{Deserialize, Serialize};
 
 use crate::image::rootfs::RootImage;
@@ -21,7 +21,7 @@ pub(crate) struct InstanceRecord {
     pub(crate) deployment: DeploymentId,
     pub(crate) generation: Generation,
     /// Does not contain the environment and registry credentials. Its last mounts are those of `image_volumes`.
-    pub(crate) spec: DeploymentSpec,
+    pub(crate) spec: Specification,
     pub(crate) boot: BootSource,
     /// Number of virtual processors.
     pub(crate) cpus: u32,

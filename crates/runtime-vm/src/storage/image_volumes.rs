@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
-use ring_types::{Kind, Permission, StartFailure, Volume, VolumeDriver, VolumeKind};
+use ring_types::{Kind, MountSpec, Permission, StartFailure, VolumeDriver, VolumeKind};
 use serde::{Deserialize, Serialize};
 
 use super::shares::{self, SharesConfig};
@@ -64,8 +64,8 @@ impl ImageVolumes {
     }
 }
 
-fn anonymous_mount(destination: &str) -> Volume {
-    Volume {
+fn anonymous_mount(destination: &str) -> MountSpec {
+    MountSpec {
         kind: VolumeKind::Volume,
         source: String::new(),
         destination: destination.to_owned(),
@@ -78,7 +78,7 @@ fn anonymous_mount(destination: &str) -> Volume {
 }
 
 /// A mount of a parent directory covers a path too, unlike on Docker. It can hold data at this path, which a new volume would hide.
-fn uncovered<'a>(paths: impl Iterator<Item = &'a String>, mounts: &[Volume]) -> Vec<String> {
+fn uncovered<'a>(paths: impl Iterator<Item = &'a String>, mounts: &[MountSpec]) -> Vec<String> {
     let mounted = mounts.iter().map(|mount| normalize(&mount.destination));
     let covers: Vec<PathBuf> = mounted.chain(KERNEL_DIRS.map(PathBuf::from)).collect();
     let is_needed = |path: &PathBuf| path.parent().is_some() && !covers.iter().any(|cover| path.starts_with(cover));
@@ -115,7 +115,7 @@ mod tests {
         ];
         for (declared, mounted, expected) in cases {
             let declared: Vec<String> = declared.iter().map(ToString::to_string).collect();
-            let mounts: Vec<Volume> = mounted.iter().map(|path| anonymous_mount(path)).collect();
+            let mounts: Vec<MountSpec> = mounted.iter().map(|path| anonymous_mount(path)).collect();
             assert_eq!(uncovered(declared.iter(), &mounts), expected, "{declared:?} with {mounted:?}");
         }
     }

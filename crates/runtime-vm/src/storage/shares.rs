@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use ring_host_network::program::{find_program, is_program};
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
-use ring_types::{DeploymentSpec, InstanceId, StartFailure, VolumeId};
+use ring_types::{InstanceId, Specification, StartFailure, VolumeId};
 use rustix::thread::{CapabilitySet, capabilities};
 use serde::{Deserialize, Serialize};
 
@@ -140,7 +140,7 @@ pub async fn start(
     config: &SharesConfig,
     places: ShareDirs<'_>,
     instance: InstanceId,
-    (spec, volume_ids): (&DeploymentSpec, &BTreeMap<String, VolumeId>),
+    (spec, volume_ids): (&Specification, &BTreeMap<String, VolumeId>),
 ) -> Result<Vec<Share>, RuntimeError> {
     stop(places, instance).await?;
     let plan = plan::plan(config, places, spec, volume_ids).map_err(|message| refuse(instance, &message))?;
@@ -162,7 +162,7 @@ pub fn check(
     config: &SharesConfig,
     places: ShareDirs<'_>,
     instance: InstanceId,
-    spec: &DeploymentSpec,
+    spec: &Specification,
 ) -> Result<(), RuntimeError> {
     let possible = plan::check(config, places, spec);
     let served = possible.and_then(|()| if needs_virtiofsd(spec) { find_virtiofsd(config).map(drop) } else { Ok(()) });
@@ -195,7 +195,7 @@ pub(crate) fn daemons(places: ShareDirs<'_>) -> Vec<ShareDaemon> {
 }
 
 /// Returns whether a specification needs `virtiofsd`.
-pub fn needs_virtiofsd(spec: &DeploymentSpec) -> bool {
+pub fn needs_virtiofsd(spec: &Specification) -> bool {
     plan::shared(spec).next().is_some()
 }
 

@@ -14,7 +14,7 @@ use registry::{Image, Registry, image};
 use ring_runtime::{RegistryLogin, RuntimeErrorKind, Workload};
 use ring_runtime_vm::image::{EngineAddress, Images, ImagesConfig};
 use ring_runtime_vm::{RootImage, RootfsProvider};
-use ring_types::{DeploymentSpec, Generation, Kind, Name, PullPolicy, RuntimeKind, StartFailure};
+use ring_types::{Generation, Kind, Name, PullPolicy, RuntimeKind, Specification, StartFailure};
 use serde_json::json;
 
 const ABSENT: RuntimeErrorKind = RuntimeErrorKind::Start(StartFailure::ImageNotFound);
@@ -23,7 +23,7 @@ const NOT_MADE: RuntimeErrorKind = RuntimeErrorKind::Start(StartFailure::FileSys
 
 pub(crate) fn workload(image: &str, policy: PullPolicy, password: Option<&str>) -> Workload {
     let name = |text| Name::new(text).unwrap();
-    let mut spec = DeploymentSpec::new(name("shop"), name("job"), Kind::Job, RuntimeKind::CloudHypervisor, image);
+    let mut spec = Specification::new(name("shop"), name("job"), Kind::Job, RuntimeKind::CloudHypervisor, image);
     spec.config.image_pull_policy = policy;
     Workload {
         instance: "00000000-0000-0000-0000-000000000002".parse().unwrap(),

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use ring_runtime::{Observed, Runtime, Workload};
 use ring_runtime_vm::VmRuntime;
 use ring_runtime_vm::net::NetworkConfig;
-use ring_types::{ExitOutcome, Permission, Port, Protocol, Span, UnknownExit, Volume, VolumeDriver, VolumeKind};
+use ring_types::{ExitOutcome, MountSpec, Permission, Port, Protocol, Span, UnknownExit, VolumeDriver, VolumeKind};
 use rustix::process::Signal;
 
 use crate::apart;
@@ -102,10 +102,19 @@ fn port(published: usize) -> Port {
     Port { published, target: 80, host_ip: "127.0.0.1".to_owned(), protocol: Protocol::Tcp }
 }
 
-fn etc() -> Volume {
+fn etc() -> MountSpec {
     let (source, destination) = ("/etc".to_owned(), "/host/etc".to_owned());
     let (driver, permission) = (VolumeDriver::Local, Permission::ReadOnly);
-    Volume { kind: VolumeKind::Bind, source, destination, key: None, driver, permission, rollout_on_change: false, shared: false }
+    MountSpec {
+        kind: VolumeKind::Bind,
+        source,
+        destination,
+        key: None,
+        driver,
+        permission,
+        rollout_on_change: false,
+        shared: false,
+    }
 }
 
 /// Uses the simulated VMM. The instances have OCI images with shares, or disk images with a network.

@@ -194,7 +194,7 @@ async fn workloads_with_unmet_host_requirements_are_rejected() {
     world.config.host.memory = Memory(1 << 30);
     world.config.host.cpus = 2;
     let runtime = world.open().await;
-    let with = |change: fn(&mut ring_types::DeploymentSpec)| {
+    let with = |change: fn(&mut ring_types::Specification)| {
         let mut job = world.shell("true");
         change(Arc::make_mut(&mut job.spec));
         job

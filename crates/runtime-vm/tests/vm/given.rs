@@ -10,7 +10,7 @@ use std::sync::Arc;
 use ring_runtime::{MountedFile, Observed, Runtime, RuntimeErrorKind, Workload};
 use ring_runtime_vm::net::NetworkConfig;
 use ring_types::{
-    DeploymentSpec, ExitOutcome, Permission, Port, Protocol, Span, StartFailure, UnknownExit, Volume, VolumeDriver, VolumeKind,
+    ExitOutcome, MountSpec, Permission, Port, Protocol, Span, Specification, StartFailure, UnknownExit, VolumeDriver, VolumeKind,
 };
 
 use super::world::{Boots, FOLLOW, World, is_root, launch, outcome, printed, swept, texts, until, within};
@@ -36,7 +36,7 @@ fn world() -> World {
 }
 
 /// Creates a disk image that runs until it is stopped.
-fn disk(world: &World, change: impl FnOnce(&mut DeploymentSpec)) -> Workload {
+fn disk(world: &World, change: impl FnOnce(&mut Specification)) -> Workload {
     let path = world.dir.path().join("system.raw");
     fs::write(&path, "echo up; trap 'exit 0' TERM; while :; do sleep 0.05; done").unwrap();
     let mut workload = world.shell("is not run");
@@ -46,9 +46,9 @@ fn disk(world: &World, change: impl FnOnce(&mut DeploymentSpec)) -> Workload {
     workload
 }
 
-fn volume(kind: VolumeKind, source: &str, destination: &str) -> Volume {
+fn volume(kind: VolumeKind, source: &str, destination: &str) -> MountSpec {
     let (source, destination) = (source.to_owned(), destination.to_owned());
-    Volume {
+    MountSpec {
         kind,
         source,
         destination,

@@ -14,7 +14,7 @@ use futures::StreamExt;
 use ring_runtime::{LogRequest, Observed, Runtime, RuntimeError, Workload};
 use ring_runtime_vm::shares::SharesConfig;
 use ring_runtime_vm::{HostResources, RootImage, RootfsProvider, Timeouts, VmConfig, VmRuntime};
-use ring_types::{DeploymentSpec, ExitOutcome, Generation, InstanceId, Kind, Memory, Name, RuntimeKind};
+use ring_types::{ExitOutcome, Generation, InstanceId, Kind, Memory, Name, RuntimeKind, Specification};
 use uuid::Uuid;
 
 /// Longest wait for any event, even on an emulated processor.
@@ -128,7 +128,7 @@ impl World {
     #[expect(clippy::unused_self, reason = "a method is more readable in the tests")]
     pub(crate) fn workload(&self, command: &[&str]) -> Workload {
         let name = |text| Name::new(text).unwrap();
-        let mut spec = DeploymentSpec::new(name("ns"), name("job"), Kind::Job, RuntimeKind::CloudHypervisor, "test:1");
+        let mut spec = Specification::new(name("ns"), name("job"), Kind::Job, RuntimeKind::CloudHypervisor, "test:1");
         spec.command = command.iter().map(ToString::to_string).collect();
         Workload {
             instance: InstanceId(Uuid::new_v4()),

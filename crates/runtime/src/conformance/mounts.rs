@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use ring_types::{ExitOutcome, InstanceId, Permission, StartFailure, Volume, VolumeDriver, VolumeKind};
+use ring_types::{ExitOutcome, InstanceId, MountSpec, Permission, StartFailure, VolumeDriver, VolumeKind};
 
 use super::exec::run;
 use super::{FOLLOW, Make, finish, launch, outcome, printed, remove_completely, texts};
@@ -25,8 +25,8 @@ pub async fn check(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
 }
 
 /// A mount of `source` at `destination`.
-pub fn volume(kind: VolumeKind, source: &str, destination: &Path, permission: Permission) -> Volume {
-    Volume {
+pub fn volume(kind: VolumeKind, source: &str, destination: &Path, permission: Permission) -> MountSpec {
+    MountSpec {
         kind,
         source: source.to_owned(),
         destination: destination.display().to_string(),
@@ -38,7 +38,7 @@ pub fn volume(kind: VolumeKind, source: &str, destination: &Path, permission: Pe
     }
 }
 
-fn with(make: Make<'_>, script: &str, volumes: Vec<Volume>) -> Workload {
+fn with(make: Make<'_>, script: &str, volumes: Vec<MountSpec>) -> Workload {
     let mut workload = make(&["sh", "-c", script]);
     Arc::make_mut(&mut workload.spec).volumes = volumes;
     workload

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ring_types::{DeploymentId, ExitOutcome, InstanceId, Permission, Timestamp, Volume, VolumeKind};
+use ring_types::{DeploymentId, ExitOutcome, InstanceId, MountSpec, Permission, Timestamp, VolumeKind};
 
 use super::script::{FakeCall, FakeScript};
 use crate::{AnonymousVolumes, LogLine, Observed, Prepared, RuntimeError, RuntimeErrorKind, Workload};
@@ -82,7 +82,7 @@ impl World {
     }
 
     fn create_volumes(&mut self, workload: &Workload) -> Result<AnonymousVolumes, RuntimeError> {
-        let full_name = |volume: &Volume| format!("{}/{}", workload.spec.namespace, volume.source);
+        let full_name = |volume: &MountSpec| format!("{}/{}", workload.spec.namespace, volume.source);
         if let Some(volume) = workload.used_volumes().find(|volume| !self.named_volumes.contains(&full_name(volume))) {
             return Err(workload.missing_volume(volume, "it was pruned"));
         }

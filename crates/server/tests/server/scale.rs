@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use ring_state::Command;
-use ring_types::{DeploymentId, DeploymentSpec, Name, SecurityLevel};
+use ring_types::{DeploymentId, Name, SecurityLevel, Specification};
 use serde_json::{Value, json};
 
 use crate::support::{Answer, Api, TestControlNode};
@@ -38,7 +38,7 @@ async fn scaling_changes_only_the_replicas_and_happens_once() {
     assert_eq!(scale(&admin, id, 3, "k").await.expect(200)["revision"], first["revision"]);
     let state = control.store.read().await.unwrap();
     let after = state.deployment(id).unwrap();
-    assert_eq!(*after.spec, DeploymentSpec { replicas: 0, ..DeploymentSpec::clone(&before.spec) });
+    assert_eq!(*after.spec, Specification { replicas: 0, ..Specification::clone(&before.spec) });
     assert!(after.registry_password.is_some() && after.registry_password == before.registry_password);
     assert_eq!(state.deployments().count(), 1);
     let audit = admin.get("/namespaces/ns/audit").await.expect(200).to_string();
@@ -79,4 +79,17 @@ async fn scaling_follows_the_rules_for_manifests() {
     control.store.propose(ring_types::RequestId::NONE, command).await.unwrap();
     assert_rejected(scale(&admin, id, 1, "k").await, 422, "baseline");
     control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_manifest_of_a_reply_has_all_fields_and_changes_nothing() {
+    let control = TestControlNode::first().await;
+    let admin = control.admin().await;
+    let mount = json!({ "type": "bind", "source": "/srv/files", "destination": "/files", "shared": true });
+    let id = apply(&admin, "web", json!({ "volumes": [mount], "on_node_loss": "reschedule" })).await;
+
+    let manifest = Value::from(admin.client().deployment_details(id).await.unwrap().manifest.unwrap());
+    assert_eq!((&manifest["volumes"][0]["shared"], &manifest["on_node_loss"]), (&json!(true), &json!("reschedule")));
+    let again = admin.post("/deployments", &json!({ "deployments": { "web": manifest } })).await.expect(200);
+    assert_eq!(again["deployments"][0]["outcome"], "unchanged");
 }

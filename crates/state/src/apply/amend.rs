@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, DeploymentSpec, DeploymentStatus, ExitOutcome as Ended, Goal, InstanceState, Kind, StopCause};
+use ring_types::{DeploymentId, DeploymentStatus, ExitOutcome as Ended, Goal, InstanceState, Kind, Specification, StopCause};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
@@ -24,12 +24,12 @@ impl Tx<'_> {
         if spec.autoscale.is_some() {
             return Err(reason!(ScaleAutoscaled, deployment));
         }
-        let scaled = DeploymentSpec { replicas, ..DeploymentSpec::clone(&spec) };
+        let scaled = Specification { replicas, ..Specification::clone(&spec) };
         Ok(Reply::Deployments(vec![self.amend(&current, &scaled)]))
     }
 
     /// Applies a specification that changes only replicas and policies. A job keeps its result.
-    pub(super) fn amend(&mut self, current: &Arc<Deployment>, spec: &DeploymentSpec) -> DeploymentOutcome {
+    pub(super) fn amend(&mut self, current: &Arc<Deployment>, spec: &Specification) -> DeploymentOutcome {
         let unchanged = DeploymentOutcome { id: current.id, outcome: DeploymentChange::Unchanged };
         let policy_changed = self.set_policies(current, spec);
         if current.spec.kind == Kind::Job {
@@ -56,7 +56,7 @@ impl Tx<'_> {
     }
 
     /// Takes the restart policy and the rules for data from `requested`. Returns whether this changes the behaviour.
-    pub(super) fn set_policies(&mut self, current: &Arc<Deployment>, requested: &DeploymentSpec) -> bool {
+    pub(super) fn set_policies(&mut self, current: &Arc<Deployment>, requested: &Specification) -> bool {
         let mut spec = with_policies(&current.spec, requested);
         let has_data = spec.data_folders().next().is_some() || !current.anonymous_volumes.is_empty();
         // `ring scale` repeats the shown default of `on_node_loss`. That must not count as the decision of a user, also not for
@@ -115,9 +115,9 @@ impl Tx<'_> {
 }
 
 /// `spec` with the restart policy and the rules for data of `requested`. They concern only the planner, so no instance restarts.
-pub(super) fn with_policies(spec: &DeploymentSpec, requested: &DeploymentSpec) -> DeploymentSpec {
+pub(super) fn with_policies(spec: &Specification, requested: &Specification) -> Specification {
     let mut amended =
-        DeploymentSpec { restart: requested.restart, reschedule_with_data: requested.reschedule_with_data, ..spec.clone() };
+        Specification { restart: requested.restart, reschedule_with_data: requested.reschedule_with_data, ..spec.clone() };
     for (mount, requested) in amended.volumes.iter_mut().zip(&requested.volumes) {
         mount.shared = requested.shared;
     }
@@ -126,7 +126,7 @@ pub(super) fn with_policies(spec: &DeploymentSpec, requested: &DeploymentSpec) -
 
 impl Instance {
     /// ring does not restart this slot of a worker. Its restarts are used up, or a health check stopped it permanently.
-    fn stays_stopped(&self, spec: &DeploymentSpec) -> bool {
+    fn stays_stopped(&self, spec: &Specification) -> bool {
         let crashed = self.exit.as_deref().is_some_and(|exit| !matches!(exit.outcome, Ended::NotStarted { .. }));
         let by_check = self.goal == Goal::Stop && self.stop_cause == Some(StopCause::StoppedByCheck);
         let unhealthy = self.goal == Goal::Stop && self.stop_cause == Some(StopCause::Unhealthy);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Kind, Name, NodeStatus, Span};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, Name, NodeStatus, Span, Specification};
 
 use super::amend::with_policies;
 use super::{CommandResult, EventSubject, Tx};
@@ -210,7 +210,7 @@ impl Tx<'_> {
     }
 
     /// The new version can be prepared on its hosts while the old one runs.
-    fn can_prepare(&self, current: &Deployment, base: &Deployment, spec: &DeploymentSpec) -> bool {
+    fn can_prepare(&self, current: &Deployment, base: &Deployment, spec: &Specification) -> bool {
         let workers = base.spec.kind == Kind::Worker && spec.kind == Kind::Worker;
         let alone = current.id == base.id || current.replaces_at_once();
         self.state.supports_worker_recovery()
@@ -317,7 +317,7 @@ impl Tx<'_> {
     /// Clears the messages of deployments that depend on this name, directly or indirectly. They described the previous record.
     ///
     /// This happens in the same log entry, so that clients never read the outdated messages after an apply.
-    fn reset_dependents(&mut self, spec: &DeploymentSpec) {
+    fn reset_dependents(&mut self, spec: &Specification) {
         let mut names = vec![(spec.namespace.clone(), spec.name.clone())];
         while let Some((namespace, name)) = names.pop() {
             let dependents: Vec<_> = self.state.dependents_of(&namespace, &name).collect();
@@ -337,7 +337,7 @@ impl Tx<'_> {
         all.extend(self.state.parent_of(current).cloned());
         for one in all.iter().filter(|one| one.spec.replicas != replicas) {
             let message = format!("replicas {} to {replicas}", one.spec.replicas);
-            let spec = Arc::new(DeploymentSpec { replicas, ..DeploymentSpec::clone(&one.spec) });
+            let spec = Arc::new(Specification { replicas, ..Specification::clone(&one.spec) });
             self.edit_deployment(one, |d| {
                 d.scale = one.inherited_scale(&spec);
                 d.spec = spec;
@@ -427,9 +427,9 @@ fn differs_only_in_place(deployment: &Deployment, request: &ApplyDeployment, res
 }
 
 /// Compares all but the replicas, the rules for data and, if `restart` is set, the restart policy.
-fn equal_apart_from_policies(old: &DeploymentSpec, new: &DeploymentSpec, restart: bool) -> bool {
+fn equal_apart_from_policies(old: &Specification, new: &Specification, restart: bool) -> bool {
     let amended = with_policies(old, new);
-    DeploymentSpec { replicas: new.replicas, restart: if restart { new.restart } else { old.restart }, ..amended } == *new
+    Specification { replicas: new.replicas, restart: if restart { new.restart } else { old.restart }, ..amended } == *new
 }
 
 /// The version for a rollback of the new record. This is the replaced version. If only values changed in place, it is the

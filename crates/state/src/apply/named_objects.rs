@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_types::ingress::RouteTls;
-use ring_types::{ConfigId, DeploymentSpec, KeyId, Name, SecretId, SecurityLevel};
+use ring_types::{ConfigId, KeyId, Name, SecretId, SecurityLevel, Specification};
 
 use super::{CommandResult, Tx};
 use crate::refusal::{full_name, reason};
@@ -126,7 +126,7 @@ impl State {
 }
 
 /// Certificates are not in `secret_refs`, because instances neither need nor receive them.
-fn uses_secret(spec: &DeploymentSpec, name: &str) -> bool {
+fn uses_secret(spec: &Specification, name: &str) -> bool {
     let is_certificate = spec.routes.iter().any(|route| matches!(&route.tls, RouteTls::Secret(secret) if secret == name));
     is_certificate || spec.secret_refs().contains(&name)
 }

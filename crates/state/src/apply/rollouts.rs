@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentSpec, DeploymentStatus, Feature, Goal, Kind};
+use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentStatus, Feature, Goal, Kind, Specification};
 
 use super::deployments::{ApplyOptions, Pace};
 use super::{CommandResult, EventSubject, Tx};
@@ -119,7 +119,7 @@ impl Tx<'_> {
     }
 
     /// Deletes failed updates when another version is applied.
-    pub(super) fn clear_failed_updates(&mut self, spec: &DeploymentSpec) {
+    pub(super) fn clear_failed_updates(&mut self, spec: &Specification) {
         let all = self.state.deployments_named(&spec.namespace, &spec.name);
         let failed: Vec<_> = all.filter(|d| !d.deleting && d.has_failed_rollout()).cloned().collect();
         for deployment in &failed {
@@ -259,8 +259,8 @@ pub(super) fn check_not_scheduled(job: &Deployment) -> Result<(), RefusalReason>
 }
 
 /// The specification with this number of replicas, if that is valid.
-fn with_replicas(spec: &Arc<DeploymentSpec>, replicas: u32, level: ClusterVersion) -> Arc<DeploymentSpec> {
-    let scaled = DeploymentSpec { replicas, ..DeploymentSpec::clone(spec) };
+fn with_replicas(spec: &Arc<Specification>, replicas: u32, level: ClusterVersion) -> Arc<Specification> {
+    let scaled = Specification { replicas, ..Specification::clone(spec) };
     // From cluster version 4 on, an accepted specification can violate an old rule of `validate`. So only additional violations
     // count.
     let allowed = if level.has(Feature::ToleratedViolations) { ring_types::validate(spec).len() } else { 0 };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, DeploymentSpec, DeploymentStatus, EnvValue, Name, Overlap, Schedule, Timestamp};
+use ring_types::{DeploymentId, DeploymentStatus, EnvValue, Name, Overlap, Schedule, Specification, Timestamp};
 
 use super::deployments::Predecessor;
 use super::{CommandResult, EventSubject, Tx};
@@ -19,7 +19,7 @@ const MAX_START_FAILURES: u32 = 5;
 
 impl Tx<'_> {
     /// The progress of a new version. With unchanged times it continues, so that an update loses no run that is due.
-    pub(super) fn initial_progress(&self, spec: &DeploymentSpec, before: Option<&Deployment>) -> Option<ScheduleProgress> {
+    pub(super) fn initial_progress(&self, spec: &Specification, before: Option<&Deployment>) -> Option<ScheduleProgress> {
         let schedule = spec.schedule.as_ref()?;
         let progress = before.and_then(|before| before.schedule);
         let previous = before.and_then(|before| before.spec.schedule.as_ref());
@@ -116,7 +116,7 @@ impl Tx<'_> {
         self.resolve_overlap(job, overlap)?;
 
         let message = format!("created run '{name}'");
-        let mut spec = DeploymentSpec { name, schedule: None, ..DeploymentSpec::clone(&job.spec) };
+        let mut spec = Specification { name, schedule: None, ..Specification::clone(&job.spec) };
         spec.environment.insert(Schedule::TIME_VARIABLE.to_owned(), EnvValue::Plain(scheduled_at.whole_seconds()));
         spec.environment.extend(request.environment.iter().map(|(key, value)| (key.clone(), EnvValue::Plain(value.clone()))));
         let registry_password = job.registry_password.clone();

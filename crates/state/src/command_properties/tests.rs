@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_types::{
-    ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, DeploymentSpec, DeploymentStatus, Epoch, Goal, InstanceId,
-    InstanceState, JoinTokenId, KeyId, Kind, NodeInfo, RequestId, Revision, RuntimeKind, Span, Timestamp, VolumeDriver,
+    ClusterId, ClusterIncarnation, ClusterVersion, ConfigId, DeploymentStatus, Epoch, Goal, InstanceId, InstanceState,
+    JoinTokenId, KeyId, Kind, NodeInfo, RequestId, Revision, RuntimeKind, Span, Specification, Timestamp, VolumeDriver,
 };
 use uuid::Uuid;
 
@@ -43,11 +43,11 @@ fn bootstrap() -> Command {
     })
 }
 
-fn apply(change: impl Fn(&mut ApplyConfig, &mut DeploymentSpec)) -> Command {
+fn apply(change: impl Fn(&mut ApplyConfig, &mut Specification)) -> Command {
     let (id, binary) = (ConfigId(ID), BTreeMap::new());
     let mut config =
         ApplyConfig { id, namespace: name("ns"), name: name("settings"), data: BTreeMap::new(), binary, labels: BTreeMap::new() };
-    let mut spec = DeploymentSpec::new(name("ns"), name("web"), Kind::Worker, RuntimeKind::Docker, "web:1");
+    let mut spec = Specification::new(name("ns"), name("web"), Kind::Worker, RuntimeKind::Docker, "web:1");
     change(&mut config, &mut spec);
     let deployments = vec![ApplyDeployment::new(DeploymentId(ID), Arc::new(spec))];
     Command::Apply { namespaces: vec![name("ns")], configs: vec![config], deployments, force: false, rollout_deadline: None }
@@ -454,7 +454,7 @@ fn each_action_has_the_expected_version() {
 #[test]
 fn the_newest_feature_decides_the_version() {
     let required = |command: &Command| (command.required_version(), command.required_feature().unwrap().name());
-    let disconnect = |spec: &mut DeploymentSpec| spec.stop_on_disconnect = Some(Span::seconds(30));
+    let disconnect = |spec: &mut Specification| spec.stop_on_disconnect = Some(Span::seconds(30));
     let binary = |config: &mut ApplyConfig| drop(config.binary.insert("logo".to_owned(), vec![0xff]));
     assert_eq!(required(&apply(|_, spec| disconnect(spec))), (ClusterVersion(2), "stop_on_disconnect"));
     let both = apply(|config, spec| {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use ring_types::ingress::label_routes;
-use ring_types::{DeploymentSpec, Feature, Timestamp};
+use ring_types::{Feature, Specification, Timestamp};
 
 use super::declared::{DeclaredRoute, Ranked};
 use crate::State;
 
 impl State {
     /// The value of [`crate::Deployment::routed_since`] for a new version. Added hosts and paths inherit nothing.
-    pub(crate) fn inherited_route_ages(&self, spec: &DeploymentSpec) -> BTreeMap<String, Timestamp> {
+    pub(crate) fn inherited_route_ages(&self, spec: &Specification) -> BTreeMap<String, Timestamp> {
         let mut ages = BTreeMap::new();
         if !self.has(Feature::Ingress) {
             return ages;
@@ -28,7 +28,7 @@ impl State {
     }
 }
 
-fn inherit(all: Option<&Ranked>, spec: &DeploymentSpec, since: fn(&DeclaredRoute) -> Timestamp) -> Option<Timestamp> {
+fn inherit(all: Option<&Ranked>, spec: &Specification, since: fn(&DeclaredRoute) -> Timestamp) -> Option<Timestamp> {
     let all = all?;
     let own = all.iter().find(|one| !one.rank.retired && one.owner() == (&spec.namespace, &spec.name))?;
     if own.rank.from_labels {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ring_types::ingress::{Route, label_routes};
-use ring_types::{DeploymentId, DeploymentSpec, Name, Timestamp};
+use ring_types::{DeploymentId, Name, Specification, Timestamp};
 
 use crate::refusal::full_name;
 use crate::{Deployment, State};
@@ -72,12 +72,12 @@ impl DeclaredRoute {
     }
 }
 
-fn routes_of(spec: &DeploymentSpec) -> impl Iterator<Item = Route> {
+fn routes_of(spec: &Specification) -> impl Iterator<Item = Route> {
     spec.routes.iter().cloned().chain(label_routes(spec).into_iter().flatten())
 }
 
 /// The instance ports of all routes from the manifest and from labels, sorted and without duplicates.
-pub(crate) fn routed_ports(spec: &DeploymentSpec) -> Vec<u16> {
+pub(crate) fn routed_ports(spec: &Specification) -> Vec<u16> {
     let ports: BTreeSet<u16> = routes_of(spec).filter(|route| route.redirect.is_none()).map(|route| route.port).collect();
     ports.into_iter().collect()
 }

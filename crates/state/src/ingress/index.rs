@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use ring_types::ingress::{Route, RouteKey, RouteTls};
-use ring_types::{DeploymentId, DeploymentSpec, InstanceId, Name, NetworkMode, NodeId, RuntimeKind};
+use ring_types::{DeploymentId, InstanceId, Name, NetworkMode, NodeId, RuntimeKind, Specification};
 
 use super::TlsHost;
 use super::declared::{DeclaredRoute, Ranked, declared_routes};
@@ -44,7 +44,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    fn new(instance: &Instance, spec: &DeploymentSpec) -> Self {
+    fn new(instance: &Instance, spec: &Specification) -> Self {
         let on_host = spec.runtime == RuntimeKind::Process || spec.network == NetworkMode::Host;
         let address = match instance.network_address {
             Some(address) => Some(IpAddr::V4(address)),

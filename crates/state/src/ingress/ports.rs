@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ring_types::ingress::RouteKey;
-use ring_types::{DeploymentSpec, Feature, NodeId, Protocol};
+use ring_types::{Feature, NodeId, Protocol, Specification};
 
 use super::declared::DeclaredRoute;
 use crate::refusal::{name_of, reason};
@@ -27,14 +27,14 @@ impl State {
         Ok(())
     }
 
-    fn check_listen(&self, before: &Self, spec: &DeploymentSpec) -> Option<RefusalReason> {
+    fn check_listen(&self, before: &Self, spec: &Specification) -> Option<RefusalReason> {
         spec.routes.iter().enumerate().find_map(|(index, route)| {
             let port = route.listen.filter(|port| before.tcp_routes(*port).all(|old| old.namespace != spec.namespace))?;
             self.listen_problem(spec, index, port)
         })
     }
 
-    fn listen_problem(&self, spec: &DeploymentSpec, index: usize, port: u16) -> Option<RefusalReason> {
+    fn listen_problem(&self, spec: &Specification, index: usize, port: u16) -> Option<RefusalReason> {
         let deployment = name_of(spec);
         let allowed = self.meta()?.ingress.allowed_ports();
         if !allowed.contains(port) {
@@ -85,6 +85,6 @@ impl State {
     }
 }
 
-fn has_port(spec: &DeploymentSpec, port: u16) -> bool {
+fn has_port(spec: &Specification, port: u16) -> bool {
     spec.ports.iter().any(|one| one.published == port && one.protocol == Protocol::Tcp)
 }

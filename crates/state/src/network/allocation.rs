@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use ring_types::network::{Ipv4Net, NetworkKey, instance_addresses, subnets_of};
-use ring_types::{DeploymentSpec, Kind, NetworkMode};
+use ring_types::{Kind, NetworkMode, Specification};
 
 use crate::{Node, State};
 
@@ -19,12 +19,12 @@ impl State {
         plan.blocks().find(|block| !used.contains(block) && self.network.subnets_in(*block).next().is_none())
     }
 
-    fn is_in_network(&self, spec: &DeploymentSpec) -> bool {
+    fn is_in_network(&self, spec: &Specification) -> bool {
         self.network_enabled() && spec.network != NetworkMode::Host && self.namespace(&spec.namespace).is_some_and(|n| n.network)
     }
 
     /// The address for a new instance. None if the instance has to run without the cluster network.
-    pub(crate) fn select_address(&self, node: &Node, spec: &DeploymentSpec) -> Option<Ipv4Addr> {
+    pub(crate) fn select_address(&self, node: &Node, spec: &Specification) -> Option<Ipv4Addr> {
         let (block, network) = (node.block?, node.info.network.as_ref()?);
         if !network.runtimes.contains(&spec.runtime) || !self.is_in_network(spec) || self.network_problem(node).is_some() {
             return None;
@@ -42,7 +42,7 @@ impl State {
     }
 
     /// The virtual IP for a deployment: that of its other versions, or a free one that depends on its name.
-    pub(crate) fn select_virtual_ip(&self, spec: &DeploymentSpec) -> Option<Ipv4Addr> {
+    pub(crate) fn select_virtual_ip(&self, spec: &Specification) -> Option<Ipv4Addr> {
         let range = self.address_plan().filter(|_| spec.kind == Kind::Worker && self.is_in_network(spec))?.service_range();
         let size = u64::from(range.hostmask().to_bits()) + 1;
         let start = hash([spec.namespace.as_str(), spec.name.as_str()]) % size;

@@ -9,8 +9,8 @@ use ring_state::{
     JoinToken, NodeChange, Reply, State,
 };
 use ring_types::{
-    ClusterId, ClusterVersion, Cpu, DeploymentId, DeploymentSpec, Epoch, ExitStatus, InstanceId, InstanceState, JoinTokenId,
-    Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId, Revision, RuntimeKind, RuntimeReport, Timestamp,
+    ClusterId, ClusterVersion, Cpu, DeploymentId, Epoch, ExitStatus, InstanceId, InstanceState, JoinTokenId, Kind, Memory, Name,
+    NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId, Revision, RuntimeKind, RuntimeReport, Specification, Timestamp,
     UserId,
 };
 use uuid::Uuid;
@@ -53,12 +53,12 @@ pub fn join_token() -> JoinToken {
     }
 }
 
-pub fn job(label: &str) -> DeploymentSpec {
-    DeploymentSpec::new(name("ns"), name(label), Kind::Job, RuntimeKind::Process, "")
+pub fn job(label: &str) -> Specification {
+    Specification::new(name("ns"), name(label), Kind::Job, RuntimeKind::Process, "")
 }
 
-pub fn worker(label: &str, replicas: u32) -> DeploymentSpec {
-    DeploymentSpec { replicas, ..DeploymentSpec::new(name("ns"), name(label), Kind::Worker, RuntimeKind::Process, "") }
+pub fn worker(label: &str, replicas: u32) -> Specification {
+    Specification { replicas, ..Specification::new(name("ns"), name(label), Kind::Worker, RuntimeKind::Process, "") }
 }
 
 impl World {
@@ -117,7 +117,7 @@ impl World {
         }
     }
 
-    pub fn apply(&mut self, n: u128, spec: DeploymentSpec) -> (DeploymentId, DeploymentChange) {
+    pub fn apply(&mut self, n: u128, spec: Specification) -> (DeploymentId, DeploymentChange) {
         self.send(ApplyDeployment::new(deployment_id(n), Arc::new(spec)))
     }
 

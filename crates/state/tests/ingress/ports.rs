@@ -15,17 +15,17 @@ fn with_defaults() -> World {
     world
 }
 
-fn routing(namespace: &str, port: usize) -> DeploymentSpec {
+fn routing(namespace: &str, port: usize) -> Specification {
     web(namespace, "routed", vec![tcp(port)])
 }
 
-fn publishing(namespace: &str, published: u16, protocol: Protocol) -> DeploymentSpec {
+fn publishing(namespace: &str, published: u16, protocol: Protocol) -> Specification {
     let ports = vec![Port { published, target: 1, host_ip: "127.0.0.1".into(), protocol }];
-    DeploymentSpec { ports, ..web(namespace, "db", Vec::new()) }
+    Specification { ports, ..web(namespace, "db", Vec::new()) }
 }
 
 #[track_caller]
-fn accept(world: &mut World, n: u128, spec: DeploymentSpec) {
+fn accept(world: &mut World, n: u128, spec: Specification) {
     let reply = world.run(manifest(n, vec![spec]));
     assert!(matches!(reply, Reply::Deployments(_)), "{reply:?}");
 }
@@ -84,7 +84,7 @@ fn a_rollback_takes_no_port_that_the_deployment_has_given_up() {
     let (route, port) = (routing("b", 5432), publishing("a", 5432, Protocol::Tcp));
     for (own, other) in [(&route, &port), (&port, &route)] {
         let mut world = with_defaults();
-        let without = DeploymentSpec { routes: Vec::new(), ports: Vec::new(), ..own.clone() };
+        let without = Specification { routes: Vec::new(), ports: Vec::new(), ..own.clone() };
         accept(&mut world, 1, own.clone());
         accept(&mut world, 2, without.clone());
         // The update can still fail, so the old version keeps the port.

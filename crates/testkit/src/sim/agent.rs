@@ -13,7 +13,7 @@ use std::sync::Arc;
 use ring_agent::{Desired, Phase, Record, RunState, Step};
 use ring_runtime::Observed;
 use ring_state::InstanceReport;
-use ring_types::{DeploymentId, DeploymentSpec, Epoch, InstanceId, Kind, NodeId, RequestId, Revision};
+use ring_types::{DeploymentId, Epoch, InstanceId, Kind, NodeId, RequestId, Revision, Specification};
 
 pub(crate) use machine::Defect;
 use machine::Machine;
@@ -28,7 +28,7 @@ use super::run::{Event, Mutation, NODES, Sim};
 pub(crate) struct Container {
     pub(crate) deployment: DeploymentId,
     pub(crate) kind: Kind,
-    pub(crate) spec: Arc<DeploymentSpec>,
+    pub(crate) spec: Arc<Specification>,
     pub(crate) observed: Observed,
     pub(crate) slot: u32,
     pub(crate) mount: Option<Mount>,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ring_runtime::Observed;
 use ring_state::{ApplyDeployment, Command, State};
-use ring_types::{DeploymentId, DeploymentSpec, ExitOutcome, Kind, Name, RuntimeKind};
+use ring_types::{DeploymentId, ExitOutcome, Kind, Name, RuntimeKind, Specification};
 
 use super::agent::Defect;
 use super::check::Checked;
@@ -156,7 +156,7 @@ impl Sim {
     /// Applies a worker with an instance for each node, and waits until all its instances are ready.
     fn deploy_web(&mut self, image: &str, has_check: bool) -> Checked {
         let name = |text| Name::new(text).map_err(|error| error.to_string());
-        let mut spec = DeploymentSpec::new(name("ns")?, name("web")?, Kind::Worker, RuntimeKind::Docker, image);
+        let mut spec = Specification::new(name("ns")?, name("web")?, Kind::Worker, RuntimeKind::Docker, image);
         spec.replicas = NODES as u32;
         spec.health_checks.extend(has_check.then(readiness_check));
         let id = DeploymentId(self.rng.uuid());

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ring_state::{Action, ApplyDeployment, Command, MigrationRequest, NodeUpdate, Rebalance, ReplaceDeployment, State};
 use ring_types::{
-    Autoscale, CheckAction, CheckKind, Dependency, DependencyCondition, DeploymentId, DeploymentSpec, HealthCheck, Kind, Name,
-    OnNodeLoss, Permission, RequestId, RestartPolicy, RuntimeKind, Span, Volume, VolumeDriver, VolumeId, VolumeKind,
+    Autoscale, CheckAction, CheckKind, Dependency, DependencyCondition, DeploymentId, HealthCheck, Kind, MountSpec, Name,
+    OnNodeLoss, Permission, RequestId, RestartPolicy, RuntimeKind, Span, Specification, VolumeDriver, VolumeId, VolumeKind,
 };
 
 use super::control::Origin;
@@ -121,7 +121,7 @@ impl Sim {
         }
     }
 
-    fn some_spec(&mut self) -> Option<DeploymentSpec> {
+    fn some_spec(&mut self) -> Option<Specification> {
         let kind = if self.rng.chance(60) { Kind::Job } else { Kind::Worker };
         // Workers share a few names, so that they are scaled and replaced. Most jobs have their own name.
         let name = match kind {
@@ -132,13 +132,13 @@ impl Sim {
                 format!("job-{}", self.clients.made)
             }
         };
-        let mut spec = DeploymentSpec::new(Name::new("ns").ok()?, Name::new(&name).ok()?, kind, RuntimeKind::Docker, "image");
+        let mut spec = Specification::new(Name::new("ns").ok()?, Name::new(&name).ok()?, kind, RuntimeKind::Docker, "image");
         spec.replicas = if kind == Kind::Worker { self.rng.range(0, 5) as u32 } else { 1 };
         // This worker has a local volume, so it has to wait for its node.
         if name == "worker-2" {
             let (kind, driver, permission) = (VolumeKind::Volume, VolumeDriver::Local, Permission::ReadOnly);
             let (source, destination) = ("data".to_owned(), "/data".to_owned());
-            spec.volumes = vec![Volume {
+            spec.volumes = vec![MountSpec {
                 kind,
                 source,
                 destination,

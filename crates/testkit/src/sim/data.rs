@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ring_runtime::{AnonymousVolumes, Observed};
 use ring_state::{Command, Reply, RowKey, State};
-use ring_types::{DeploymentId, DeploymentSpec, Goal, InstanceId, InstanceState, Name, Permission, VolumeKind};
+use ring_types::{DeploymentId, Goal, InstanceId, InstanceState, Name, Permission, Specification, VolumeKind};
 
 use super::agent::Container;
 use super::check::{Checked, ensure};
@@ -64,7 +64,7 @@ pub(crate) struct UserData {
 
 impl Storage {
     /// Returns the writable named volume or host folder of a specification.
-    pub(crate) fn of(spec: &DeploymentSpec) -> Option<Self> {
+    pub(crate) fn of(spec: &Specification) -> Option<Self> {
         let mount = spec.volumes.iter().find(|mount| mount.permission == Permission::ReadWrite)?;
         Some(if mount.kind == VolumeKind::Bind { Self::Folder(mount.source.clone()) } else { Self::Named(mount.source.clone()) })
     }
@@ -86,7 +86,7 @@ impl UserData {
         Content(self.created)
     }
 
-    fn owner(&self, deployment: DeploymentId, spec: &DeploymentSpec, slot: u32) -> Owner {
+    fn owner(&self, deployment: DeploymentId, spec: &Specification, slot: u32) -> Owner {
         let first_version = Storage::of(spec).is_none().then(|| self.first_version(deployment));
         Owner { name: spec.name.clone(), slot, first_version }
     }
@@ -151,7 +151,7 @@ impl Sim {
     }
 
     /// Checks a start that is blocked because of missing data. Only an operator may have caused this.
-    pub(crate) fn check_missing_data(&mut self, deployment: DeploymentId, spec: &DeploymentSpec, slot: u32) -> Checked {
+    pub(crate) fn check_missing_data(&mut self, deployment: DeploymentId, spec: &Specification, slot: u32) -> Checked {
         self.broken.history.blocked_starts += 1;
         let expected = self.data.expected.get(&self.data.owner(deployment, spec, slot));
         ensure(expected.is_none_or(|content| self.data.pruned.contains(content)), || {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use ring_state::{ApplyDeployment, Command};
 use ring_types::{
-    Concurrency, DeploymentId, DeploymentSpec, Kind, Name, OnNodeLoss, Overlap, Parallel, RequestId, RestartPolicy, RuntimeKind,
-    Schedule, Span, Timestamp,
+    Concurrency, DeploymentId, Kind, Name, OnNodeLoss, Overlap, Parallel, RequestId, RestartPolicy, RuntimeKind, Schedule, Span,
+    Specification, Timestamp,
 };
 
 use super::check::Checked;
@@ -88,8 +88,8 @@ fn name(text: &str) -> Result<Name, String> {
     Name::new(text).map_err(|error| error.to_string())
 }
 
-fn job_spec(text: &str) -> Result<DeploymentSpec, String> {
-    let mut spec = DeploymentSpec::new(name("ns")?, name(text)?, Kind::Job, RuntimeKind::Docker, "image");
+fn job_spec(text: &str) -> Result<Specification, String> {
+    let mut spec = Specification::new(name("ns")?, name(text)?, Kind::Job, RuntimeKind::Docker, "image");
     spec.restart = RestartPolicy { max: RestartPolicy::UNLIMITED, backoff: Span(200), max_backoff: Span(5000) };
     Ok(spec)
 }
@@ -162,7 +162,7 @@ impl Sim {
         self.commit(Proposal { origin: Origin::Client, request, command })
     }
 
-    fn apply_job(&mut self, spec: DeploymentSpec) -> Checked {
+    fn apply_job(&mut self, spec: Specification) -> Checked {
         let deployments = vec![ApplyDeployment::new(DeploymentId(self.rng.uuid()), Arc::new(spec))];
         self.submit(Command::Apply {
             namespaces: Vec::new(),
@@ -173,7 +173,7 @@ impl Sim {
         })
     }
 
-    fn scheduled_jobs(&self) -> Vec<(DeploymentId, Arc<DeploymentSpec>)> {
+    fn scheduled_jobs(&self) -> Vec<(DeploymentId, Arc<Specification>)> {
         let scheduled = self.control.tip().deployments().filter(|job| job.schedule.is_some() && !job.deleting);
         scheduled.map(|job| (job.id, job.spec.clone())).collect()
     }
@@ -195,10 +195,10 @@ impl Sim {
     fn update_schedule(&mut self) -> Checked {
         let all = self.scheduled_jobs();
         let Some((_, spec)) = self.rng.pick(&all) else { return Ok(()) };
-        self.apply_job(DeploymentSpec { image: format!("image:{}", self.now), ..DeploymentSpec::clone(spec) })
+        self.apply_job(Specification { image: format!("image:{}", self.now), ..Specification::clone(spec) })
     }
 
-    fn some_job(&mut self) -> Result<DeploymentSpec, String> {
+    fn some_job(&mut self) -> Result<Specification, String> {
         let mut spec = job_spec(&format!("job-{}", self.rng.next()))?;
         spec.retries = self.rng.range(0, 3) as u32;
         spec.timeout = self.rng.chance(20).then_some(Span(4000));
@@ -209,7 +209,7 @@ impl Sim {
     fn add_parallel_job(&mut self) -> Checked {
         let (completions, parallelism) = (self.rng.range(2, 10) as u32, self.rng.range(1, 5) as u32);
         let max_failed = self.rng.chance(30).then(|| self.rng.range(0, 2) as u32);
-        let spec = DeploymentSpec { parallel: Some(Parallel { completions, parallelism, max_failed }), ..self.some_job()? };
+        let spec = Specification { parallel: Some(Parallel { completions, parallelism, max_failed }), ..self.some_job()? };
         self.apply_job(spec)
     }
 

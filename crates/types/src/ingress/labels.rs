@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::syntax::{check_host, check_path, host_matches};
 use super::{MAX_ROUTES, Route, RouteTls, normal_host, normal_path};
-use crate::{DeploymentSpec, Kind};
+use crate::{Kind, Specification};
 
 const PREFIX: &str = "sozune.http.";
 const FIELDS: [&str; 5] = ["host", "port", "path", "tls", "httpsRedirect"];
@@ -22,7 +22,7 @@ pub struct LabelProblem {
 type Group<'a> = BTreeMap<&'a str, &'a str>;
 
 /// The routes from the labels of a worker, in the order of their names. Their keys are unique.
-pub fn label_routes(spec: &DeploymentSpec) -> Vec<Result<Route, LabelProblem>> {
+pub fn label_routes(spec: &Specification) -> Vec<Result<Route, LabelProblem>> {
     let enable = spec.labels.get("sozune.enable");
     if spec.kind == Kind::Job || enable.is_some_and(|value| value != "true") {
         return Vec::new();
@@ -69,7 +69,7 @@ fn unsupported<'a>(group: &Group<'a>) -> Option<&'a str> {
 }
 
 /// `protected` contains the hosts of all names with unsupported labels.
-fn group_routes(spec: &DeploymentSpec, group: &Group<'_>, protected: &[String]) -> Result<Vec<Route>, String> {
+fn group_routes(spec: &Specification, group: &Group<'_>, protected: &[String]) -> Result<Vec<Route>, String> {
     if let Some(field) = unsupported(group) {
         return Err(format!(
             "ring does not support the label '{field}', which may protect the service: remove it, or use routes"
@@ -106,9 +106,9 @@ mod tests {
     use super::*;
     use crate::{Name, Port, Protocol, RuntimeKind};
 
-    fn worker(labels: &str) -> DeploymentSpec {
+    fn worker(labels: &str) -> Specification {
         let name = Name::new("web").unwrap();
-        let mut spec = DeploymentSpec::new(name.clone(), name, Kind::Worker, RuntimeKind::Docker, "web:1");
+        let mut spec = Specification::new(name.clone(), name, Kind::Worker, RuntimeKind::Docker, "web:1");
         let pairs = labels.split(';').filter_map(|label| label.split_once('='));
         spec.labels = pairs.map(|(key, value)| (format!("{PREFIX}{key}"), value.to_owned())).collect();
         spec.labels.insert("sozune.enable".to_owned(), "true".to_owned());
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn only_enabled_workers_are_published() {
         let mut spec = worker("a.host=a.test");
-        assert!(label_routes(&DeploymentSpec { kind: Kind::Job, ..spec.clone() }).is_empty());
+        assert!(label_routes(&Specification { kind: Kind::Job, ..spec.clone() }).is_empty());
         spec.labels.insert("sozune.enable".to_owned(), "false".to_owned());
         assert!(label_routes(&spec).is_empty());
         spec.labels.remove("sozune.enable");

@@ -1,19 +1,19 @@
 //! Tests of the security levels.
 
 use super::*;
-use crate::{CheckAction, HealthCheck, Kind, Name, Permission, Span, Volume, VolumeDriver};
+use crate::{CheckAction, HealthCheck, Kind, MountSpec, Name, Permission, Span, VolumeDriver};
 
-fn spec(runtime: RuntimeKind) -> DeploymentSpec {
-    DeploymentSpec::new(Name::new("ci").unwrap(), Name::new("web").unwrap(), Kind::Worker, runtime, "web:1")
+fn spec(runtime: RuntimeKind) -> Specification {
+    Specification::new(Name::new("ci").unwrap(), Name::new("web").unwrap(), Kind::Worker, runtime, "web:1")
 }
 
 fn paths(entries: &[&str]) -> HostPaths {
     HostPaths::new(entries.iter().map(|&entry| entry.to_owned()).collect()).unwrap()
 }
 
-fn mount(kind: VolumeKind, driver: VolumeDriver, source: &str) -> Volume {
+fn mount(kind: VolumeKind, driver: VolumeDriver, source: &str) -> MountSpec {
     let (source, destination) = (source.to_owned(), "/data".to_owned());
-    Volume {
+    MountSpec {
         kind,
         source,
         destination,
@@ -38,7 +38,7 @@ fn http(url: &str) -> HealthCheck {
     }
 }
 
-fn fields(spec: &DeploymentSpec, level: SecurityLevel, allowed: &HostPaths) -> Vec<String> {
+fn fields(spec: &Specification, level: SecurityLevel, allowed: &HostPaths) -> Vec<String> {
     let violations = security_violations(spec, level, allowed);
     for violation in &violations {
         assert!(violation.message.contains(level.as_str()) && violation.message.contains("'ci'"), "{}", violation.message);

@@ -8,9 +8,9 @@ mod routes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::{DeploymentSpec, Memory, Rule, RuntimeKind, Violation};
+use crate::{Memory, Rule, RuntimeKind, Specification, Violation};
 
-pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     image(spec, found);
     environment(spec, found);
     ports(spec, found);
@@ -23,7 +23,7 @@ pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     routes::rules(spec, found);
 }
 
-fn image(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn image(spec: &Specification, found: &mut Vec<Violation>) {
     let Some((scheme, rest)) = spec.image.split_once("://").filter(|_| spec.runtime != RuntimeKind::Process) else { return };
     // Docker Hub shows the image name after `/r/`, or after `/_/` for official images.
     let page = rest.strip_prefix("hub.docker.com/");
@@ -33,7 +33,7 @@ fn image(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
 }
 
 /// Operating systems accept all names without `=` and NUL.
-fn environment(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn environment(spec: &Specification, found: &mut Vec<Violation>) {
     for name in spec.environment.keys().filter(|name| name.is_empty() || name.contains(['=', '\0'])) {
         let message = format!("'{}' is not a variable name: it is empty, or contains '=' or NUL", name.escape_debug());
         found.push(Violation::new(format!("environment.{name}"), "deployment.environment.name", Rule::Invalid, message));
@@ -41,7 +41,7 @@ fn environment(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
 }
 
 /// Runtimes can publish one port on several addresses. None stands for all addresses.
-fn ports(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn ports(spec: &Specification, found: &mut Vec<Violation>) {
     let mut published: BTreeMap<_, BTreeSet<Option<IpAddr>>> = BTreeMap::new();
     for (i, port) in spec.ports.iter().enumerate() {
         let address = port.single_address();
@@ -61,7 +61,7 @@ fn ports(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
     }
 }
 
-fn health_checks(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn health_checks(spec: &Specification, found: &mut Vec<Violation>) {
     for (i, check) in spec.health_checks.iter().enumerate() {
         let values = [("interval", check.interval.0), ("timeout", check.timeout.0), ("threshold", check.threshold.into())];
         for (field, _) in values.into_iter().filter(|(_, value)| *value == 0) {
@@ -74,7 +74,7 @@ fn health_checks(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
 /// The kernel accepts quotas from 1 ms per 100 ms.
 const MIN_CPU_LIMIT: u64 = 10;
 
-fn cpu(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn cpu(spec: &Specification, found: &mut Vec<Violation>) {
     let Some(cpu) = spec.resources.limits.cpu.filter(|cpu| cpu.0 < MIN_CPU_LIMIT) else { return };
     let message = match cpu.0 {
         0 => "no process can start with a limit of 0 processors: remove cpu for no limit".to_owned(),
@@ -88,7 +88,7 @@ const MIN_MEMORY_LIMIT: Memory = Memory(6 << 20);
 /// A smaller request usually has the wrong unit.
 const MIN_MEMORY_REQUEST: Memory = Memory(1 << 20);
 
-fn memory(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+fn memory(spec: &Specification, found: &mut Vec<Violation>) {
     let resources = &spec.resources;
     let limit = resources.limits.memory.filter(|memory| *memory < MIN_MEMORY_LIMIT);
     let request = resources.requests.memory.filter(|memory| memory.0 > 0 && *memory < MIN_MEMORY_REQUEST);
@@ -112,11 +112,11 @@ mod tests {
 
     use super::*;
 
-    fn spec() -> DeploymentSpec {
-        DeploymentSpec::new(Name::new("ns").unwrap(), Name::new("web").unwrap(), Kind::Worker, RuntimeKind::Docker, "web:1")
+    fn spec() -> Specification {
+        Specification::new(Name::new("ns").unwrap(), Name::new("web").unwrap(), Kind::Worker, RuntimeKind::Docker, "web:1")
     }
 
-    fn messages(spec: &DeploymentSpec) -> Vec<String> {
+    fn messages(spec: &Specification) -> Vec<String> {
         check(spec).into_iter().map(|v| format!("{}: {}", v.property_path, v.message)).collect()
     }
 
@@ -138,7 +138,7 @@ mod tests {
     fn a_port_can_be_published_once_on_each_address() {
         let with = |addresses: &[&str]| {
             let port = |address: &&str| Port { published: 80, target: 80, host_ip: (*address).into(), protocol: Protocol::Tcp };
-            DeploymentSpec { ports: addresses.iter().map(port).collect(), ..spec() }
+            Specification { ports: addresses.iter().map(port).collect(), ..spec() }
         };
         let fine = with(&["10.0.0.1", "127.0.0.1", "::1"]);
         assert_eq!(check(&fine), []);
@@ -189,7 +189,7 @@ mod tests {
             ("https://hub.docker.com/_/nginx", "nginx"),
             ("https://hub.docker.com/r/team/web/", "team/web"),
         ] {
-            let spec = DeploymentSpec { image: written.into(), ..spec() };
+            let spec = Specification { image: written.into(), ..spec() };
             assert!(messages(&spec)[0].ends_with(&format!("write '{name}'")), "{written}: {:?}", messages(&spec));
         }
     }

@@ -16,7 +16,7 @@ use super::*;
 
 fn subject(runtime: RuntimeKind, network: NetworkMode, address: Option<&str>) -> ProbeTarget {
     let name = |text| Name::new(text).unwrap();
-    let spec = DeploymentSpec { network, ..DeploymentSpec::new(name("ns"), name("web"), Kind::Worker, runtime, "web:1") };
+    let spec = Specification { network, ..Specification::new(name("ns"), name("web"), Kind::Worker, runtime, "web:1") };
     ProbeTarget {
         instance: InstanceId(Uuid::from_u128(1)),
         spec: Arc::new(spec),

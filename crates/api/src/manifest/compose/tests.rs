@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ring_types::{CheckKind, DependencyCondition, EnvValue, Kind, Permission, VolumeKind};
 
-use super::super::{Manifest, Node, Variables, interpolate};
+use super::super::{Node, ParsedManifest, Variables, interpolate};
 use super::*;
 
 /// The files of the project.
@@ -25,13 +25,13 @@ fn converted(text: &str, profiles: &[&str]) -> (String, Vec<String>) {
 }
 
 /// The converted manifest as `ring apply` reads it.
-fn applied(text: &str, variables: &[(&str, &str)]) -> (Manifest, Vec<String>) {
+fn applied(text: &str, variables: &[(&str, &str)]) -> (ParsedManifest, Vec<String>) {
     let (yaml, notes) = converted(text, &[]);
     let mut tree = Node::from_yaml(&yaml).unwrap();
     let found = interpolate(&mut tree, &Variables::from_pairs(variables.iter().copied()), true);
     assert_eq!(found.violations, [], "{yaml}");
     super::super::take_in_files_as_bytes(&mut tree, |path, _| read(path).map_err(|error| error.to_string())).unwrap();
-    (Manifest::from_tree(&tree).unwrap_or_else(|error| panic!("{yaml}: {error:?}")), notes)
+    (ParsedManifest::from_tree(&tree).unwrap_or_else(|error| panic!("{yaml}: {error:?}")), notes)
 }
 
 const SHOP: &str = r#"
@@ -187,7 +187,7 @@ fn container_options_are_kept() {
                    sysctls: [net.core.somaxconn=9], extra_hosts: ['db=192.0.2.7'], tmpfs: /run, read_only: true";
     let (manifest, notes) = applied(&format!("services: {{a: {{{options}}}}}"), &[]);
     let direct = Node::from_yaml(&format!("deployments: {{a: {{namespace: shop, {options}}}}}")).unwrap();
-    assert_eq!(manifest.deployments[0].spec.container, Manifest::from_tree(&direct).unwrap().deployments[0].spec.container);
+    assert_eq!(manifest.deployments[0].spec.container, ParsedManifest::from_tree(&direct).unwrap().deployments[0].spec.container);
     assert_eq!(notes, [""; 0]);
 }
 

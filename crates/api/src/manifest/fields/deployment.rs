@@ -1,6 +1,6 @@
 //! Reads a deployment: applies the defaults that depend on other fields, and checks the rules.
 
-use ring_types::{ContainerOptions, DeploymentSpec, Kind, Name, OnNodeLoss, Rule, RuntimeKind, check};
+use ring_types::{ContainerOptions, Kind, Name, OnNodeLoss, Rule, RuntimeKind, Specification, check};
 
 use super::deployment_table::{DEPLOYMENT, DeploymentFields};
 use super::ignored;
@@ -8,11 +8,11 @@ use super::name::object_name;
 use super::network::NetworkFields;
 use crate::manifest::compat::short_forms;
 use crate::manifest::defaults;
-use crate::manifest::entries::DeploymentEntry;
+use crate::manifest::entries::ParsedDeployment;
 use crate::manifest::syntax::{Entry, MAX_DEPLOYMENTS, Node, Value};
 use crate::manifest::table::{FieldPath, Reader};
 
-pub(super) fn deployments(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Vec<DeploymentEntry>> {
+pub(super) fn deployments(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Vec<ParsedDeployment>> {
     let count = node.entries().map_or(0, <[Entry]>::len);
     if count > MAX_DEPLOYMENTS {
         let message = format!("{count} deployments in one manifest, at most {MAX_DEPLOYMENTS}");
@@ -30,12 +30,12 @@ pub(crate) fn read_deployment(
     label: &str,
     key_line: Option<u32>,
     written: &Node,
-) -> Option<DeploymentEntry> {
+) -> Option<ParsedDeployment> {
     let at = FieldPath::new(format!("deployments.{label}"), "deployment");
     let mut node = written.clone();
     short_forms::write_out(reader, &mut node, &at);
     let placeholder = Name::new("unnamed").ok()?;
-    let spec = DeploymentSpec::new(placeholder.clone(), placeholder, Kind::Worker, RuntimeKind::Docker, "");
+    let spec = Specification::new(placeholder.clone(), placeholder, Kind::Worker, RuntimeKind::Docker, "");
     let mut read = DeploymentFields::new(spec);
     let fields = DEPLOYMENT.read(reader, &node, &at, &mut read)?;
     let name = object_name(reader, &fields, read.name, label, key_line);
@@ -68,11 +68,11 @@ pub(crate) fn read_deployment(
     warnings.extend(ignored::warnings(&spec, written));
     spec.name = name?;
     spec.namespace = namespace?;
-    Some(DeploymentEntry { label: label.to_owned(), spec, registry_password: read.config.password, warnings })
+    Some(ParsedDeployment { label: label.to_owned(), spec, registry_password: read.config.password, warnings })
 }
 
 /// Applies the rules of `ring_types`, and adds the full path and the line to each violation.
-fn apply_rules(reader: &mut Reader, spec: &DeploymentSpec, at: &FieldPath, node: &Node) {
+fn apply_rules(reader: &mut Reader, spec: &Specification, at: &FieldPath, node: &Node) {
     for mut violation in check(spec) {
         let line = line_of(node, &violation.property_path);
         if line > 0 {

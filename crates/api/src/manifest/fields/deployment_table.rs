@@ -2,7 +2,7 @@
 
 use ring_types::ingress::MAX_ROUTES;
 use ring_types::spec_limits::{MAX_CONTAINER_ENTRIES, MAX_DEPENDENCIES, MAX_GPUS, MAX_REPLICAS, MAX_RETRIES};
-use ring_types::{ContainerOptions, DeploymentSpec, Kind, Name, OnNodeLoss, Parallel, RuntimeKind};
+use ring_types::{ContainerOptions, Kind, Name, OnNodeLoss, Parallel, RuntimeKind, Specification};
 use serde_json::Value as Json;
 
 use super::command::read_command;
@@ -31,7 +31,7 @@ pub(crate) struct DeploymentFields {
     pub(super) container: ContainerOptions,
     /// All other fields. It has a placeholder for the namespace and the name, so that an invalid name does not prevent the other
     /// checks.
-    pub(super) spec: DeploymentSpec,
+    pub(super) spec: Specification,
 }
 
 table! {
@@ -41,7 +41,7 @@ table! {
         container: ContainerOptions {
             gpus, devices, cap_add, cap_drop, ulimits, shm_size, sysctls, extra_hosts, tmpfs, read_only,
         },
-        spec: DeploymentSpec {
+        spec: Specification {
             image, runtime, kind, replicas, command, environment, ports, routes, volumes, labels, resources, health_checks,
             autoscale, placement, restart, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, concurrency,
             // The bindings above stand for these fields. Add no other field to this list.
@@ -141,7 +141,7 @@ fn moves_worker(deployment: &Json) -> bool {
 
 impl DeploymentFields {
     /// The fields before any is read. `spec` provides the defaults.
-    pub(super) fn new(spec: DeploymentSpec) -> Self {
+    pub(super) fn new(spec: Specification) -> Self {
         Self {
             name: None,
             namespace: None,
@@ -155,8 +155,8 @@ impl DeploymentFields {
     }
 }
 
-impl From<&DeploymentSpec> for DeploymentFields {
-    fn from(spec: &DeploymentSpec) -> Self {
+impl From<&Specification> for DeploymentFields {
+    fn from(spec: &Specification) -> Self {
         // A written `reschedule` lets a worker start without its data, so the default must stay unwritten.
         let is_default = spec.kind == Kind::Worker && spec.on_node_loss == OnNodeLoss::Reschedule && !spec.reschedule_with_data;
         Self {

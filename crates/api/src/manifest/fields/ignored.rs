@@ -3,12 +3,12 @@
 //! Earlier releases accept these fields, so they are no errors. They also stay in the specification, because a changed
 //! specification would replace the instances.
 
-use ring_types::{DeploymentSpec, ImageConfig, Kind, PullPolicy, RestartPolicy, RuntimeKind, Schedule};
+use ring_types::{ImageConfig, Kind, PullPolicy, RestartPolicy, RuntimeKind, Schedule, Specification};
 
 use crate::manifest::syntax::{Node, Value};
 
 /// `written` is the deployment with its short forms.
-pub(super) fn warnings(spec: &DeploymentSpec, written: &Node) -> Vec<String> {
+pub(super) fn warnings(spec: &Specification, written: &Node) -> Vec<String> {
     let mut found = Vec::new();
     runtime(spec, &mut found);
     restart(spec, written, &mut found);
@@ -21,7 +21,7 @@ pub(super) fn warnings(spec: &DeploymentSpec, written: &Node) -> Vec<String> {
     found
 }
 
-fn runtime(spec: &DeploymentSpec, found: &mut Vec<String>) {
+fn runtime(spec: &Specification, found: &mut Vec<String>) {
     let ImageConfig { image_pull_policy, server, username, use_host_auth, image_pull_secret, user } = &spec.config;
     let runtime = spec.runtime;
     if user.privileged && !matches!(runtime, RuntimeKind::Docker | RuntimeKind::Podman) {
@@ -53,7 +53,7 @@ fn runtime(spec: &DeploymentSpec, found: &mut Vec<String>) {
     }
 }
 
-fn restart(spec: &DeploymentSpec, written: &Node, found: &mut Vec<String>) {
+fn restart(spec: &Specification, written: &Node, found: &mut Vec<String>) {
     let RestartPolicy { max, backoff, max_backoff } = spec.restart;
     // The long form of `always` is empty, so only the written text shows it.
     let is_always = matches!(written.get("restart").map(|node| &node.value), Some(Value::Text(text)) if text.trim() != "no");

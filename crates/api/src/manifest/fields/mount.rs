@@ -1,6 +1,6 @@
 //! Mounts of a deployment.
 
-use ring_types::{Permission, Rule, Volume, VolumeDriver, VolumeKind};
+use ring_types::{MountSpec, Permission, Rule, VolumeDriver, VolumeKind};
 use serde_json::Value as Json;
 
 use crate::manifest::syntax::{Node, truncate};
@@ -47,7 +47,7 @@ table! {
          folder stays on its node, and an update stops its old instance first.", shared, write unless_default, since SharedMounts;
 }
 
-impl FromNode for Volume {
+impl FromNode for MountSpec {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
         let mut read = MountFields::default();
         let fields = MOUNT.read(reader, node, at, &mut read)?;
@@ -82,7 +82,7 @@ impl FromNode for Volume {
     }
 }
 
-impl ToJson for Volume {
+impl ToJson for MountSpec {
     fn to_json(&self) -> Json {
         let Self { kind, source, destination, key, driver, permission, rollout_on_change: on_change, shared } = self.clone();
         MountFields { kind: Some(kind), source, destination, key, driver, permission: Some(permission), on_change, shared }

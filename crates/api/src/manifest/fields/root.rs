@@ -4,14 +4,14 @@ use super::{
     config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, mount, network, placement,
     route,
 };
-use crate::manifest::entries::Manifest;
+use crate::manifest::entries::ParsedManifest;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
 use crate::manifest::table::Shape::Nothing;
 use crate::manifest::table::shape::map;
 use crate::manifest::table::{Layout, Section, table};
 
 table! {
-    input MANIFEST: Manifest = Manifest { namespaces, configs, deployments },
+    input MANIFEST: ParsedManifest = ParsedManifest { namespaces, configs, deployments },
     "Manifest",
     "The keys of the maps are labels for the reader. An object is identified by its namespace and name. A single deployment \
      without `deployments:` is also valid. Several YAML documents are merged. In the manifest, namespaces, configs and \

@@ -109,11 +109,11 @@ fn drop_extensions(document: &mut Node) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::Manifest;
+    use crate::manifest::ParsedManifest;
 
     fn names(text: &str) -> Result<Vec<String>, String> {
         let tree = Node::from_yaml(text).map_err(|error| error.to_string())?;
-        let manifest = Manifest::from_tree(&tree).map_err(|error| format!("{error:?}"))?;
+        let manifest = ParsedManifest::from_tree(&tree).map_err(|error| format!("{error:?}"))?;
         Ok(manifest.deployments.iter().map(|d| format!("{}/{}", d.spec.namespace, d.spec.name)).collect())
     }
 

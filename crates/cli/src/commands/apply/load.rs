@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use ring_api::MAX_BODY;
 use ring_api::manifest::{
-    Defaults, Manifest, ManifestError, Node, Variables, convert_local_mounts, expand, interpolate, set_defaults,
+    Defaults, ManifestError, Node, ParsedManifest, Variables, convert_local_mounts, expand, interpolate, set_defaults,
     take_in_files_as_bytes,
 };
 use ring_types::Name;
@@ -146,7 +146,7 @@ fn from_text(source: &Source<'_>, variables: &Variables, missing: MissingVariabl
         included_content(bytes, replace, variables, missing).map_err(|error| format!("cannot include '{path}': {error}"))
     });
     found.violations.extend(files.err().unwrap_or_default());
-    match Manifest::from_tree(&tree) {
+    match ParsedManifest::from_tree(&tree) {
         Ok(manifest) if found.violations.is_empty() => {
             Ok(LoadedManifest { manifest, json: request_json(&tree), warnings: found.warnings })
         }
@@ -206,7 +206,7 @@ mod tests {
         let names = |text: &str| {
             let mut tree = Node::from_yaml(text).unwrap();
             set_defaults(&mut tree, &Defaults { namespace: Name::new("shop").unwrap() });
-            let manifest = Manifest::from_tree(&tree).unwrap();
+            let manifest = ParsedManifest::from_tree(&tree).unwrap();
             let configs = manifest.configs.iter().map(|one| one.namespace.to_string());
             configs.chain(manifest.deployments.iter().map(|one| one.spec.namespace.to_string())).collect::<Vec<_>>()
         };

@@ -1,11 +1,11 @@
 //! The result of reading manifest files.
 
-use ring_api::manifest::Manifest;
+use ring_api::manifest::ParsedManifest;
 
 /// A manifest that has passed all checks of the client.
 #[derive(Debug)]
 pub(crate) struct LoadedManifest {
-    pub(crate) manifest: Manifest,
+    pub(crate) manifest: ParsedManifest,
     /// The body of the request.
     pub(crate) json: serde_json::Value,
     pub(crate) warnings: Vec<String>,

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use ring_api::client::Client;
-use ring_api::manifest::Manifest;
+use ring_api::manifest::ParsedManifest;
 use ring_api::model::{ApplyReply, Deployment, Outdated};
 use ring_types::{Kind, Span};
 
@@ -109,7 +109,7 @@ type WaitEnd = (Vec<Deployment>, Result<Reply, CliError>);
 async fn wait(
     client: &Client,
     args: &ApplyArgs,
-    manifest: &Manifest,
+    manifest: &ParsedManifest,
     reply: &ApplyReply,
     print_line: PrintLine,
 ) -> Result<WaitEnd, CliError> {
@@ -128,7 +128,7 @@ async fn wait(
 }
 
 /// The jobs among the active deployments. Scheduled jobs have no output of their own.
-fn jobs(manifest: &Manifest, active: &[WaitTarget]) -> Vec<WaitTarget> {
+fn jobs(manifest: &ParsedManifest, active: &[WaitTarget]) -> Vec<WaitTarget> {
     let is_job = |name: &str| {
         let mut entries = manifest.deployments.iter().map(|entry| &entry.spec);
         entries
@@ -145,8 +145,8 @@ async fn dry_run(client: &Client, loaded: &LoadedManifest, force: bool, format: 
     Ok(reply.note(format!("{counts} (dry run: nothing was changed)")))
 }
 
-fn offline_reply(manifest: &Manifest) -> Reply {
-    let line = |entry: &ring_api::manifest::DeploymentEntry| {
+fn offline_reply(manifest: &ParsedManifest) -> Reply {
+    let line = |entry: &ring_api::manifest::ParsedDeployment| {
         format!("deployment {}/{} valid (not sent)", entry.spec.namespace, entry.spec.name)
     };
     let warnings = manifest.deployments.iter().flat_map(|entry| local_warnings(&entry.label, &entry.warnings));
@@ -160,7 +160,7 @@ fn local_warnings<'a>(label: &'a str, warnings: &'a [String]) -> impl Iterator<I
 }
 
 /// Prints a line for each object, and the warnings of the client and the server without duplicates.
-fn print_applied(manifest: &Manifest, reply: &ApplyReply, print_line: PrintLine) -> Result<(), CliError> {
+fn print_applied(manifest: &ParsedManifest, reply: &ApplyReply, print_line: PrintLine) -> Result<(), CliError> {
     let local = manifest.deployments.iter().flat_map(|entry| local_warnings(&entry.label, &entry.warnings));
     let remote = reply.deployments.iter().flat_map(|applied| local_warnings(&applied.label, &applied.warnings));
     for line in local.chain(remote).collect::<BTreeSet<_>>() {
@@ -180,7 +180,7 @@ fn print_applied(manifest: &Manifest, reply: &ApplyReply, print_line: PrintLine)
 /// Prints the next run of each scheduled job. A failed request is only a warning, because the manifest is applied.
 async fn print_next_runs(
     client: &Client,
-    manifest: &Manifest,
+    manifest: &ParsedManifest,
     reply: &ApplyReply,
     print_line: PrintLine,
 ) -> Result<(), CliError> {

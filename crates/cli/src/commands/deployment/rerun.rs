@@ -3,7 +3,7 @@
 use clap::Args;
 use ring_api::client::{Client, ClientError};
 use ring_api::errors::ErrorCode;
-pub(super) use ring_api::manifest::reply_to_manifest as specification;
+use ring_api::manifest::reply_to_manifest;
 use ring_api::model::{ApplyReply, Deployment};
 use ring_types::{DeploymentStatus, Kind, Span};
 use serde_json::{Map, Value};
@@ -85,13 +85,13 @@ pub(crate) async fn rerun_job(client: &Client, job: &Deployment) -> Result<Apply
 /// Creates a manifest with only this job.
 fn manifest(job: &Deployment) -> Value {
     let mut deployments = Map::new();
-    deployments.insert(job.name.clone(), specification(job).into());
+    deployments.insert(job.name.clone(), reply_to_manifest(job).into());
     serde_json::json!({ "deployments": deployments })
 }
 
 #[cfg(test)]
 mod tests {
-    use ring_api::manifest::Manifest;
+    use ring_api::manifest::ParsedManifest;
     use ring_types::{EnvValue, OnNodeLoss, RuntimeKind};
 
     use super::*;
@@ -106,7 +106,7 @@ mod tests {
             on_node_loss: Some(OnNodeLoss::Reschedule),
             ..fixtures::job()
         };
-        let read = Manifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
+        let read = ParsedManifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
         let spec = &read.deployments[0].spec;
         assert_eq!((spec.namespace.as_str(), spec.name.as_str(), spec.kind), ("production", "migrate", Kind::Job));
         assert_eq!((&spec.command, &spec.labels, &spec.resources), (&job.command, &job.labels, &job.resources));
@@ -119,13 +119,13 @@ mod tests {
     fn allowed_namespaces_are_kept() {
         let mut job = fixtures::job();
         job.allow_from = vec!["shop".to_owned()];
-        let read = Manifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
+        let read = ParsedManifest::from_json(manifest(&job).to_string().as_bytes()).unwrap();
         assert_eq!(read.deployments[0].spec.allow_from, ["shop"]);
     }
 
     #[test]
     fn routes_are_kept() {
-        let read = |json: &str| Manifest::from_json(json.as_bytes()).unwrap().deployments.remove(0).spec;
+        let read = |json: &str| ParsedManifest::from_json(json.as_bytes()).unwrap().deployments.remove(0).spec;
         let before = read(r#"{"deployments": {"w": {"image": "i", "routes": [{"host": "a.test", "port": 80, "tls": false}]}}}"#);
         let worker = Deployment { options: (&before).into(), ..fixtures::worker() };
         assert_eq!(read(&manifest(&worker).to_string()).routes, before.routes);
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn a_process_has_no_image() {
         let job = Deployment { runtime: RuntimeKind::Process, image: String::new(), ..fixtures::job() };
-        assert!(Manifest::from_json(manifest(&job).to_string().as_bytes()).is_ok());
+        assert!(ParsedManifest::from_json(manifest(&job).to_string().as_bytes()).is_ok());
     }
 
     #[test]
@@ -145,7 +145,7 @@ mod tests {
             "cap_add": ["NET_ADMIN"], "cap_drop": ["ALL"], "ulimits": { "memlock": -1 }, "shm_size": "64Mi", "read_only": true,
             "sysctls": { "net.core.somaxconn": "9" }, "extra_hosts": { "db": "::1" }, "tmpfs": ["/a", "/b:size=1m"],
         } } });
-        let read = |json: &Value| Manifest::from_json(json.to_string().as_bytes()).unwrap().deployments.remove(0).spec;
+        let read = |json: &Value| ParsedManifest::from_json(json.to_string().as_bytes()).unwrap().deployments.remove(0).spec;
         let before = read(&original);
         let after = read(&manifest(&Deployment { options: (&before).into(), ..fixtures::job() }));
         assert_eq!((after.schedule, after.parallel), (before.schedule, before.parallel));

@@ -2,12 +2,12 @@
 
 use clap::Args;
 use ring_api::client::Client;
+use ring_api::manifest::reply_to_manifest;
 use ring_api::model::{ApplyOutcome, Deployment, Manner, PlanReply, PlannedDeployment};
 use ring_types::Kind;
 use serde_json::{Map, json};
 
 use super::lookup::find_in;
-use super::rerun;
 use crate::amounts::counted;
 use crate::commands::namespaced::NamespaceArg;
 use crate::completion::{NamesOf, names};
@@ -36,7 +36,8 @@ pub(crate) async fn run(client: &Client, args: Scale) -> Result<Reply, CliError>
             same if same == replicas => format!("deployment {full_name} has {} already", counted(replicas, "replica")),
             before => format!("deployment {full_name} scaled from {before} to {replicas}"),
         });
-        let mut specification = rerun::specification(&worker);
+        let details = client.deployment_details(worker.id).await?;
+        let mut specification = details.manifest.unwrap_or_else(|| reply_to_manifest(&details.deployment));
         specification.insert("replicas".to_owned(), replicas.into());
         if deployments.insert(full_name.clone(), specification.into()).is_some() {
             return Err(CliError::Usage(format!("deployment '{full_name}' appears twice: name it once")));
@@ -109,7 +110,7 @@ fn other_change(plan: &PlanReply) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use ring_api::manifest::Manifest;
+    use ring_api::manifest::ParsedManifest;
     use ring_types::Autoscale;
 
     use super::*;
@@ -133,10 +134,10 @@ mod tests {
 
     #[test]
     fn a_worker_converts_to_an_equivalent_specification() {
-        let mut specification = rerun::specification(&worker());
+        let mut specification = reply_to_manifest(&worker());
         specification.insert("replicas".to_owned(), 5.into());
         let text = json!({ "deployments": { "api": specification } }).to_string();
-        let read = Manifest::from_json(text.as_bytes()).unwrap();
+        let read = ParsedManifest::from_json(text.as_bytes()).unwrap();
         let spec = &read.deployments[0].spec;
         assert_eq!((spec.replicas, spec.kind, spec.restart), (5, Kind::Worker, worker().restart));
     }

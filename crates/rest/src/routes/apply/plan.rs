@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::manifest::{ConfigEntry, DeploymentEntry, Manifest, to_manifest};
+use ring_api::manifest::{ConfigEntry, ParsedDeployment, ParsedManifest, to_manifest};
 use ring_api::model::{
     ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance, PlannedNamespace,
 };
 use ring_planner::{Preview, preview};
 use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, Reply, State};
-use ring_types::{DeploymentSpec, Name, Revision};
+use ring_types::{Name, Revision, Specification};
 use serde_json::Value;
 
 use super::changes::{added, changes};
@@ -19,7 +19,7 @@ use crate::error::{ApiError, Result};
 use crate::view;
 
 /// Applies `command` to a copy of `before` and describes the result.
-pub(super) fn plan(before: &State, manifest: &Manifest, request: &RequestContext, command: Command) -> Result<PlanReply> {
+pub(super) fn plan(before: &State, manifest: &ParsedManifest, request: &RequestContext, command: Command) -> Result<PlanReply> {
     let mut after = before.clone();
     let entry = Entry { at: clock::now(), request: request.0, command };
     let outcomes = match after.apply(Revision(before.revision().0 + 1), &entry).reply {
@@ -68,8 +68,8 @@ fn config(entry: &ConfigEntry, before: &State) -> PlannedConfig {
 
 fn deployment(
     BeforeAfter { before, after }: BeforeAfter<'_>,
-    manifest: &Manifest,
-    (entry, outcome): (&DeploymentEntry, &DeploymentOutcome),
+    manifest: &ParsedManifest,
+    (entry, outcome): (&ParsedDeployment, &DeploymentOutcome),
     preview: Option<Preview>,
 ) -> PlannedDeployment {
     let spec = &entry.spec;
@@ -111,16 +111,16 @@ const fn manner(outcome: DeploymentChange) -> Option<Manner> {
 }
 
 /// The changed fields of a deployment. A new deployment is compared with the default values of its kind.
-fn fields(current: Option<&Deployment>, then: Option<&Deployment>, entry: &DeploymentEntry) -> Vec<FieldChange> {
+fn fields(current: Option<&Deployment>, then: Option<&Deployment>, entry: &ParsedDeployment) -> Vec<FieldChange> {
     let spec = &entry.spec;
     let Some(current) = current else {
         let (namespace, name) = (spec.namespace.clone(), spec.name.clone());
-        let plain = DeploymentSpec::new(namespace, name, spec.kind, spec.runtime, "");
+        let plain = Specification::new(namespace, name, spec.kind, spec.runtime, "");
         let new = |change: FieldChange| FieldChange { from: Value::Null, ..change };
         return changes(&to_manifest(&plain), &to_manifest(spec)).into_iter().map(new).collect();
     };
     // A manifest omits the default of `on_node_loss`. Writing it is a change only with data, which the comparison below finds.
-    let compared = |spec: &DeploymentSpec| {
+    let compared = |spec: &Specification| {
         let mut fields = to_manifest(spec);
         fields["on_node_loss"] = spec.on_node_loss.as_str().into();
         fields

@@ -7,13 +7,13 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use ring_runtime::StoredVolume;
-use ring_types::{DeploymentSpec, Name, Permission, Volume, VolumeDriver, VolumeId, VolumeKind};
+use ring_types::{MountSpec, Name, Permission, Specification, VolumeDriver, VolumeId, VolumeKind};
 
 use super::{PlannedShare, ShareDirs, SharesConfig};
 
 /// Returns the shared mounts of a specification with their numbers.
-pub(super) fn shared(spec: &DeploymentSpec) -> impl Iterator<Item = (usize, &Volume)> {
-    let is_shared = |volume: &Volume| matches!(volume.kind, VolumeKind::Bind | VolumeKind::Volume);
+pub(super) fn shared(spec: &Specification) -> impl Iterator<Item = (usize, &MountSpec)> {
+    let is_shared = |volume: &MountSpec| matches!(volume.kind, VolumeKind::Bind | VolumeKind::Volume);
     spec.volumes.iter().enumerate().filter(move |(_, volume)| is_shared(volume))
 }
 
@@ -21,14 +21,14 @@ pub(super) fn shared(spec: &DeploymentSpec) -> impl Iterator<Item = (usize, &Vol
 pub(super) fn plan(
     config: &SharesConfig,
     places: ShareDirs<'_>,
-    spec: &DeploymentSpec,
+    spec: &Specification,
     ids: &BTreeMap<String, VolumeId>,
 ) -> Result<Vec<PlannedShare>, String> {
     shared(spec).map(|(number, volume)| plan_share(config, places, spec, ids, (number, volume))).collect()
 }
 
 /// Checks whether all shares are possible. Creates nothing.
-pub(super) fn check(config: &SharesConfig, places: ShareDirs<'_>, spec: &DeploymentSpec) -> Result<(), String> {
+pub(super) fn check(config: &SharesConfig, places: ShareDirs<'_>, spec: &Specification) -> Result<(), String> {
     let ids = BTreeMap::new();
     shared(spec).try_for_each(|(number, volume)| match volume.kind {
         VolumeKind::Bind => bind_source(volume).map(drop),
@@ -39,9 +39,9 @@ pub(super) fn check(config: &SharesConfig, places: ShareDirs<'_>, spec: &Deploym
 fn plan_share(
     config: &SharesConfig,
     places: ShareDirs<'_>,
-    spec: &DeploymentSpec,
+    spec: &Specification,
     ids: &BTreeMap<String, VolumeId>,
-    (number, volume): (usize, &Volume),
+    (number, volume): (usize, &MountSpec),
 ) -> Result<PlannedShare, String> {
     let source = if volume.kind == VolumeKind::Bind {
         bind_source(volume)?
@@ -58,7 +58,7 @@ fn plan_share(
 }
 
 /// Resolves symbolic links, so that a later change of a link has no effect.
-fn bind_source(volume: &Volume) -> Result<PathBuf, String> {
+fn bind_source(volume: &MountSpec) -> Result<PathBuf, String> {
     let refuse = |reason: &str| format!("bind mount of '{}' at '{}': {reason}", volume.source, volume.destination);
     match Path::new(&volume.source).canonicalize() {
         Ok(path) if path.is_dir() || path.is_file() => Ok(path),
@@ -77,9 +77,9 @@ fn bind_source(volume: &Volume) -> Result<PathBuf, String> {
 fn volume_path(
     config: &SharesConfig,
     places: ShareDirs<'_>,
-    spec: &DeploymentSpec,
+    spec: &Specification,
     ids: &BTreeMap<String, VolumeId>,
-    (number, volume): (usize, &Volume),
+    (number, volume): (usize, &MountSpec),
 ) -> Result<PathBuf, String> {
     let refuse = |reason: String| format!("volume '{}' at '{}': {reason}", volume.source, volume.destination);
     if volume.driver == VolumeDriver::Nfs {
@@ -97,7 +97,7 @@ fn volume_path(
 }
 
 /// Creates the directory of a volume if it is missing.
-pub(crate) fn create_volume_dir(path: &Path, spec: &DeploymentSpec) -> io::Result<()> {
+pub(crate) fn create_volume_dir(path: &Path, spec: &Specification) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }

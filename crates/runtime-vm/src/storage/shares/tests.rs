@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
-use ring_types::{Kind, Name, Permission, RuntimeKind, Volume, VolumeDriver, VolumeKind};
+use ring_types::{Kind, MountSpec, Name, Permission, RuntimeKind, VolumeDriver, VolumeKind};
 
 use super::version::version;
 use super::*;
@@ -57,7 +57,7 @@ impl TestHost {
         (self.dir.path().join("instance"), self.dir.path().join("sockets"))
     }
 
-    async fn start(&self, spec: &DeploymentSpec) -> Result<Vec<Share>, RuntimeError> {
+    async fn start(&self, spec: &Specification) -> Result<Vec<Share>, RuntimeError> {
         let (instance, sockets) = self.places();
         let places = ShareDirs { instance: &instance, sockets: &sockets };
         start(&self.config, places, INSTANCE.parse().expect("an id"), (spec, &std::collections::BTreeMap::new())).await
@@ -82,9 +82,9 @@ impl TestHost {
     }
 }
 
-fn volume(kind: VolumeKind, source: &str, destination: &str, permission: Permission) -> Volume {
+fn volume(kind: VolumeKind, source: &str, destination: &str, permission: Permission) -> MountSpec {
     let (source, destination) = (source.to_owned(), destination.to_owned());
-    Volume {
+    MountSpec {
         kind,
         source,
         destination,
@@ -96,9 +96,9 @@ fn volume(kind: VolumeKind, source: &str, destination: &str, permission: Permiss
     }
 }
 
-fn spec(volumes: Vec<Volume>) -> DeploymentSpec {
+fn spec(volumes: Vec<MountSpec>) -> Specification {
     let name = |text: &str| Name::new(text).expect("a name");
-    let mut spec = DeploymentSpec::new(name("shop"), name("web"), Kind::Worker, RuntimeKind::CloudHypervisor, "app:1");
+    let mut spec = Specification::new(name("shop"), name("web"), Kind::Worker, RuntimeKind::CloudHypervisor, "app:1");
     spec.volumes = volumes;
     spec
 }
@@ -156,7 +156,7 @@ async fn share_errors_name_their_cause() {
     assert!(missing.message.contains("/no/such/path") && missing.message.contains("placement.nodes"), "{missing}");
     let device = world.start(&of(volume(VolumeKind::Bind, "/dev/null", "/x", read))).await.unwrap_err();
     assert!(device.message.contains("/dev/null") && device.message.contains("neither"), "{device}");
-    let nfs = Volume { driver: VolumeDriver::Nfs, ..volume(VolumeKind::Volume, "files.example:/srv", "/x", read) };
+    let nfs = MountSpec { driver: VolumeDriver::Nfs, ..volume(VolumeKind::Volume, "files.example:/srv", "/x", read) };
     let nfs = world.start(&of(nfs)).await.unwrap_err();
     assert_eq!(nfs.kind, RuntimeErrorKind::Start(StartFailure::FileSystem));
     assert!(nfs.message.contains("nfs"), "{nfs}");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use ring_types::{DeploymentSpec, Generation, Kind, Name};
+use ring_types::{Generation, Kind, Name, Specification};
 
 use super::*;
 use crate::{FakeScript, LogSource};
@@ -12,7 +12,7 @@ static ONE: LazyLock<InstanceId> = LazyLock::new(|| "00000000-0000-0000-0000-000
 
 fn workload() -> Workload {
     let name = |text| Name::new(text).unwrap();
-    let spec = DeploymentSpec::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Docker, "busybox");
+    let spec = Specification::new(name("ns"), name("job"), Kind::Job, RuntimeKind::Docker, "busybox");
     Workload {
         instance: *ONE,
         deployment: "00000000-0000-0000-0000-000000000002".parse().unwrap(),

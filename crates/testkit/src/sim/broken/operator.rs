@@ -2,7 +2,7 @@
 
 use ring_state::{Command, Instance};
 use ring_types::{
-    DeploymentId, DeploymentSpec, ExitOutcome, Kind, Name, Permission, RequestId, RestartPolicy, RuntimeKind, Span, Volume,
+    DeploymentId, ExitOutcome, Kind, MountSpec, Name, Permission, RequestId, RestartPolicy, RuntimeKind, Span, Specification,
     VolumeDriver, VolumeKind,
 };
 
@@ -12,20 +12,19 @@ use super::super::data::{DESTINATION, IMAGE_WITH_VOLUME};
 use super::super::run::Sim;
 
 impl Sim {
-    pub(crate) fn some_database(&mut self) -> Option<DeploymentSpec> {
+    pub(crate) fn some_database(&mut self) -> Option<Specification> {
         let (name, mount, most) = match self.rng.range(0, 3) {
             0 => ("db-named", Some((VolumeKind::Volume, "db")), 1),
             1 => ("db-folder", Some((VolumeKind::Bind, "/srv/db")), 3),
             _ => (IMAGE_WITH_VOLUME, None, 3),
         };
         let image = self.rng.pick(&["image:1", "image:1", "image:1", "image:2", NEVER_READY_IMAGE])?;
-        let mut spec =
-            DeploymentSpec::new(Name::new("ns").ok()?, Name::new(name).ok()?, Kind::Worker, RuntimeKind::Docker, image);
+        let mut spec = Specification::new(Name::new("ns").ok()?, Name::new(name).ok()?, Kind::Worker, RuntimeKind::Docker, image);
         spec.replicas = if self.rng.chance(15) { 0 } else { self.rng.range(1, most + 1) as u32 };
         spec.restart = RestartPolicy { max: RestartPolicy::UNLIMITED, backoff: Span(200), max_backoff: Span(5000) };
         // The check depends on the image, so that many requests only change the number of replicas.
         spec.health_checks.extend((*image != "image:2").then(readiness_check));
-        spec.volumes.extend(mount.map(|(kind, source)| Volume {
+        spec.volumes.extend(mount.map(|(kind, source)| MountSpec {
             kind,
             source: source.to_owned(),
             destination: DESTINATION.to_owned(),

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use crate::spec_limits::{MAX_CONTAINER_ENTRIES as MAX_ENTRIES, MAX_GPUS};
-use crate::{ContainerOptions, DeploymentSpec, NetworkMode, Rule, RuntimeKind, Violation};
+use crate::{ContainerOptions, NetworkMode, Rule, RuntimeKind, Specification, Violation};
 
 /// Maximum length of a path or value in bytes.
 const MAX_TEXT: usize = 4096;
@@ -23,7 +23,7 @@ const KERNEL_SYSCTLS: &str = "domainname msgmax msgmnb msgmni sem shm_rmid_force
 /// Docker also accepts options that change the kind of the mount, such as `bind`. ring rejects them.
 const TMPFS_FLAGS: &str = "ro rw exec noexec suid nosuid dev nodev sync async atime noatime nodiratime relatime strictatime";
 
-pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     let Some(options) = spec.container.as_deref() else { return };
     counts(spec.runtime, options, found);
     devices(options, found);
@@ -173,7 +173,7 @@ fn extra_hosts(options: &ContainerOptions, found: &mut Vec<Violation>) {
     }
 }
 
-fn tmpfs(spec: &DeploymentSpec, options: &ContainerOptions, found: &mut Vec<Violation>) {
+fn tmpfs(spec: &Specification, options: &ContainerOptions, found: &mut Vec<Violation>) {
     let mut taken: BTreeSet<_> = spec.volumes.iter().map(|volume| Path::new(&volume.destination)).collect();
     taken.extend(options.devices.iter().map(|device| Path::new(&device.destination)));
     taken.extend(options.shm_size.map(|_| Path::new("/dev/shm")));

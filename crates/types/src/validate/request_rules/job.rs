@@ -3,9 +3,9 @@
 use std::ops::RangeInclusive;
 
 use crate::spec_limits::MAX_GROUP_LIMIT;
-use crate::{CalendarError, DeploymentSpec, Kind, Parallel, Rule, Schedule, Violation};
+use crate::{CalendarError, Kind, Parallel, Rule, Schedule, Specification, Violation};
 
-pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     let fields = [
         ("schedule", spec.schedule.is_some()),
         ("completions", spec.parallel.is_some()),
@@ -48,7 +48,7 @@ fn range(field: &str, value: u32, valid: RangeInclusive<u32>) -> Option<Violatio
     (!valid.contains(&value)).then(|| violation(field, Rule::Range, message()))
 }
 
-fn reserved(spec: &DeploymentSpec, variable: &str, unit: &str) -> Option<Violation> {
+fn reserved(spec: &Specification, variable: &str, unit: &str) -> Option<Violation> {
     spec.environment.contains_key(variable).then(|| {
         let message = format!("ring sets {variable} for each {unit}: remove the variable");
         Violation::new(format!("environment.{variable}"), "deployment.environment.name", Rule::Ambiguous, message)

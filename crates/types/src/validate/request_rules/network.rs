@@ -2,12 +2,12 @@
 
 use crate::network::ALL_NAMESPACES;
 use crate::spec_limits::MAX_ALLOW_FROM;
-use crate::{DeploymentSpec, Name, NetworkMode, Rule, Violation};
+use crate::{Name, NetworkMode, Rule, Specification, Violation};
 
 const PATH: &str = "network.allow_from";
 const FIELD: &str = "deployment.network.allow_from";
 
-pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     let count = spec.allow_from.len();
     if count > 0 && spec.network == NetworkMode::Host {
         let message = "network mode host does not use the cluster network: remove allow_from, or use mode bridge";
@@ -34,7 +34,7 @@ mod tests {
     #[test]
     fn the_number_of_entries_is_limited() {
         let name = Name::new("web").unwrap();
-        let mut spec = DeploymentSpec::new(name.clone(), name, Kind::Worker, RuntimeKind::Docker, "web:1");
+        let mut spec = Specification::new(name.clone(), name, Kind::Worker, RuntimeKind::Docker, "web:1");
         spec.allow_from = (0..100).map(|i| format!("n{i}")).collect();
         assert!(check(&spec).is_empty());
         spec.allow_from.push("*".to_owned());

@@ -2,13 +2,13 @@
 
 use crate::ingress::syntax::{Url, check_host, check_path, host_matches};
 use crate::ingress::{CHALLENGE_PATH, MAX_ROUTES, Route, RouteProtocol, RouteTls};
-use crate::{DeploymentSpec, Kind, Name, Rule, Span, Violation};
+use crate::{Kind, Name, Rule, Span, Specification, Violation};
 
 const MAX_TIMEOUT: Span = Span::seconds(24 * 3600);
 /// Browsers give up after this number of redirects.
 const MAX_REDIRECTS: usize = 20;
 
-pub(super) fn rules(spec: &DeploymentSpec, found: &mut Vec<Violation>) {
+pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     let count = spec.routes.len();
     if count > 0 && spec.kind == Kind::Job {
         let message = "a job cannot have routes: remove routes, or use kind worker";
