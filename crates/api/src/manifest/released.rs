@@ -25,9 +25,11 @@ pub struct Manifest {
 pub struct DeploymentEntry {
     /// Key in the manifest.
     pub label: String,
+    /// Specification.
     pub spec: DeploymentSpec,
     /// The value of `config.password`. It is stored encrypted and is never part of the specification.
     pub registry_password: Option<String>,
+    /// Warnings about the deployment.
     pub warnings: Vec<String>,
 }
 

@@ -205,6 +205,7 @@ pub struct Deployment {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct DeploymentDetails {
+    /// The deployment.
     #[serde(flatten)]
     pub deployment: Deployment,
     /// The specification as one deployment of a manifest, without the registry password. Only here are the fields of cluster
@@ -219,6 +220,7 @@ pub struct DeploymentDetails {
 struct ManifestDeployment {}
 
 impl DeploymentDetails {
+    /// Combines both parts.
     pub const fn new(deployment: Deployment, manifest: Option<serde_json::Map<String, serde_json::Value>>) -> Self {
         Self { deployment, manifest }
     }
