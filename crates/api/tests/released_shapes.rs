@@ -16,7 +16,7 @@ health_checks:
   - {type: tcp, port: 80}
   - {type: command, command: 'true', readiness: true}
 volumes:
-  - data:/data
+  - data:/data:ro
   - {type: secret, source: a, destination: /a}
   - {type: config, source: c, key: k, destination: /c}
 ";

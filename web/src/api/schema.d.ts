@@ -277,6 +277,9 @@ export interface components {
             virtual_ip?: string | null;
             volumes?: components["schemas"]["Mount"][];
         };
+        DeploymentDetails: components["schemas"]["Deployment"] & {
+            manifest?: components["schemas"]["ManifestDeployment"] | null;
+        };
         DeploymentEvent: {
             deployment_id: components["schemas"]["Id"];
             id: number;
@@ -772,7 +775,6 @@ export interface components {
             key?: string | null;
             on_change?: components["schemas"]["OnChange"];
             permission: components["schemas"]["Permission"];
-            shared?: boolean;
             source: string;
             type: components["schemas"]["VolumeKind"];
         };
