@@ -15,7 +15,7 @@ use ring_types::ingress::{RouteProtocol, RouteTls};
 use ring_types::{
     Autoscale, CheckAction, CheckKind, ContainerOptions, Cpu, Dependency, DependencyCondition, EnvValue, Kind, Memory, Name,
     NetworkMode, OnNodeLoss, Overlap, Parallel, Permission, Protocol, PullPolicy, RestartPolicy, RuntimeKind, Schedule, Span,
-    Spread, Ulimit, Violation, VolumeDriver, VolumeKind,
+    Spread, Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, Violation, VolumeDriver, VolumeKind,
 };
 use serde_json::Value;
 
@@ -187,6 +187,12 @@ const ROWS: &[Row] = &[
     ("Deployment", "restart", "", |d| d.spec.restart == RestartPolicy::default()),
     ("Deployment", "restart", "restart: always", |d| d.spec.restart == RestartPolicy::default()),
     ("Deployment", "restart", "restart: no", |d| d.spec.restart.max == 0),
+    ("Deployment", "update", "", |d| d.spec.update.is_none()),
+    ("Deployment", "update", "update: {}", |d| d.spec.update == Some(UpdatePolicy::default())),
+    ("Update", "parallelism", "update: {parallelism: 3}", |d| d.spec.update.unwrap().parallelism == UpdateParallelism::Count(3)),
+    ("Update", "parallelism", "update: {parallelism: 25%}", |d| d.spec.update.unwrap().parallelism == UpdateParallelism::Percent(25)),
+    ("Update", "order", "update: {order: stop_first}", |d| d.spec.update.unwrap().order == UpdateOrder::StopFirst),
+    ("Update", "deadline", "update: {deadline: 2m}", |d| d.spec.update.unwrap().deadline == Some(Span::seconds(120))),
     ("Restart", "max", "restart: {max: 9}", |d| d.spec.restart.max == 9),
     ("Restart", "backoff", "restart: {backoff: 2s}", |d| d.spec.restart.backoff == Span::seconds(2)),
     ("Restart", "max_backoff", "restart: {max_backoff: 5m}", |d| d.spec.restart.max_backoff == Span::seconds(300)),
@@ -307,6 +313,7 @@ fn with_stray(section: &Section, field: &str) -> String {
         "Autoscale" => format!("autoscale: {{min: 1, max: 1, target_cpu: 50, {field}: 1}}"),
         "Placement" => format!("placement: {{{field}: 1}}"),
         "Restart" => format!("restart: {{{field}: 1}}"),
+        "Update" => format!("update: {{{field}: 1}}"),
         "Dependency" => format!("depends_on: [{{deployment: x, {field}: 1}}]"),
         "Schedule" => format!("kind: job\n    schedule: {{cron: 0 0 * * *, {field}: 1}}"),
         "Concurrency" => format!("kind: job\n    concurrency: {{group: g, {field}: 1}}"),

@@ -4,15 +4,16 @@ use ring_types::{
     Autoscale, CheckAction, CheckKind, Concurrency, Constraint, ContainerOptions, Dependency, DependencyCondition, Device,
     EnvValue, HealthCheck, ImageConfig, Kind, MountSpec, NetworkMode, OnNodeLoss, Overlap, Parallel, Permission, Placement, Port,
     Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, RuntimeKind, Schedule, SecurityLevel, Specification, Spread,
-    Ulimit, UserConfig, VolumeDriver, VolumeKind,
+    Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, UserConfig, VolumeDriver, VolumeKind,
 };
 
 message! {
     Specification => DeploymentSpec {
         namespace, name, kind, runtime, image, replicas, command, environment, ports, volumes, labels, resources, health_checks,
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
-        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data,
+        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data, update,
     }
+    UpdatePolicy => UpdatePolicy { parallelism, order, deadline }
     Schedule => Schedule { cron, timezone, overlap, catch_up, keep }
     Parallel => Parallel { completions, parallelism, max_failed }
     Concurrency => Concurrency { group, limit }
@@ -61,12 +62,21 @@ oneof! {
     }
 }
 
+oneof! {
+    UpdateParallelism => UpdateParallelism in update_parallelism {
+        values { Count, Percent }
+        records {}
+        tuples {}
+    }
+}
+
 enumeration! {
     Kind => Kind { Worker, Job }
     RuntimeKind => RuntimeKind { Docker, Podman, CloudHypervisor, Process }
     NetworkMode => NetworkMode { Bridge, Host }
     OnNodeLoss => OnNodeLoss { Reschedule, Wait, Fail }
     Overlap => Overlap { Skip, Allow, Replace, Queue }
+    UpdateOrder => UpdateOrder { StartFirst, StopFirst }
     Protocol => Protocol { Tcp, Udp }
     VolumeKind => VolumeKind { Bind, Volume, Config, Secret }
     VolumeDriver => VolumeDriver { Local, Nfs }

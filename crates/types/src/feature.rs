@@ -99,6 +99,7 @@ features! {
         /// Before, the state stored the English text.
         RefusalReasons = "a refusal with a reason and arguments";
         PlainObjects = "a log entry for an object of a plain kind";
+        UpdatePolicy = "the field update";
     }
 }
 
@@ -165,6 +166,7 @@ impl Specification {
             container,
             allow_from,
             routes,
+            update,
         } = self;
         volumes.iter().flat_map(mount_features).chain(Feature::used([
             (schedule.is_some(), Feature::Schedules),
@@ -175,6 +177,7 @@ impl Specification {
             (container.is_some(), Feature::ContainerOptions),
             (stop_on_disconnect.is_some(), Feature::StopOnDisconnect),
             (*reschedule_with_data, Feature::RescheduleWithData),
+            (update.is_some(), Feature::UpdatePolicy),
         ]))
     }
 }

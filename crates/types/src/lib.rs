@@ -30,6 +30,7 @@ pub mod spec_limits;
 mod spec_parts;
 mod status;
 mod time;
+mod update;
 mod validate;
 mod violation;
 mod webhook;
@@ -59,6 +60,7 @@ pub use spec_parts::{
 };
 pub use status::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
 pub use time::{Span, SpanError, Timestamp};
+pub use update::{UpdateOrder, UpdateParallelism, UpdatePolicy};
 pub use validate::{check, validate};
 pub use violation::{Rule, Violation};
 pub use webhook::{EventFilter, HookKind};

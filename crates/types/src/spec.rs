@@ -10,7 +10,7 @@ use crate::ingress::Route;
 use crate::status::words;
 use crate::{
     Autoscale, CheckKind, Concurrency, ContainerOptions, Dependency, EnvValue, HealthCheck, ImageConfig, MountSpec, Name,
-    Parallel, Placement, Port, Resources, RestartPolicy, Schedule, Span, VolumeKind,
+    Parallel, Placement, Port, Resources, RestartPolicy, Schedule, Span, UpdatePolicy, VolumeKind,
 };
 
 /// Worker or job.
@@ -140,6 +140,9 @@ pub struct Specification {
     /// Host names and ports that ingress nodes forward to the instances.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
+    /// The pace of rolling updates. With it, a worker also has them without health checks. Requires cluster version 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub update: Option<UpdatePolicy>,
 }
 
 impl Specification {
@@ -180,6 +183,7 @@ impl Specification {
             container: None,
             allow_from: Vec::new(),
             routes: Vec::new(),
+            update: None,
         }
     }
 

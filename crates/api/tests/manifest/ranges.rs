@@ -30,6 +30,7 @@ const NUMBERS: &[(&str, &str)] = &[
     ("schedule.keep", "kind: job, schedule: {cron: '@daily', keep: N}"),
     ("ulimit.hard", "ulimits: {core: {soft: N, hard: N}}"),
     ("ulimit.soft", "ulimits: {core: {soft: N, hard: -1}}"),
+    ("update.parallelism", "update: {parallelism: N}"),
     ("user.group", "config: {user: {group: N}}"),
     ("user.id", "config: {user: {id: N}}"),
 ];
@@ -87,6 +88,15 @@ fn a_zero_in_a_health_check_is_reported_at_its_field() {
 }
 
 #[test]
+fn an_update_needs_a_worker_and_a_deadline_above_zero() {
+    for (written, code) in [("kind: job, update: {}", "update.job"), ("update: {deadline: 0s}", "update.deadline.zero")] {
+        let tree = Node::from_yaml(&manifest(written)).unwrap();
+        let Err(ManifestError::Invalid(found)) = ParsedManifest::from_tree(&tree) else { panic!("{written}") };
+        assert_eq!(found.into_iter().map(|one| one.code).collect::<Vec<_>>(), [format!("deployment.{code}")]);
+    }
+}
+
+#[test]
 fn only_the_contents_of_configs_have_no_structure() {
     let schema = schema();
     let is_bare = |field: &Value| {
@@ -105,6 +115,10 @@ fn the_schema_and_the_parser_agree_about_texts_and_lists() {
         ("resources: {limits: {cpu: 500m, memory: 0.5Gi}}", true),
         ("resources: {limits: {cpu: lots}}", false),
         ("resources: {limits: {memory: 4GB}}", false),
+        ("update: {parallelism: 100%}", true),
+        ("update: {parallelism: 101%}", false),
+        ("update: {parallelism: 0%}", false),
+        ("update: {parallelism: 12.5%}", false),
         ("shm_size: 1gb", true),
         ("shm_size: big", false),
         ("stop_grace: 1m 30s", true),

@@ -73,6 +73,7 @@ pub(crate) fn full() -> Specification {
         allow_from: Vec::new(),
         reschedule_with_data: false,
         routes: Vec::new(),
+        update: None,
     }
 }
 

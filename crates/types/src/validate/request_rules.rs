@@ -4,6 +4,7 @@ mod container;
 mod job;
 mod network;
 mod routes;
+mod update;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -21,6 +22,7 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     container::rules(spec, found);
     network::rules(spec, found);
     routes::rules(spec, found);
+    update::rules(spec, found);
 }
 
 fn image(spec: &Specification, found: &mut Vec<Violation>) {

@@ -39,7 +39,7 @@ pub(super) fn service(key: &str) -> String {
 pub(super) fn deploy(key: &str) -> String {
     let reason = match key {
         "update_config" | "rollback_config" => {
-            "ring updates one instance at a time, and returns to the old version after a failure"
+            "ring updates one instance at a time unless you set update, and returns to the old version after a failure"
         }
         "labels" => "ring has only labels of the deployment: write them to labels",
         "endpoint_mode" => "ring has no virtual addresses: use the address of a node and a published port",

@@ -51,6 +51,7 @@ sections!(
     placement::AUTOSCALE,
     placement::PLACEMENT,
     lifecycle::RESTART,
+    lifecycle::UPDATE,
     lifecycle::DEPENDENCY,
     job::SCHEDULE,
     job::CONCURRENCY,

@@ -80,6 +80,7 @@ pub(crate) const MEMORY: Shape =
 /// Memory with the units of Compose.
 pub(crate) const SIZE: Shape = text("amount", &["string", "integer"], Some("^[0-9]+(\\.[0-9]+)? *([KMGTkmgt][Ii]?)?[Bb]?$"))
     .in_files(r"^\s*[0-9]+((\.[0-9]{1,9})?\s*[KMGTkmgt][Ii]?)?\s*[Bb]?\s*$");
+pub(crate) const PERCENTAGE: Shape = text("percentage", &["string"], Some("^([1-9][0-9]?|100)%$")).such_as(&["25%"]);
 pub(crate) const PATH: Shape = text("path", &["string"], None);
 pub(crate) const ABSOLUTE_PATH: Shape = text("absolute path", &["string"], Some("^/"));
 pub(crate) const URL: Shape = text("URL", &["string"], Some("^[Hh][Tt][Tt][Pp][Ss]?://"));

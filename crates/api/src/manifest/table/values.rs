@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ring_types::{
     CheckAction, Constraint, Cpu, DependencyCondition, Kind, Memory, Name, NetworkMode, OnNodeLoss, Overlap, Permission,
-    Protocol, PullPolicy, RuntimeKind, Span, Spread, VolumeDriver, VolumeKind,
+    Protocol, PullPolicy, RuntimeKind, Span, Spread, UpdateOrder, VolumeDriver, VolumeKind,
 };
 use serde_json::Value as Json;
 
@@ -107,6 +107,7 @@ parsed!(
     PullPolicy,
     RuntimeKind,
     Span,
+    UpdateOrder,
     VolumeDriver,
     VolumeKind
 );
