@@ -59,7 +59,7 @@ fn stopping_instances<'a>(state: &'a State, deployment: &Deployment) -> Vec<&'a 
 fn replaced_instances<'a>(state: &'a State, deployment: &Deployment) -> Vec<&'a Instance> {
     let Some(parent) = state.parent_of(deployment) else { return Vec::new() };
     let mut instances: Vec<&Instance> = state.instances_of(parent.id).map(AsRef::as_ref).filter(|i| may_run(i)).collect();
-    instances.sort_by_key(|instance| (instance.slot, instance.id));
+    instances.sort_by_key(|instance| std::cmp::Reverse((instance.slot, instance.id)));
     instances
 }
 

@@ -67,7 +67,8 @@ pub struct Namespace {
     pub version: Revision,
 }
 
-/// A deployment. Its replicas, its restart policy and its rules for data change in place. Any other change creates a new deployment.
+/// A deployment. Its replicas, its policies for restarts, updates and data, and the parallelism of a job change in place. Any other
+/// change creates a new deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deployment {
     pub id: DeploymentId,

@@ -19,7 +19,7 @@ use crate::{Deployment, Instance, RegistryPassword, State};
 pub struct Rollout {
     /// Current phase.
     pub phase: RolloutPhase,
-    /// Longest time between two ready instances. The start period of the health checks is added.
+    /// The deadline of the request, see [`Deployment::rollout_deadline`]. The start period of the health checks is added.
     pub deadline: Span,
     /// Time when the update started, or when the highest number of ready instances last grew.
     pub progress_at: Timestamp,
@@ -27,7 +27,8 @@ pub struct Rollout {
     pub ready: u32,
     /// All instances are replaced together. The old ones stop when all new ones are prepared. Requires cluster version 4.
     pub at_once: bool,
-    /// Both versions use the same data, so the old instance of a slot stops before the new one starts. Requires cluster version 5.
+    /// The old instance of a slot stops before the new one starts, because of its data or `update.order`. Requires cluster
+    /// version 5.
     pub by_slot: bool,
 }
 
@@ -95,6 +96,17 @@ impl Deployment {
         !self.deleting && self.rollout.is_some_and(|rollout| rollout.phase == RolloutPhase::Progressing)
     }
 
+    /// Maximum number of slots that a rolling update to this version replaces at the same time.
+    pub fn update_parallelism(&self) -> u32 {
+        self.spec.update.map_or(1, |update| update.parallelism.of(self.desired_replicas()))
+    }
+
+    /// Longest time between two ready instances. The manifest has priority over the request, because it can change in place.
+    pub fn rollout_deadline(&self) -> Span {
+        let of_manifest = self.spec.update.and_then(|update| update.deadline);
+        of_manifest.or(self.rollout.map(|rollout| rollout.deadline)).unwrap_or(Span::ZERO)
+    }
+
     /// The rolling update that created this deployment failed or was cancelled.
     pub fn has_failed_rollout(&self) -> bool {
         self.rollout.is_some_and(|rollout| rollout.phase == RolloutPhase::Failed)
@@ -120,7 +132,7 @@ impl State {
         !alone && !writes_shared_volume(spec, self.cluster_version()) && !self.has_slot_data(deployment)
     }
 
-    /// Whether the new version can replace the old one, one instance at a time.
+    /// Whether the new version can replace the old one in a rolling update.
     pub(crate) fn can_roll_out(&self, from: &Specification, to: &Specification) -> bool {
         let workers = from.kind == Kind::Worker && to.kind == Kind::Worker;
         workers && !self.is_exclusive(from) && !self.is_exclusive(to)
@@ -164,12 +176,12 @@ impl State {
         self.node(node).is_some_and(|node| node.drain.is_some())
     }
 
-    /// Number of instances that all versions of a name may still start. None if no rolling update replaces one instance at a
-    /// time. The total may exceed the number of replicas by one. Instances on hold do not count.
+    /// Number of instances that all versions of a name may still start. None without a rolling update. The total may
+    /// exceed the number of replicas by the parallelism of the current version. Instances on hold do not count.
     pub fn surge(&self, namespace: &Name, name: &Name) -> Option<u32> {
         let unfinished = |d: &Deployment| d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
         let mut any = false;
-        let (mut limit, mut live) = (0, 0);
+        let (mut limit, mut live) = (0_u32, 0);
         for deployment in self.deployments_named(namespace, name) {
             any |= unfinished(deployment);
             live += self.startable_count(deployment.id);
@@ -177,7 +189,8 @@ impl State {
                 limit = limit.max(deployment.desired_replicas());
             }
         }
-        any.then(|| (limit + 1).saturating_sub(live))
+        let additional = || self.deployment_named(namespace, name).map_or(1, |current| current.update_parallelism());
+        any.then(|| limit.saturating_add(additional()).saturating_sub(live))
     }
 
     /// The current deployment of a name. This is the newest one that is not being deleted and not a failed update. During a

@@ -13,7 +13,8 @@ impl Deployment {
         self.rollout.is_some_and(|rollout| rollout.by_slot)
     }
 
-    fn has_open_slot_update(&self) -> bool {
+    /// The update to this version stops each old instance first, and is in progress or has failed.
+    pub fn has_open_slot_update(&self) -> bool {
         self.rollout.is_some_and(|rollout| rollout.by_slot && rollout.phase != RolloutPhase::Completed)
     }
 }

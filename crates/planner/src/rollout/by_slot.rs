@@ -1,15 +1,19 @@
-//! Updates a worker whose slots have data. The versions of a slot must not overlap, and the other slots keep the service up:
+//! Updates a worker with data or with `order: stop_first`. The versions of a slot must not overlap, and the other slots keep the
+//! service up:
 //!
-//! 1. The planner creates the new instance of one slot on hold, on the node with its data.
+//! 1. The planner creates the new instance of a slot on hold, on the node with its data.
 //! 2. When that instance is prepared, the old one of the same slot stops.
 //! 3. When the old one has ended, the new one starts. The next slot follows when it is ready.
 //!
-//! A failed update returns its slots to the old version in the same way, one at a time.
+//! `update.parallelism` slots take these steps at the same time. A failed update returns its slots to the old version in the
+//! same way.
+
+use std::collections::BTreeSet;
 
 use ring_state::{Deployment, Instance, State, may_start};
 use ring_types::{Goal, InstanceId, StopCause};
 
-use super::hold;
+use super::pairs::{OtherVersions, SlotUse};
 use crate::deployment::{DeploymentPlanner, NewInstance, PlacementMode, view};
 
 /// Returns true if an instance of any version receives the requests of a slot, as far as ring can see.
@@ -29,13 +33,17 @@ impl DeploymentPlanner<'_, '_> {
     pub(crate) fn select_slots(&self, missing: &mut Vec<NewInstance>) {
         let (state, worker) = (self.state, self.deployment);
         let has_data = worker.spec.data_folders().next().is_some() || state.has_slot_data(worker);
-        let mut versions = state.deployments_named(&worker.spec.namespace, &worker.spec.name);
-        if has_data && state.protects_data() && versions.any(|other| self.placer.has_created(other.id)) {
+        let versions = || state.deployments_named(&worker.spec.namespace, &worker.spec.name);
+        let is_paired = has_data || versions().any(|version| version.has_open_slot_update());
+        if is_paired && state.protects_data() && versions().any(|other| self.placer.has_created(other.id)) {
             // The rules for writers see only stored instances. The new instance of the other version causes another plan.
             missing.clear();
         } else if worker.is_rolling_out() && worker.replaces_by_slot() {
             // Slots that are down come first. If one cannot start, the update fails before it has stopped a healthy instance.
             missing.sort_by_cached_key(|one| is_served(state, worker, one.slot));
+            let down = missing.partition_point(|one| !is_served(state, worker, one.slot));
+            let limit = self.max_new.map_or(usize::MAX, |limit| (limit as usize).saturating_sub(self.slots_in_backoff(missing)));
+            missing.truncate(down.max(limit));
         } else if !self.creates_on_hold() {
             let child = state.child_of(worker).filter(|child| child.replaces_by_slot());
             missing.retain(|one| {
@@ -45,42 +53,78 @@ impl DeploymentPlanner<'_, '_> {
         }
     }
 
-    /// Lets the next instance of the new version wait on hold while an old one uses its data.
+    /// Counts the slots that are down until their new instance restarts. They count for the parallelism, because a version that
+    /// crashes would otherwise stop all old instances.
+    fn slots_in_backoff(&self, missing: &[NewInstance]) -> usize {
+        let ended = self.views.iter().filter(|view| view.has_ended() && view.goal < Goal::Remove);
+        let mut slots: BTreeSet<u32> = ended.map(|view| view.slot).collect();
+        let live = self.views.iter().filter(|view| view.is_live()).map(|view| view.slot);
+        for slot in live.chain(missing.iter().map(|one| one.slot)) {
+            slots.remove(&slot);
+        }
+        slots.into_iter().filter(|slot| !is_served(self.state, self.deployment, *slot)).count()
+    }
+
+    /// Lets the next instance of the new version wait on hold while an old one uses its slot.
     pub(crate) fn hold_for_writer(&mut self, slot: u32) {
-        if self.deployment.is_rolling_out()
-            && self.deployment.replaces_by_slot()
-            && let Some(writer) = self.state.slot_writers(self.deployment, slot).next()
-        {
-            self.placement = PlacementMode::OnHold { evicted: Some(writer) };
+        let (state, worker) = (self.state, self.deployment);
+        if worker.is_rolling_out() && worker.replaces_by_slot() {
+            self.placement = match state.slot_writers(worker, slot).next() {
+                Some(writer) => PlacementMode::OnHold { evicted: Some(writer) },
+                None => PlacementMode::BestNode,
+            };
         }
     }
 
-    /// Stops the instance of this deployment whose slot the new version has prepared.
-    pub(crate) fn stop_for_prepared_slot(&mut self, child: &Deployment) {
+    /// Stops the instances of this deployment whose slots the new version has prepared.
+    pub(crate) fn stop_for_prepared_slots(&mut self, child: &Deployment) {
         let state = self.state;
-        let Some(held) = hold::held_instance(state, child).filter(|held| held.prepared) else { return };
-        let versions = state.deployments_named(&child.spec.namespace, &child.spec.name);
-        let has_unstoppable = versions.flat_map(|d| state.instances_of(d.id)).any(|i| may_start(i) && !state.is_reachable(i));
-        if has_unstoppable || !state.is_reachable(held) || self.is_new_leader() {
+        let is_prepared =
+            |i: &Instance| i.hold && i.prepared && i.goal == Goal::Run && i.state.is_live() && state.is_reachable(i);
+        let prepared: BTreeSet<u32> = state.instances_of(child.id).filter(|i| is_prepared(i)).map(|i| i.slot).collect();
+        if prepared.is_empty() {
             return;
         }
-        for old in self.views.iter_mut().filter(|view| view.slot == held.slot && view.is_live()) {
+        let versions = state.deployments_named(&child.spec.namespace, &child.spec.name);
+        let has_unstoppable = versions.flat_map(|d| state.instances_of(d.id)).any(|i| may_start(i) && !state.is_reachable(i));
+        if has_unstoppable || self.is_new_leader() {
+            return;
+        }
+        for old in self.views.iter_mut().filter(|view| prepared.contains(&view.slot) && view.is_live()) {
             view::set_goal(old, Goal::Remove, StopCause::MakesRoom, self.out);
         }
     }
 
-    /// Returns the ready instances of a failed or cancelled update that keep running. One more stops whenever all slots are ready.
+    /// Returns the ready instances of a failed or cancelled update that keep running. The others stop, until as many slots are
+    /// down as the parallelism of the old version allows.
     pub(crate) fn retained_slots(&self, parent: &Deployment) -> Vec<InstanceId> {
-        let (state, slots) = (self.state, parent.desired_replicas());
-        let serving = self.views.iter().filter(|view| view.goal == Goal::Run && view.slot < slots);
-        let serving = serving.filter_map(|view| view.record).filter(|record| state.serves(record, self.deployment));
-        let mut retained: Vec<InstanceId> = serving.map(|record| record.id).collect();
-        // A newer update takes the slots over itself.
+        let (state, update, slots) = (self.state, self.deployment, parent.desired_replicas());
         if parent.stopped {
-            retained.clear();
-        } else if state.child_of(parent).is_none() && (0..slots).all(|slot| is_served(state, parent, slot)) {
-            retained.pop();
+            return Vec::new();
         }
-        retained
+        // With data, an instance above the replicas replaces no other one.
+        let has_data = state.has_slot_data(parent) || state.has_slot_data(update);
+        let counts = |i: &Instance, version: &Deployment| state.serves(i, version) && (i.slot < slots || !has_data);
+        let running = self.views.iter().filter(|view| view.goal == Goal::Run).filter_map(|view| view.record);
+        let mut retained: Vec<&Instance> = running.filter(|record| counts(record, update)).collect();
+        let versions = || state.deployments_named(&parent.spec.namespace, &parent.spec.name);
+        let has_newer_update = state.child_of(parent).is_some();
+        // Several ended updates would stop their instances in the same plan, so the one with the lowest id begins.
+        let comes_first = |other: &Deployment| {
+            let has_ended = other.parent == Some(parent.id) && !other.is_rolling_out();
+            let returns_slots = has_ended && (has_newer_update || other.replaces_by_slot());
+            other.id < update.id && returns_slots && state.instances_of(other.id).any(|i| counts(i, other))
+        };
+        if !versions().any(|other| comes_first(other)) {
+            let ready_of = |d: &Deployment| state.instances_of(d.id).filter(|i| counts(i, d) && state.is_reachable(i)).count();
+            let ready: usize = versions().map(|version| ready_of(version)).sum();
+            // A newer update takes the slots over itself.
+            let may_be_down = if has_newer_update { 0 } else { parent.update_parallelism() as usize };
+            let stopping = (ready + may_be_down).saturating_sub(slots as usize);
+            let others = OtherVersions::of(state, update);
+            retained.sort_by_key(|i| (i.slot >= slots || others.usage(i.slot) == SlotUse::Served, i.slot));
+            retained.truncate(retained.len().saturating_sub(stopping));
+        }
+        retained.into_iter().map(|record| record.id).collect()
     }
 }

@@ -9,6 +9,7 @@ use ring_types::{Condition, Goal, StopCause};
 
 use crate::deployment::{DeploymentPlanner, PlacementMode, dependencies, predecessor, references, view};
 use crate::placement::{InstanceCounts, Placer};
+use crate::rollout::pairs::OtherVersions;
 use crate::rollout::{RolloutProgress, hold};
 
 /// What the next instance of a new version needs.
@@ -55,20 +56,21 @@ fn needs_next_instance(state: &State, child: &Deployment, progress: RolloutProgr
 pub(crate) fn capacity_need<'a>(state: &'a State, child: &Deployment, placer: &mut Placer<'a>) -> CapacityNeed<'a> {
     let counts = InstanceCounts::from_views(state, &child.spec, &view::instances(state, child.id));
     let is_free = |slot: &u32| !state.instances_of_slot(child.id, *slot).any(|i| i.state.is_live());
-    let next_slot = (0..child.desired_replicas()).find(is_free).unwrap_or(0);
+    let versions = OtherVersions::of(state, child);
+    let next_slot = (0..child.desired_replicas()).filter(is_free).min_by_key(|slot| versions.usage(*slot)).unwrap_or(0);
     placer.for_slot(child, next_slot, |placer| {
         if placer.fits(child, &counts) {
             return CapacityNeed::Satisfied;
         }
-        let Some(others) = replaceable_instances(state, child) else { return CapacityNeed::Wait };
+        let Some(others) = replaceable_instances(state, child, next_slot) else { return CapacityNeed::Wait };
         let first = others.into_iter().find(|i| placer.fits_without(child, &counts, i));
         first.map_or(CapacityNeed::Unavailable, CapacityNeed::Stop)
     })
 }
 
-/// Returns instances of other versions that may stop for the next new instance, in the preferred order. None if one is already
+/// Returns instances of other versions that may stop for the new instance of a slot, in the preferred order. None if one is already
 /// stopping.
-fn replaceable_instances<'a>(state: &'a State, child: &Deployment) -> Option<Vec<&'a Instance>> {
+fn replaceable_instances<'a>(state: &'a State, child: &Deployment, slot: u32) -> Option<Vec<&'a Instance>> {
     let named = || state.deployments_named(&child.spec.namespace, &child.spec.name);
     let others = named().filter(|other| other.id != child.id);
     let mut others: Vec<(&Deployment, &Instance)> =
@@ -81,8 +83,8 @@ fn replaceable_instances<'a>(state: &'a State, child: &Deployment) -> Option<Vec
     let serving: u32 = named().map(|one| state.serving_count(one)).sum();
     let least = state.parent_of(child).map_or(0, |parent| parent.desired_replicas().min(child.desired_replicas()));
     others.retain(|(other, i)| i.goal == Goal::Run && (serving >= least || !state.serves(i, other)));
-    // Prefers instances that are not ready, then those of deleted versions, then the highest slot.
-    others.sort_by_key(|(other, i)| (state.serves(i, other), !other.deleting, std::cmp::Reverse(i.slot), i.id));
+    // Prefers instances that are not ready, then those of deleted versions, then the same slot, then the highest one.
+    others.sort_by_key(|(other, i)| (state.serves(i, other), !other.deleting, i.slot != slot, std::cmp::Reverse(i.slot), i.id));
     Some(others.into_iter().map(|(_, instance)| instance).collect())
 }
 
@@ -100,7 +102,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
             return;
         }
         if child.replaces_by_slot() {
-            self.stop_for_prepared_slot(child);
+            self.stop_for_prepared_slots(child);
             return;
         }
         if let Some(held) = hold::held_instance(self.state, child) {
@@ -133,7 +135,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
         if !held.prepared || self.is_new_leader() || hold::has_capacity(self.state, self.placer, held, &[]) {
             return;
         }
-        let others = replaceable_instances(self.state, child).unwrap_or_default();
+        let others = replaceable_instances(self.state, child, held.slot).unwrap_or_default();
         let mut on_node = others.into_iter().filter(|other| other.node == held.node);
         let first = on_node.find(|other| hold::has_capacity(self.state, self.placer, held, &[*other]));
         if let Some(own_view) = first.and_then(|first| self.views.iter_mut().find(|view| view.id == first.id)) {

@@ -7,6 +7,9 @@ mod by_slot;
 pub(crate) mod capacity;
 mod hold;
 pub(crate) mod outdated;
+pub(crate) mod pairs;
+
+use std::collections::BTreeSet;
 
 use ring_state::{Action, Deployment, Instance, RejectedNodes, RejectionReason, RolloutPhase, State, may_run, parent_replicas};
 use ring_types::{CheckAction, DeploymentStatus, FailingCheck, Goal, InstanceId, InstanceState, Span, StopCause, Timestamp};
@@ -17,6 +20,7 @@ use crate::deployment::{DeploymentPlanner, PlacementMode};
 use crate::messages;
 use crate::placement::InstanceCounts;
 use crate::status::DerivedStatus;
+use pairs::OtherVersions;
 
 /// An instance without a health check is ready after this time.
 const READY_AFTER: Span = Span::seconds(10);
@@ -109,6 +113,20 @@ pub(crate) fn progress(state: &State, deployment: &Deployment, now: Timestamp) -
     progress
 }
 
+/// Returns the slots in which a deployment has a ready instance.
+pub(crate) fn ready_slots(state: &State, deployment: &Deployment, now: Timestamp) -> BTreeSet<u32> {
+    let times = EventTimes::from_events(state, deployment, now);
+    let ready =
+        state.instances_of(deployment.id).filter(|i| matches!(readiness(state, i, deployment, &times, now), Readiness::Ready));
+    ready.map(|instance| instance.slot).collect()
+}
+
+/// Returns how many more instances a new version may start before one of them has to become ready.
+fn next_instances(child: &Deployment, progress: RolloutProgress) -> u32 {
+    let remaining = child.desired_replicas().saturating_sub(progress.ready);
+    child.update_parallelism().min(remaining).saturating_sub(progress.unready)
+}
+
 impl<'a> DeploymentPlanner<'a, '_> {
     /// Returns the readiness of an instance of this deployment.
     pub(crate) fn readiness(&mut self, instance: &Instance) -> Readiness {
@@ -145,21 +163,28 @@ impl<'a> DeploymentPlanner<'a, '_> {
                 progress(state, self.deployment, self.now)
             }
             RolloutRole::Parent(child) if child.replaces_by_slot() => {
+                let progress = progress(state, child, self.now);
+                // Without data, a drain can leave instances in slots above the replicas, which no new instance stops.
+                if !state.has_slot_data(self.deployment) {
+                    self.desired = parent_replicas(self.deployment.desired_replicas(), child.desired_replicas(), progress.ready);
+                }
                 self.max_new = surge;
-                progress(state, child, self.now)
+                progress
             }
             RolloutRole::Parent(child) => {
                 let progress = progress(state, child, self.now);
                 self.desired = parent_replicas(self.deployment.desired_replicas(), child.desired_replicas(), progress.ready);
-                // The next instance of the new version has priority.
-                let reserved = u32::from(progress.unready == 0);
+                // The next instances of the new version have priority.
+                let reserved = next_instances(child, progress);
                 self.max_new = surge.map(|surge| surge.saturating_sub(reserved));
                 progress
             }
             RolloutRole::Child => {
                 let progress = progress(state, self.deployment, self.now);
-                let one = u32::from(progress.unready == 0);
-                self.max_new = Some(surge.unwrap_or(one).min(one));
+                // An old instance frees capacity for the one on hold only while no other new instance is starting.
+                let needs_room = !self.deployment.replaces_by_slot() && hold::held_instance(state, self.deployment).is_some();
+                let next = if needs_room { 0 } else { next_instances(self.deployment, progress) };
+                self.max_new = Some(surge.unwrap_or(next).min(next));
                 progress
             }
         };
@@ -185,7 +210,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
         if rollout.at_once && self.creates_on_hold() && self.state.can_switch(self.deployment) {
             return false;
         }
-        let due = rollout.progress_at + rollout.deadline + start_period(self.deployment);
+        let due = rollout.progress_at + self.deployment.rollout_deadline() + start_period(self.deployment);
         if due > self.now {
             self.out.wake_at(due);
         }
@@ -253,7 +278,11 @@ impl<'a> DeploymentPlanner<'a, '_> {
         let serves = |view: &&InstanceView<'_>| {
             view.goal == Goal::Run && view.record.is_some_and(|record| self.state.serves(record, self.deployment))
         };
-        let mut serving: Vec<InstanceId> = self.views.iter().filter(serves).map(|view| view.id).collect();
+        let mut serving: Vec<_> = self.views.iter().filter(serves).map(|view| (view.slot, view.id)).collect();
+        // The instances in slots that another version serves again come last, so they stop first.
+        let versions = OtherVersions::of(self.state, self.deployment);
+        serving.sort_by_key(|(slot, _)| versions.usage(*slot));
+        let mut serving: Vec<InstanceId> = serving.into_iter().map(|(_, id)| id).collect();
         // If fewer instances are ready than needed, one is already stopping to free capacity.
         if serving.len() == short
             && let Some(first) = self.first_to_make_room(parent, &serving)
@@ -291,8 +320,8 @@ impl<'a> DeploymentPlanner<'a, '_> {
 
 /// Returns how long a deleted update may keep ready instances. None if it is not being deleted.
 fn retention_deadline(deployment: &Deployment) -> Option<Timestamp> {
-    let rollout = deployment.rollout.filter(|_| deployment.deleting)?;
-    Some(deployment.updated_at + rollout.deadline + start_period(deployment))
+    let is_deleted_update = deployment.deleting && deployment.rollout.is_some();
+    is_deleted_update.then(|| deployment.updated_at + deployment.rollout_deadline() + start_period(deployment))
 }
 
 /// Returns the time after the start in which failing health checks do not count.
@@ -312,7 +341,7 @@ impl RolloutEnd {
     }
 
     pub(crate) fn overdue(deployment: &Deployment, progress: RolloutProgress) -> Self {
-        let deadline = deployment.rollout.map_or(Span::ZERO, |rollout| rollout.deadline);
+        let deadline = deployment.rollout_deadline();
         let active =
             matches!(deployment.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
         let detail = Some(deployment.message.as_str()).filter(|_| !active || deployment.reason != "rolling_out");

@@ -17,7 +17,7 @@ use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{Blocker, DeploymentPlanner, NewInstance, PlacementMode};
 use crate::placement::NoFeasibleNode;
 use crate::rollout::capacity::{self, CapacityGrant};
-use crate::rollout::{RolloutEnd, RolloutProgress, RolloutRole};
+use crate::rollout::{self, RolloutEnd, RolloutProgress, RolloutRole};
 use restarts::{Crash, StoppedSlots};
 use slots::{Slot, SlotState};
 
@@ -68,7 +68,7 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     }
     if settling && !is_child {
         // No instance stops before the status of its replacement is known.
-        planner.desired = planner.deployment.spec.wanted();
+        planner.desired = planner.deployment.desired_replicas();
         planner.max_new = Some(0);
     }
     let findings = reconcile(planner, role);
@@ -189,7 +189,7 @@ fn create_missing(planner: &mut DeploymentPlanner<'_, '_>, findings: &mut Findin
     let is_stopped = |slot: &&Slot| findings.stopped_slots.as_ref().is_some_and(|all| all.slots.contains(&slot.number));
     let open: Vec<Slot> = slots.iter().filter(|slot| !is_stopped(slot)).copied().collect();
     let mut missing: Vec<NewInstance> = open.iter().filter_map(|slot| restarts::next_instance(planner, slot, findings)).collect();
-    missing.extend(slots::free_slots(&planner.views, planner.desired));
+    missing.extend(slots::free_slots(planner));
     let nothing_left = missing.is_empty() && !findings.backing_off && !slots.iter().any(|slot| slot.live().is_some());
     // One stopped slot fails an update, because the new version can then never have all its replicas ready.
     findings.crash_loop = findings.stopped_slots.is_some() && (nothing_left || planner.deployment.is_rolling_out());
@@ -231,6 +231,13 @@ fn create_all(planner: &mut DeploymentPlanner<'_, '_>, missing: Vec<NewInstance>
     }
 }
 
+/// Returns true if the new version of a rolling update already has an instance that is not ready.
+fn has_starting_replacement(planner: &DeploymentPlanner<'_, '_>) -> bool {
+    let child = planner.deployment;
+    let is_rolling = child.is_rolling_out() && !child.replaces_at_once();
+    is_rolling && (planner.placer.has_created(child.id) || rollout::progress(planner.state, child, planner.now).unready > 0)
+}
+
 /// Creates an instance. `Err(None)` means that the rolling update has to wait for capacity.
 fn create(planner: &mut DeploymentPlanner<'_, '_>, instance: NewInstance) -> Result<bool, Option<NoFeasibleNode>> {
     let refused = match planner.create(instance) {
@@ -247,6 +254,10 @@ fn create(planner: &mut DeploymentPlanner<'_, '_>, instance: NewInstance) -> Res
         return Err(None);
     }
     let is_rolling = planner.deployment.is_rolling_out() && !planner.deployment.replaces_by_slot();
+    // Old instances free capacity for one new instance at a time, so further ones wait until that one is ready.
+    if (contended || is_rolling) && has_starting_replacement(planner) {
+        return Err(None);
+    }
     if is_rolling && !planner.creates_on_hold() && capacity::may_need_capacity(planner.deployment) {
         match planner.request_capacity() {
             CapacityGrant::Prepared => return planner.create(instance).map_err(|_| None),

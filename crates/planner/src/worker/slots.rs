@@ -7,6 +7,8 @@ use ring_types::{Goal, InstanceState, StopCause};
 
 use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{DeploymentPlanner, NewInstance};
+use crate::rollout::pairs::OtherVersions;
+use crate::rollout::ready_slots;
 
 /// One slot. The indexes refer to the list of instances.
 #[derive(Clone, Copy, Debug)]
@@ -84,12 +86,13 @@ pub(super) fn slots(views: &[InstanceView<'_>]) -> Vec<Slot> {
     slots
 }
 
-/// Removes surplus slots: first ended ones, then those that do not run, then those that are not ready. Among equal slots, the
-/// highest number is removed first. An ended slot above the wanted number is always removed, because it cannot restart there.
+/// Removes surplus slots: first ended ones, then those that do not run, then those that are not ready. Among equal slots,
+/// those with a ready instance of a new version are removed first, and then the highest number. An ended slot above the replicas
+/// is always removed, because it cannot restart there.
 ///
 /// With data, only the numbers decide. A remaining slot above the wanted number would leave its data at its next restart.
 pub(super) fn remove_surplus(planner: &mut DeploymentPlanner<'_, '_>, cause: StopCause) {
-    let desired = planner.desired;
+    let (desired, limit) = (planner.desired, slot_limit(planner));
     let slots = slots(&planner.views);
     let mut used: Vec<_> = slots.iter().filter(|slot| slot.in_use()).collect();
     let surplus = used.len().saturating_sub(desired as usize);
@@ -98,16 +101,24 @@ pub(super) fn remove_surplus(planner: &mut DeploymentPlanner<'_, '_>, cause: Sto
     if by_number {
         used.reverse();
     } else if surplus > 0 {
-        used.sort_by_cached_key(|slot| (removal_rank(planner, slot), Reverse(slot.number)));
+        let child = planner.state.child_of(planner.deployment);
+        let replaced = child.map(|child| ready_slots(planner.state, child, planner.now)).unwrap_or_default();
+        used.sort_by_cached_key(|slot| (removal_rank(planner, slot), !replaced.contains(&slot.number), Reverse(slot.number)));
     }
-    let dead_beyond = |slot: &&&Slot| slot.state == SlotState::Ended && slot.number >= desired;
+    let dead_beyond = |slot: &&&Slot| slot.state == SlotState::Ended && slot.number >= limit;
     let mut surplus_slots: BTreeSet<u32> = used[..surplus].iter().map(|slot| slot.number).collect();
     surplus_slots.extend(used[surplus..].iter().filter(dead_beyond).map(|slot| slot.number));
-    let idle_beyond = |slot: &&Slot| !slot.in_use() && slot.number >= desired;
+    let idle_beyond = |slot: &&Slot| !slot.in_use() && slot.number >= limit;
     surplus_slots.extend(slots.iter().filter(idle_beyond).map(|slot| slot.number));
     for view in planner.views.iter_mut().filter(|view| surplus_slots.contains(&view.slot)) {
         view::set_goal(view, Goal::Remove, cause, planner.out);
     }
+}
+
+/// Returns the number of the first slot that cannot be filled. An old version needs fewer instances than its replicas, but keeps
+/// them in the slots that the new version has not replaced.
+fn slot_limit(planner: &DeploymentPlanner<'_, '_>) -> u32 {
+    if planner.desired == 0 { 0 } else { planner.desired.max(planner.deployment.desired_replicas()) }
 }
 
 /// Returns the removal order. The lowest rank is removed first.
@@ -123,17 +134,22 @@ fn removal_rank(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> u8 {
     }
 }
 
-/// Returns instances for free slots below `desired`. A slot with a stopping instance becomes free when this instance has ended.
-pub(super) fn free_slots(views: &[InstanceView<'_>], desired: u32) -> Vec<NewInstance> {
+/// Returns instances for free slots, first for those that no other version serves. A slot with a stopping instance becomes free
+/// when this instance has ended.
+pub(super) fn free_slots(planner: &DeploymentPlanner<'_, '_>) -> Vec<NewInstance> {
+    let views = &planner.views;
     let slots = slots(views);
     let used = slots.iter().filter(|slot| slot.in_use()).count() as u32;
-    let short = desired.saturating_sub(used) as usize;
+    let short = planner.desired.saturating_sub(used) as usize;
     if short == 0 {
         return Vec::new();
     }
     let occupied: BTreeSet<u32> = slots.iter().filter(|slot| slot.in_use()).map(|slot| slot.number).collect();
     let stopping: BTreeSet<u32> = slots.iter().filter(|slot| slot.stopping).map(|slot| slot.number).collect();
-    let free = (0..desired).filter(|number| !occupied.contains(number)).take(short).filter(|number| !stopping.contains(number));
+    let others = OtherVersions::of(planner.state, planner.deployment);
+    let mut free: Vec<u32> = (0..slot_limit(planner)).filter(|number| !occupied.contains(number)).collect();
+    free.sort_by_key(|number| others.usage(*number));
+    let free = free.into_iter().take(short).filter(|number| !stopping.contains(number));
     free.map(|slot| NewInstance { slot, attempt: next_attempt(views, slot), restart: false }).collect()
 }
 

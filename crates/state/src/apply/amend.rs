@@ -6,7 +6,10 @@ use ring_types::{DeploymentId, DeploymentStatus, ExitOutcome as Ended, Goal, Ins
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
-use crate::{Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason, Reply, Table};
+use crate::{
+    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason,
+    RegistryPassword, Reply, Table,
+};
 
 impl Tx<'_> {
     /// Has the effect of a manifest that changes only the replicas. An old version is rejected, so a concurrent update stays.
@@ -55,7 +58,7 @@ impl Tx<'_> {
         true
     }
 
-    /// Takes the restart policy and the rules for data from `requested`. Returns whether this changes the behaviour.
+    /// Takes the policies for restarts, updates and data from `requested`. Returns whether this changes the behaviour.
     pub(super) fn set_policies(&mut self, current: &Arc<Deployment>, requested: &Specification) -> bool {
         let mut spec = with_policies(&current.spec, requested);
         let has_data = spec.data_folders().next().is_some() || !current.anonymous_volumes.is_empty();
@@ -69,7 +72,7 @@ impl Tx<'_> {
         }
         let has_effect = has_data
             || spec.has_host_address() != current.spec.has_host_address()
-            || (&spec.restart, &spec.volumes) != (&current.spec.restart, &current.spec.volumes);
+            || (spec.restart, spec.update, &spec.volumes) != (current.spec.restart, current.spec.update, &current.spec.volumes);
         self.edit_deployment(current, |d| d.spec = Arc::new(spec));
         // Agents reject a changed assignment with the same generation.
         let existing = self.state.instances_of(current.id).filter(|i| i.state != InstanceState::Removed);
@@ -114,10 +117,30 @@ impl Tx<'_> {
     }
 }
 
-/// `spec` with the restart policy and the rules for data of `requested`. They concern only the planner, so no instance restarts.
-pub(super) fn with_policies(spec: &Specification, requested: &Specification) -> Specification {
-    let mut amended =
-        Specification { restart: requested.restart, reschedule_with_data: requested.reschedule_with_data, ..spec.clone() };
+fn digest(password: Option<&RegistryPassword>) -> Option<&[u8; 32]> {
+    password.map(|password| &password.digest)
+}
+
+/// The deployment equals the requested one, except for values that change in place.
+pub(super) fn differs_only_in_place(deployment: &Deployment, request: &ApplyDeployment, restart: bool) -> bool {
+    let same_password = digest(deployment.registry_password.as_ref()) == digest(request.registry_password.as_ref());
+    same_password && equal_apart_from_policies(&deployment.spec, &request.spec, restart)
+}
+
+/// Compares all but the replicas, the update policy, the rules for data and, if `restart` is set, the restart policy.
+pub(super) fn equal_apart_from_policies(old: &Specification, new: &Specification, restart: bool) -> bool {
+    let amended = with_policies(old, new);
+    Specification { replicas: new.replicas, restart: if restart { new.restart } else { old.restart }, ..amended } == *new
+}
+
+/// `spec` with the policies of `requested` for restarts, updates and data. They concern only the planner, so no instance restarts.
+fn with_policies(spec: &Specification, requested: &Specification) -> Specification {
+    let mut amended = Specification {
+        restart: requested.restart,
+        update: requested.update,
+        reschedule_with_data: requested.reschedule_with_data,
+        ..spec.clone()
+    };
     for (mount, requested) in amended.volumes.iter_mut().zip(&requested.volumes) {
         mount.shared = requested.shared;
     }

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, Name, NodeStatus, Span, Specification};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, Name, NodeStatus, Span, Specification, UpdateOrder};
 
-use super::amend::with_policies;
+use super::amend::{differs_only_in_place, equal_apart_from_policies};
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
     ApplyConfig, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, PreviousVersion,
-    RefusalReason, RegistryPassword, Reply, Rollout, RolloutPhase, Row, Table, dependency_cycle, limits, released_texts,
+    RefusalReason, Reply, Rollout, RolloutPhase, Row, Table, dependency_cycle, limits, released_texts,
 };
 
 /// Options of an apply request.
@@ -54,9 +54,9 @@ pub(super) struct RolloutOptions {
 pub(super) enum Pace {
     /// All instances together.
     Together,
-    /// One at a time if health checks show the progress, or if the slots have data.
+    /// A rolling update if health checks show the progress, if the slots have data, or if the manifest has `update`.
     Default,
-    /// One at a time.
+    /// A rolling update, also without health checks.
     OneByOne,
 }
 
@@ -144,8 +144,8 @@ impl Tx<'_> {
         })
     }
 
-    /// Replaces the current deployment by a new record. If `pace` and both versions allow it, one instance is replaced at a time.
-    /// Otherwise all are replaced together.
+    /// Replaces the current deployment by a new record. If `pace` and both versions allow it, a rolling update follows.
+    /// Otherwise all instances are replaced together.
     pub(super) fn replace_deployment(
         &mut self,
         current: &Arc<Deployment>,
@@ -165,11 +165,11 @@ impl Tx<'_> {
         // No instance serves yet, so the restart can wait until the old ones have stopped and have reported their volumes.
         let awaits_volumes = restarts && self.may_have_unknown_volumes(&base);
         let may_roll = pace != Pace::Together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
-        let shares_data = self.shares_slot_data(&base, request);
+        let stops_first = self.shares_slot_data(&base, request) || self.is_asked_to_stop_first(&request.spec);
         let has_several = base.desired_replicas() > 1 && request.spec.wanted() > 1;
-        let by_slot = may_roll && shares_data && has_several && self.agents_support_hold();
-        let rolls = pace == Pace::OneByOne || !request.spec.health_checks.is_empty();
-        let one_by_one = by_slot || (may_roll && rolls && !shares_data);
+        let by_slot = may_roll && stops_first && has_several && self.agents_support_hold();
+        let rolls = pace == Pace::OneByOne || !request.spec.health_checks.is_empty() || request.spec.update.is_some();
+        let one_by_one = by_slot || (may_roll && rolls && !stops_first);
         let at_once = !one_by_one && self.can_prepare(current, &base, &request.spec);
         self.clear_failed_updates(&request.spec);
         let outcome = if one_by_one || at_once {
@@ -223,6 +223,15 @@ impl Tx<'_> {
 
     fn agents_support_hold(&self) -> bool {
         self.state.nodes().filter(|node| node.status != NodeStatus::Lost).all(|node| node.supports_hold())
+    }
+
+    /// Whether `update.order` forbids two instances in a slot. An interrupted update with this order keeps its slots until a
+    /// later version stops its instances there.
+    fn is_asked_to_stop_first(&self, spec: &Specification) -> bool {
+        let keeps_slots = |d: &Arc<Deployment>| d.has_open_slot_update() && self.state.startable_count(d.id) > 0;
+        let mut versions = self.state.deployments_named(&spec.namespace, &spec.name);
+        spec.update.is_some_and(|update| update.order == UpdateOrder::StopFirst)
+            || versions.any(|version| version.spec.update.is_some() && keeps_slots(version))
     }
 
     /// Whether the slots of the requested version would use the data of a version that runs or can return.
@@ -414,22 +423,6 @@ impl Tx<'_> {
             self.emit_rollout(&child, Some("started"), "completed", reason);
         }
     }
-}
-
-fn digest(password: Option<&RegistryPassword>) -> Option<&[u8; 32]> {
-    password.map(|password| &password.digest)
-}
-
-/// The deployment equals the requested one, except for values that change in place.
-fn differs_only_in_place(deployment: &Deployment, request: &ApplyDeployment, restart: bool) -> bool {
-    let same_password = digest(deployment.registry_password.as_ref()) == digest(request.registry_password.as_ref());
-    same_password && equal_apart_from_policies(&deployment.spec, &request.spec, restart)
-}
-
-/// Compares all but the replicas, the rules for data and, if `restart` is set, the restart policy.
-fn equal_apart_from_policies(old: &Specification, new: &Specification, restart: bool) -> bool {
-    let amended = with_policies(old, new);
-    Specification { replicas: new.replicas, restart: if restart { new.restart } else { old.restart }, ..amended } == *new
 }
 
 /// The version for a rollback of the new record. This is the replaced version. If only values changed in place, it is the

@@ -83,7 +83,7 @@ impl Tx<'_> {
             && (planned.hold || self.state.is_only_writer(deployment, planned.slot, node.id))
             && self.node_fits(&node, deployment, planned)
             && self.volumes_allow(node.id, deployment);
-        let Some(gpus) = self.state.select_gpus(&node, deployment).filter(|_| fits) else { return false };
+        let Some(gpus) = self.state.select_gpus(&node, deployment, planned.slot).filter(|_| fits) else { return false };
         let (restarts, start_failures) = self.slot_history(deployment, planned);
         let instance = Instance {
             id: planned.id,

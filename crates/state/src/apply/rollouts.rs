@@ -85,7 +85,11 @@ impl Tx<'_> {
     }
 
     pub(super) fn begin_rollout(&mut self, parent: &Arc<Deployment>, child: DeploymentId, at_once: bool) {
-        let description = if at_once { "when all its instances are prepared" } else { "one instance at a time" };
+        let description = match self.state.deployment(child).map_or(1, |child| child.update_parallelism()) {
+            _ if at_once => "when all its instances are prepared".to_owned(),
+            1 => "one instance at a time".to_owned(),
+            count => format!("up to {count} instances at a time"),
+        };
         if let Some(parent) = self.state.deployment(parent.id).cloned() {
             self.edit_deployment(&parent, |d| {
                 d.conditions.push(Condition::RollingOut);
@@ -209,9 +213,9 @@ impl Tx<'_> {
             }
             let parent = self.state.parent_of(deployment).filter(|p| !self.state.is_final(p) && p.placement_failure.is_none());
             return parent.is_none_or(|parent| {
-                // The old version of a slot can start only after this instance has ended.
-                let blocks = self.state.slot_writers(parent, instance.slot).any(|writer| writer.id == instance.id);
-                blocks || self.state.is_switching(parent) || self.total_serving_count(parent) > parent.desired_replicas()
+                self.may_return_slot(instance, deployment, parent)
+                    || self.state.is_switching(parent)
+                    || self.total_serving_count(parent) > parent.desired_replicas()
             });
         }
         let Some(child) = self.state.child_of(deployment) else { return false };
@@ -220,6 +224,18 @@ impl Tx<'_> {
         }
         let keeps = parent_replicas(deployment.desired_replicas(), child.desired_replicas(), self.state.serving_count(child));
         self.state.serving_count(deployment) > keeps
+    }
+
+    /// Whether an instance of a failed or cancelled update may stop first, because the old version of its slot can start only
+    /// after its end. Without data, the parallelism of the old version limits the number of slots that are down.
+    fn may_return_slot(&self, instance: &Instance, update: &Deployment, parent: &Deployment) -> bool {
+        let state = &*self.state;
+        let is_in_limit = || {
+            let ready = self.total_serving_count(parent).saturating_add(parent.update_parallelism());
+            state.child_of(parent).is_none() && ready > parent.desired_replicas()
+        };
+        state.slot_writers(parent, instance.slot).any(|writer| writer.id == instance.id)
+            && (state.has_slot_data(parent) || state.has_slot_data(update) || parent.stopped || is_in_limit())
     }
 
     /// Whether an old instance may stop before its replacement starts.
