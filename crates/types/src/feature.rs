@@ -100,6 +100,8 @@ features! {
         RefusalReasons = "a refusal with a reason and arguments";
         PlainObjects = "a log entry for an object of a plain kind";
         UpdatePolicy = "the field update";
+        /// The deadline of an update starts again with its first instance, which may have waited for a job.
+        DeadlineAfterDependencies = "a deadline that excludes dependencies";
     }
 }
 

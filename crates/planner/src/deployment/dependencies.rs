@@ -1,7 +1,9 @@
 //! Checks the dependencies of a deployment before its first instance starts.
 
+use std::collections::BTreeSet;
+
 use ring_state::{Deployment, Instance, State};
-use ring_types::{Dependency, DependencyCondition, DeploymentStatus, Goal, Kind, Name};
+use ring_types::{Dependency, DependencyCondition, DeploymentStatus, Feature, Goal, Kind, Name, Timestamp};
 
 use crate::messages;
 use crate::worker::is_settled;
@@ -46,6 +48,35 @@ pub(crate) fn find_unmet(state: &State, deployment: &Deployment) -> Option<Unmet
     }
     let spec = &deployment.spec;
     spec.depends_on.iter().filter_map(|dependency| check_dependency(state, &spec.namespace, dependency)).max()
+}
+
+/// Returns until when jobs have delayed the first instance, also through other deployments. This is `now` while such a job runs.
+///
+/// A job that cannot start counts only with its creation, because an update would otherwise wait for it forever.
+pub(crate) fn delayed_until(state: &State, deployment: &Deployment, now: Timestamp) -> Option<Timestamp> {
+    if deployment.released || !state.has(Feature::DeadlineAfterDependencies) {
+        return None;
+    }
+    let waits = find_unmet(state, deployment).is_some();
+    let (mut open, mut seen, mut latest) = (vec![deployment], BTreeSet::from([deployment.id]), None);
+    while let Some(next) = open.pop() {
+        let names = next.spec.depends_on.iter().filter_map(|dependency| Name::new(&dependency.deployment).ok());
+        for found in names.filter_map(|name| state.deployment_named(&next.spec.namespace, &name)) {
+            if !seen.insert(found.id) {
+                continue;
+            }
+            open.push(found);
+            let has_started = || state.instances_of(found.id).any(|instance| instance.running_since.is_some());
+            let until = match found.spec.kind {
+                Kind::Worker => None,
+                Kind::Job if found.is_finished_job() => Some(found.updated_at),
+                Kind::Job if waits && has_started() => Some(now),
+                Kind::Job => Some(found.created_at),
+            };
+            latest = until.max(latest);
+        }
+    }
+    latest
 }
 
 fn check_dependency(state: &State, namespace: &Name, dependency: &Dependency) -> Option<UnmetDependency> {

@@ -16,7 +16,7 @@ use ring_types::{CheckAction, DeploymentStatus, FailingCheck, Goal, InstanceId, 
 
 use crate::deployment::backoff::EventTimes;
 use crate::deployment::view::{self, InstanceView};
-use crate::deployment::{DeploymentPlanner, PlacementMode};
+use crate::deployment::{DeploymentPlanner, PlacementMode, dependencies};
 use crate::messages;
 use crate::placement::InstanceCounts;
 use crate::status::DerivedStatus;
@@ -210,7 +210,9 @@ impl<'a> DeploymentPlanner<'a, '_> {
         if rollout.at_once && self.creates_on_hold() && self.state.can_switch(self.deployment) {
             return false;
         }
-        let due = rollout.progress_at + self.deployment.rollout_deadline() + start_period(self.deployment);
+        let delayed_until = dependencies::delayed_until(self.state, self.deployment, self.now);
+        let start = delayed_until.map_or(rollout.progress_at, |until| until.max(rollout.progress_at));
+        let due = start + self.deployment.rollout_deadline() + start_period(self.deployment);
         if due > self.now {
             self.out.wake_at(due);
         }

@@ -132,9 +132,13 @@ impl Tx<'_> {
         if (planned.restart || released)
             && let Some(now) = self.state.deployment(deployment.id).cloned()
         {
+            let (at, restarts_deadline) = (self.at, released && self.state.has(Feature::DeadlineAfterDependencies));
             self.edit_deployment(&now, |d| {
                 d.restart_count += u32::from(planned.restart);
                 d.released |= released;
+                if let Some(rollout) = d.rollout.as_mut().filter(|_| restarts_deadline) {
+                    rollout.progress_at = at;
+                }
             });
         }
         true
