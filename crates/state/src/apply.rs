@@ -21,6 +21,7 @@ mod network;
 mod outages;
 mod plain;
 mod plan;
+mod previous;
 mod rerun;
 mod rollouts;
 mod schedules;

@@ -132,6 +132,8 @@ pub struct Deployment {
     pub anonymous_volumes: Vec<String>,
     /// The earlier version whose anonymous volumes this one continues to use. Requires cluster version 5.
     pub volume_origin: Option<DeploymentId>,
+    /// The image digest of the version that this one restarts, until an instance reports its own. Requires cluster version 5.
+    pub restarted_digest: Option<String>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }

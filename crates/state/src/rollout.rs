@@ -61,6 +61,8 @@ pub struct PreviousVersion {
     pub registry_password: Option<RegistryPassword>,
     /// The owner of its anonymous volumes, which stay for a rollback. Requires cluster version 5.
     pub volume_origin: Option<DeploymentId>,
+    /// The digest of its image. None for an image that is in no registry. Requires cluster version 5.
+    pub image_digest: Option<String>,
 }
 
 /// Returns how many instances the parent keeps while `ready` instances of the child are ready.

@@ -102,6 +102,9 @@ features! {
         UpdatePolicy = "the field update";
         /// The deadline of an update starts again with its first instance, which may have waited for a job.
         DeadlineAfterDependencies = "a deadline that excludes dependencies";
+        /// A restart that resolves the tag to another digest is a version too.
+        RollbackDigest = "a rollback to an image digest";
+        NothingToUndo = "the rejection of a rollback after a failed update";
     }
 }
 

@@ -1,4 +1,4 @@
-//! Examples for the data of slots, runtime outages, failed starts and stopped deployments.
+//! Examples for the data of slots, runtime outages, failed starts, stopped deployments and update policies.
 
 use std::sync::Arc;
 
@@ -6,7 +6,9 @@ use ring_state::{
     Command, Deployment, FailedStart, FailedStarts, Instance, InstanceReport, LostRuntime, Node, PlacementFailure,
     PreviousVersion, RejectedNodes, RejectionReason, Rollout, RolloutPhase, Row, RuntimeOutage, SlotHome, Volume,
 };
-use ring_types::{Epoch, InstanceState, Revision, RuntimeKind, Span};
+use ring_types::{
+    Epoch, InstanceState, Revision, RuntimeKind, Span, Specification, UpdateOrder, UpdateParallelism, UpdatePolicy,
+};
 
 use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, map, name, object, spec};
 
@@ -39,7 +41,7 @@ pub(crate) fn home() -> Row {
     }))
 }
 
-pub(crate) fn rows() -> [(&'static str, Row); 4] {
+pub(crate) fn rows() -> [(&'static str, Row); 5] {
     let instance = Instance {
         volumes: map(&[("/data", "0a1b")]),
         process_ended: true,
@@ -54,10 +56,29 @@ pub(crate) fn rows() -> [(&'static str, Row); 4] {
     node.info.disk_pressure = true;
     [
         ("deployment_with_data", Row::Deployment(Arc::new(deployment()))),
+        ("deployment_with_update", Row::Deployment(Arc::new(restarted()))),
         ("instance_with_data", Row::Instance(Arc::new(instance))),
         ("node_with_problems", Row::Node(Arc::new(node))),
         ("volume_used", Row::Volume(Arc::new(Volume { used: true, ..object::volumes()[0].clone() }))),
     ]
+}
+
+fn restarted() -> Deployment {
+    let spec = |parallelism, order, deadline| {
+        Arc::new(Specification { update: Some(UpdatePolicy { parallelism, order, deadline }), ..spec::plain() })
+    };
+    let previous = PreviousVersion {
+        spec: spec(UpdateParallelism::Count(3), UpdateOrder::StartFirst, None),
+        registry_password: None,
+        volume_origin: None,
+        image_digest: Some("sha256:01".to_owned()),
+    };
+    Deployment {
+        spec: spec(UpdateParallelism::Percent(25), UpdateOrder::StopFirst, Some(Span::seconds(60))),
+        previous: Some(Arc::new(previous)),
+        restarted_digest: Some("sha256:02".to_owned()),
+        ..object::deployment()
+    }
 }
 
 fn deployment() -> Deployment {
@@ -68,7 +89,12 @@ fn deployment() -> Deployment {
         [RejectionReason::Data { slot: 1, node: Some("n1".to_owned()) }, RejectionReason::Writer, RejectionReason::Disk];
     let reasons = reasons.into_iter().map(|reason| RejectedNodes { reason, nodes: 1 }).collect();
     let deadline = Span::seconds(600);
-    let previous = PreviousVersion { spec: Arc::new(spec::plain()), registry_password: None, volume_origin: Some(OLDER) };
+    let previous = PreviousVersion {
+        spec: Arc::new(spec::plain()),
+        registry_password: None,
+        volume_origin: Some(OLDER),
+        image_digest: None,
+    };
     Deployment {
         spec: Arc::new(spec),
         placement_failure: Some(PlacementFailure { missing: 1, reasons }),

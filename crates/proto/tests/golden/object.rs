@@ -153,7 +153,12 @@ pub(crate) fn begun() -> [(&'static str, Row); 3] {
 
 /// The new version of a rolling update.
 pub(crate) fn rolling() -> Row {
-    let previous = PreviousVersion { spec: Arc::new(spec::plain()), registry_password: Some(password()), volume_origin: None };
+    let previous = PreviousVersion {
+        spec: Arc::new(spec::plain()),
+        registry_password: Some(password()),
+        volume_origin: None,
+        image_digest: None,
+    };
     Row::Deployment(Arc::new(Deployment {
         rollout: Some(Rollout {
             phase: RolloutPhase::Progressing,
@@ -262,6 +267,7 @@ pub(crate) fn deployment() -> Deployment {
         failed_starts: Vec::new(),
         anonymous_volumes: Vec::new(),
         volume_origin: None,
+        restarted_digest: None,
     }
 }
 

@@ -1,9 +1,9 @@
 //! `POST /deployments/{id}/restart` and `/rollback`: replace a deployment by a new version with the same name.
 
 use axum::extract::State as Shared;
-use ring_api::model::{Applied, ApplyReply};
-use ring_state::{Command, ReplaceDeployment, Reply};
-use ring_types::DeploymentId;
+use ring_api::model::{Applied, ApplyOutcome, ApplyReply};
+use ring_state::{Command, ReplaceDeployment, Reply, State};
+use ring_types::{DeploymentId, RuntimeKind};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -21,8 +21,8 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     vec![routes!(restart_deployment), routes!(roll_back_deployment)]
 }
 
-/// Replaces all instances of a deployment, without a change of its specification. With health checks, one instance is replaced at
-/// a time.
+/// Replaces all instances of a deployment, without a change of its specification. A worker gets a rolling update where
+/// possible.
 #[utoipa::path(post, path = "/deployments/{id}/restart", tag = "deployments",
     params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
@@ -36,7 +36,8 @@ async fn restart_deployment(
     replace(&app, &caller, request, id, Command::RestartDeployment).await
 }
 
-/// Returns to the previous specification of a deployment, or cancels a running rolling update.
+/// Returns to the previous specification and image digest of a deployment, or cancels a running rolling update. After a failed
+/// update, the request is rejected, because the version before that update has stayed.
 #[utoipa::path(post, path = "/deployments/{id}/rollback", tag = "deployments",
     params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
@@ -47,7 +48,20 @@ async fn roll_back_deployment(
     request: RequestContext,
     Id(id): Id<DeploymentId>,
 ) -> Result<Json<ApplyReply>> {
-    replace(&app, &caller, request, id, Command::RollbackDeployment).await
+    let Json(mut reply) = replace(&app, &caller, request, id, Command::RollbackDeployment).await?;
+    let state = app.store.local_state();
+    for applied in reply.deployments.iter_mut().filter(|applied| applied.outcome != ApplyOutcome::Restored) {
+        applied.warnings.extend(unknown_digest(&state, applied.id));
+    }
+    Ok(Json(reply))
+}
+
+/// Warns that a rollback runs a tag, which may have moved since the previous version ran.
+fn unknown_digest(state: &State, id: DeploymentId) -> Option<String> {
+    let spec = &state.deployment(id).filter(|target| target.image_digest.is_none())?.spec;
+    let has_tag = spec.runtime != RuntimeKind::Process && spec.schedule.is_none() && !spec.image.contains('@');
+    has_tag
+        .then(|| format!("ring knows no registry digest of the previous version, so it runs the present image of {}", spec.image))
 }
 
 pub(super) async fn replace(

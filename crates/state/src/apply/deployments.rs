@@ -9,8 +9,8 @@ use super::amend::{differs_only_in_place, equal_apart_from_policies};
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
-    ApplyConfig, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, PreviousVersion,
-    RefusalReason, Reply, Rollout, RolloutPhase, Row, Table, dependency_cycle, limits, released_texts,
+    ApplyConfig, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, RefusalReason, Reply,
+    Rollout, RolloutPhase, Row, Table, dependency_cycle, limits, released_texts,
 };
 
 /// Options of an apply request.
@@ -279,7 +279,7 @@ impl Tx<'_> {
                 (Some(*parent), None, Some(Rollout { phase, deadline, progress_at: self.at, ready: 0, at_once, by_slot }))
             }
         };
-        let in_place = self.state.supports_worker_recovery();
+        let (previous, restarted_digest) = before.map(|before| self.history(before, request)).unwrap_or_default();
         let (volume_origin, anonymous_volumes) = before.map(|before| self.inherited_volumes(before, request)).unwrap_or_default();
         let deployment = Deployment {
             id: request.id,
@@ -299,7 +299,7 @@ impl Tx<'_> {
             image_digest: None,
             placement_failure: None,
             rollout,
-            previous: before.and_then(|before| previous_version(before, request, in_place)),
+            previous,
             released: false,
             scale: before.and_then(|before| before.inherited_scale(&request.spec)),
             registry_password: request.registry_password.clone(),
@@ -314,6 +314,7 @@ impl Tx<'_> {
             failed_starts: Vec::new(),
             anonymous_volumes,
             volume_origin,
+            restarted_digest,
             version: self.revision,
         };
         self.emit_status(&deployment, None);
@@ -423,22 +424,4 @@ impl Tx<'_> {
             self.emit_rollout(&child, Some("started"), "completed", reason);
         }
     }
-}
-
-/// The version for a rollback of the new record. This is the replaced version. If only values changed in place, it is the
-/// predecessor of the replaced version.
-fn previous_version(before: &Deployment, request: &ApplyDeployment, restart: bool) -> Option<Arc<PreviousVersion>> {
-    // The registry password of a run is encrypted for the name of its schedule.
-    if before.run.is_some() {
-        return None;
-    }
-    if differs_only_in_place(before, request, restart) {
-        return before.previous.clone();
-    }
-    let volume_origin = (!before.anonymous_volumes.is_empty()).then(|| before.volume_owner());
-    Some(Arc::new(PreviousVersion {
-        spec: before.spec.clone(),
-        registry_password: before.registry_password.clone(),
-        volume_origin,
-    }))
 }

@@ -92,6 +92,9 @@ impl Tx<'_> {
         self.record_transition_events(before, &after, corrected);
         self.record_health_events(before, &after);
         self.count_start_failures(before, &after);
+        if let Some(digest) = &report.image_digest {
+            self.compare_restarted_digest(after.deployment, digest);
+        }
         self.record_start(before, &after);
         self.put_changed_instance(before, after);
     }

@@ -57,14 +57,29 @@ impl Tx<'_> {
         {
             return Ok(Reply::Deployments(vec![self.cancel_rollout(&child, &parent, None)]));
         }
-        let Some(previous) = current.previous.clone() else {
+        self.check_no_failed_update(&current)?;
+        let Some(previous) = current.rollback_target() else {
             return Err(reason!(NoPreviousVersion, deployment = name_of(&current.spec)));
         };
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = previous.registry_password.clone();
         let spec = with_replicas(&previous.spec, current.spec.replicas, self.state.cluster_version());
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, spec) };
-        Ok(Reply::Deployments(vec![self.replace_deployment(&current, &successor, Pace::Default, deadline)]))
+        let outcome = self.replace_deployment(&current, &successor, Pace::Default, deadline);
+        if let Some(digest) = &previous.image_digest {
+            self.pin_digest(successor.id, digest);
+        }
+        Ok(Reply::Deployments(vec![outcome]))
+    }
+
+    /// A failed update has already returned to the current version. A rollback would go back one version too far.
+    fn check_no_failed_update(&self, current: &Deployment) -> Result<(), RefusalReason> {
+        let mut versions = self.state.deployments_named(&current.spec.namespace, &current.spec.name);
+        let failed = versions.find(|d| d.parent == Some(current.id) && d.has_failed_rollout() && !d.deleting);
+        match failed.filter(|_| self.state.has(Feature::NothingToUndo)) {
+            Some(failed) => Err(reason!(NothingToUndo, deployment = name_of(&current.spec), id = failed.id)),
+            None => Ok(()),
+        }
     }
 
     /// The deployment to replace, if it is the current one of its name.

@@ -165,6 +165,9 @@ reasons! {
          declare it lost with `ring node lost NODE` first";
     514 VolumeStillShared { deployment, volume } Conflict
         "deployment '{deployment}' still uses volume '{volume}': run `ring stop {deployment}` first";
+    515 NothingToUndo { deployment, id } Invalid
+        "deployment '{deployment}' has nothing to undo, because its last update has failed and the version before it has \
+         stayed; to go back further, delete that update with `ring rm {id}` and repeat the rollback";
 
     // Jobs and schedules.
     600 JobRunsOnce { deployment } Invalid

@@ -23,8 +23,13 @@ pub(crate) struct ReplacementArgs {
     timeout: Option<Span>,
 }
 
-/// Prints the new version, and waits for it on request.
-pub(crate) async fn report_replacement(client: &Client, args: &ReplacementArgs, reply: ApplyReply) -> Result<Reply, CliError> {
+/// Prints the new version with `details` below it, and waits for it on request.
+pub(crate) async fn report_replacement(
+    client: &Client,
+    args: &ReplacementArgs,
+    reply: ApplyReply,
+    details: &[String],
+) -> Result<Reply, CliError> {
     let mut watched = Vec::new();
     for applied in &reply.deployments {
         let name = format!("{}/{}", applied.namespace, applied.name);
@@ -32,6 +37,7 @@ pub(crate) async fn report_replacement(client: &Client, args: &ReplacementArgs, 
         print_data(&format!("deployment {name} {} (id {})", applied.outcome, applied.id))?;
         watched.push((applied.id, name));
     }
+    details.iter().try_for_each(|line| print_data(line))?;
     if !args.wait {
         return Ok(Reply::default());
     }

@@ -25,5 +25,5 @@ pub(crate) async fn run(client: &Client, args: ReplacementArgs) -> Result<Reply,
         });
     }
     let reply = client.restart_deployment(deployment.id).await?;
-    report_replacement(client, &args, reply).await
+    report_replacement(client, &args, reply, &[]).await
 }
