@@ -84,6 +84,11 @@ impl State {
         let is_new = old.is_none_or(|old| old.completed_before != new.completed_before);
         if let Some(options) = new.spec.parallel.filter(|_| is_new && new.schedule.is_none()) {
             self.index_progress.insert(new.id, Arc::new(IndexProgress::new(options, &new.completed_before)));
+        } else if let Some(options) = new.spec.parallel
+            && let Some(progress) = self.index_progress.get_mut(&new.id)
+            && progress.parallelism() != options.parallelism
+        {
+            Arc::make_mut(progress).set_parallelism(options.parallelism);
         }
     }
 

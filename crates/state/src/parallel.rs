@@ -30,6 +30,14 @@ impl IndexProgress {
         progress
     }
 
+    pub(crate) const fn parallelism(&self) -> u32 {
+        self.options.parallelism
+    }
+
+    pub(crate) const fn set_parallelism(&mut self, parallelism: u32) {
+        self.options.parallelism = parallelism;
+    }
+
     /// The status of each index.
     pub fn statuses(&self) -> &[IndexStatus] {
         &self.statuses

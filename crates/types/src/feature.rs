@@ -105,6 +105,7 @@ features! {
         /// A restart that resolves the tag to another digest is a version too.
         RollbackDigest = "a rollback to an image digest";
         NothingToUndo = "the rejection of a rollback after a failed update";
+        JobParallelismInPlace = "a change of the parallelism of a job in place";
     }
 }
 

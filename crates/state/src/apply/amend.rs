@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, DeploymentStatus, ExitOutcome as Ended, Goal, InstanceState, Kind, Specification, StopCause};
+use ring_types::{
+    DeploymentId, DeploymentStatus, ExitOutcome as Ended, Feature, Goal, InstanceState, Kind, Parallel, Specification, StopCause,
+};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
@@ -73,6 +75,33 @@ impl Tx<'_> {
         let has_effect = has_data
             || spec.has_host_address() != current.spec.has_host_address()
             || (spec.restart, spec.update, &spec.volumes) != (current.spec.restart, current.spec.update, &current.spec.volumes);
+        self.replace_spec(current, spec);
+        has_effect
+    }
+
+    /// Applies a request that changes only the parallelism of a job, and perhaps its policies. Its indexes keep their results.
+    pub(super) fn change_parallelism(
+        &mut self,
+        current: &Arc<Deployment>,
+        request: &ApplyDeployment,
+    ) -> Option<DeploymentOutcome> {
+        let (old, new) = (current.spec.parallel?, request.spec.parallel?);
+        if old.parallelism == new.parallelism || !self.state.has(Feature::JobParallelismInPlace) {
+            return None;
+        }
+        let parallel = Some(Parallel { parallelism: new.parallelism, ..old });
+        let spec = Arc::new(Specification { parallel, ..Specification::clone(&current.spec) });
+        let changed = Deployment { spec, ..Deployment::clone(current) };
+        if !differs_only_in_place(&changed, request, true) {
+            return None;
+        }
+        self.replace_spec(current, with_policies(&changed.spec, &request.spec));
+        let message = format!("parallelism {} to {}", old.parallelism, new.parallelism);
+        self.event(current.id, EventLevel::Info, EventKind::Scaled, EventSubject::NONE, message);
+        Some(DeploymentOutcome { id: current.id, outcome: DeploymentChange::Scaled })
+    }
+
+    fn replace_spec(&mut self, current: &Arc<Deployment>, spec: Specification) {
         self.edit_deployment(current, |d| d.spec = Arc::new(spec));
         // Agents reject a changed assignment with the same generation.
         let existing = self.state.instances_of(current.id).filter(|i| i.state != InstanceState::Removed);
@@ -82,7 +111,6 @@ impl Tx<'_> {
         if self.state.protects_data() {
             self.adopt_instances(current.id);
         }
-        has_effect
     }
 
     /// Frees the slots that ring no longer restarts, so that the planner fills them again. Returns whether there were any.

@@ -121,6 +121,9 @@ impl Tx<'_> {
 
     /// Applies changes that need no new record: none, another number of replicas, or the cancellation of a running update.
     fn update_in_place(&mut self, current: &Arc<Deployment>, request: &ApplyDeployment) -> Option<DeploymentOutcome> {
+        if let Some(outcome) = self.change_parallelism(current, request) {
+            return Some(outcome);
+        }
         let spec = &request.spec;
         let in_place = self.state.supports_worker_recovery();
         let same = differs_only_in_place(current, request, in_place);
