@@ -31,7 +31,7 @@ pub struct ApplyRequest {
 pub enum ApplyOutcome {
     /// The deployment is new.
     Created,
-    /// A rolling update has started, or only the number of replicas has changed.
+    /// A rolling update has started, or the deployment has changed in place.
     Updated,
     /// A new deployment replaces the old one.
     Replaced,

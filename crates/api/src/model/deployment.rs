@@ -16,7 +16,7 @@ use super::{DeploymentOptions, ExitStatus, IndexCounts, Instance, RunOrigin, wor
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RolloutPhase {
-    /// The new instances replace the old ones, one at a time.
+    /// The new instances replace the old ones.
     Progressing,
     /// The new version has replaced the old one.
     Completed,

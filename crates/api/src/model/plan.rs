@@ -27,9 +27,9 @@ pub struct FieldChange {
 pub enum Manner {
     /// A new deployment is created.
     Create,
-    /// Only the number of instances changes.
+    /// The deployment changes in place, for example its number of instances.
     Scale,
-    /// A rolling update replaces one instance at a time.
+    /// A rolling update replaces one instance at a time, unless a warning names another pace.
     Rolling,
     /// The old instances stop before the new ones start.
     Replace,
@@ -106,6 +106,18 @@ pub struct PlannedDeployment {
     /// Warnings about the deployment.
     #[serde(default)]
     pub warnings: Vec<String>,
+}
+
+#[doc(hidden)]
+impl PlannedDeployment {
+    /// The start of the warning with the pace of a rolling update. Released clients describe each rolling update as one instance
+    /// at a time, so only a warning reaches their users.
+    pub const PACE: &str = "the update replaces ";
+
+    /// The pace of a rolling update, unless it is the default.
+    pub fn pace(&self) -> Option<&str> {
+        self.warnings.iter().find_map(|warning| warning.strip_prefix(Self::PACE))
+    }
 }
 
 /// Reply to `POST /deployments?dry_run=true`. The order is that of the manifest. Nothing was changed.

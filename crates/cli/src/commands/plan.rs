@@ -39,8 +39,11 @@ pub(crate) fn outcome_summary(plan: &PlanReply) -> String {
 
 /// The warnings for the author of the manifest.
 pub(crate) fn warnings(plan: &PlanReply) -> Vec<String> {
-    let prefixed =
-        |one: &PlannedDeployment| one.warnings.iter().map(|warning| format!("{}: {warning}", one.label)).collect::<Vec<_>>();
+    let prefixed = |one: &PlannedDeployment| {
+        // The title of the deployment shows the pace.
+        let warnings = one.warnings.iter().filter(|warning| !warning.starts_with(PlannedDeployment::PACE));
+        warnings.map(|warning| format!("{}: {warning}", one.label)).collect::<Vec<_>>()
+    };
     plan.deployments.iter().flat_map(prefixed).collect()
 }
 
@@ -89,7 +92,7 @@ fn config_lines(config: &PlannedConfig, style: DiffStyle, lines: &mut Vec<String
 }
 
 fn deployment_lines(one: &PlannedDeployment, style: DiffStyle, lines: &mut Vec<String>) {
-    let strategy = one.how.map(describe_strategy).unwrap_or_default();
+    let strategy = describe_strategy(one).map(|text| format!(": {text}")).unwrap_or_default();
     let title = format!("{} {}/{} {}{strategy}", one.kind, one.namespace, one.name, one.outcome);
     lines.push(style.title(one.outcome, &title));
     one.changes.iter().for_each(|change| field_lines(change, style, lines));
@@ -97,14 +100,15 @@ fn deployment_lines(one: &PlannedDeployment, style: DiffStyle, lines: &mut Vec<S
     lines.extend(one.waits_for.iter().map(|message| format!("    before it starts: {message}")));
 }
 
-const fn describe_strategy(strategy: Manner) -> &'static str {
-    match strategy {
-        Manner::Create => "",
-        Manner::Scale => ": only the number of replicas changes",
-        Manner::Rolling => ": one instance at a time",
-        Manner::Replace => ": the old version stops before the new one starts",
-        Manner::Restore => ": the current rolling update is cancelled",
-    }
+fn describe_strategy(one: &PlannedDeployment) -> Option<&str> {
+    Some(match one.how? {
+        Manner::Create => return None,
+        Manner::Scale if one.changes.iter().all(|change| change.path == "replicas") => "only the number of replicas changes",
+        Manner::Scale => "the change replaces no instance",
+        Manner::Rolling => one.pace().unwrap_or("one instance at a time"),
+        Manner::Replace => "the old version stops before the new one starts",
+        Manner::Restore => "the current rolling update is cancelled",
+    })
 }
 
 fn field_lines(change: &FieldChange, style: DiffStyle, lines: &mut Vec<String>) {
@@ -233,6 +237,16 @@ deployments:
     fn a_plan_is_rendered_as_text() {
         insta::assert_snapshot!(PlanView(plan()).render(Format::Table, TerminalInfo::default()).unwrap());
         assert_eq!(outcome_summary(&plan()), "deployments: 1 created, 1 updated, 1 replaced, 1 unchanged");
+    }
+
+    #[test]
+    fn the_title_shows_the_pace_of_an_update_and_changes_in_place() {
+        let mut plan = plan();
+        plan.deployments[0].warnings = vec![format!("{}up to 3 instances at a time", PlannedDeployment::PACE)];
+        assert_eq!(describe_strategy(&plan.deployments[0]), Some("up to 3 instances at a time"));
+        assert_eq!(warnings(&plan), [""; 0]);
+        plan.deployments[0].how = Some(Manner::Scale);
+        assert_eq!(describe_strategy(&plan.deployments[0]), Some("the change replaces no instance"));
     }
 
     #[test]

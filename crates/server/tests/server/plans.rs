@@ -66,6 +66,25 @@ async fn a_plan_shows_the_update_strategy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_plan_shows_the_pace_of_an_update() {
+    let control = TestControlNode::first().await;
+    let admin = control.admin().await;
+    admin.post("/deployments", &worker("a:1", json!({}))).await.expect(200);
+    let plan = async |image: &str, update: Value| {
+        let manifest = worker(image, json!({ "update": update }));
+        let plan = admin.post("/deployments?dry_run=true", &manifest).await.expect(200)["deployments"][0].clone();
+        (plan["how"].clone(), plan["warnings"].clone())
+    };
+    let rolling = |pace: &str| (json!("rolling"), json!([format!("the update replaces {pace}")]));
+    assert_eq!(plan("a:1", json!({ "parallelism": 2 })).await, (json!("scale"), json!([])));
+    assert_eq!(plan("a:2", json!({ "deadline": "1m" })).await, (json!("rolling"), json!([])));
+    assert_eq!(plan("a:2", json!({ "parallelism": "100%" })).await, rolling("up to 2 instances at a time"));
+    let stop_first = plan("a:2", json!({ "order": "stop_first" })).await;
+    assert_eq!(stop_first, rolling("one instance at a time, and each old instance stops first"));
+    control.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_plan_needs_the_rights_of_an_apply_obeys_its_rules_and_keeps_passwords() {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;

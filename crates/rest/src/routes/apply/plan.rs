@@ -82,7 +82,10 @@ fn deployment(
         };
         PlannedInstance { slot: expected.slot, node, reason }
     });
-    let discarded = after.deployment(outcome.id).and_then(|new| data_warnings::discarded(before, new));
+    let then: Option<&Deployment> = after.deployment(outcome.id).map(AsRef::as_ref);
+    let how = manner(outcome.outcome, then.is_some_and(Deployment::replaces_at_once));
+    let about_pace = then.filter(|_| how == Some(Manner::Rolling)).and_then(pace).into_iter().collect();
+    let discarded = then.and_then(|new| data_warnings::discarded(before, new));
     let about_data = discarded.into_iter().chain(current.and_then(|_| data_warnings::ties(spec))).collect();
     PlannedDeployment {
         label: entry.label.clone(),
@@ -90,21 +93,31 @@ fn deployment(
         name: spec.name.to_string(),
         kind: spec.kind,
         outcome: apply_outcome(outcome.outcome),
-        how: manner(outcome.outcome),
+        how,
         current_id: current.map(|current| current.id),
-        changes: fields(current.map(AsRef::as_ref), after.deployment(outcome.id).map(AsRef::as_ref), entry),
+        changes: fields(current.map(AsRef::as_ref), then, entry),
         placement: placed.collect(),
         waits_for: preview.waits_for,
-        warnings: [entry.warnings.clone(), missing_references::missing(entry, manifest, before), about_data].concat(),
+        warnings: [entry.warnings.clone(), missing_references::missing(entry, manifest, before), about_data, about_pace].concat(),
     }
 }
 
-const fn manner(outcome: DeploymentChange) -> Option<Manner> {
+/// Describes a rolling update whose manifest changes the default pace.
+fn pace(new: &Deployment) -> Option<String> {
+    let order = if new.replaces_by_slot() { ", and each old instance stops first" } else { "" };
+    match new.spec.update.map(|_| new.update_parallelism().min(new.desired_replicas()))? {
+        0 | 1 if order.is_empty() => None,
+        0 | 1 => Some(format!("{}one instance at a time{order}", PlannedDeployment::PACE)),
+        count => Some(format!("{}up to {count} instances at a time{order}", PlannedDeployment::PACE)),
+    }
+}
+
+const fn manner(outcome: DeploymentChange, at_once: bool) -> Option<Manner> {
     match outcome {
         DeploymentChange::Created => Some(Manner::Create),
         DeploymentChange::Scaled => Some(Manner::Scale),
-        DeploymentChange::Updated(_) => Some(Manner::Rolling),
-        DeploymentChange::Replaced(_) => Some(Manner::Replace),
+        DeploymentChange::Updated(_) if !at_once => Some(Manner::Rolling),
+        DeploymentChange::Updated(_) | DeploymentChange::Replaced(_) => Some(Manner::Replace),
         DeploymentChange::Restored(_) => Some(Manner::Restore),
         DeploymentChange::Unchanged => None,
     }
