@@ -135,7 +135,7 @@ fn restart_and_rollback_wait_for_completion() {
     cluster.wait_deployment(&second, "the update", |d| d["rollout"] == "completed").unwrap();
     let name = format!("{}/web", wait_all_ready(&cluster, &second, 2)["namespace"].as_str().unwrap());
     let said = cluster.cli().ok(["deployment", "rollback", &name, "--wait"]).unwrap();
-    assert!(said.contains("updated"), "{said}");
+    assert!(said.contains("updated") && said.contains(&format!("from {second}: command")), "{said}");
     let back = cluster.cli().json(["deployment", "inspect", &name, "-o", "json"]).unwrap();
     assert_eq!((&back["environment"]["VERSION"], &back["ready_replicas"]), (&json!("1"), &json!(2)));
     cluster.cli().ok(["deployment", "restart", &name, "--wait"]).unwrap();
@@ -146,6 +146,34 @@ fn restart_and_rollback_wait_for_completion() {
     cluster.cli().ok(["deployment", "delete", &name]).unwrap();
     wait::eventually(IN_TIME, "the removal of all versions", || Ok(list_versions(&cluster).filter(Vec::is_empty).map(|_| ())))
         .unwrap();
+}
+
+#[test]
+fn a_parallel_update_keeps_each_slot_ready_within_its_limit() {
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let first = cluster.apply_one(web("1", SERVER_SCRIPT, 4)).unwrap();
+    let before = running_ids(&wait_all_ready(&cluster, &first, 4));
+    let paced = |version: &str| {
+        let mut web = web(version, SERVER_SCRIPT, 4);
+        web["update"] = json!({ "parallelism": "50%" });
+        web
+    };
+    assert_eq!(cluster.apply_one(paced("1")).unwrap(), first, "the policy must change in place");
+    assert_eq!(running_ids(&wait_all_ready(&cluster, &first, 4)), before);
+    let second = cluster.apply_one(paced("2")).unwrap();
+    wait::eventually(IN_TIME, "the end of the update", || {
+        let Some(all) = list_versions(&cluster) else { return Ok(None) };
+        let instances = all.iter().flat_map(|one| one["instances"].as_array().unwrap());
+        let running: Vec<_> = instances.filter(|i| i["status"] == "running").collect();
+        let ready: BTreeSet<_> = running.iter().filter(|i| i["ready"] == true).map(|i| i["slot"].as_u64()).collect();
+        assert!(running.len() <= 6 && ready.len() == 4, "{all:#?}");
+        Ok(all.iter().any(|one| one["rollout"] == "completed").then_some(()))
+    })
+    .unwrap();
+    let done = wait_all_ready(&cluster, &second, 4);
+    let created = |slot: u32| &done["instances"].as_array().unwrap().iter().find(|i| i["slot"] == slot).unwrap()["created_at"];
+    assert_eq!(created(0), created(1), "one plan must create two instances");
+    assert_ne!(created(1), created(2));
 }
 
 /// Returns a worker whose instances kill themselves when the number in the file changes.

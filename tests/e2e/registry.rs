@@ -211,6 +211,36 @@ fn every_host_runs_the_first_digest_of_a_tag() {
 }
 
 #[test]
+fn a_rollback_runs_the_old_digest_of_a_moved_tag() {
+    let Some(registry) = Registry::start("registry-rollback") else { return };
+    let good = registry.push(IMAGE);
+    let mut web = worker("web", Runtime::Docker, "exec sleep 100000");
+    web["image"] = PRIVATE_IMAGE.into();
+    web["config"] = json!({ "username": "ann", "password": PASSWORD });
+    web["stop_grace"] = "100ms".into();
+    let apply = |version: &str| {
+        let mut web = web.clone();
+        web["environment"] = json!({ "VERSION": version });
+        registry.cluster.apply_one(web).unwrap()
+    };
+    let runs = |id: &str, digest: &str| {
+        registry.cluster.wait_deployment(id, "a running instance", |d| d["replicas"] == 1).unwrap();
+        assert_eq!(registry.running_digests("a1", id), [digest]);
+    };
+    runs(&apply("one"), &good);
+    let bad = registry.push_new_image("2");
+    let second = apply("two");
+    runs(&second, &bad);
+    registry.cluster.wait_deployment(&second, "the update", |d| d["rollout"] != "progressing").unwrap();
+
+    let said = registry.cluster.cli().ok(["deployment", "rollback", "test/web"]).unwrap();
+    let line = |start: &str| said.lines().find(|line| line.trim_start().starts_with(start)).unwrap_or_default();
+    assert!(line("from").ends_with(&bad) && line("to").ends_with(&good), "{said}");
+    let back = registry.cluster.cli().json(["deployment", "inspect", "test/web", "-o", "json"]).unwrap();
+    runs(back["id"].as_str().unwrap(), &good);
+}
+
+#[test]
 fn a_registry_that_does_not_answer_is_waited_for() {
     let Some(mut registry) = Registry::start("registry-away") else { return };
     let login = json!({ "username": "ann", "password": PASSWORD });

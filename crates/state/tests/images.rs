@@ -1,9 +1,9 @@
-//! Tests that all instances of a deployment use the same image digest.
+//! Tests that all instances of a deployment use the same image digest, and that a rollback returns to it.
 
 use crate::common;
 use crate::common::{World, instance_id};
-use ring_state::{Action, Command, InstanceReport};
-use ring_types::{ClusterVersion, Epoch, InstanceState, NodeId};
+use ring_state::{Action, Command, InstanceReport, ReplaceDeployment, Reply};
+use ring_types::{ClusterVersion, Epoch, InstanceState, NodeId, Specification};
 
 /// Two claimed instances of one deployment on two nodes.
 fn world(level: ClusterVersion) -> (World, [NodeId; 2]) {
@@ -66,4 +66,64 @@ fn below_version_4_the_latest_digest_is_recorded_but_not_enforced() {
     assert_eq!(world.state.pinned_image_digest(common::deployment_id(1)), None);
     world.run(Command::RaiseLevel { level: ClusterVersion(4) });
     assert_eq!(world.state.pinned_image_digest(common::deployment_id(1)), Some("sha256:b"));
+}
+
+/// A worker with the id 1, whose tag was resolved to `sha256:a`.
+fn resolved(level: ClusterVersion) -> (World, NodeId) {
+    let mut world = World::at_version(level);
+    let node = world.node(1);
+    world.apply(1, common::worker("w", 1));
+    resolve(&mut world, node, 1, "sha256:a");
+    (world, node)
+}
+
+/// Lets an instance of a deployment report a digest, and end. Both have the same number.
+fn resolve(world: &mut World, node: NodeId, n: u128, digest: &str) {
+    assert_eq!(world.create(n, common::deployment_id(n), node), 0);
+    assert!(world.claim(node, 1, n));
+    reports(world, node, n, InstanceState::Preparing, digest);
+    world.report(node, n, InstanceState::Exited, Some(ring_types::ExitOutcome::Code(0)));
+}
+
+/// Replaces a deployment by one with the next number, and returns the digest that this one must run.
+fn replace(world: &mut World, n: u128, command: fn(ReplaceDeployment) -> Command) -> Option<String> {
+    let (id, successor) = (common::deployment_id(n), common::deployment_id(n + 1));
+    let reply = world.run(command(ReplaceDeployment { id, successor, rollout_deadline: None }));
+    assert!(matches!(reply, Reply::Deployments(_)), "{reply:?}");
+    // Without the old version, a rolling update is complete.
+    world.run(Command::DeleteDeployments { ids: vec![id] });
+    world.state.pinned_image_digest(successor).map(str::to_owned)
+}
+
+#[test]
+fn a_rollback_runs_the_digest_that_ran_before() {
+    for (level, expected) in
+        [(ring_state::SUPPORTED_VERSION, [Some("sha256:a"), Some("sha256:b")]), (ClusterVersion(4), [None; 2])]
+    {
+        let (mut world, node) = resolved(level);
+        world.apply(2, Specification { command: vec!["new".to_owned()], ..common::worker("w", 1) });
+        resolve(&mut world, node, 2, "sha256:b");
+        assert_eq!(replace(&mut world, 2, Command::RollbackDeployment).as_deref(), expected[0]);
+        assert_eq!(replace(&mut world, 3, Command::RollbackDeployment).as_deref(), expected[1]);
+    }
+}
+
+#[test]
+fn only_a_restart_that_changes_the_digest_is_a_version() {
+    let (mut world, node) = resolved(ring_state::SUPPORTED_VERSION);
+    assert_eq!(replace(&mut world, 1, Command::RestartDeployment), None, "a restart resolves the tag again");
+    resolve(&mut world, node, 2, "sha256:a");
+    assert_eq!(world.state.deployment(common::deployment_id(2)).unwrap().previous, None);
+    replace(&mut world, 2, Command::RestartDeployment);
+    resolve(&mut world, node, 3, "sha256:b");
+    assert_eq!(replace(&mut world, 3, Command::RollbackDeployment).as_deref(), Some("sha256:a"));
+    assert_eq!(replace(&mut world, 4, Command::RollbackDeployment).as_deref(), Some("sha256:b"));
+}
+
+#[test]
+fn a_rollback_undoes_restarts_that_have_not_resolved_their_tag() {
+    let (mut world, _) = resolved(ring_state::SUPPORTED_VERSION);
+    replace(&mut world, 1, Command::RestartDeployment);
+    replace(&mut world, 2, Command::RestartDeployment);
+    assert_eq!(replace(&mut world, 3, Command::RollbackDeployment).as_deref(), Some("sha256:a"));
 }

@@ -8,7 +8,8 @@ use ring_types::{
     Condition, Dependency, DependencyCondition, DeploymentId, DeploymentStatus, ExitOutcome, HealthCheck, Span, Specification,
 };
 
-use crate::world::{World, creates, job, worker};
+use crate::rollouts::create_ready;
+use crate::world::{World, creates, gated, job, worker};
 
 fn after(spec: Specification, name: &str, condition: DependencyCondition) -> Specification {
     Specification { depends_on: vec![Dependency { deployment: name.to_owned(), condition }], ..spec }
@@ -177,4 +178,43 @@ fn a_waiting_deployment_can_be_deleted() {
     world.delete(api);
     world.settle();
     assert!(world.state.deployment(api).is_none());
+}
+
+#[test]
+fn the_deadline_of_an_update_does_not_run_while_a_job_before_it_runs() {
+    for (code, direct) in [(0, true), (0, false), (1, true)] {
+        let mut world = World::with_nodes(1);
+        create_ready(&mut world, gated("api", 1, "v1"));
+        let migrate = world.create(job("migrate"));
+        let seed = world.create(completed(job("seed"), "migrate"));
+        let api = world.create(completed(gated("api", 1, "v2"), if direct { "migrate" } else { "seed" }));
+        world.settle();
+        world.run_all(migrate);
+        world.advance(Span::seconds(1000));
+        world.settle();
+        finish(&mut world, migrate, code);
+        if code == 0 {
+            finish(&mut world, seed, 0);
+        }
+        world.settle();
+        // The deadline and the start period have 120 seconds together.
+        world.advance(Span::seconds(119));
+        world.settle();
+        assert!(world.deployment(api).is_rolling_out(), "code {code}, direct {direct}");
+        world.advance(Span::seconds(2));
+        world.settle();
+        assert_eq!(reason(&world, api), (DeploymentStatus::Failed, "rollout_deadline".to_owned()));
+    }
+}
+
+#[test]
+fn a_job_that_cannot_start_does_not_pause_the_deadline() {
+    let mut world = World::with_nodes(1);
+    create_ready(&mut world, gated("api", 1, "v1"));
+    world.create(job("migrate"));
+    let api = world.create(completed(gated("api", 1, "v2"), "migrate"));
+    world.settle();
+    world.advance(Span::seconds(121));
+    world.settle();
+    assert_eq!(reason(&world, api).1, "rollout_deadline");
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ring_state::{Command, SUPPORTED_VERSION, may_start};
-use ring_types::{ContainerOptions, DeploymentStatus, NodeInfo, Span, Specification};
+use ring_types::{ContainerOptions, DeploymentStatus, NodeInfo, Span, Specification, UpdateOrder, UpdatePolicy};
 
 use crate::world::{World, gated, job, worker};
 
@@ -38,7 +38,8 @@ fn a_job_waits_for_free_gpus() {
 
 #[test]
 fn updates_complete_without_a_free_gpu_and_never_share_one() {
-    for spec in [worker("model", 3), gated("model", 3, "old")] {
+    let update = Some(UpdatePolicy { order: UpdateOrder::StopFirst, ..UpdatePolicy::default() });
+    for spec in [worker("model", 3), gated("model", 3, "old"), Specification { update, ..gated("model", 3, "old") }] {
         let mut world = world();
         for image in ["old", "new"] {
             let id = world.create(with_gpus(Specification { image: image.into(), ..spec.clone() }, 1));

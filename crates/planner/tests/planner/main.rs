@@ -36,5 +36,6 @@ mod rollouts;
 mod schedules;
 mod statuses;
 mod stop;
+mod update_policy;
 mod workers;
 mod world;

@@ -1,8 +1,9 @@
 //! Tests parallel jobs.
 
-use ring_state::{Command, Reply, SUPPORTED_VERSION, State};
+use ring_state::{Command, DeploymentChange, Reply, SUPPORTED_VERSION, State};
 use ring_types::{
-    DeploymentId, DeploymentStatus, ExitOutcome, ExitStatus, NodeStatus, Parallel, Span, Specification, StartFailure,
+    ClusterVersion, DeploymentId, DeploymentStatus, ExitOutcome, ExitStatus, NodeStatus, Parallel, Span, Specification,
+    StartFailure,
 };
 
 use crate::world::{World, job};
@@ -116,4 +117,27 @@ fn an_old_agent_gets_no_index_but_still_gets_other_jobs() {
     world.settle();
     assert!(world.deployment(parallel).message.contains("agent release too old"));
     assert_eq!(world.live(single).len(), 1);
+}
+
+#[test]
+fn a_changed_parallelism_keeps_the_results_of_the_indexes() {
+    let (mut world, id) = create(spec(8, 1, None));
+    world.settle();
+    world.run_agents();
+    world.run_agents();
+    let raised = world.change(spec(8, 4, None), false);
+    assert_eq!((raised.id, raised.outcome), (id, DeploymentChange::Scaled));
+    world.settle();
+    assert_eq!(world.live(id).len(), 4);
+    assert_eq!(world.create(spec(8, 2, None)), id);
+    world.run_agents();
+    world.settle();
+    assert_eq!(world.live(id).len(), 4, "active indexes finish");
+    world.run_agents();
+    assert_eq!(run_to_end(&mut world, id, |_, _| 0), [5, 6, 7]);
+    assert_eq!(world.change(spec(9, 3, None), false).outcome, DeploymentChange::Replaced(id));
+
+    let mut older = World::of_release(ClusterVersion(4));
+    let id = older.create(spec(8, 1, None));
+    assert_eq!(older.change(spec(8, 4, None), false).outcome, DeploymentChange::Replaced(id));
 }

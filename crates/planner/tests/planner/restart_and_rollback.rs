@@ -54,6 +54,27 @@ fn a_rollback_keeps_the_replicas_of_any_valid_specification() {
 }
 
 #[test]
+fn a_rollback_after_a_failed_update_has_nothing_to_undo() {
+    for version in [ClusterVersion(4), ring_state::SUPPORTED_VERSION] {
+        let mut world = World::of_release(version);
+        world.node("n0", 4000, 8000, &[]);
+        world.create(gated("w", 1, "v1"));
+        let second = world.change(gated("w", 1, "v2"), true).id;
+        world.run_for(5);
+        let failed = world.create(gated("w", 1, "broken"));
+        world.run_for(125);
+        assert!(world.deployment(failed).has_failed_rollout());
+        if version > ClusterVersion(4) {
+            let refused = world.restart_or_rollback(second, Command::RollbackDeployment).unwrap_err().to_string();
+            assert!(refused.contains("has nothing to undo") && refused.contains(&failed.to_string()), "{refused}");
+            world.delete(failed);
+        }
+        let back = world.restart_or_rollback(second, Command::RollbackDeployment).unwrap();
+        assert_eq!(world.deployment(back.id).spec.image, "v1");
+    }
+}
+
+#[test]
 fn a_rollback_cancels_a_running_update() {
     for of_child in [true, false] {
         let mut world = World::with_nodes(1);

@@ -1,15 +1,16 @@
 //! Tests rolling updates with random histories.
 //!
 //! Versions are applied, cancelled, restarted and fail, and plans are applied late. The number of ready instances must stay
-//! sufficient, unless ready instances fail. There must never be more than one additional instance.
+//! sufficient, unless ready instances fail. There must never be more additional instances than the parallelism.
 
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use ring_planner::Plan;
-use ring_state::{Command, Deployment, Instance, may_run};
+use ring_state::{Command, Deployment, Instance, may_start};
 use ring_types::{
     DeploymentId, ExitOutcome, Goal, InstanceId, InstanceState, Name, Port, Protocol, Span, Specification, StartFailure,
+    UpdateOrder, UpdateParallelism, UpdatePolicy,
 };
 
 use crate::world::{DEADLINE, World, gated, name};
@@ -56,9 +57,13 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..150)
 }
 
-fn version(replicas: u32, image: &str, port: Option<u32>) -> Specification {
+fn version(replicas: u32, image: &str, port: Option<u32>, update: Option<UpdatePolicy>) -> Specification {
     let published = Port { published: 80, target: 80, host_ip: "0.0.0.0".to_owned(), protocol: Protocol::Tcp };
-    Specification { ports: port.iter().map(|_| published.clone()).collect(), ..gated("w", replicas, image) }
+    Specification { ports: port.iter().map(|_| published.clone()).collect(), update, ..gated("w", replicas, image) }
+}
+
+fn policy(parallelism: u32, order: UpdateOrder) -> UpdatePolicy {
+    UpdatePolicy { parallelism: UpdateParallelism::Count(parallelism), order, deadline: None }
 }
 
 struct Rolling {
@@ -66,6 +71,7 @@ struct Rolling {
     replicas: u32,
     /// With a published port: the number of nodes beyond the number of replicas.
     port: Option<u32>,
+    update: Option<UpdatePolicy>,
     held: Option<Plan>,
     /// A cancelled update has exceeded its time.
     late: bool,
@@ -74,14 +80,34 @@ struct Rolling {
 }
 
 impl Rolling {
-    fn begin(replicas: u32, port: Option<u32>) -> Self {
-        let mut world = World::with_nodes(port.map_or(3, |spare| replicas + spare));
-        let id = world.create(version(replicas, "v0", port));
+    fn begin(replicas: u32, port: Option<u32>, update: Option<UpdatePolicy>) -> Self {
+        let nodes = port.map_or(3, |spare| replicas + spare);
+        let needs_hold = update.is_some_and(|update| update.order == UpdateOrder::StopFirst);
+        let mut world = if needs_hold { World::current(nodes) } else { World::with_nodes(nodes) };
+        let id = world.create(version(replicas, "v0", port, update));
         world.settle();
         world.run_all(id);
         world.live(id).iter().for_each(|i| world.health(i.id, true, &[]));
         world.settle();
-        Self { world, replicas, port, held: None, late: false, namespace: name("ns"), name: name("w") }
+        Self { world, replicas, port, update, held: None, late: false, namespace: name("ns"), name: name("w") }
+    }
+
+    fn stops_first(&self) -> bool {
+        self.update.is_some_and(|update| update.order == UpdateOrder::StopFirst)
+    }
+
+    /// With `stop_first`, the state machine may skip actions, because two versions can claim a free slot in the same plan.
+    fn plan(&mut self) -> Plan {
+        if !self.stops_first() {
+            return self.world.step();
+        }
+        let plan = self.world.plan_all();
+        self.world.apply(Command::Plan { actions: plan.actions.clone() });
+        plan
+    }
+
+    fn start(&mut self, id: InstanceId) {
+        if self.world.state.instance(id).unwrap().hold { self.world.prepare(id) } else { self.world.run(id) }
     }
 
     fn all(&self) -> Vec<std::sync::Arc<Deployment>> {
@@ -110,7 +136,7 @@ impl Rolling {
         use InstanceState::{Assigned, Exited, Running};
         match *step {
             Step::Apply(version) => {
-                self.world.change(self::version(self.replicas, &format!("v{version}"), self.port), false);
+                self.world.change(self::version(self.replicas, &format!("v{version}"), self.port, self.update), false);
             }
             Step::Rollback => drop(self.world.restart_or_rollback(self.standing(), Command::RollbackDeployment)),
             Step::Restart => drop(self.world.restart_or_rollback(self.standing(), Command::RestartDeployment)),
@@ -118,7 +144,7 @@ impl Rolling {
                 let child = self.all().into_iter().find(|d| d.is_rolling_out() || d.has_failed_rollout());
                 child.into_iter().for_each(|child| self.world.delete(child.id));
             }
-            Step::Run(n) => self.pick(n, |i| i.state < Running && i.goal == Goal::Run).iter().for_each(|id| self.world.run(*id)),
+            Step::Run(n) => self.pick(n, |i| i.state < Running && i.goal == Goal::Run).iter().for_each(|id| self.start(*id)),
             Step::Ready(n) => self.unready(n).iter().for_each(|id| self.world.health(*id, true, &[])),
             Step::Crash(n, hopeless) => {
                 let outcome = ExitOutcome::Code(if hopeless { 127 } else { 1 });
@@ -135,7 +161,9 @@ impl Rolling {
                 gone.iter().for_each(|id| self.world.removed(*id));
             }
             Step::Pass(ms) => self.world.advance(Span(u64::from(ms))),
-            Step::Plan => drop(self.world.step()),
+            Step::Plan => drop(self.plan()),
+            // Only the planner limits the number of slots that `stop_first` prepares, so a late plan could exceed it.
+            Step::Hold if self.stops_first() => {}
             Step::Hold => self.held = Some(self.world.plan_all()),
             Step::Late => {
                 if let Some(plan) = self.held.take() {
@@ -159,10 +187,12 @@ impl Rolling {
         self.late |= all.iter().any(|d| d.deleting && d.has_failed_rollout() && over(d));
         self.late &= serving < self.replicas || all.iter().any(|d| d.deleting);
         // Two versions never share a port. Without a free node, one instance stops before the next one starts.
-        let least = self.replicas.saturating_sub(u32::from(self.port.is_some()));
+        let parallelism = self.update.map_or(1, |update| update.parallelism.of(self.replicas));
+        let least = self.replicas.saturating_sub(if self.stops_first() { parallelism } else { u32::from(self.port.is_some()) });
         prop_assert!(serving >= least || self.late, "{serving} of {} instances are ready: {all:#?}", self.replicas);
-        let live = all.iter().flat_map(|d| self.world.state.instances_of(d.id)).filter(|i| may_run(i)).count() as u32;
-        prop_assert!(live <= self.replicas + 1, "{live} instances may run, {} expected: {all:#?}", self.replicas);
+        let live = all.iter().flat_map(|d| self.world.state.instances_of(d.id)).filter(|i| may_start(i)).count() as u32;
+        let most = self.replicas + if self.stops_first() { 0 } else { parallelism };
+        prop_assert!(live <= most, "{live} instances may run, {} expected: {all:#?}", self.replicas);
         let standing: Vec<_> = all.iter().filter(|d| !d.deleting && !d.has_failed_rollout()).collect();
         let rolling = standing.iter().filter(|d| d.is_rolling_out()).count();
         prop_assert!(standing.len() == 1 + rolling && rolling <= 1, "{standing:#?}");
@@ -172,11 +202,11 @@ impl Rolling {
     /// Runs all instances and makes them ready, and ends all stopping ones.
     fn recover(&mut self) -> Result<(), TestCaseError> {
         for _ in 0..60 {
-            let plan = self.world.step();
+            let plan = self.plan();
             let all: Vec<_> = self.world.state.instances().cloned().collect();
             for instance in all {
                 match (instance.goal, instance.state) {
-                    (Goal::Run, state) if state < InstanceState::Running => self.world.run(instance.id),
+                    (Goal::Run, state) if state < InstanceState::Running => self.start(instance.id),
                     (Goal::Run, InstanceState::Running) if instance.ready_at.is_none() => {
                         self.world.health(instance.id, true, &[]);
                     }
@@ -200,17 +230,32 @@ proptest! {
 
     #[test]
     fn rollouts_retain_availability_and_converge(steps in steps(), replicas in 1u32..5) {
-        check_history(&steps, replicas, None)?;
+        check_history(&steps, replicas, None, None)?;
     }
 
     #[test]
     fn rollouts_with_a_published_port_lack_at_most_one_instance_and_converge(steps in steps(), replicas in 1u32..4, spare in 0u32..2) {
-        check_history(&steps, replicas, Some(spare))?;
+        check_history(&steps, replicas, Some(spare), None)?;
+    }
+
+    #[test]
+    fn parallel_rollouts_retain_availability_and_converge(
+        steps in steps(),
+        replicas in 2u32..6,
+        parallelism in 2u32..5,
+        port in prop::option::of(0u32..3),
+    ) {
+        check_history(&steps, replicas, port, Some(policy(parallelism, UpdateOrder::StartFirst)))?;
+    }
+
+    #[test]
+    fn rollouts_that_stop_first_add_no_instance_and_converge(steps in steps(), replicas in 3u32..6, parallelism in 1u32..3) {
+        check_history(&steps, replicas, None, Some(policy(parallelism, UpdateOrder::StopFirst)))?;
     }
 }
 
-fn check_history(steps: &[Step], replicas: u32, port: Option<u32>) -> Result<(), TestCaseError> {
-    let mut rolling = Rolling::begin(replicas, port);
+fn check_history(steps: &[Step], replicas: u32, port: Option<u32>, update: Option<UpdatePolicy>) -> Result<(), TestCaseError> {
+    let mut rolling = Rolling::begin(replicas, port, update);
     for step in steps {
         rolling.apply_step(step);
         rolling.check()?;

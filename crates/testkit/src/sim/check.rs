@@ -340,12 +340,13 @@ impl Sim {
         let count = count + state.instances_of(deployment.id).filter(|instance| stopped(instance)).count();
         // Ready instances of a failed update stay and use the capacity if the old version never becomes ready.
         let failed = |d: &&std::sync::Arc<Deployment>| d.parent == Some(deployment.id) && d.has_failed_rollout();
-        let named = state.deployments_named(&deployment.spec.namespace, &deployment.spec.name).filter(failed);
-        let held: usize = named.map(|d| state.instances_of(d.id).filter(|i| i.state.is_live()).count()).sum();
+        let named: Vec<_> = state.deployments_named(&deployment.spec.namespace, &deployment.spec.name).filter(failed).collect();
+        let held: usize = named.iter().map(|d| state.instances_of(d.id).filter(|i| i.state.is_live()).count()).sum();
         let wanted = super::scaling::expected_replicas(deployment) as usize;
-        // With data, they stay in place of the old instances of their slots.
-        let holds_slots = state.has_slot_data(deployment) && count + held == wanted;
-        let right = count == wanted || holds_slots || (held > 0 && count + held == wanted + 1);
+        // With data or `stop_first`, they stay in place of the old instances of their slots.
+        let holds_slots = state.has_slot_data(deployment) || named.iter().any(|d| d.replaces_by_slot());
+        // Each new instance is checked against the parallelism of its time, so there is no upper limit here.
+        let right = count == wanted || (held > 0 && count + held >= wanted + usize::from(!holds_slots));
         (!right).then_some("a worker has too few or too many instances")
     }
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use ring_state::{Action, ApplyDeployment, Command, MigrationRequest, NodeUpdate, Rebalance, ReplaceDeployment, State};
 use ring_types::{
     Autoscale, CheckAction, CheckKind, Dependency, DependencyCondition, DeploymentId, HealthCheck, Kind, MountSpec, Name,
-    OnNodeLoss, Permission, RequestId, RestartPolicy, RuntimeKind, Span, Specification, VolumeDriver, VolumeId, VolumeKind,
+    OnNodeLoss, Permission, RequestId, RestartPolicy, RuntimeKind, Span, Specification, UpdateOrder, UpdateParallelism,
+    UpdatePolicy, VolumeDriver, VolumeId, VolumeKind,
 };
 
 use super::control::Origin;
@@ -161,6 +162,9 @@ impl Sim {
         if kind == Kind::Worker && self.rng.chance(80) {
             spec.health_checks = self.some_checks();
         }
+        if kind == Kind::Worker {
+            spec.update = self.some_update_policy();
+        }
         spec.depends_on = self.some_dependencies(&name);
         if name == "worker-1" && self.rng.chance(80) {
             spec.autoscale = Some(Autoscale { min: 1, max: 4, target_cpu: 50 });
@@ -184,6 +188,21 @@ impl Sim {
 }
 
 impl Sim {
+    /// Returns a policy for some workers. The others keep the default pace.
+    pub(crate) fn some_update_policy(&mut self) -> Option<UpdatePolicy> {
+        if !self.rng.chance(35) {
+            return None;
+        }
+        let parallelism = if self.rng.chance(70) {
+            UpdateParallelism::Count(self.rng.range(1, 4) as u32)
+        } else {
+            UpdateParallelism::Percent(self.rng.range(1, 101) as u32)
+        };
+        let order = if self.rng.chance(35) { UpdateOrder::StopFirst } else { UpdateOrder::StartFirst };
+        let deadline = self.rng.chance(30).then(|| Span(self.rng.range(10_000, DEADLINE.0)));
+        Some(UpdatePolicy { parallelism, order, deadline })
+    }
+
     /// Returns dependencies for a few deployments. Cycles are possible, and the state machine rejects them.
     fn some_dependencies(&mut self, name: &str) -> Vec<Dependency> {
         if !self.rng.chance(15) {

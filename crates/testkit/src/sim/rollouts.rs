@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ring_state::{Deployment, Instance, RolloutPhase, RowKey, State};
-use ring_types::{Goal, InstanceState, Name, StopCause};
+use ring_types::{Goal, InstanceState, Name, StopCause, UpdateParallelism};
 
 use super::run::Sim;
 
@@ -88,8 +88,20 @@ fn check_one_active(state: &State, name: &(Name, Name)) -> Checked {
     Err(format!("wrong active deployments of {name:?}: {active:#?}"))
 }
 
-/// Checks that a rolling update has at most one additional instance. An entry can end the update after it created an instance, so
-/// the earlier number of replicas counts too.
+/// Returns the number of slots that an update to this version may replace at the same time.
+fn parallelism(deployment: &Deployment) -> u32 {
+    match deployment.spec.update.map(|update| update.parallelism) {
+        None => 1,
+        Some(UpdateParallelism::Count(count)) => count,
+        Some(UpdateParallelism::Percent(percent)) => {
+            let hundredths = percent * super::scaling::expected_replicas(deployment);
+            (1..=hundredths).find(|slots| slots * 100 >= hundredths).unwrap_or(1)
+        }
+    }
+}
+
+/// Checks that a rolling update has at most `parallelism` additional instances. An entry can end the update after it created an
+/// instance, so the earlier state counts too.
 fn check_instance_count(before: &State, state: &State, name: &(Name, Name)) -> Checked {
     check_exclusive(state, name)?;
     let one_by_one = |d: &Deployment| d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
@@ -99,13 +111,15 @@ fn check_instance_count(before: &State, state: &State, name: &(Name, Name)) -> C
     let wanted =
         |state| all(state, name).filter(|d| !d.deleting && !failed(d)).map(super::scaling::expected_replicas).max().unwrap_or(0);
     let wanted = wanted(before).max(wanted(state));
+    let additional = |state: &State| state.deployment_named(&name.0, &name.1).map_or(1, |current| parallelism(current));
+    let additional = additional(before).max(additional(state));
     let count = |state| -> usize { all(state, name).map(|d| state.instances_of(d.id).filter(|i| may_start(i)).count()).sum() };
     // Instances of a deleted larger version may still be stopping. So only an entry that adds an instance can be wrong.
     let (earlier, count) = (count(before), count(state));
-    if count <= earlier.max(wanted as usize + 1) {
+    if count <= earlier.max((wanted + additional) as usize) {
         Ok(())
     } else {
-        Err(format!("{count} instances of {name:?} may run, {wanted} expected"))
+        Err(format!("{count} instances of {name:?} may run, {wanted} and {additional} more expected"))
     }
 }
 
@@ -169,9 +183,9 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
     }
     let wanted = super::scaling::expected_replicas;
     let least = child.map_or(wanted(parent), |child| wanted(child).min(wanted(parent)));
-    // Two versions must not use the data of a slot together, so one slot at a time is down.
+    // Two versions must not run in a slot together, so the slots that are being replaced are down.
     let by_slot = all(after, &name).any(|d| d.rollout.is_some_and(|r| r.by_slot && r.phase != RolloutPhase::Completed));
-    let least = least.saturating_sub(by_slot.into());
+    let least = least.saturating_sub(all(after, &name).map(parallelism).max().filter(|_| by_slot).unwrap_or(0));
     let ended = |i: &Instance, d: &Deployment| {
         let served = before.instance(i.id).is_some_and(|i| before.serves(i, d));
         served && i.goal > Goal::Run && !matches!(i.stop_cause, Some(StopCause::Superseded | StopCause::MakesRoom))

@@ -34,6 +34,7 @@ impl Sim {
             rollout_on_change: false,
             shared: false,
         }));
+        spec.update = self.some_update_policy();
         Some(spec)
     }
 
