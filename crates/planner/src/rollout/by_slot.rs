@@ -118,8 +118,9 @@ impl DeploymentPlanner<'_, '_> {
         if !versions().any(|other| comes_first(other)) {
             let ready_of = |d: &Deployment| state.instances_of(d.id).filter(|i| counts(i, d) && state.is_reachable(i)).count();
             let ready: usize = versions().map(|version| ready_of(version)).sum();
-            // A newer update takes the slots over itself.
-            let may_be_down = if has_newer_update { 0 } else { parent.update_parallelism() as usize };
+            // A newer update takes the slots over itself, and an old version that has failed fills none.
+            let keeps_all = has_newer_update || state.is_final(parent);
+            let may_be_down = if keeps_all { 0 } else { parent.update_parallelism() as usize };
             let stopping = (ready + may_be_down).saturating_sub(slots as usize);
             let others = OtherVersions::of(state, update);
             retained.sort_by_key(|i| (i.slot >= slots || others.usage(i.slot) == SlotUse::Served, i.slot));

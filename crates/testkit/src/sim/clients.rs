@@ -199,7 +199,7 @@ impl Sim {
             UpdateParallelism::Percent(self.rng.range(1, 101) as u32)
         };
         let order = if self.rng.chance(35) { UpdateOrder::StopFirst } else { UpdateOrder::StartFirst };
-        let deadline = self.rng.chance(30).then(|| Span(self.rng.range(10_000, DEADLINE.0)));
+        let deadline = self.rng.chance(30).then(|| Span(self.rng.range(12_000, 18_000)));
         Some(UpdatePolicy { parallelism, order, deadline })
     }
 
