@@ -128,20 +128,22 @@ impl Tx<'_> {
             let place = EventSubject(Some(planned.id), Some(planned.node));
             self.event(deployment.id, EventLevel::Warning, EventKind::Retried, place, message);
         }
-        let released = (!deployment.spec.depends_on.is_empty() || deployment.spec.concurrency.is_some()) && !deployment.released;
-        if (planned.restart || released)
-            && let Some(now) = self.state.deployment(deployment.id).cloned()
-        {
-            let (at, restarts_deadline) = (self.at, released && self.state.has(Feature::DeadlineAfterDependencies));
-            self.edit_deployment(&now, |d| {
-                d.restart_count += u32::from(planned.restart);
-                d.released |= released;
-                if let Some(rollout) = d.rollout.as_mut().filter(|_| restarts_deadline) {
-                    rollout.progress_at = at;
-                }
-            });
-        }
+        self.record_creation(deployment, planned.restart);
         true
+    }
+
+    /// Counts a restart, and records that dependencies and concurrency group have allowed the first instance.
+    fn record_creation(&mut self, deployment: &Deployment, restart: bool) {
+        let released = (!deployment.spec.depends_on.is_empty() || deployment.spec.concurrency.is_some()) && !deployment.released;
+        let Some(now) = self.state.deployment(deployment.id).filter(|_| restart || released).cloned() else { return };
+        let (at, restarts_deadline) = (self.at, released && self.state.has(Feature::DeadlineAfterDependencies));
+        self.edit_deployment(&now, |d| {
+            d.restart_count += u32::from(restart);
+            d.released |= released;
+            if let Some(rollout) = d.rollout.as_mut().filter(|_| restarts_deadline) {
+                rollout.progress_at = at;
+            }
+        });
     }
 
     fn accepts_instances(&self, deployment: &Deployment) -> bool {
