@@ -11,7 +11,8 @@ use ring_proto::agent::v1::question::{
     About, DeleteVolume, Disks, HealthHistory, HostHistory, Ingress, Metrics, PruneImages, Stats, Tunnels,
 };
 use ring_proto::agent::v1::{
-    Answer, Disk, HostUsage, InstanceStats, NodeMetrics, ProbeResult, PruneProgress, Question, StreamEnd, answer,
+    Answer, Disk, HostUsage, InstanceStats, LogPage, LogSearch, LogSelection, LogsDeleted, NodeMetrics, ProbeResult,
+    PruneProgress, Question, StreamEnd, answer,
 };
 use ring_proto::cluster::v1::AskRequest;
 use ring_state::Volume;
@@ -215,6 +216,48 @@ impl AgentClient {
         }
     }
 
+    /// Starts a search in the output of a node, and returns its first page.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached, is too old, or runs too many searches.
+    pub async fn search_logs(&self, node: NodeId, search: LogSearch) -> Result<LogPage, AgentRequestError> {
+        self.log_page(node, About::SearchLogs(search)).await
+    }
+
+    /// Returns the next page of a search.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached or has ended the search. The page may be lost, so the search must
+    /// not continue.
+    pub async fn next_log_page(&self, node: NodeId, search: u64) -> Result<LogPage, AgentRequestError> {
+        self.log_page(node, About::NextLogPage(search)).await
+    }
+
+    /// Ends a search before its last page. Errors do not matter, because the agent also ends idle searches.
+    pub async fn end_log_search(&self, node: NodeId, search: u64) {
+        let _ = self.log_page(node, About::EndLogSearch(search)).await;
+    }
+
+    async fn log_page(&self, node: NodeId, about: About) -> Result<LogPage, AgentRequestError> {
+        match self.ask(node, String::new(), about).await {
+            Ok(answer::About::LogPage(page)) => Ok(page),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(too_old()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Deletes archived output on a node.
+    ///
+    /// # Errors
+    /// [`AgentRequestError`] when the node cannot be reached, is too old, or could not delete all files.
+    pub async fn delete_logs(&self, node: NodeId, selection: LogSelection) -> Result<LogsDeleted, AgentRequestError> {
+        match self.ask(node, String::new(), About::DeleteLogs(selection)).await {
+            Ok(answer::About::LogsDeleted(deleted)) => Ok(deleted),
+            Ok(_) | Err(AgentRequestError::NotFound) => Err(too_old()),
+            Err(error) => Err(error),
+        }
+    }
+
     async fn ask(&self, node: NodeId, instance_id: String, about: About) -> Result<answer::About, AgentRequestError> {
         let question = Question { stream: 0, instance_id, about: Some(about) };
         let answer = if self.sessions.has_session(node) {
@@ -240,6 +283,11 @@ impl AgentClient {
 
 fn unexpected_answer() -> AgentRequestError {
     AgentRequestError::Refused("the answer does not match the request; the agent runs an incompatible release".to_owned())
+}
+
+/// A control node drops the content of a request that it does not know. So the agent answers as if it were too old itself.
+fn too_old() -> AgentRequestError {
+    AgentRequestError::Refused("its agent, or the control node with its session, is too old; upgrade it".to_owned())
 }
 
 pub(super) async fn with_timeout<T>(

@@ -24,6 +24,7 @@ use super::claims;
 use super::control_addresses;
 use super::drain_on_stop;
 use super::ingress;
+use super::log_search;
 use super::network;
 use super::service::SessionContext;
 use super::session_registry::{AgentSender, SessionGuard, SessionItem};
@@ -129,6 +130,7 @@ impl AgentSession {
         self.send(Message::Welcome(self.welcome(&state, epoch))).await?;
         self.send(Message::Assignments(sent.assignments.complete(&state))).await?;
         self.send_authorities(&state, &mut sent.authorities).await?;
+        self.send(Message::Namespaces(log_search::namespaces(&state))).await?;
         Ok(sent)
     }
 
@@ -268,6 +270,9 @@ impl AgentSession {
         }
         if concerns(affects_trust) {
             self.send_authorities(&state, &mut sent.authorities).await?;
+        }
+        if concerns(|key| matches!(key, RowKey::Namespace(_))) {
+            self.send(Message::Namespaces(log_search::namespaces(&state))).await?;
         }
         let assignments = match &rows {
             Some(rows) => sent.assignments.change(&state, rows),

@@ -9,6 +9,8 @@ use ring_state::{Instance, RowKey, State};
 use ring_types::{DeploymentId, Generation, Goal, InstanceId, InstanceState, NodeId};
 use uuid::Uuid;
 
+use super::log_search::namespace_key;
+
 /// The assignments that a session has sent to its node.
 pub(super) struct AssignmentSet {
     node: NodeId,
@@ -140,6 +142,8 @@ fn assignment(state: &State, instance: &Instance, jobs: &mut BTreeSet<Deployment
         hold: instance.hold,
         gpus: instance.gpus.clone(),
         network_address: instance.network_address.map(u32::from),
+        namespace_key: state.namespace(&deployment.spec.namespace).map(|namespace| namespace_key(namespace)),
+        schedule: deployment.run.as_ref().map(|run| run.schedule.to_string()).unwrap_or_default(),
     })
 }
 

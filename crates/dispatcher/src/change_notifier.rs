@@ -23,7 +23,7 @@ const FULL_PLAN: usize = limits::ACTIONS_PER_PLAN * 9 / 10;
 /// The rows that a subscriber follows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Topic {
-    /// Control nodes, the cluster version, and certificate authorities.
+    /// Control nodes, the cluster version, certificate authorities, and deletions of namespaces.
     Cluster,
     /// The views of the cluster network. Each change is reported as the row of the cluster.
     Network,
@@ -204,6 +204,12 @@ impl Inner {
             RowKey::SlotHome(slot) => {
                 for home in [before, after].into_iter().filter_map(|state| state.slot_home(slot)) {
                     self.notify(Topic::Node(home.node), key);
+                }
+            }
+            RowKey::Namespace(name) => {
+                let created = |state: &State| state.namespace(name).map(|namespace| namespace.created_at);
+                if created(before).is_some() && created(before) != created(after) {
+                    self.notify(Topic::Cluster, key);
                 }
             }
             RowKey::Token(id) => self.notify(Topic::Token(*id), key),
