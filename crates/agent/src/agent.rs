@@ -30,6 +30,7 @@ use crate::node_info;
 use crate::outbox::Outbox;
 use crate::path_resolver::PathResolver;
 use crate::runtimes::RuntimeReports;
+use crate::search::Searches;
 use crate::session::{Connection, Sessions};
 use crate::stats::Sampler;
 use crate::usage::{self, UsageBuffer};
@@ -81,6 +82,7 @@ impl Agent {
         parts.spawn(usage::measure_periodically(Arc::clone(&context), Arc::clone(&instances)));
         parts.spawn(host_usage::measure_periodically(Arc::clone(&context)));
         parts.spawn(crate::disk::run(Arc::clone(&context), Arc::clone(&instances)));
+        parts.spawn(maintain_logs(Arc::clone(&context), Arc::clone(&instances)));
         let all = Arc::clone(&instances);
         let (drain_context, drain) = (Arc::clone(&context), config.drain_on_stop);
         parts.spawn(async move { run_sessions(config, context, all, (connection, reports)).await });
@@ -118,6 +120,7 @@ fn open_context(config: &AgentConfig, ledger: Ledger, connection: watch::Receive
         stats_cache: StatsCache::default(),
         host_usage: HostHistory::default(),
         disks: Disks::open(&config.data_dir, config.disk, config.runtimes.clone()),
+        searches: Searches::default(),
         usage: UsageBuffer::default(),
         drain_on_stop: DrainOnStop::default(),
         runtimes,
@@ -148,6 +151,16 @@ async fn run_sessions(
         why = sessions.run() => why,
         why = context.disks.publish_pressure(sender.clone()) => why,
         () = node_info::refresh_periodically(config, runtimes, sender) => "the check of the host and its runtimes stopped".to_owned(),
+    }
+}
+
+/// Enforces the limits of the archive and of searches. Never returns.
+async fn maintain_logs(context: Arc<Context>, instances: Arc<Instances>) -> String {
+    loop {
+        context.disks.archive.wait_for_sweep().await;
+        context.searches.end_idle();
+        instances.forget_origins();
+        context.disks.archive.sweep().await;
     }
 }
 

@@ -23,6 +23,7 @@ use crate::ledger::Ledger;
 use crate::metrics::StatsCache;
 use crate::outbox::Outbox;
 use crate::path_resolver::PathResolver;
+use crate::search::Searches;
 use crate::session::Connection;
 use crate::stats::Sampler;
 use crate::usage::UsageBuffer;
@@ -39,6 +40,7 @@ pub(crate) struct Context {
     pub(crate) stats_cache: StatsCache,
     pub(crate) host_usage: HostHistory,
     pub(crate) disks: Disks,
+    pub(crate) searches: Searches,
     pub(crate) usage: UsageBuffer,
     pub(crate) drain_on_stop: DrainOnStop,
     pub(crate) last_heartbeat: LastHeartbeat,

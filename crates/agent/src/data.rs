@@ -1,6 +1,6 @@
 //! Protects the data of instances on this host: anonymous volumes that slots keep, and host folders.
 
-mod file;
+pub(crate) mod file;
 mod folders;
 pub(crate) mod storage;
 

@@ -29,14 +29,16 @@ use self::prune::LatestPrune;
 use self::records::RecordFile;
 pub use self::rules::DiskRules;
 use self::space::Measurements;
+use crate::archive::{Archive, Limits};
 use crate::context::Context;
 use crate::instances::Instances;
 
 /// Maximum number of waiting requests for a clean-up. A preparation that finds the queue full continues without waiting.
 const MAX_REQUESTS: usize = 256;
 
-/// The disks of this host, and the images on them.
+/// The disks of this host, and the images and the archived output on them.
 pub(crate) struct Disks {
+    pub(crate) archive: Arc<Archive>,
     data_dir: PathBuf,
     rules: DiskRules,
     runtimes: Vec<Arc<dyn Runtime>>,
@@ -61,6 +63,7 @@ impl Disks {
         let pressure = watch::Sender::new(records.lock().pressure);
         let (requests, queue) = mpsc::channel(MAX_REQUESTS);
         Self {
+            archive: Arc::new(Archive::open(data_dir, Limits::new(rules.keep_logs, rules.max_log_size))),
             data_dir: data_dir.to_owned(),
             rules,
             runtimes,

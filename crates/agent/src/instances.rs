@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::archive::Origin;
 use crate::context::Context;
 use crate::desired::{Assignment, Desired};
 use crate::health::History;
@@ -29,6 +30,8 @@ pub(crate) struct AssignmentUpdate {
     /// All listed instances, including those with unreadable assignments.
     pub(crate) listed: BTreeSet<InstanceId>,
     pub(crate) assignments: Vec<Assignment>,
+    /// The origins of the assigned instances. Control nodes of earlier releases send none.
+    pub(crate) origins: Vec<(InstanceId, Origin)>,
     pub(crate) removed: Vec<InstanceId>,
     /// The storage that the slots of this node keep. None when it is unchanged, and below cluster version 5.
     pub(crate) kept_volumes: Option<BTreeSet<String>>,
@@ -100,6 +103,7 @@ impl Instances {
         if assigned.complete || assigned.kept_volumes.is_some() {
             self.context.storage.set_kept(assigned.revision, assigned.kept_volumes);
         }
+        self.context.disks.archive.add_origins(assigned.origins);
         for assignment in assigned.assignments {
             self.apply_assignment(&mut state, assignment);
         }
@@ -186,6 +190,12 @@ impl Instances {
                 }
             }
         }
+    }
+
+    /// Deletes the origins of instances without a task. The lock keeps new assignments out meanwhile.
+    pub(crate) fn forget_origins(&self) {
+        let state = self.state();
+        self.context.disks.archive.retain_origins(|instance| state.entries.contains_key(&instance));
     }
 
     /// Whether any instance uses this runtime.

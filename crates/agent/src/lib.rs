@@ -5,6 +5,7 @@
 //! - The agent does not know why, where else or how often an instance runs. The planner decides that.
 
 mod agent;
+mod archive;
 mod config;
 mod context;
 mod data;
@@ -27,6 +28,7 @@ mod outbox;
 mod path_resolver;
 pub mod record;
 mod runtimes;
+mod search;
 mod session;
 mod stats;
 pub mod step;

@@ -236,6 +236,12 @@ impl InstanceTask {
                 self.while_reporting(runtime.stop(instance, grace)).await?;
             }
             Step::Remove => {
+                // The task keeps `observed` and its updates meanwhile. Otherwise the instance would count as a possible writer,
+                // and its successor would wait for the copy.
+                if matches!(self.observed, Some(Observed::Exited { .. })) {
+                    let runtime = self.runtime()?;
+                    self.context.disks.archive.add(&*runtime, self.instance).await;
+                }
                 self.observed = None;
                 self.remove().await?;
                 self.run_state.recreated |= self.run_state.prepared.take().is_some();

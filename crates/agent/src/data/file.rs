@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub(super) struct SavedValue<T> {
+pub(crate) struct SavedValue<T> {
     path: PathBuf,
     value: Mutex<T>,
     /// The content of the file. The lock keeps the writes in order.
@@ -17,7 +17,7 @@ pub(super) struct SavedValue<T> {
 
 impl<T: Clone + Default + PartialEq + Serialize + DeserializeOwned + Send + 'static> SavedValue<T> {
     /// Reads the file. A missing or unreadable file gives the default value.
-    pub(super) fn open(path: PathBuf) -> Self {
+    pub(crate) fn open(path: PathBuf) -> Self {
         let read = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<T>(&bytes)?));
         let value = read.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
@@ -28,12 +28,12 @@ impl<T: Clone + Default + PartialEq + Serialize + DeserializeOwned + Send + 'sta
         Self { path, saved: Arc::new(value.clone().into()), value: Mutex::new(value) }
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, T> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.value.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes the value to disk if it has changed. Logs an error and returns false when that fails.
-    pub(super) async fn save(&self) -> bool {
+    pub(crate) async fn save(&self) -> bool {
         let mut saved = Arc::clone(&self.saved).lock_owned().await;
         let (path, value) = (self.path.clone(), self.lock().clone());
         if *saved == value {

@@ -69,6 +69,7 @@ impl Disks {
                 }
             }
             let Some(full) = is_full else { continue };
+            self.shrink_archive().await;
             let (progress, by_space) = (watch::Sender::default(), self.rules.clean_up);
             let up_to = by_space.then_some(if full { Class::Rollback } else { Class::Expired });
             self.clean(&Round { up_to, by_space, dry_run: false, progress: &progress }, &assigned).await;
@@ -77,6 +78,15 @@ impl Disks {
                 // This fails only when the preparation was cancelled.
                 let _ = done.send(deleted);
             }
+        }
+    }
+
+    /// Deletes archived output while its disk has pressure. It precedes the images, because a rollback can need those.
+    async fn shrink_archive(&self) {
+        let Some(space) = self.space_of(self.data_dir.clone()).await else { return };
+        let (limits, had_pressure) = (self.rules.thresholds(space.total), *self.pressure.borrow());
+        if limits.has_pressure(space.free, had_pressure) {
+            self.archive.free(limits.pressure_until.saturating_sub(space.free)).await;
         }
     }
 

@@ -5,7 +5,7 @@ use ring_types::{Memory, Span};
 /// Percentages count at most this size. A large disk with 5 % of free space still has room for many images.
 const MAX_BASE: u64 = 100 << 30;
 
-/// When the agent deletes images, and when it reports disk pressure.
+/// When the agent deletes images and archived output, and when it reports disk pressure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskRules {
     /// Whether the agent deletes images without a request of a user.
@@ -16,11 +16,23 @@ pub struct DiskRules {
     pub clean_above: Option<u8>,
     /// Free space below which the node has disk pressure. None: 5 %, at most 5 GiB.
     pub min_free: Option<Memory>,
+    /// Time for which the archive keeps the output of a removed instance.
+    pub keep_logs: Span,
+    /// Maximum size of the archive. 0 switches it off.
+    pub max_log_size: Memory,
 }
 
 impl Default for DiskRules {
     fn default() -> Self {
-        Self { clean_up: true, keep_unused: Span::seconds(7 * 24 * 3600), clean_above: None, min_free: None }
+        let week = Span::seconds(7 * 24 * 3600);
+        Self {
+            clean_up: true,
+            keep_unused: week,
+            clean_above: None,
+            min_free: None,
+            keep_logs: week,
+            max_log_size: Memory(1 << 30),
+        }
     }
 }
 

@@ -123,7 +123,7 @@ impl Disks {
         lock(&self.measurements).directories.extend(found.filter(|(_, paths)| !paths.is_empty()));
     }
 
-    async fn space_of(&self, path: PathBuf) -> Option<Space> {
+    pub(super) async fn space_of(&self, path: PathBuf) -> Option<Space> {
         let gauge = Arc::clone(&self.gauge);
         timeout(TIMEOUT, spawn_blocking(move || gauge(&path))).await.ok()?.ok()?
     }

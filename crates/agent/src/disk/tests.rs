@@ -304,3 +304,28 @@ async fn a_damaged_record_makes_all_images_foreign() {
     assert!(Run::start(&dir, &engine, DiskRules::default()).prune(false, false).await.is_empty());
     assert_eq!(engine.names().len(), 3);
 }
+
+#[tokio::test]
+async fn archived_output_is_deleted_only_under_pressure_and_before_images() {
+    let (node, engine) = (crate::archive::tests::Node::new(), Arc::new(Engine::default()));
+    node.create(1, vec![(1, "line".to_owned())]).await;
+    node.copy(1).await;
+    let driver = Driver(Arc::clone(&engine), FakeRuntime::new(RuntimeKind::Docker));
+    let mut disks = Disks::open(node.dir.path(), DiskRules::default(), vec![Arc::new(driver)]);
+    let (measured, file) = (Arc::clone(&engine), node.path(1));
+    // The file takes 200 bytes of the simulated disk.
+    disks.gauge =
+        Arc::new(move |_| Some(Space { device: 1, total: TOTAL, free: measured.free() - 200 * u64::from(file.exists()) }));
+    let disks = Arc::new(disks);
+    let shared = Arc::clone(&disks);
+    let run = Run { disks, cleaner: tokio::spawn(async move { shared.clean_periodically(Vec::new).await }) };
+    run.deploy_all(&["web:a-100", "web:b-100"]).await;
+    engine.other.store(500, Relaxed);
+    run.routine().await;
+    // The first round finds little space, and requests another one.
+    run.routine().await;
+    assert!(node.path(1).exists(), "10 % of free space are no pressure");
+    engine.other.store(590, Relaxed);
+    run.routine().await;
+    assert_eq!((node.path(1).exists(), engine.names().len()), (false, 2));
+}

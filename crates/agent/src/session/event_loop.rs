@@ -288,6 +288,7 @@ impl SessionLoop {
             }
             Some(Theirs::Authorities(now)) => self.connector.update_authorities(&now.fingerprints, now.confirm),
             Some(Theirs::ControlNodes(nodes)) => addresses.learn(&nodes.addresses),
+            Some(Theirs::Namespaces(all)) => self.context.disks.archive.set_namespaces(all),
             Some(Theirs::LogCredit(credit)) => {
                 self.logs.credit(credit.stream, credit.messages);
                 self.execs.credit(credit.stream, credit.messages);

@@ -112,6 +112,9 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
         let progress = context.disks.prune(request).await.map_err(|error| RequestError { error, not_found: false })?;
         return Ok(answer::About::PruneImages(progress));
     }
+    if let Some(result) = answer_for_logs(context, instances, agent_request).await {
+        return result.map_err(|error| RequestError { error, not_found: false });
+    }
     let not_found =
         || RequestError { error: format!("instance {} is not on this node", agent_request.instance_id), not_found: true };
     let instance = super::wire::instance(&agent_request.instance_id).map_err(|_| not_found())?;
@@ -132,12 +135,28 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
             | About::Metrics(_)
             | About::HostHistory(_)
             | About::Disks(_)
-            | About::PruneImages(_),
+            | About::PruneImages(_)
+            | About::SearchLogs(_)
+            | About::NextLogPage(_)
+            | About::EndLogSearch(_)
+            | About::DeleteLogs(_),
         )
         | None => {
             Err(RequestError { error: "this agent does not support the request; upgrade the agent".into(), not_found: false })
         }
     }
+}
+
+/// None when the request is about something else.
+async fn answer_for_logs(context: &Context, instances: &Instances, request: &Question) -> Option<Result<answer::About, String>> {
+    let (archive, searches) = (&context.disks.archive, &context.searches);
+    Some(match request.about.as_ref()? {
+        About::SearchLogs(search) => searches.start(archive, instances, search.clone()).await.map(answer::About::LogPage),
+        About::NextLogPage(search) => searches.next_page(*search).await.map(answer::About::LogPage),
+        About::EndLogSearch(search) => Ok(answer::About::LogPage(searches.end(*search))),
+        About::DeleteLogs(selection) => archive.delete(selection.clone()).await.map(answer::About::LogsDeleted),
+        _ => return None,
+    })
 }
 
 async fn tunnels(context: &Context, test: bool) -> Result<answer::About, String> {

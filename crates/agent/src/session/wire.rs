@@ -6,13 +6,14 @@ use std::sync::Arc;
 use ring_proto::Wire as _;
 use ring_proto::agent::v1 as wire;
 use ring_proto::state::v1::Goal as WireGoal;
-use ring_runtime::{MountedFile, RegistryLogin};
+use ring_runtime::{MountedFile, RegistryLogin, now};
 use ring_state::InstanceReport;
 use ring_types::{
-    ClusterVersion, DeploymentId, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Revision, Span,
+    ClusterVersion, DeploymentId, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Name, Revision, Span,
     Specification,
 };
 
+use crate::archive::Origin;
 use crate::desired::Assignment;
 use crate::instances::AssignmentUpdate;
 use crate::mailbox::{ClaimAnswer, Grant, short_id};
@@ -24,18 +25,35 @@ use crate::mailbox::{ClaimAnswer, Grant, short_id};
 pub(super) fn read_assignments(message: wire::Assignments) -> Result<AssignmentUpdate, String> {
     let revision = Revision(message.revision);
     let (mut named, mut assignments) = (BTreeSet::new(), Vec::new());
-    let mut jobs = BTreeMap::new();
+    let (mut jobs, mut origins) = (BTreeMap::new(), Vec::new());
     for one in message.assignments {
         let instance = instance(&one.instance_id)?;
         named.insert(instance);
+        let (namespace_key, schedule) = (one.namespace_key, Name::new(&one.schedule).ok());
         match assignment(instance, revision, one, &mut jobs) {
-            Ok(assignment) => assignments.push(assignment),
+            Ok(assignment) => {
+                origins.extend(namespace_key.map(|key| (instance, origin(&assignment, key, schedule))));
+                assignments.push(assignment);
+            }
             Err(reason) => tracing::error!(instance = short_id(instance), why = reason, "cannot read an assignment"),
         }
     }
     let removed = message.removed.iter().map(|id| instance(id)).collect::<Result<_, _>>()?;
     let kept_volumes = message.kept_volumes.map(|kept| kept.names.into_iter().collect());
-    Ok(AssignmentUpdate { revision, complete: message.complete, listed: named, assignments, removed, kept_volumes })
+    Ok(AssignmentUpdate { revision, complete: message.complete, listed: named, assignments, origins, removed, kept_volumes })
+}
+
+fn origin(assignment: &Assignment, namespace_key: u64, schedule: Option<Name>) -> Origin {
+    Origin {
+        namespace: assignment.spec.namespace.clone(),
+        namespace_key,
+        name: assignment.spec.name.clone(),
+        deployment: assignment.deployment,
+        schedule,
+        slot: assignment.slot,
+        revision: assignment.revision,
+        assigned_at: now(),
+    }
 }
 
 /// Parses an instance id.
@@ -146,6 +164,8 @@ mod tests {
             hold: false,
             gpus: Vec::new(),
             network_address: None,
+            namespace_key: None,
+            schedule: String::new(),
         }
     }
 

@@ -37,6 +37,7 @@ fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathReso
         stats: Sampler::default(),
         stats_cache: StatsCache::default(),
         host_usage: HostHistory::default(),
+        searches: crate::search::Searches::default(),
         usage: UsageBuffer::default(),
         drain_on_stop: DrainOnStop::default(),
         last_heartbeat: LastHeartbeat::open(dir, "", since_boot()),

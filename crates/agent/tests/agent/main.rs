@@ -1,6 +1,7 @@
 //! Tests of the complete agent with a scripted runtime and a scripted control plane, over real connections.
 #![allow(clippy::unwrap_used)] // A failing test helper fails the test.
 
+mod archive;
 mod claims;
 mod connection;
 mod crashes;

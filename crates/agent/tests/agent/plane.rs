@@ -23,6 +23,9 @@ use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
+/// The key of the namespace of all instances.
+pub(crate) const NAMESPACE_KEY: u64 = 7;
+
 /// State of one instance in the cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Known {
@@ -227,6 +230,8 @@ impl Plane {
             hold: known.hold,
             gpus: known.gpus.clone(),
             network_address: None,
+            namespace_key: Some(NAMESPACE_KEY),
+            schedule: String::new(),
         }
     }
 
