@@ -33,6 +33,7 @@ pub use sections::control::{MembersSection, SchedulerSection, UpgradeSection, We
 pub use sections::dashboard::DashboardSection;
 pub use sections::images::ImagesSection;
 pub use sections::ingress::{DEV_NODE_VARIABLE, IngressSection};
+pub use sections::logs::LogsSection;
 pub use sections::micro_vms::{CloudHypervisorSection, GuestImagesSection, GuestNetworkSection};
 pub use sections::network::NetworkSection;
 pub use sections::rest::{LimitsSection, TlsMode, TlsSection};

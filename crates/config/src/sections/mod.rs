@@ -6,6 +6,7 @@ pub(crate) mod control;
 pub(crate) mod dashboard;
 pub(crate) mod images;
 pub(crate) mod ingress;
+pub(crate) mod logs;
 pub(crate) mod micro_vms;
 pub(crate) mod network;
 pub(crate) mod rest;

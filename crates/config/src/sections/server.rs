@@ -5,6 +5,7 @@ use super::control::{MembersSection, SchedulerSection, UpgradeSection, WebhooksS
 use super::dashboard::DashboardSection;
 use super::images::ImagesSection;
 use super::ingress::IngressSection;
+use super::logs::LogsSection;
 use super::network::NetworkSection;
 use super::rest::{LimitsSection, TlsSection};
 use super::runtime::RuntimeSection;
@@ -20,6 +21,7 @@ section! {
         upgrade: UpgradeSection => Nested;
         agent: AgentSection => Nested;
         images: ImagesSection => Nested;
+        logs: LogsSection => Nested;
         runtime: RuntimeSection => Nested;
         network: NetworkSection => Nested;
         ingress: IngressSection => Nested;

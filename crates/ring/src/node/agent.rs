@@ -170,6 +170,8 @@ fn disk_rules(settings: &NodeSettings) -> DiskRules {
         keep_unused: server.images.keep_unused.unwrap_or(defaults.keep_unused),
         clean_above: server.images.clean_above,
         min_free: server.agent.min_free_disk,
+        keep_logs: server.logs.keep.unwrap_or(defaults.keep_logs),
+        max_log_size: server.logs.max_size.unwrap_or(defaults.max_log_size),
     }
 }
 
