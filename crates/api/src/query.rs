@@ -49,6 +49,28 @@ pub struct LogQuery {
     pub follow: bool,
 }
 
+/// Options of `GET /namespaces/{name}/logs`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogSearchQuery {
+    /// Names or ids of deployments. The name of a scheduled job selects its runs. An empty list selects the whole namespace.
+    pub deployments: Vec<String>,
+    /// Also search the archived output of removed instances.
+    pub all: bool,
+    /// Only lines from this time on.
+    pub since: Option<Timestamp>,
+    /// Only lines before this time.
+    pub until: Option<Timestamp>,
+    /// Only lines that contain a match of this regular expression.
+    pub grep: Option<String>,
+    /// Maximum number of selected lines for each instance, counted from the end.
+    pub tail: Option<u32>,
+    /// Only this instance. The value is its id, or the start or end of its id.
+    pub container: Option<String>,
+    /// Only this index of a parallel job.
+    pub index: Option<u32>,
+}
+
 /// Options of `GET /deployments/{id}/exec`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExecQuery {
@@ -192,6 +214,45 @@ impl LogQuery {
         out.finish()
     }
 }
+
+impl LogSearchQuery {
+    /// Parses a query string. An unknown key is an error, because an ignored filter would give a wrong result.
+    pub fn parse(query: &str) -> Result<Self, QueryError> {
+        let mut found = Self::default();
+        for (key, value) in form_urlencoded::parse(query.as_bytes()) {
+            match key.trim_end_matches("[]") {
+                "deployment" => found.deployments.push(value.into_owned()),
+                "all" => found.all = value.is_empty() || parse_value(&key, &value)?,
+                "since" => found.since = Some(parse_value(&key, &value)?),
+                "until" => found.until = Some(parse_value(&key, &value)?),
+                "grep" => found.grep = Some(value.into_owned()),
+                "tail" => found.tail = Some(parse_value(&key, &value)?),
+                "container" => found.container = Some(value.into_owned()),
+                "index" => found.index = Some(parse_value(&key, &value)?),
+                "consistency" => {}
+                other => return Err(QueryError { key: other.to_owned(), reason: "the parameter is unknown".to_owned() }),
+            }
+        }
+        Ok(found)
+    }
+
+    /// The query string.
+    pub fn encode(&self) -> String {
+        let mut out = form_urlencoded::Serializer::new(String::new());
+        out.extend_pairs(self.deployments.iter().map(|v| ("deployment", v)));
+        if self.all {
+            out.append_pair("all", "true");
+        }
+        out.extend_pairs(self.since.iter().map(|v| ("since", v.to_string())));
+        out.extend_pairs(self.until.iter().map(|v| ("until", v.to_string())));
+        out.extend_pairs(self.grep.iter().map(|v| ("grep", v)));
+        out.extend_pairs(self.tail.iter().map(|v| ("tail", v.to_string())));
+        out.extend_pairs(self.container.iter().map(|v| ("container", v)));
+        out.extend_pairs(self.index.iter().map(|v| ("index", v.to_string())));
+        out.finish()
+    }
+}
+
 impl ExecQuery {
     /// Parses a query string. Unknown keys are ignored.
     pub fn parse(query: &str) -> Result<Self, QueryError> {
@@ -387,6 +448,14 @@ mod tests {
         let checks = HealthCheckQuery { latest: true, limit: Some(3) };
         assert_eq!(HealthCheckQuery::parse(&checks.encode()).unwrap(), checks);
         assert!(HealthCheckQuery::parse("limit=many").is_err());
+    }
+
+    #[test]
+    fn a_search_round_trips_and_ignores_no_filter() {
+        let text = "deployment=a&deployment=b&all=true&since=2026-01-01T00%3A00%3A00.000Z&until=2026-01-02T00%3A00%3A00.000Z\
+                    &grep=a%2Bb&tail=3&container=1a2b&index=2";
+        assert_eq!(LogSearchQuery::parse(text).unwrap().encode(), text);
+        assert_eq!(LogSearchQuery::parse("follow=true").unwrap_err().key, "follow");
     }
 
     #[test]

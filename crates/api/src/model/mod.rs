@@ -13,6 +13,7 @@ mod health_check;
 mod index;
 mod ingress;
 mod instance;
+mod log_search;
 mod metrics;
 mod namespace;
 mod network;
@@ -47,6 +48,7 @@ pub use ingress::{
     SetIngressRole,
 };
 pub use instance::{FailingCheck, Instance};
+pub use log_search::{DeletedLogs, LogSearchEnd, LogSearchEvent, LogSearchGap};
 pub use metrics::{DeploymentMetrics, InstanceMetrics, NodeUsage, NodeUsageSample, Usage};
 pub use namespace::{CreateNamespace, Namespace, NamespaceSecurity, Prune, PruneReply};
 pub use network::{
