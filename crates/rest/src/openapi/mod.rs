@@ -25,6 +25,7 @@ use super::routes;
         model::Secret, model::Config, model::Volume, model::Namespace, model::User, model::Token, model::Node, model::Member,
         model::ClusterStatus, model::JoinToken, model::ApplyReply, model::PlanReply, model::ApplyRequest, model::Health, model::RevisionReply, model::AuditEntry, model::Rebalance,
         model::Webhook, model::Delivery, model::Redelivered, model::HookPayload, model::OverviewUpdate, model::OverviewRow,
+        model::LogSearchEvent, model::LogSearchGap, model::LogSearchEnd,
     )),
     modifiers(&Bearer),
     security(("bearer" = []))

@@ -1,12 +1,14 @@
-//! The output of all instances of a deployment.
+//! The output of all instances of a deployment, and searches in a namespace.
 
 mod cursor;
 mod follower;
 mod history;
 mod indexed;
 mod merge;
+mod namespace;
 mod partial_line;
 mod reply;
+mod search;
 
 use axum::extract::State as Shared;
 use axum::http::{HeaderMap, header};
@@ -36,7 +38,7 @@ use crate::state_view::{Query, StateView};
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
-    vec![routes!(get_deployment_logs)]
+    vec![routes!(get_deployment_logs), namespace::route()]
 }
 
 /// Output of the instances of a deployment, ordered by time.

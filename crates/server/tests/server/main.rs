@@ -16,6 +16,7 @@ mod https;
 mod ingress;
 mod job_guide;
 mod limits;
+mod log_search;
 mod metrics;
 mod network;
 mod node_problems;

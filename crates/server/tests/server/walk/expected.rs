@@ -65,6 +65,8 @@ impl AccessRule {
             ("GET", "/overview") => may("deployments", false),
             // The route deletes deployments.
             ("POST", "/namespaces/{name}/prune") => may("deployments", true),
+            // The output belongs to deployments.
+            (_, "/namespaces/{name}/logs") => may("deployments", method != "GET"),
             // A schedule is a deployment.
             _ if path.starts_with("/schedules") => may("deployments", method != "GET"),
             _ => may(path.split('/').nth(1).unwrap_or_default(), method != "GET"),
