@@ -9,6 +9,7 @@ mod first_use;
 mod hosts;
 mod inputs;
 mod jobs;
+mod logs;
 mod manifests;
 mod names;
 mod network;

@@ -1,42 +1,61 @@
-//! `ring deployment logs`: the output of the instances of a deployment.
+//! `ring deployment logs`: the output of the instances of deployments.
 
 mod printer;
+mod search;
 
 use std::collections::BTreeMap;
 
 use clap::Args;
 use ring_api::client::Client;
 use ring_api::model::{Deployment, LogGap, LogItem, LogLine};
-use ring_api::query::LogQuery;
+use ring_api::query::{LogQuery, LogSearchQuery};
 use ring_types::{DeploymentId, InstanceId, InstanceState, Kind, Timestamp};
 
 use super::indexes::check_parallel;
 use super::line_prefix::LinePrefix;
-use super::lookup::{DeploymentArg, find};
+use super::lookup::{find, find_in};
 use crate::amounts::counted;
+use crate::commands::namespaced::NamespaceArg;
 use crate::commands::scheduled::latest_run_or_self;
+use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, is_stdout_terminal, print_warning, stdout_info};
 use crate::resolve::Named;
 use crate::time::{format_time, parse_since};
 use printer::Printer;
+use search::Targets;
 
 /// Maximum number of lines that older control nodes return.
 const OLDER_LIMIT: usize = 20_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct Logs {
+    /// Names, NAMESPACE/NAME, ids, or unique prefixes of ids [default: all deployments of the namespace that -n names]
+    #[arg(value_name = "NAME", required_unless_present = "namespace", add = names(NamesOf::Deployments))]
+    deployments: Vec<String>,
     #[command(flatten)]
-    deployment: DeploymentArg,
-    /// Print new lines as they are written
-    #[arg(short, long)]
+    scope: NamespaceArg,
+    /// Print new lines of one deployment as they are written
+    #[arg(short, long, conflicts_with_all = ["all", "until", "grep"])]
     follow: bool,
+    /// Also print the archived output of removed instances, earlier versions and deleted deployments
+    #[arg(long)]
+    all: bool,
     /// Number of last lines of each instance
     #[arg(long, value_name = "N")]
     tail: Option<u32>,
     /// Only lines since this time: a duration such as 10m, a local time such as '2026-12-18 15:15:18', or an RFC 3339 time
     #[arg(long, value_name = "WHEN", value_parser = parse_since)]
     since: Option<Timestamp>,
+    /// Only lines before this time, in the formats of --since
+    #[arg(long, value_name = "WHEN", value_parser = parse_since)]
+    until: Option<Timestamp>,
+    /// Only lines that contain a match of this regular expression; (?i) at its start ignores case
+    #[arg(long, value_name = "PATTERN", allow_hyphen_values = true)]
+    grep: Option<String>,
+    /// Print the time before each line, as RFC 3339 in UTC
+    #[arg(short, long)]
+    timestamps: bool,
     /// Only this instance: its id, a prefix of the id, or the end of the id as shown before each line
     #[arg(short, long = "container", value_name = "INSTANCE")]
     container: Option<String>,
@@ -46,18 +65,69 @@ pub(crate) struct Logs {
     /// Write the exact bytes even to a terminal, without the name of the instance before each line
     #[arg(long)]
     raw: bool,
+    /// Delete the archived output instead of printing it; the output of existing instances stays
+    #[arg(long, conflicts_with_all = ["follow", "tail", "since", "until", "grep", "timestamps", "container", "index", "raw"])]
+    delete: bool,
+}
+
+impl Logs {
+    fn printer(&self, prefix: Option<LinePrefix>) -> Printer {
+        Printer::new(prefix, is_stdout_terminal() && !self.raw).with_timestamps(self.timestamps)
+    }
 }
 
 pub(crate) async fn run(client: &Client, args: Logs) -> Result<Reply, CliError> {
-    let deployment = latest_run_or_self(client, args.deployment.find(client).await?).await?;
+    let namespace = args.scope.as_deref();
+    if args.delete {
+        return Targets::for_deletion(client, namespace, &args.deployments).await?.delete(client).await;
+    }
+    // Older control nodes would ignore these filters in a stream, but they reject a search.
+    let is_search = args.all || args.until.is_some() || args.grep.is_some();
+    match args.deployments.as_slice() {
+        [reference] if !is_search => {
+            let deployment = latest_run_or_self(client, find_in(client, namespace, reference).await?).await?;
+            stream(client, deployment, &args).await
+        }
+        _ if args.follow => Err(CliError::Usage("--follow needs the name of exactly one deployment".to_owned())),
+        _ => search_output(client, &args).await,
+    }
+}
+
+async fn search_output(client: &Client, args: &Logs) -> Result<Reply, CliError> {
+    if args.since.zip(args.until).is_some_and(|(since, until)| until <= since) {
+        return Err(CliError::Usage("--until must be later than --since, as in: --since 2d --until 1d".to_owned()));
+    }
+    let targets = Targets::for_search(client, args.scope.as_deref(), &args.deployments, args.all).await?;
+    let mut query = LogSearchQuery::default();
+    (query.all, query.since, query.until, query.tail, query.index) = (args.all, args.since, args.until, args.tail, args.index);
+    query.grep.clone_from(&args.grep);
+    query.container.clone_from(&args.container);
+    if let Some(deployment) = targets.only().filter(|_| args.index.is_some()) {
+        check_parallel(deployment, "omit --index")?;
+    }
+    let several = args.container.is_none()
+        && targets.only().is_none_or(|deployment| args.index.is_none() && count_instances(deployment, false) > 1);
+    let mut printer = args.printer(None);
+    let searched = targets.search(client, query, (!args.raw).then_some(several), &mut printer).await;
+    printer.finish()?;
+    searched
+}
+
+/// Prints the output of the existing instances of one deployment.
+async fn stream(client: &Client, deployment: Deployment, args: &Logs) -> Result<Reply, CliError> {
     if args.index.is_some() {
         check_parallel(&deployment, "omit --index")?;
     }
-    let query =
-        LogQuery { tail: args.tail, since: args.since, container: args.container, index: args.index, follow: args.follow };
+    let query = LogQuery {
+        tail: args.tail,
+        since: args.since,
+        container: args.container.clone(),
+        index: args.index,
+        follow: args.follow,
+    };
     let several = query.container.is_none() && count_instances(&deployment, args.follow) > 1;
     let prefix = (!args.raw && args.index.is_none()).then(|| LinePrefix::new(&deployment.name, several, stdout_info().colour));
-    let mut printer = Printer::new(prefix, is_stdout_terminal() && !args.raw);
+    let mut printer = args.printer(prefix);
     let read = read(client, &deployment, &query, &mut printer).await;
     // Output that arrived before an error is printed before the error.
     printer.finish()?;

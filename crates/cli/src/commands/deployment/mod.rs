@@ -39,7 +39,7 @@ pub(crate) enum DeploymentCommand {
     Inspect(Inspect),
     /// Stop and delete deployments
     Delete(delete::Delete),
-    /// Print the output of a deployment from all its nodes
+    /// Print or search the output of deployments from all their nodes
     Logs(logs::Logs),
     /// Run a command in a running instance, and return its exit code
     Exec(exec::Exec),

@@ -28,6 +28,7 @@ pub(super) struct Printer {
     prefix: Option<LinePrefix>,
     /// For terminals: invalid UTF-8 becomes U+FFFD.
     text_only: bool,
+    timestamps: bool,
     out: BufferedStdout,
     /// The stream whose last printed line is incomplete.
     open_line: Option<StreamKey>,
@@ -45,7 +46,12 @@ const fn origin(line: &LogLine) -> StreamKey {
 impl Printer {
     pub(super) fn new(prefix: Option<LinePrefix>, text_only: bool) -> Self {
         let (out, held, character) = (BufferedStdout::default(), VecDeque::new(), Vec::new());
-        Self { prefix, text_only, out, open_line: None, held, held_bytes: 0, character }
+        Self { prefix, text_only, timestamps: false, out, open_line: None, held, held_bytes: 0, character }
+    }
+
+    pub(super) fn with_timestamps(mut self, timestamps: bool) -> Self {
+        self.timestamps = timestamps;
+        self
     }
 
     /// Waits for the next item. If it is not available immediately, the buffered output is printed first.
@@ -74,6 +80,17 @@ impl Printer {
         }
         self.show(&line)?;
         if self.open_line.is_none() { self.show_held() } else { Ok(()) }
+    }
+
+    /// Prints a line of a search with its own label. A search sends the parts of a line together, so no line has to wait.
+    pub(super) fn labelled_line(&mut self, label: &str, line: &LogLine) -> Result<(), CliError> {
+        if self.open_line.is_some_and(|open| open != origin(line)) {
+            self.end_line()?;
+        }
+        if self.open_line.is_none() {
+            self.out.add(label.as_bytes())?;
+        }
+        self.show(line)
     }
 
     /// Prints all remaining output.
@@ -110,6 +127,9 @@ impl Printer {
             && let Some(prefix) = &mut self.prefix
         {
             self.out.add(prefix.for_line(line).as_bytes())?;
+        }
+        if let Some(time) = line.timestamp.filter(|_| self.timestamps && self.open_line.is_none()) {
+            self.out.add(format!("{time} ").as_bytes())?;
         }
         let exact = line.bytes.as_ref().and_then(|bytes| STANDARD.decode(bytes).ok());
         let exact = exact.map_or(Cow::Borrowed(line.line.as_bytes()), Cow::Owned);

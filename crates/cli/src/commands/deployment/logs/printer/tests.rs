@@ -41,6 +41,13 @@ fn the_instance_prefix_is_printed_once_per_line() {
 }
 
 #[test]
+fn the_time_is_printed_once_per_line_after_the_prefix() {
+    let printer = Printer::new(Some(LinePrefix::new("web", true, false)), false).with_timestamps(true);
+    let lines = ["a1+", "a2"].map(|text| LogLine { timestamp: Some(ring_types::Timestamp(1500)), ..line(text) });
+    assert_eq!(all(printer, lines), b"web/0061 n | 1970-01-01T00:00:01.500Z a1a2\n");
+}
+
+#[test]
 fn bytes_are_exact_in_a_file_and_text_on_a_terminal() {
     let lines = || [bytes(&[b'x', 0xff, 0xe4], false)];
     assert_eq!(all(Printer::new(None, false), lines()), [b'x', 0xff, 0xe4, b'\n']);

@@ -1,0 +1,83 @@
+//! Tests that output outlives updates, restarts and its deployment.
+
+use std::fs;
+
+use ring_testkit::work::{IN_TIME, Runtime, on, worker};
+use ring_testkit::{Cluster, wait};
+use serde_json::json;
+
+const UPDATES: usize = 3;
+/// Number of crashes of the last version. The cluster keeps only the last ended instance.
+const CRASHES: usize = 3;
+const LINES: usize = 20;
+
+/// Returns the number of updates. `RING_TEST_UPDATES` changes it.
+fn updates() -> usize {
+    std::env::var("RING_TEST_UPDATES").map_or(UPDATES, |text| text.parse().unwrap())
+}
+
+fn wait_versions(cluster: &Cluster, count: usize) {
+    let versions = || cluster.get_any("/deployments?name=web").ok().and_then(|list| list.as_array().map(Vec::len));
+    wait::until(IN_TIME, "the removal of old versions", || versions() == Some(count)).unwrap();
+}
+
+/// Runs all versions on alternating nodes, and returns the number of instances. Each instance continues the numbered lines.
+fn write_lines(cluster: &Cluster) -> usize {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("starts");
+    let (starts, last) = (file.display(), updates());
+    let total = last + 1 + CRASHES;
+    for version in 0..=last {
+        let script = format!(
+            "touch {starts}; n=$(wc -l < {starts}); seq $((n * {LINES} + 1)) $((n * {LINES} + {LINES})); echo >> {starts}; \
+             if [ $n -ge {last} ] && [ $n -lt {} ]; then exit 1; fi; exec sleep 100000",
+            total - 1
+        );
+        let mut web = on(worker("web", Runtime::Process, &script), cluster.agent(version % 2).name());
+        web["environment"] = json!({ "VERSION": version.to_string() });
+        web["restart"] = json!({ "backoff": "100ms", "max_backoff": "100ms" });
+        cluster.apply_one(web).unwrap();
+        let expected = if version == last { total } else { version + 1 };
+        let started = || fs::read_to_string(&file).is_ok_and(|text| text.lines().count() == expected);
+        wait::until(IN_TIME, &format!("start {expected}"), started).unwrap();
+        wait_versions(cluster, 1);
+    }
+    total
+}
+
+#[test]
+fn each_line_outlives_updates_and_crashes_but_not_its_namespace() {
+    let cluster = Cluster::loopback(1, 2).unwrap();
+    let ring = cluster.cli();
+    let total = write_lines(&cluster);
+    let numbers: Vec<_> = (1..=total * LINES).map(|number| number.to_string()).collect();
+    let all = || {
+        let logs = ring.run(["logs", "test/web", "--all", "--raw"]).unwrap();
+        assert!(logs.success() && !logs.stderr.contains("warning"), "{}", logs.stderr);
+        logs.stdout
+    };
+    wait::until(IN_TIME, "the last line", || all().lines().last() == numbers.last().map(String::as_str)).unwrap();
+    assert_eq!(all().lines().collect::<Vec<_>>(), numbers);
+    ring.ok(["deployment", "delete", "test/web"]).unwrap();
+    wait_versions(&cluster, 0);
+    assert_eq!(all().lines().collect::<Vec<_>>(), numbers, "the deployment is deleted");
+    ring.ok(["namespace", "create", "other"]).unwrap();
+    assert_eq!(ring.ok(["logs", "-n", "other", "--all"]).unwrap(), "");
+
+    // Line 1 is on the first node, and line 21 on the second one.
+    let away = cluster.agent(1);
+    away.stop().unwrap();
+    let partly = ring.run(["logs", "-n", "test", "--all", "--raw", "--grep", "^2?1$"]).unwrap();
+    assert_eq!((partly.code, partly.stdout.as_str()), (Some(1), "1\n"), "{}", partly.stderr);
+    assert!(partly.stderr.contains(&format!("node '{}'", away.name())), "{}", partly.stderr);
+
+    ring.ok(["namespace", "delete", "test"]).unwrap();
+    ring.ok(["namespace", "create", "test"]).unwrap();
+    away.start().unwrap();
+    let found = wait::eventually(IN_TIME, "a complete search", || ring.ok(["logs", "-n", "test", "--all"]).map(Some));
+    assert_eq!(found.unwrap(), "", "a new namespace must not inherit output");
+    for agent in cluster.agents() {
+        let is_empty = || fs::read_dir(agent.data_dir().join("agent/log-archive")).is_ok_and(|mut files| files.next().is_none());
+        wait::until(IN_TIME, "an empty archive", is_empty).unwrap();
+    }
+}
