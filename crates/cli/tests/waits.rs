@@ -2,6 +2,8 @@
 
 use crate::support;
 use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Read};
+use std::process::Stdio;
 use std::sync::{Mutex, mpsc};
 
 use crate::support::{Answer, Cut, Home, Request, Stub};
@@ -246,6 +248,34 @@ fn the_result_of_a_job_follows_its_late_output() {
     assert_eq!(ran.code, 0, "{}", ran.err);
     assert!(ran.err.starts_with("ci/lint | no findings\ndeployment ci/lint completed"), "{}", ran.err);
     assert!(ran.err.contains("deployment ci/test completed") && ran.err.ends_with("all 2 deployments are done\n"), "{}", ran.err);
+}
+
+#[test]
+fn ctrl_c_prints_the_results_that_wait_for_output() {
+    let pulls = json!({ "status": "image_pull_back_off", "reason": "image_pull", "message": "no registry" });
+    let script = Script::new("created", vec![(FIRST, "lint", vec![ended(0)]), (SECOND, "test", vec![pulls])]);
+    let (_release, released) = mpsc::channel::<()>();
+    let released = Mutex::new(released);
+    let stub = Stub::start(move |request| {
+        if request.path.ends_with("/logs?follow=true") {
+            // The output does not end before the test does.
+            let _ = released.lock().unwrap().recv();
+            return Answer::Lost;
+        }
+        script.answer(request)
+    });
+    let home = Home::new();
+    let file = home.file("ci.yaml", &manifest(&["lint", "test"]));
+    let mut command = home.command(&stub.address, &["apply", "-f", &file, "--wait", "--logs", "--timeout", "60s"]);
+    let mut child = command.env("RING_TOKEN", "x").stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+    let (mut errors, mut text) = (BufReader::new(child.stderr.take().unwrap()), String::new());
+    // The client prints its first line when it knows the state of both jobs.
+    errors.read_line(&mut text).unwrap();
+    rustix::process::kill_process(rustix::process::Pid::from_child(&child), rustix::process::Signal::INT).unwrap();
+    errors.read_to_string(&mut text).unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(130), "{text}");
+    assert!(text.starts_with("ci/test waits: no registry\n"), "{text}");
+    assert_eq!(text.matches("deployment ci/lint completed").count(), 1, "{text}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod text;
 mod watcher;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::mem::take;
 use std::time::Duration;
 
 use ring_api::client::Client;
@@ -83,9 +84,7 @@ impl Wait<'_> {
         let mut state = WaitState::new(watched, output);
         let limit = self.timeout.unwrap_or(Duration::MAX);
         // After the limit, the open deployments remain in the state, and become the failure below.
-        let followed = timeout(limit, self.follow(&mut state)).await.unwrap_or(Ok(()));
-        state.print_remaining_results();
-        followed?;
+        timeout(limit, self.follow(&mut state)).await.unwrap_or(Ok(()))?;
         let ended = state.into_result();
         let failure = if ended.is_good() { None } else { Some(ended.failure(self, !shows_logs).await) };
         Ok((ended.into_states(), failure))
@@ -194,6 +193,15 @@ struct WaitState {
     printed_progress: BTreeMap<DeploymentId, u32>,
 }
 
+/// Ctrl-C cancels the future of a wait, so only a destructor can print the remaining results in every case.
+impl Drop for WaitState {
+    fn drop(&mut self) {
+        for line in &self.unprinted {
+            self.display.print_result(&line.text, line.is_success);
+        }
+    }
+}
+
 impl WaitState {
     fn new(watched: Vec<WaitTarget>, output: JobOutput) -> Self {
         Self {
@@ -226,12 +234,8 @@ impl WaitState {
         self.unprinted.drain(..due).for_each(|line| self.display.print_result(&line.text, line.is_success));
     }
 
-    fn print_remaining_results(&mut self) {
-        self.unprinted.drain(..).for_each(|line| self.display.print_result(&line.text, line.is_success));
-    }
-
-    fn into_result(self) -> WaitResult {
-        WaitResult { total: self.total, open: self.open, last: self.last, ..self.ended }
+    fn into_result(mut self) -> WaitResult {
+        WaitResult { total: self.total, open: take(&mut self.open), last: take(&mut self.last), ..take(&mut self.ended) }
     }
 
     fn record_result(&mut self, deployment: &Deployment, well: bool, until: Until) {
