@@ -278,6 +278,40 @@ fn ctrl_c_prints_the_results_that_wait_for_output() {
     assert_eq!(text.matches("deployment ci/lint completed").count(), 1, "{text}");
 }
 
+/// A control node with a completed job and a worker in this status. Two instances of the worker have crashed with the same line.
+fn crashing(status: &str) -> Stub {
+    let instance = |id: &str| json!({ "id": id, "node": "host-1", "status": "exited", "exit_status": exit(1) });
+    let web = json!({ "kind": "worker", "status": status, "message": "exited with code 1",
+                      "instances": [instance(FIRST), instance(SECOND)] });
+    let script = Script::new("created", vec![(FIRST, "migrate", vec![ended(0)]), (SECOND, "web", vec![web])]);
+    Stub::start(move |request| {
+        let line = |id: &str, text: &str| json!({ "instance": id, "node": "host-1", "stream": "stdout", "line": text });
+        if request.path.ends_with("/logs?follow=true") {
+            return Answer::Events(format!("id: 1\ndata: {}\n\nevent: end\n\n", line(FIRST, "migrated")), Cut::Orderly);
+        }
+        if request.path == format!("/deployments/{SECOND}/logs?tail=20") {
+            return Answer::Json(200, json!([line(SECOND, "the-real-cause"), line(FIRST, "the-real-cause")]).to_string());
+        }
+        script.answer(request)
+    })
+}
+
+#[test]
+fn the_last_lines_of_a_crashed_worker_are_printed_once() {
+    let manifest = manifest(&["migrate"]) + &job("web").replace("job", "worker");
+    for (status, options, code) in [
+        ("crash_loop_back_off", &["--wait"][..], 1),
+        ("crash_loop_back_off", &["--wait", "--logs"][..], 1),
+        ("creating", &["--wait", "--logs", "--timeout", "2s"][..], 124),
+    ] {
+        let ran = apply(&crashing(status), &manifest, options);
+        assert_eq!(ran.code, code, "{ran:?}");
+        assert!(ran.err.contains("  last output of ci/web:\n    the-real-cause\n"), "{ran:?}");
+        assert_eq!((ran.err.matches("the-real-cause").count(), ran.err.matches("exited with code 1").count()), (1, 1), "{ran:?}");
+        assert_eq!(ran.out.contains("migrated"), options.contains(&"--logs"), "{ran:?}");
+    }
+}
+
 #[test]
 fn a_taken_port_is_reported_at_once() {
     let taken = json!({ "kind": "worker", "status": "pending", "reason": "not_placed", "placement_blocked": true,

@@ -2,7 +2,7 @@
 //!
 //! A deployment has failed if ring does not retry it without a new command. As long as ring retries, the wait continues.
 
-use ring_api::model::{Deployment, ExitStatus};
+use ring_api::model::{Deployment, ExitStatus, Instance};
 use ring_types::{Condition, DeploymentStatus, Kind, StopCause};
 
 /// The goal of a wait.
@@ -94,6 +94,16 @@ pub(super) fn last_crash(deployment: &Deployment) -> Option<&ExitStatus> {
     exit.filter(|_| {
         deployment.kind == Kind::Worker && is_restarting && matches!(ended.stop_cause, None | Some(StopCause::Unhealthy))
     })
+}
+
+/// Returns whether an instance of a worker has ended by itself or because of a health check.
+pub(super) fn has_crashed(instance: &Instance) -> bool {
+    instance.exit_status.is_some() && matches!(instance.stop_cause, None | Some(StopCause::Unhealthy | StopCause::StoppedByCheck))
+}
+
+/// Returns whether a worker is not ready and has a crashed instance.
+pub(super) fn is_crashing(deployment: &Deployment) -> bool {
+    deployment.kind == Kind::Worker && !deployment.is_ready() && deployment.instances.iter().any(has_crashed)
 }
 
 /// Returns whether the start of a deployment needs a warning.

@@ -41,7 +41,10 @@ pub(super) type LabelledItem = (Option<String>, OutputItem);
 /// The output of one or more jobs.
 pub(crate) struct JobOutput {
     pieces: mpsc::Receiver<LabelledItem>,
-    readers: JoinSet<()>,
+    /// The readers stop when this set is dropped.
+    _readers: JoinSet<()>,
+    /// All followed jobs.
+    jobs: BTreeSet<DeploymentId>,
     /// Jobs whose last item has not been received.
     unfinished: BTreeSet<DeploymentId>,
     /// Whether the terminal shows only the output while the job runs.
@@ -51,7 +54,8 @@ pub(crate) struct JobOutput {
 impl JobOutput {
     /// No output.
     pub(crate) fn none() -> Self {
-        Self { pieces: mpsc::channel(1).1, readers: JoinSet::new(), unfinished: BTreeSet::new(), attached: false }
+        let pieces = mpsc::channel(1).1;
+        Self { pieces, _readers: JoinSet::new(), jobs: BTreeSet::new(), unfinished: BTreeSet::new(), attached: false }
     }
 
     /// Follows the output of these jobs from its beginning.
@@ -67,7 +71,8 @@ impl JobOutput {
                 let _ = sender.send((None, OutputItem::End(id))).await;
             });
         }
-        Self { pieces, readers, unfinished: jobs.iter().map(|(id, _)| *id).collect(), attached: false }
+        let jobs: BTreeSet<_> = jobs.iter().map(|(id, _)| *id).collect();
+        Self { pieces, _readers: readers, unfinished: jobs.clone(), jobs, attached: false }
     }
 
     /// Follows the output of a job as if it ran in this terminal.
@@ -79,8 +84,8 @@ impl JobOutput {
         self.attached
     }
 
-    pub(super) fn is_enabled(&self) -> bool {
-        !self.readers.is_empty()
+    pub(super) fn jobs(&self) -> &BTreeSet<DeploymentId> {
+        &self.jobs
     }
 
     /// The next item. `None` after the end of all output.

@@ -80,13 +80,12 @@ impl Wait<'_> {
         watched: Vec<WaitTarget>,
         output: JobOutput,
     ) -> Result<(Vec<Deployment>, Option<CliError>), CliError> {
-        let shows_logs = output.is_enabled();
         let mut state = WaitState::new(watched, output);
         let limit = self.timeout.unwrap_or(Duration::MAX);
         // After the limit, the open deployments remain in the state, and become the failure below.
         timeout(limit, self.follow(&mut state)).await.unwrap_or(Ok(()))?;
         let ended = state.into_result();
-        let failure = if ended.is_good() { None } else { Some(ended.failure(self, !shows_logs).await) };
+        let failure = if ended.is_good() { None } else { Some(ended.failure(self).await) };
         Ok((ended.into_states(), failure))
     }
 
@@ -235,7 +234,8 @@ impl WaitState {
     }
 
     fn into_result(mut self) -> WaitResult {
-        WaitResult { total: self.total, open: take(&mut self.open), last: take(&mut self.last), ..take(&mut self.ended) }
+        let (open, last) = (take(&mut self.open), take(&mut self.last));
+        WaitResult { total: self.total, open, last, followed: self.output.jobs().clone(), ..take(&mut self.ended) }
     }
 
     fn record_result(&mut self, deployment: &Deployment, well: bool, until: Until) {

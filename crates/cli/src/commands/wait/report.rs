@@ -1,11 +1,14 @@
 //! The results of a wait, and the error if it was not successful.
 
-use ring_api::model::Deployment;
+use std::collections::BTreeSet;
 
-use super::goal::Until;
+use ring_api::model::Deployment;
+use ring_types::DeploymentId;
+
+use super::goal::{Until, is_crashing};
 use super::request::{Wait, WaitTarget};
 use super::stall::STALL_TIMEOUT;
-use super::text::{explain, failed_probes, state_summary};
+use super::text::{Explanation, explain, failed_probes, last_lines, state_summary};
 use crate::error::{CliError, Exit};
 use crate::resolve::Named;
 use crate::time::format_duration;
@@ -22,6 +25,8 @@ pub(super) struct WaitResult {
     pub(super) open: Vec<WaitTarget>,
     /// The last known state of the open deployments.
     pub(super) last: Vec<Deployment>,
+    /// Jobs whose output is already printed.
+    pub(super) followed: BTreeSet<DeploymentId>,
 }
 
 impl WaitResult {
@@ -39,11 +44,15 @@ impl WaitResult {
         if self.failed.is_empty() && self.deleted.is_empty() { Exit::TimedOut } else { Exit::General }
     }
 
-    /// Creates the error. With `logs`, it contains the last output of the failed deployments.
-    pub(super) async fn failure(&self, wait: &Wait<'_>, logs: bool) -> CliError {
+    async fn explain(&self, wait: &Wait<'_>, deployment: &Deployment) -> Explanation {
+        explain(wait.client, deployment, !self.followed.contains(&deployment.id)).await
+    }
+
+    /// Creates the error, with the last output of the failed deployments.
+    pub(super) async fn failure(&self, wait: &Wait<'_>) -> CliError {
         if self.total == 1 {
             return match (self.failed.first(), self.deleted.first()) {
-                (Some(deployment), _) => explain(wait.client, deployment, logs).await.into(),
+                (Some(deployment), _) => self.explain(wait, deployment).await.into(),
                 (None, Some(name)) => {
                     let message = format!("deployment '{name}' was deleted");
                     CliError::Failed { message, details: Vec::new(), hint: None }
@@ -54,14 +63,11 @@ impl WaitResult {
         // The reasons for the failures are already printed.
         let (mut details, mut hint) = (Vec::new(), None);
         for deployment in &self.failed {
-            let explanation = explain(wait.client, deployment, logs).await;
+            let explanation = self.explain(wait, deployment).await;
             details.extend(
                 explanation.failed_indexes.iter().map(|ranges| format!("failed indexes of {}: {ranges}", deployment.full_name())),
             );
-            if !explanation.lines.is_empty() {
-                details.push(format!("last output of {}:", deployment.full_name()));
-                details.extend(explanation.lines.into_iter().map(|line| format!("  {line}")));
-            }
+            details.extend(output_section(deployment, &explanation.lines));
             hint.get_or_insert(explanation.hint);
         }
         details.extend(self.open_lines(wait).await);
@@ -86,12 +92,16 @@ impl WaitResult {
         CliError::WaitFailed { message, details: self.open_lines(wait).await, hint: self.continue_hint(), exit: Exit::TimedOut }
     }
 
-    /// The state of each open deployment, with its failed health checks.
+    /// The state of each open deployment, with its failed health checks and the output of its last crash.
     async fn open_lines(&self, wait: &Wait<'_>) -> Vec<String> {
         let mut lines = Vec::new();
         for deployment in &self.last {
             lines.push(format!("{} is {}", deployment.full_name(), state_summary(deployment)));
             lines.extend(failed_probes(wait.client, deployment).await.into_iter().map(|probe| format!("  {probe}")));
+            // Restarts have no limit by default, so the wait for a crashing worker ends with a timeout.
+            if is_crashing(deployment) {
+                lines.extend(output_section(deployment, &last_lines(wait.client, deployment, None).await));
+            }
         }
         lines
     }
@@ -101,6 +111,12 @@ impl WaitResult {
         let subject = if commands.len() == 1 { "the deployment continues" } else { "the deployments continue" };
         (!commands.is_empty()).then(|| format!("{subject}; keep waiting with: {}", commands.join("; ")))
     }
+}
+
+/// The output of a deployment below a heading. Empty without output.
+fn output_section(deployment: &Deployment, lines: &[String]) -> Vec<String> {
+    let heading = (!lines.is_empty()).then(|| format!("last output of {}:", deployment.full_name()));
+    heading.into_iter().chain(lines.iter().map(|line| format!("  {line}"))).collect()
 }
 
 fn goal_text(wait: &Wait<'_>) -> String {

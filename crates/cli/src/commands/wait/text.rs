@@ -1,11 +1,13 @@
 //! Describes deployments in sentences and table rows.
 
+use std::collections::BTreeSet;
+
 use ring_api::client::Client;
 use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus};
 use ring_api::query::{HealthCheckQuery, LogQuery};
-use ring_types::{DeploymentStatus, Kind};
+use ring_types::{DeploymentStatus, InstanceId, Kind};
 
-use super::goal::{has_start_problem, is_successful, last_crash, needs_user_action};
+use super::goal::{has_crashed, has_start_problem, is_successful, last_crash, needs_user_action};
 use super::indexes;
 use crate::commands::scheduled::start_hint;
 use crate::error::CliError;
@@ -82,12 +84,23 @@ fn crash_summary(deployment: &Deployment, exit: &ExitStatus) -> String {
 }
 
 /// Missing logs are not an error: the deployment may not have started, or its node may be lost.
-async fn last_lines(client: &Client, deployment: &Deployment, index: Option<u32>) -> Vec<String> {
+pub(super) async fn last_lines(client: &Client, deployment: &Deployment, index: Option<u32>) -> Vec<String> {
     let query = LogQuery { tail: Some(LAST_LINES), index, ..LogQuery::default() };
-    let (lines, _) = client.logs(deployment.id, &query).await.unwrap_or_default();
+    let (mut lines, _) = client.logs(deployment.id, &query).await.unwrap_or_default();
+    let with_output: BTreeSet<_> = lines.iter().map(|line| line.instance).collect();
+    if let Some(instance) = failed_instance(deployment, &with_output) {
+        lines.retain(|line| line.instance == instance);
+    }
     let surplus = lines.len().saturating_sub(LAST_LINES as usize);
     let label = index.map(|index| format!("index {index} | ")).unwrap_or_default();
     lines.into_iter().skip(surplus).map(|line| format!("{label}{}", line.line)).collect()
+}
+
+/// The instance that explains the failure of a worker: the newest that has crashed, else the newest that is not ready. The output
+/// of all instances would repeat the cause for each crash, or hide it between the lines of healthy replicas.
+fn failed_instance(deployment: &Deployment, with_output: &BTreeSet<InstanceId>) -> Option<InstanceId> {
+    let candidates = deployment.instances.iter().filter(|one| deployment.kind == Kind::Worker && with_output.contains(&one.id));
+    candidates.min_by_key(|one| (!has_crashed(one), one.ready)).map(|one| one.id)
 }
 
 /// The last probe of each failed health check. Equal results of several instances appear once.
@@ -252,6 +265,18 @@ mod tests {
         waits.instances = Vec::new();
         waits.message = Some("no suitable node for 3 of its instances".to_owned());
         assert_eq!(row(&waits, 14), "production/api  pending      2/3  no suitable node for 3 of its instances");
+    }
+
+    #[test]
+    fn the_output_of_a_worker_comes_from_its_failed_instance() {
+        let mut worker = worker();
+        let (ready, unready) = (worker.instances[0].id, worker.instances[1].id);
+        let both = BTreeSet::from([ready, unready]);
+        assert_eq!(failed_instance(&worker, &both), Some(unready));
+        worker.instances[0].exit_status = job().exit_status;
+        assert_eq!(failed_instance(&worker, &both), Some(ready), "a crash has priority");
+        assert_eq!(failed_instance(&worker, &BTreeSet::from([unready])), Some(unready), "the crashed one has no output");
+        assert_eq!(failed_instance(&job(), &BTreeSet::from([job().instances[0].id])), None, "a job shows all attempts");
     }
 
     #[test]
