@@ -53,6 +53,16 @@ pub(crate) fn in_words(identifier: &str) -> String {
     if identifier == "oom_killed" { "out of memory".to_owned() } else { identifier.replace('_', " ") }
 }
 
+/// The first names of a list, for sentences: `a, b, c and 5 more`.
+pub(crate) fn first_names<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
+    const MAX_NAMES: usize = 3;
+    let shown = names.by_ref().take(MAX_NAMES).collect::<Vec<_>>().join(", ");
+    match names.count() {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

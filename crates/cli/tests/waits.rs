@@ -347,9 +347,34 @@ fn deployments_with_the_former_content_of_a_config_are_named() {
         reply["outdated"] = json!([{ "namespace": "ci", "deployment": "web", "configs": ["nginx"] }]);
         if request.method == "POST" { Answer::Json(200, reply.to_string()) } else { script.answer(request) }
     });
-    let ran = apply(&stub, &manifest(&["web"]).replace("job", "worker"), &[]);
+    let ran = apply(&stub, &manifest(&["web"]).replace("job", "worker").replace("app:1", &pinned_image()), &[]);
     assert_eq!(ran.code, 0, "{}", ran.err);
     let expected =
         "warning: ci/web still uses the previous content of config nginx; restart it with: ring deployment restart ci/web\n";
     assert_eq!(ran.err, expected);
+}
+
+fn pinned_image() -> String {
+    format!("app@sha256:{}", "ab".repeat(32))
+}
+
+#[test]
+fn an_unchanged_manifest_says_once_that_its_tags_may_have_moved() {
+    let run = |outcome: &'static str, manifest: &str, options: &[&str]| {
+        let ready = json!({ "kind": "worker", "replicas": 1 });
+        let script = Script::new(outcome, vec![(FIRST, "api", vec![ready.clone()]), (SECOND, "web", vec![ready])]);
+        let ran = apply(&Stub::start(move |request| script.answer(request)), manifest, options);
+        assert!(ran.code == 0 && ran.out.lines().count() == 2, "{ran:?}");
+        ran.err
+    };
+    let tagged = manifest(&["api", "web"]).replace("job", "worker");
+    for options in [vec![], vec!["--wait"], vec!["--detach"]] {
+        let said = run("unchanged", &tagged, &options);
+        assert!(said.starts_with("the image tags of ci/api, ci/web may have moved"), "{said}");
+        assert_eq!(said.matches("ring deployment restart").count(), 1, "{said}");
+    }
+    let expected = "the image tag of ci/web may have moved, but an unchanged deployment keeps its image\n\
+                    hint: deploy the current image with: ring deployment restart ci/web\n";
+    assert_eq!(run("unchanged", &tagged.replacen("app:1", &pinned_image(), 1), &["--detach"]), expected);
+    assert_eq!(run("updated", &tagged, &["--detach"]), "");
 }

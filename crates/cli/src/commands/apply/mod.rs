@@ -1,6 +1,7 @@
 //! `ring apply`: applies manifests and waits for their deployments.
 
 pub(crate) mod files;
+mod image_tags;
 mod image_volumes;
 pub(crate) mod load;
 mod loaded;
@@ -113,10 +114,14 @@ async fn wait(
     reply: &ApplyReply,
     print_line: PrintLine,
 ) -> Result<WaitEnd, CliError> {
-    if args.detach && !args.rerun {
-        return Ok((Vec::new(), Ok(Reply::default())));
+    let groups = if args.detach && !args.rerun {
+        DeploymentGroups::default()
+    } else {
+        unchanged::group(client, &reply.deployments, args.rerun, print_line).await?
+    };
+    if let Some(note) = image_tags::note(manifest, &reply.deployments, args.rerun) {
+        print_note(&note);
     }
-    let groups = unchanged::group(client, &reply.deployments, args.rerun, print_line).await?;
     match (args.wait, args.detach) {
         (true, _) => {
             let output = if args.logs { JobOutput::follow(client, &jobs(manifest, &groups.active)) } else { JobOutput::none() };
