@@ -63,7 +63,10 @@ impl Script {
         if request.path.contains("/logs?tail=") || request.path.contains("/health-checks") {
             return Answer::Json(200, "[]".to_owned());
         }
-        let found = self.deployments.iter().find(|(id, ..)| request.path == format!("/deployments/{id}"));
+        let is_list = request.path.starts_with("/deployments?");
+        let found = self.deployments.iter().find(|(id, name, _)| {
+            request.path == format!("/deployments/{id}") || (is_list && request.path.ends_with(&format!("name={name}")))
+        });
         let Some((id, name, states)) = found else {
             return Answer::Problem(
                 404,
@@ -74,7 +77,9 @@ impl Script {
         let look = looks.entry(id).or_default();
         let state = &states[(*look).min(states.len() - 1)];
         *look += 1;
-        Answer::Json(200, deployment(id, name, state).to_string())
+        let shown = deployment(id, name, state);
+        let body = if is_list { json!([shown]) } else { shown };
+        Answer::Json(200, body.to_string())
     }
 }
 

@@ -10,7 +10,7 @@ use ring_types::{Condition, DeploymentStatus, Kind, StopCause};
 pub(crate) enum Until {
     /// The deployment has started or crashed, or needs an action of the user to start.
     Started,
-    /// A job has completed. All replicas of a worker are ready, and no update is in progress.
+    /// A job has completed. All replicas of a worker are ready, no update is in progress, and no old instance is left.
     Done,
     /// The deployment has this status.
     Status(DeploymentStatus),

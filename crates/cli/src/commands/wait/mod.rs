@@ -4,6 +4,7 @@ mod dependencies;
 mod goal;
 mod indexes;
 mod job_output;
+mod old_instances;
 mod report;
 mod request;
 mod stall;
@@ -25,6 +26,7 @@ pub(crate) use request::{Wait, WaitTarget};
 pub(crate) use text::{exit_summary, explain, start_warnings, summary};
 
 use goal::{GoalState, check_goal, has_start_problem};
+use old_instances::{OldByWorker, StopTimer};
 use report::WaitResult;
 use stall::StallDetector;
 use watcher::DeploymentWatcher;
@@ -90,7 +92,7 @@ impl Wait<'_> {
     }
 
     async fn follow(&self, state: &mut WaitState) -> Result<(), CliError> {
-        let mut watcher = DeploymentWatcher::start(self.client, &state.open);
+        let mut watcher = DeploymentWatcher::start(self.client, &state.open, self.until == Until::Done);
         let mut last_answer = Instant::now();
         loop {
             let found = tokio::select! {
@@ -105,7 +107,9 @@ impl Wait<'_> {
                 Ok(found) => {
                     last_answer = Instant::now();
                     state.stall.record(&found, last_answer);
+                    state.old.clone_from(watcher.old_instances());
                     self.apply_update(found, state).await?;
+                    state.check_old_instances(last_answer);
                 }
                 Err(error) if error.retryable() && last_answer.elapsed() < MAX_OUTAGE => {
                     state.display.show_problem(&error.to_string());
@@ -133,6 +137,7 @@ impl Wait<'_> {
                     let failed = dependencies::has_failed_dependency(self.client, deployment).await.unwrap_or(false);
                     if failed { GoalState::Failed } else { GoalState::Pending }
                 }
+                GoalState::Reached if state.old.contains_key(&deployment.id) => GoalState::Pending,
                 goal_state => goal_state,
             };
             if goal_state != GoalState::Pending {
@@ -180,6 +185,8 @@ struct WaitState {
     open: Vec<WaitTarget>,
     /// The last known state of the open deployments.
     last: Vec<Deployment>,
+    old: OldByWorker,
+    stop_timer: StopTimer,
     ended: WaitResult,
     display: ProgressDisplay,
     stall: StallDetector,
@@ -207,6 +214,8 @@ impl WaitState {
             total: watched.len(),
             open: watched,
             last: Vec::new(),
+            old: OldByWorker::new(),
+            stop_timer: StopTimer::default(),
             ended: WaitResult::default(),
             display: ProgressDisplay::start(),
             stall: StallDetector::start(Instant::now()),
@@ -227,6 +236,16 @@ impl WaitState {
         Ok(())
     }
 
+    /// Warns about old instances that do not stop.
+    fn check_old_instances(&mut self, now: Instant) {
+        for warning in self.stop_timer.record(&self.last, &self.old, now) {
+            self.display.suspend(|| print_warning(&warning));
+        }
+        if self.stop_timer.is_in_time() {
+            self.stall.reset(now);
+        }
+    }
+
     fn print_due_results(&mut self) {
         let is_due = |line: &&ResultLine| line.after_output_of.is_none_or(|job| !self.output.expects_more(job));
         let due = self.unprinted.iter().take_while(is_due).count();
@@ -234,8 +253,8 @@ impl WaitState {
     }
 
     fn into_result(mut self) -> WaitResult {
-        let (open, last) = (take(&mut self.open), take(&mut self.last));
-        WaitResult { total: self.total, open, last, followed: self.output.jobs().clone(), ..take(&mut self.ended) }
+        let (open, last, old) = (take(&mut self.open), take(&mut self.last), take(&mut self.old));
+        WaitResult { total: self.total, open, last, old, followed: self.output.jobs().clone(), ..take(&mut self.ended) }
     }
 
     fn record_result(&mut self, deployment: &Deployment, well: bool, until: Until) {

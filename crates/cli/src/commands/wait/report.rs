@@ -6,6 +6,7 @@ use ring_api::model::Deployment;
 use ring_types::DeploymentId;
 
 use super::goal::{Until, is_crashing};
+use super::old_instances::{self, OldByWorker};
 use super::request::{Wait, WaitTarget};
 use super::stall::STALL_TIMEOUT;
 use super::text::{Explanation, explain, failed_probes, last_lines, state_summary};
@@ -25,6 +26,7 @@ pub(super) struct WaitResult {
     pub(super) open: Vec<WaitTarget>,
     /// The last known state of the open deployments.
     pub(super) last: Vec<Deployment>,
+    pub(super) old: OldByWorker,
     /// Jobs whose output is already printed.
     pub(super) followed: BTreeSet<DeploymentId>,
 }
@@ -97,6 +99,7 @@ impl WaitResult {
         let mut lines = Vec::new();
         for deployment in &self.last {
             lines.push(format!("{} is {}", deployment.full_name(), state_summary(deployment)));
+            lines.extend(old_instances::awaited(deployment, &self.old).map(|left| format!("  ring {}", left.wait_text())));
             lines.extend(failed_probes(wait.client, deployment).await.into_iter().map(|probe| format!("  {probe}")));
             // Restarts have no limit by default, so the wait for a crashing worker ends with a timeout.
             if is_crashing(deployment) {

@@ -37,6 +37,11 @@ impl StallDetector {
         }
     }
 
+    /// Records progress that the deployments do not show.
+    pub(super) fn reset(&mut self, now: Instant) {
+        self.last = now;
+    }
+
     pub(super) fn has_stalled(&self, now: Instant) -> bool {
         now.duration_since(self.last) >= STALL_TIMEOUT
     }
