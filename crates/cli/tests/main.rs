@@ -18,4 +18,5 @@ mod reference;
 mod resources;
 mod short_commands;
 mod support;
+mod updates;
 mod waits;

@@ -5,19 +5,20 @@ mod goal;
 mod indexes;
 mod job_output;
 mod old_instances;
+mod progress;
 mod report;
 mod request;
 mod stall;
 mod text;
 mod watcher;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem::take;
 use std::time::Duration;
 
 use ring_api::client::Client;
 use ring_api::model::Deployment;
-use ring_types::{DeploymentId, DeploymentStatus, Kind, Span};
+use ring_types::{DeploymentId, DeploymentStatus, Span};
 use tokio::time::{Instant, timeout};
 
 pub(crate) use goal::{Until, needs_new_command};
@@ -27,6 +28,7 @@ pub(crate) use text::{exit_summary, explain, start_warnings, summary};
 
 use goal::{GoalState, check_goal, has_start_problem};
 use old_instances::{OldByWorker, StopTimer};
+use progress::ProgressLog;
 use report::WaitResult;
 use stall::StallDetector;
 use watcher::DeploymentWatcher;
@@ -82,7 +84,7 @@ impl Wait<'_> {
         watched: Vec<WaitTarget>,
         output: JobOutput,
     ) -> Result<(Vec<Deployment>, Option<CliError>), CliError> {
-        let mut state = WaitState::new(watched, output);
+        let mut state = WaitState::new(watched, output, self.until);
         let limit = self.timeout.unwrap_or(Duration::MAX);
         // After the limit, the open deployments remain in the state, and become the failure below.
         timeout(limit, self.follow(&mut state)).await.unwrap_or(Ok(()))?;
@@ -119,8 +121,7 @@ impl Wait<'_> {
             if state.open.is_empty() {
                 return state.finish_output().await;
             }
-            // The user of `ring run` expects an immediate start.
-            if state.output.is_attached() && state.last.iter().any(|job| job.placement_blocked) {
+            if state.is_rejected() {
                 return Ok(());
             }
             if self.timeout.is_none() && self.until == Until::Done && state.stall.has_stalled(Instant::now()) {
@@ -131,6 +132,7 @@ impl Wait<'_> {
 
     /// Moves finished deployments from the open ones to the results.
     async fn apply_update(&self, found: Vec<Deployment>, state: &mut WaitState) -> Result<(), CliError> {
+        state.print_steps(&found);
         for deployment in &found {
             let goal_state = match check_goal(self.until, deployment) {
                 GoalState::Pending if self.until == Until::Done && dependencies::reports_failed_dependency(deployment) => {
@@ -193,10 +195,7 @@ struct WaitState {
     output: JobOutput,
     /// The status of a job can arrive before its last output. Later results wait too, so that a dependent follows its dependency.
     unprinted: VecDeque<ResultLine>,
-    /// The last printed reason of each waiting deployment.
-    printed_reasons: Vec<(DeploymentId, Option<String>)>,
-    /// The last printed progress of each parallel job, in tenths.
-    printed_progress: BTreeMap<DeploymentId, u32>,
+    log: ProgressLog,
 }
 
 /// Ctrl-C cancels the future of a wait, so only a destructor can print the remaining results in every case.
@@ -209,9 +208,10 @@ impl Drop for WaitState {
 }
 
 impl WaitState {
-    fn new(watched: Vec<WaitTarget>, output: JobOutput) -> Self {
+    fn new(watched: Vec<WaitTarget>, output: JobOutput, until: Until) -> Self {
         Self {
             total: watched.len(),
+            log: ProgressLog::new(watched.len(), until == Until::Done),
             open: watched,
             last: Vec::new(),
             old: OldByWorker::new(),
@@ -221,8 +221,6 @@ impl WaitState {
             stall: StallDetector::start(Instant::now()),
             output,
             unprinted: VecDeque::new(),
-            printed_reasons: Vec::new(),
-            printed_progress: BTreeMap::new(),
         }
     }
 
@@ -293,34 +291,35 @@ impl WaitState {
         }
     }
 
-    /// Shows the open deployments on a terminal. Elsewhere, prints why a deployment waits whenever the reason changes.
+    /// Prints the steps of workers, unless a terminal shows their rows.
+    fn print_steps(&mut self, found: &[Deployment]) {
+        if !self.display.is_visible() {
+            for line in self.log.instance_lines(found, &self.old) {
+                print_note(&line);
+            }
+        }
+    }
+
+    /// Shows the open deployments on a terminal. Elsewhere, prints the changes of their status.
     fn update_display(&mut self, found: Vec<Deployment>) {
         let width = self.open.iter().map(|(_, name)| name.chars().count()).max().unwrap_or(0);
         self.last = found.into_iter().filter(|one| self.open.iter().any(|(id, _)| *id == one.id)).collect();
         for deployment in &self.last {
             if !self.output.is_attached() || deployment.status != DeploymentStatus::Running {
-                self.display.add_row(text::row(deployment, width));
-            }
-            let (id, reason) = (deployment.id, deployment.reason.clone());
-            if let Some(counts) = deployment.indexes.filter(|counts| counts.ended() > 0 && !self.display.is_visible()) {
-                // A log gets a line for each tenth, because a job can have thousands of indexes.
-                let tenths = counts.ended().saturating_mul(10) / counts.total();
-                if self.printed_progress.insert(id, tenths) != Some(tenths) {
-                    print_note(&format!("{}: {}", deployment.full_name(), indexes::progress(counts)));
-                }
-            }
-            let serves = deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running;
-            let is_rejected = self.output.is_attached() && deployment.placement_blocked;
-            let waits = reason.is_some() && !serves && !is_rejected;
-            if let Some(message) = deployment.message.as_deref().filter(|_| waits && !self.display.is_visible())
-                && !self.printed_reasons.contains(&(id, reason.clone()))
-            {
-                let verb = if message.starts_with("waits ") { "" } else { "waits: " };
-                print_note(&format!("{} {verb}{message}", deployment.full_name()));
-                self.printed_reasons.retain(|(known, _)| *known != id);
-                self.printed_reasons.push((id, reason));
+                let old = self.old.get(&deployment.id).map_or(0, |left| left.count);
+                self.display.add_row(text::row(deployment, old, width));
             }
         }
         self.display.redraw();
+        if !self.display.is_visible() && !self.is_rejected() {
+            for line in self.log.status_lines(&self.last, &self.old) {
+                print_note(&line);
+            }
+        }
+    }
+
+    /// Whether no node can run the job of `ring run`. Its user expects an immediate start.
+    fn is_rejected(&self) -> bool {
+        self.output.is_attached() && self.last.iter().any(|job| job.placement_blocked)
     }
 }

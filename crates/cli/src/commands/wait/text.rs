@@ -122,14 +122,15 @@ pub(super) async fn failed_probes(client: &Client, deployment: &Deployment) -> V
     lines
 }
 
-/// A row with the name, status, ready replicas, nodes and message of a deployment.
-pub(super) fn row(deployment: &Deployment, width: usize) -> String {
+/// A row with the name, status, ready replicas, old instances, nodes and message of a deployment.
+pub(super) fn row(deployment: &Deployment, old: u32, width: usize) -> String {
     let replicas = match deployment.kind {
         Kind::Worker => format!("{}/{}", ready(deployment), deployment.desired_replicas),
         Kind::Job => deployment.indexes.map(indexes::progress).unwrap_or_default(),
     };
     let reason = deployment.message.iter().cloned();
-    let rest = Some(deployment.nodes().join(",")).filter(|nodes| !nodes.is_empty()).into_iter().chain(reason);
+    let nodes = Some(deployment.nodes().join(",")).filter(|nodes| !nodes.is_empty());
+    let rest = (old > 0).then(|| format!("{old} old left")).into_iter().chain(nodes).chain(reason);
     let (name, rest) = (deployment.full_name(), rest.collect::<Vec<_>>().join("  "));
     let text = format!("{name:<width$}  {:<9}  {replicas:>5}  {rest}", status_word(deployment));
     text.trim_end().to_owned()
@@ -259,12 +260,13 @@ mod tests {
 
     #[test]
     fn a_row_has_columns() {
-        assert_eq!(row(&worker(), 18), "production/api      running      2/3  host-1,host-2");
+        assert_eq!(row(&worker(), 0, 18), "production/api      running      2/3  host-1,host-2");
+        assert_eq!(row(&worker(), 2, 14), "production/api  running      2/3  2 old left  host-1,host-2");
         let mut waits = worker();
         waits.status = DeploymentStatus::Pending;
         waits.instances = Vec::new();
         waits.message = Some("no suitable node for 3 of its instances".to_owned());
-        assert_eq!(row(&waits, 14), "production/api  pending      2/3  no suitable node for 3 of its instances");
+        assert_eq!(row(&waits, 0, 14), "production/api  pending      2/3  no suitable node for 3 of its instances");
     }
 
     #[test]
