@@ -149,3 +149,36 @@ fn an_occupied_port_is_reported_at_once() {
     assert!(second.success(), "{}", second.stderr);
     assert!(second.stderr.contains(&format!("port {port} in use")), "{}", second.stderr);
 }
+
+#[test]
+fn an_update_ends_after_its_old_instance_and_a_failed_one_shows_its_output() {
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let write = |script: &str| {
+        let mut web = ring_testkit::work::worker("web", Runtime::Process, script);
+        web["health_checks"] = json!([{
+            "type": "command", "command": "true", "interval": "200ms", "timeout": "5s", "on_failure": "alert",
+            "min_healthy_time": "2s",
+        }]);
+        web["stop_grace"] = "2m".into();
+        web["restart"] = json!({ "max": 1, "backoff": "100ms", "max_backoff": "200ms" });
+        migrate_yaml(dir.path(), web).display().to_string()
+    };
+    let (ring, at) = (cluster.cli(), dir.path().display());
+    let on_stop = format!("until test -e {at}/open; do sleep 0.1; done; touch {at}/ended; exit 0");
+    let file = write(&format!("trap '{on_stop}' TERM; while :; do sleep 0.1; done"));
+    ring.ok(["apply", "-f", &file, "--wait"]).unwrap();
+
+    let file = write("exec sleep 1000");
+    let update = ring.spawn("ring apply", &dir.path().join("log"), ["apply", "-f", &file, "--wait"]).unwrap();
+    update.wait_log("test/web waits for the stop of 1 old instance on ", IN_TIME).unwrap();
+    assert!(update.exited().unwrap().is_none(), "{}", update.tail());
+    std::fs::write(dir.path().join("open"), "").unwrap();
+    let (status, log) = (update.wait_exit(IN_TIME).unwrap(), update.log().unwrap());
+    assert!(status.success() && dir.path().join("ended").exists(), "{log}");
+    assert!(log.ends_with("1 old instance has stopped (1 of 1 ready, 0 old left)\ndeployment test/web running\n"), "{log}");
+
+    let file = write("echo the-real-cause; exit 1");
+    let failed = ring.run(["apply", "-f", &file, "--wait", "--logs"]).unwrap();
+    assert_eq!((failed.code, failed.stderr.matches("the-real-cause").count()), (Some(1), 1), "{}", failed.stderr);
+}
