@@ -36,7 +36,10 @@ fn apply(states: Vec<Vec<Value>>, timeout: &str) -> Ran {
     let looks = AtomicUsize::new(0);
     let stub = Stub::start(move |request| {
         let body = if request.method == "POST" {
-            let applied = |one: &Value| json!({ "label": one["name"], "id": one["id"], "namespace": "ci", "name": one["name"], "outcome": "updated" });
+            let applied = |one: &Value| {
+                let name = &one["name"];
+                json!({ "label": name, "id": one["id"], "namespace": "ci", "name": name, "outcome": "updated" })
+            };
             let all: Vec<_> = states[0].iter().filter(|one| one["id"] != OLD).map(applied).collect();
             json!({ "deployments": all, "revision": 7 })
         } else if request.path.starts_with("/deployments?") {
