@@ -67,7 +67,7 @@ pub(crate) enum Command {
     Delete(delete::DeleteArgs),
     /// List running deployments with their instances
     Ps(deployment::ps::Ps),
-    /// Print the output of a deployment from all its nodes
+    /// Print or search the output of deployments from all their nodes
     Logs(deployment::logs::Logs),
     /// Run a command in a running instance, and return its exit code
     Exec(deployment::exec::Exec),

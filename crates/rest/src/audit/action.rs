@@ -25,6 +25,8 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::POST, "/secrets/rotate-key", "data-key.rotate"),
     (Method::POST, "/namespaces/{name}/prune", "namespace.prune"),
     (Method::GET, "/namespaces/{name}/audit", "namespace.audit"),
+    (Method::GET, "/namespaces/{name}/logs", "namespace.logs"),
+    (Method::DELETE, "/namespaces/{name}/logs", "namespace.delete_logs"),
     (Method::PUT, "/namespaces/{name}/security", "namespace.security"),
     (Method::PUT, "/namespaces/{name}/network", "namespace.network"),
     (Method::POST, "/users/me/password", "user.change_password"),

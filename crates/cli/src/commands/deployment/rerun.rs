@@ -21,7 +21,7 @@ use crate::time::parse_duration;
 pub(crate) struct Rerun {
     #[command(flatten)]
     deployment: DeploymentArg,
-    /// Repeat only the indexes of a parallel job that did not complete; the earlier output of all indexes is deleted
+    /// Repeat only the indexes of a parallel job that did not complete; the earlier output of all indexes is archived
     #[arg(long)]
     failed: bool,
     /// Wait until the job has completed; fail if it fails
