@@ -345,8 +345,9 @@ impl Sim {
         let wanted = super::scaling::expected_replicas(deployment) as usize;
         // With data or `stop_first`, they stay in place of the old instances of their slots.
         let holds_slots = state.has_slot_data(deployment) || named.iter().any(|d| d.replaces_by_slot());
-        // Each new instance is checked against the parallelism of its time, so there is no upper limit here.
-        let right = count == wanted || (held > 0 && count + held >= wanted + usize::from(!holds_slots));
+        let parallelism = named.iter().map(|d| d.update_parallelism()).fold(deployment.update_parallelism(), u32::max) as usize;
+        let totals = if holds_slots { wanted..=wanted + parallelism - 1 } else { wanted + 1..=wanted + parallelism };
+        let right = count == wanted || (held > 0 && (totals.contains(&(count + held)) || count + held == wanted + 1));
         (!right).then_some("a worker has too few or too many instances")
     }
 
