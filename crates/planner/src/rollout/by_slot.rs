@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use ring_state::{Deployment, Instance, State, may_start};
-use ring_types::{Goal, InstanceId, StopCause};
+use ring_types::{Goal, InstanceId, InstanceState, StopCause};
 
 use super::pairs::{OtherVersions, SlotUse};
 use crate::deployment::{DeploymentPlanner, NewInstance, PlacementMode, view};
@@ -26,6 +26,16 @@ fn is_served(state: &State, worker: &Deployment, slot: u32) -> bool {
 fn is_taken(state: &State, child: &Deployment, slot: u32) -> bool {
     let has_taken = |i: &Instance| i.goal < Goal::Remove && (!i.hold || (i.prepared && i.state.is_live()));
     state.instances_of_slot(child.id, slot).any(|i| has_taken(i))
+}
+
+/// Returns true if an old instance is about to create the anonymous volumes of a slot, which a restart must continue with. A new
+/// instance would be prepared with other volumes until the old one has reported them.
+fn awaits_volumes(state: &State, worker: &Deployment, slot: u32) -> bool {
+    let shares_volumes =
+        |old: &Instance| state.deployment(old.deployment).is_some_and(|d| d.volume_owner() == worker.volume_owner());
+    state.keeps_anonymous_volumes(worker)
+        && state.volume_home(worker, slot).is_none_or(|home| home.volumes.is_empty())
+        && state.slot_writers(worker, slot).any(|old| old.state < InstanceState::Running && shares_volumes(old))
 }
 
 impl DeploymentPlanner<'_, '_> {
@@ -43,7 +53,8 @@ impl DeploymentPlanner<'_, '_> {
             missing.sort_by_cached_key(|one| is_served(state, worker, one.slot));
             let down = missing.partition_point(|one| !is_served(state, worker, one.slot));
             let limit = self.max_new.map_or(usize::MAX, |limit| (limit as usize).saturating_sub(self.slots_in_backoff(missing)));
-            missing.truncate(down.max(limit));
+            missing.truncate(down.max(limit).min(self.max_new.map_or(usize::MAX, |limit| limit as usize)));
+            missing.retain(|one| !awaits_volumes(state, worker, one.slot));
         } else if !self.creates_on_hold() {
             let child = state.child_of(worker).filter(|child| child.replaces_by_slot());
             missing.retain(|one| {

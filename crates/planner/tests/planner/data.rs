@@ -108,6 +108,32 @@ fn a_restart_before_the_first_report_continues_with_the_volumes_of_the_image() {
 }
 
 #[test]
+fn a_restart_prepares_a_slot_only_after_its_old_instance_has_reported_its_volumes() {
+    let mut world = World::current(3);
+    let old = world.create(gated("db", 2, "volume"));
+    world.settle();
+    let started = world.live(old);
+    let report = |world: &mut World, index: usize| {
+        let id = started[index].id;
+        world.claim(id);
+        let volumes = [("/var/lib/db".to_owned(), id.to_string())].into();
+        world.send_report(InstanceReport {
+            started_at: Some(world.now),
+            volumes,
+            ..InstanceReport::new(id, InstanceState::Running)
+        });
+    };
+    report(&mut world, 0);
+    world.ready(started[0].id);
+    world.restart_or_rollback(old, Command::RestartDeployment).unwrap();
+    world.settle();
+    assert!(world.live(world.db()).is_empty(), "one slot has unknown volumes, and the other one must keep serving");
+    report(&mut world, 1);
+    world.run_for(60);
+    assert_eq!(world.data(), started.iter().map(|i| (i.slot, (i.node, vec![i.id.to_string()]))).collect());
+}
+
+#[test]
 fn scaling_before_the_first_report_does_not_give_up_the_volumes_of_the_image() {
     let mut world = World::current(3);
     world.create(gated("db", 1, "volume"));
