@@ -42,7 +42,8 @@ fn can_prepare(state: &State, child: &Deployment, evicted: &Instance) -> bool {
 /// Returns true if the new version needs another instance and nothing but capacity can prevent it.
 fn needs_next_instance(state: &State, child: &Deployment, progress: RolloutProgress, placer: &Placer<'_>) -> bool {
     let short = progress.unready == 0 && progress.ready < child.desired_replicas();
-    let may_grow = state.surge(&child.spec.namespace, &child.spec.name) != Some(0);
+    // With more instances than replicas, a surplus one is about to stop, and may free enough capacity.
+    let may_grow = state.surge(&child.spec.namespace, &child.spec.name).is_none_or(|free| free >= child.update_parallelism());
     short
         && may_grow
         && !placer.has_created(child.id)
