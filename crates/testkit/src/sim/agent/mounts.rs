@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ring_agent::{Assignment, Desired, Phase};
 use ring_runtime::Observed;
-use ring_types::{InstanceId, InstanceState};
+use ring_types::{Goal, InstanceId, InstanceState};
 
 use super::super::data::{IMAGE_WITH_VOLUME, Mount, Storage};
 use super::super::network::Grant;
@@ -54,17 +54,20 @@ impl Sim {
 impl Agent {
     /// Returns true if an instance with data has to wait for an instance that the cluster has given up.
     pub(super) fn has_other_writer(&self, instance: InstanceId) -> bool {
-        let has_data = self.runtime.get(&instance).is_some_and(|container| container.mount.is_some());
+        let Some(own) = self.runtime.get(&instance).filter(|container| container.mount.is_some()) else { return false };
         let is_given_up = |other: &InstanceEntry| match &other.desired {
             Desired::Unknown => false,
             Desired::Unassigned => true,
-            Desired::Assigned(assignment) => assignment.state >= InstanceState::Lost,
+            // In the simulation, only the versions of one name share data.
+            Desired::Assigned(old) => {
+                old.state >= InstanceState::Lost && (old.goal != Goal::Run || old.spec.name == own.spec.name)
+            }
         };
         let may_run = |id: &InstanceId, other: &InstanceEntry| match (self.ledger.get(id).map(|r| r.phase), &other.observed) {
             _ if other.volatile.process_ended => false,
             (_, Some(Observed::Running { .. })) | (None | Some(Phase::Starting | Phase::Started), None) => true,
             _ => false,
         };
-        has_data && self.known.iter().any(|(id, other)| *id != instance && is_given_up(other) && may_run(id, other))
+        self.known.iter().any(|(id, other)| *id != instance && is_given_up(other) && may_run(id, other))
     }
 }
