@@ -63,6 +63,7 @@ fn a_changed_config_restarts_the_workers_that_follow_it() {
 
     let changed = apply("second\n");
     assert!(changed.success() && changed.stderr.contains("stays"), "{}", changed.stderr);
-    wait::until(IN_TIME, "the restart", || seen("follows") == "first\nsecond\n").unwrap();
+    assert!(changed.stdout.contains("test/follows updated"), "{}", changed.stdout);
+    assert_eq!(seen("follows"), "first\nsecond\n", "the command must wait for the restart");
     assert_eq!(seen("stays"), "first\n");
 }

@@ -3,6 +3,7 @@
 mod changes;
 mod outdated;
 mod plan;
+mod restarts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -73,6 +74,7 @@ async fn apply_deployments(
         for one in &mut applied.deployments {
             one.warnings.extend(after.deployment(one.id).and_then(|new| data_warnings::discarded(&view.state, new)));
         }
+        restarts::follow(&app, &manifest, &mut applied.deployments).await;
     }
     Ok(Json(ApplyAnswer::Applied(applied)))
 }
