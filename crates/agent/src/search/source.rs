@@ -136,7 +136,7 @@ impl Source {
             }
             Ok(None) => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                self.report("the archived output was deleted".to_owned(), true)
+                self.report("the archived output was deleted".to_owned(), true);
             }
             Err(error) => {
                 self.report(format!("cannot read the archived output: {error}"), error.kind() == io::ErrorKind::InvalidData);
