@@ -207,6 +207,11 @@ export interface components {
             secret?: string | null;
             url: string;
         };
+        DeletedLogs: {
+            bytes: number;
+            gaps?: components["schemas"]["LogSearchGap"][];
+            instances: number;
+        };
         Delivery: {
             at: components["schemas"]["Timestamp"];
             attempts: number;
@@ -532,6 +537,22 @@ export interface components {
             stream?: components["schemas"]["LogStream"];
             timestamp?: components["schemas"]["Timestamp"] | null;
         };
+        LogSearchEnd: {
+            complete: boolean;
+            instances: number;
+        };
+        LogSearchEvent: {
+            deployment?: string | null;
+            end?: components["schemas"]["LogSearchEnd"] | null;
+            gap?: components["schemas"]["LogSearchGap"] | null;
+            line?: components["schemas"]["LogLine"] | null;
+        };
+        LogSearchGap: {
+            instance?: components["schemas"]["Id"] | null;
+            node: string;
+            permanent?: boolean;
+            reason: string;
+        };
         LogStream: "stdout" | "stderr";
         LoginReply: {
             expires_at?: components["schemas"]["Timestamp"] | null;
@@ -643,6 +664,7 @@ export interface components {
             ulimits?: {
                 [key: string]: number | components["schemas"]["ManifestUlimit"];
             };
+            update?: components["schemas"]["ManifestUpdate"];
             volumes?: (components["schemas"]["ManifestMount"] | (string | number | boolean))[];
         };
         ManifestDevice: {
@@ -742,6 +764,11 @@ export interface components {
         ManifestUlimit: {
             hard: number;
             soft: number;
+        };
+        ManifestUpdate: {
+            deadline?: string;
+            order?: "start_first" | "stop_first";
+            parallelism?: number | string;
         };
         ManifestUser: {
             group?: number;
