@@ -64,6 +64,9 @@ fn each_line_outlives_updates_and_crashes_but_not_its_namespace() {
     ring.ok(["namespace", "create", "other"]).unwrap();
     assert_eq!(ring.ok(["logs", "-n", "other", "--all"]).unwrap(), "");
 
+    let invalid = ring.run(["logs", "-n", "test", "--grep", "("]).unwrap();
+    assert!(invalid.code == Some(1) && invalid.stderr.starts_with("error: --grep: the pattern"), "{}", invalid.stderr);
+
     // Line 1 is on the first node, and line 21 on the second one.
     let away = cluster.agent(1);
     away.stop().unwrap();

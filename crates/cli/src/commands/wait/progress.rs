@@ -186,7 +186,8 @@ impl ProgressLog {
         let (reason, message) = (deployment.reason.as_ref()?, deployment.message.as_deref()?);
         let serves = deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running;
         let is_known = if self.is_detailed {
-            self.reasons.get(&deployment.id) == Some(reason)
+            // A crashing version returns to this reason after each restart.
+            self.reasons.get(&deployment.id).is_some_and(|known| known == reason || reason == "rolling_out")
         } else {
             self.reasons.values().any(|known| known == reason)
         };
@@ -241,6 +242,16 @@ mod tests {
         assert!(lines(&mut log, 0, 3, 3).is_empty());
         let failed = Deployment { status: DeploymentStatus::Failed, rollout: Some(RolloutPhase::Failed), ..worker() };
         assert!(log.instance_lines(&[failed], &OldByWorker::new()).is_empty());
+    }
+
+    #[test]
+    fn a_crash_loop_during_an_update_repeats_no_reason() {
+        let (mut log, old) = (ProgressLog::new(1, true), OldByWorker::new());
+        let lines = ["rolling_out", "exit_code", "rolling_out", "exit_code"].map(|reason| {
+            let (reason, message) = (Some(reason.to_owned()), Some(reason.to_owned()));
+            log.status_lines(&[Deployment { status: DeploymentStatus::Creating, reason, message, ..worker() }], &old)
+        });
+        assert_eq!(lines.concat(), ["production/api waits: rolling_out", "production/api waits: exit_code"]);
     }
 
     #[test]

@@ -171,6 +171,15 @@ impl Targets {
             let message = "the control node has an older release, which can neither search nor archive output";
             return failure(message, Vec::new(), "upgrade the cluster, or name one deployment without --all, --until and --grep");
         }
+        if let ClientError::Problem(problem) = &error
+            && let Some(reason) = problem.detail.strip_prefix("query parameter 'grep': ")
+        {
+            return failure(
+                &format!("--grep: {reason}"),
+                Vec::new(),
+                "write \\ before each of ( ) [ ] { } . * + ? that is plain text",
+            );
+        }
         // The namespace of a missing deployment can be a guess.
         let missing = if is(ErrorCode::NamespaceNotFound) { self.missing.pop() } else { None };
         missing.unwrap_or_else(|| error.into())
