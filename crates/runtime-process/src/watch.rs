@@ -29,7 +29,11 @@ impl Shared {
         loop {
             match self.observe(instance).await {
                 // A shim exits after it has recorded the exit. Without a shim, the process itself is watched.
-                Ok(State::Running(starting, Some(started))) if !starting.shim.alive() => wait_exit(started.process).await,
+                Ok(State::Running(starting, Some(started))) if !starting.shim.alive() => {
+                    // The shim may have ended before this task first saw it.
+                    self.changed(instance);
+                    wait_exit(started.process).await;
+                }
                 Ok(State::Starting(starting) | State::Running(starting, _)) if starting.shim.alive() => {
                     wait_exit(starting.shim).await;
                     self.changed(instance);
