@@ -47,7 +47,7 @@ pub(super) fn route() -> UtoipaMethodRouter<App> {
     params(("name" = String, Path), ("deployment" = Option<String>, Query), ("all" = Option<bool>, Query),
         ("since" = Option<String>, Query), ("until" = Option<String>, Query), ("grep" = Option<String>, Query),
         ("tail" = Option<u32>, Query), ("container" = Option<String>, Query), ("index" = Option<u32>, Query)),
-    responses((status = 200, content((String = "text/event-stream"))), (status = 409, body = ring_api::problem::Problem)))]
+    responses((status = 200, content(("text/event-stream"))), (status = 409, body = ring_api::problem::Problem)))]
 async fn search_namespace_logs(
     Shared(app): Shared<App>,
     caller: Caller,
