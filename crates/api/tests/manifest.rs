@@ -19,6 +19,10 @@ use ring_types::{
 };
 use serde_json::Value;
 
+fn canary(entry: &ParsedDeployment) -> ring_types::CanaryPolicy {
+    entry.spec.update.unwrap().canary.unwrap()
+}
+
 fn read(text: &str) -> ParsedManifest {
     let tree = Node::from_yaml(text).unwrap();
     ParsedManifest::from_tree(&tree).unwrap_or_else(|error| panic!("{text}: {error:?}"))
@@ -193,6 +197,15 @@ const ROWS: &[Row] = &[
     ("Update", "parallelism", "update: {parallelism: 25%}", |d| d.spec.update.unwrap().parallelism == UpdateParallelism::Percent(25)),
     ("Update", "order", "update: {order: stop_first}", |d| d.spec.update.unwrap().order == UpdateOrder::StopFirst),
     ("Update", "deadline", "update: {deadline: 2m}", |d| d.spec.update.unwrap().deadline == Some(Span::seconds(120))),
+    ("Update", "canary", "update: {canary: {}}", |d| canary(d) == ring_types::CanaryPolicy::default()),
+    ("Canary", "replicas", "update: {canary: {replicas: 25%}}", |d| canary(d).instances(9) == 3),
+    ("Canary", "weight", "update: {canary: {weight: 0}}", |d| canary(d).weight == 0),
+    ("Canary", "duration", "update: {canary: {duration: 5m}}", |d| canary(d).duration == Some(Span::seconds(300))),
+    ("Canary", "max_error_rate", "update: {canary: {max_error_rate: 0.5%}}", |d| canary(d).max_error_rate.0 == 50),
+    ("Canary", "keep_previous", "update: {canary: {replicas: 100%, keep_previous: 0s}}", |d| canary(d).keeps_previous_for() == Span::ZERO),
+    ("Deployment", "logs", "logs: {}", |d| d.spec.logs.archive && d.spec.logs.export),
+    ("Logs", "archive", "logs: {archive: false}", |d| !d.spec.logs.archive && d.spec.logs.export),
+    ("Logs", "export", "logs: {export: false}", |d| d.spec.logs.archive && !d.spec.logs.export),
     ("Restart", "max", "restart: {max: 9}", |d| d.spec.restart.max == 9),
     ("Restart", "backoff", "restart: {backoff: 2s}", |d| d.spec.restart.backoff == Span::seconds(2)),
     ("Restart", "max_backoff", "restart: {max_backoff: 5m}", |d| d.spec.restart.max_backoff == Span::seconds(300)),
@@ -285,7 +298,7 @@ fn servers_of_earlier_releases_get_no_short_forms() {
 #[test]
 fn every_field_has_a_row() {
     let tested: BTreeSet<_> = ROWS.iter().map(|(section, field, ..)| (*section, *field)).collect();
-    let elsewhere = ["Manifest", "Namespace", "Config"];
+    let elsewhere = ["Manifest", "Release", "Namespace", "Config"];
     for section in SECTIONS.iter().filter(|section| !elsewhere.contains(&section.title)) {
         for field in section.fields {
             assert!(tested.contains(&(section.title, field.name)), "{}.{} has no row", section.title, field.name);
@@ -297,6 +310,7 @@ fn every_field_has_a_row() {
 fn with_stray(section: &Section, field: &str) -> String {
     let inside = match section.title {
         "Manifest" => return format!("deployments: {{}}\n{field}: 1"),
+        "Release" => return format!("release: {{name: r, {field}: 1}}\ndeployments: {{}}"),
         "Namespace" => return format!("namespaces: {{a: {{{field}: 1}}}}\ndeployments: {{}}"),
         "Config" => return format!("configs: {{a: {{name: a, namespace: n, data: {{}}, {field}: 1}}}}\ndeployments: {{}}"),
         "Deployment" => format!("{field}: 1"),
@@ -314,6 +328,8 @@ fn with_stray(section: &Section, field: &str) -> String {
         "Placement" => format!("placement: {{{field}: 1}}"),
         "Restart" => format!("restart: {{{field}: 1}}"),
         "Update" => format!("update: {{{field}: 1}}"),
+        "Canary" => format!("update: {{canary: {{{field}: 1}}}}"),
+        "Logs" => format!("logs: {{{field}: 1}}"),
         "Dependency" => format!("depends_on: [{{deployment: x, {field}: 1}}]"),
         "Schedule" => format!("kind: job\n    schedule: {{cron: 0 0 * * *, {field}: 1}}"),
         "Concurrency" => format!("kind: job\n    concurrency: {{group: g, {field}: 1}}"),

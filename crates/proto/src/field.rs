@@ -238,6 +238,7 @@ scalars! {
     [u8; 32] as Vec<u8>: |v| v.to_vec(), digest;
     Timestamp as i64: |v| v.0, |v, _| Ok(Self(v));
     Span as u64: |v| v.0, |v, _| Ok(Self(v));
+    ring_types::ErrorRate as u32: |v| v.0, |v, _| Ok(Self(v));
     Cpu as u64: |v| v.0, |v, _| Ok(Self(v));
     Memory as u64: |v| v.0, |v, _| Ok(Self(v));
     MemberId as u64: |v| v.0, |v, _| Ok(Self(v));

@@ -1,19 +1,23 @@
 //! Conversion of deployment specifications.
 
 use ring_types::{
-    Autoscale, CheckAction, CheckKind, Concurrency, Constraint, ContainerOptions, Dependency, DependencyCondition, Device,
-    EnvValue, HealthCheck, ImageConfig, Kind, MountSpec, NetworkMode, OnNodeLoss, Overlap, Parallel, Permission, Placement, Port,
-    Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, RuntimeKind, Schedule, SecurityLevel, Specification, Spread,
-    Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, UserConfig, VolumeDriver, VolumeKind,
+    Autoscale, CanaryPolicy, CheckAction, CheckKind, Concurrency, Constraint, ContainerOptions, Dependency, DependencyCondition,
+    Device, EnvValue, HealthCheck, ImageConfig, Kind, LogPolicy, MountSpec, NetworkMode, OnNodeLoss, Overlap, Parallel,
+    Permission, Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, RuntimeKind, Schedule,
+    SecurityLevel, Specification, Spread, Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, UserConfig, VolumeDriver,
+    VolumeKind,
 };
 
 message! {
     Specification => DeploymentSpec {
         namespace, name, kind, runtime, image, replicas, command, environment, ports, volumes, labels, resources, health_checks,
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
-        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data, update,
+        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data, update
+        ; logs
     }
-    UpdatePolicy => UpdatePolicy { parallelism, order, deadline }
+    UpdatePolicy => UpdatePolicy { parallelism, order, deadline, canary }
+    CanaryPolicy => CanaryPolicy { replicas, weight, duration, max_error_rate, keep_previous }
+    LogPolicy => LogPolicy { archive, export }
     Schedule => Schedule { cron, timezone, overlap, catch_up, keep }
     Parallel => Parallel { completions, parallelism, max_failed }
     Concurrency => Concurrency { group, limit }

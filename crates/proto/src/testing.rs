@@ -78,6 +78,7 @@ sample! {
     ring_types::ingress::PortSet: |s| s.one_of(&["none", "25,1024-65535"]).parse().unwrap();
     Timestamp: |s| Self(s.number() as i64);
     Span: |s| Self(s.number());
+    ring_types::ErrorRate: |s| Self(s.number() as u32);
     Cpu: |s| Self(s.number());
     Memory: |s| Self(s.number());
     MemberId: |s| Self(s.number());

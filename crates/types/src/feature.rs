@@ -106,6 +106,9 @@ features! {
         RollbackDigest = "a rollback to an image digest";
         NothingToUndo = "the rejection of a rollback after a failed update";
         JobParallelismInPlace = "a change of the parallelism of a job in place";
+        Releases = "a release";
+        Canaries = "a canary";
+        LogPolicy = "the field logs";
     }
 }
 
@@ -173,6 +176,7 @@ impl Specification {
             allow_from,
             routes,
             update,
+            logs,
         } = self;
         volumes.iter().flat_map(mount_features).chain(Feature::used([
             (schedule.is_some(), Feature::Schedules),
@@ -184,6 +188,8 @@ impl Specification {
             (stop_on_disconnect.is_some(), Feature::StopOnDisconnect),
             (*reschedule_with_data, Feature::RescheduleWithData),
             (update.is_some(), Feature::UpdatePolicy),
+            (update.is_some_and(|update| update.canary.is_some()), Feature::Canaries),
+            (!logs.is_default(), Feature::LogPolicy),
         ]))
     }
 }

@@ -4,6 +4,7 @@
 //! how the types are encoded.
 
 mod calendar;
+mod canary;
 mod cluster_version;
 mod container;
 mod data;
@@ -15,6 +16,7 @@ mod id;
 mod incarnation;
 pub mod ingress;
 mod job;
+mod log_policy;
 pub mod metrics;
 mod mount;
 mod name;
@@ -22,6 +24,7 @@ pub mod network;
 mod node;
 mod plural;
 mod quantity;
+mod release;
 mod released;
 mod schemas;
 mod security;
@@ -30,12 +33,14 @@ pub mod spec_limits;
 mod spec_parts;
 mod status;
 mod time;
+pub mod traffic;
 mod update;
 mod validate;
 mod violation;
 mod webhook;
 
 pub use calendar::{Calendar, CalendarError};
+pub use canary::{CanaryPolicy, ErrorRate};
 pub use cluster_version::ClusterVersion;
 pub use container::{ContainerOptions, Device, Ulimit};
 pub use error_text::without_error_number;
@@ -45,12 +50,14 @@ pub use health::{FailingCheck, Health};
 pub use id::*;
 pub use incarnation::{ClusterIncarnation, ClusterIncarnationError};
 pub use job::{Concurrency, IndexStatus, Overlap, Parallel, Schedule};
+pub use log_policy::LogPolicy;
 pub use mount::{MountSpec, Permission, VolumeDriver, VolumeKind, is_export};
 pub use name::{Name, NameError, invisible};
 pub use node::{NodeCapacity, NodeInfo, NodeStatus, RuntimeReport};
 #[doc(hidden)]
 pub use plural::counted;
 pub use quantity::{Cpu, Memory, QuantityError};
+pub use release::{OnReleaseFailure, ReleasePolicy, ReleaseStatus};
 pub use released::{DeploymentSpec, Volume};
 pub use security::{HostPaths, SecurityLevel, export_violation, security_violations};
 pub use spec::{Kind, NetworkMode, OnNodeLoss, RuntimeKind, Specification};

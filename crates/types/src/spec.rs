@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::ingress::Route;
 use crate::status::words;
 use crate::{
-    Autoscale, CheckKind, Concurrency, ContainerOptions, Dependency, EnvValue, HealthCheck, ImageConfig, MountSpec, Name,
-    Parallel, Placement, Port, Resources, RestartPolicy, Schedule, Span, UpdatePolicy, VolumeKind,
+    Autoscale, CheckKind, Concurrency, ContainerOptions, Dependency, EnvValue, HealthCheck, ImageConfig, LogPolicy, MountSpec,
+    Name, Parallel, Placement, Port, Resources, RestartPolicy, Schedule, Span, UpdatePolicy, VolumeKind,
 };
 
 /// Worker or job.
@@ -143,6 +143,9 @@ pub struct Specification {
     /// The pace of rolling updates. With it, a worker also has them without health checks. Requires cluster version 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdatePolicy>,
+    /// Requires cluster version 5, unless it is the default.
+    #[serde(default, skip_serializing_if = "LogPolicy::is_default")]
+    pub logs: LogPolicy,
 }
 
 impl Specification {
@@ -184,6 +187,7 @@ impl Specification {
             allow_from: Vec::new(),
             routes: Vec::new(),
             update: None,
+            logs: LogPolicy::default(),
         }
     }
 

@@ -5,8 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Span;
 use crate::status::words;
+use crate::{CanaryPolicy, Span};
 
 /// The pace of the rolling updates of a worker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +16,7 @@ pub struct UpdatePolicy {
     pub order: UpdateOrder,
     /// Longest time between two ready instances. `None`: the setting of the control node that accepted the update.
     pub deadline: Option<Span>,
+    pub canary: Option<CanaryPolicy>,
 }
 
 /// A number of slots.

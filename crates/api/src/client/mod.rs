@@ -18,6 +18,7 @@ mod nodes;
 mod ordered;
 mod proxy;
 mod relay;
+mod releases;
 mod replacement;
 mod resources;
 mod send;
@@ -34,6 +35,7 @@ pub use hosts::{BY_HOST, HostError, Hosts};
 pub use long_poll::Seen;
 #[doc(hidden)]
 pub use relay::Relay;
+pub use releases::ApplyOptions;
 pub use sse::Follow;
 pub use tls::{Trust, TrustError};
 

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{Name, Specification};
+use ring_types::{Name, ReleasePolicy, Specification};
 
 /// A valid manifest with all defaults filled in. It gains fields, so other programs use `Manifest`.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ParsedManifest {
+    /// With a release, the manifest has a deployment, and all its deployments and configs are in one namespace.
+    pub release: Option<ReleasePolicy>,
     /// Namespaces in the order of the text.
     pub namespaces: Vec<NamespaceEntry>,
     /// Configs in the order of the text.

@@ -58,7 +58,31 @@ impl ParsedManifest {
             return None;
         }
         manifest.check_deployments(reader);
+        manifest.check_release(reader);
         Some(manifest)
+    }
+
+    fn check_release(&self, reader: &mut Reader) {
+        let Some(release) = &self.release else { return };
+        let at = FieldPath::new("release", "manifest.release");
+        let Some(first) = self.deployments.first() else {
+            // Invalid deployments are missing here, and have their own violations.
+            if reader.violations.is_empty() {
+                reader.fail(&at, 0, Rule::Required, "a release needs a deployment: add one, or remove release");
+            }
+            return;
+        };
+        let deployments = self.deployments.iter().map(|one| ("deployment", &one.label, &one.spec.namespace));
+        let configs = self.configs.iter().map(|one| ("config", &one.label, &one.namespace));
+        if let Some((kind, label, other)) = deployments.chain(configs).find(|(.., namespace)| **namespace != first.spec.namespace)
+        {
+            let message = format!(
+                "release '{}' has one namespace, but deployment '{}' is in '{}' and {kind} '{label}' in '{other}': use one \
+                 manifest for each namespace",
+                release.name, first.label, first.spec.namespace
+            );
+            reader.fail(&at, 0, Rule::Mismatch, message);
+        }
     }
 
     /// Checks the rules that concern several deployments.

@@ -213,6 +213,9 @@ pub struct DeploymentDetails {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<ManifestDeployment>)]
     pub manifest: Option<serde_json::Map<String, serde_json::Value>>,
+    /// Name of the release that the deployment belongs to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
 }
 
 /// Names the schema that `manifest::request_schemas` puts in its place.
@@ -222,7 +225,7 @@ struct ManifestDeployment {}
 impl DeploymentDetails {
     /// Combines both parts.
     pub const fn new(deployment: Deployment, manifest: Option<serde_json::Map<String, serde_json::Value>>) -> Self {
-        Self { deployment, manifest }
+        Self { deployment, manifest, release: None }
     }
 }
 

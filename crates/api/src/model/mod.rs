@@ -23,10 +23,12 @@ mod options;
 mod overview;
 mod plan;
 mod rebalance;
+mod release;
 mod route_spec;
 mod schedule;
 mod session;
 mod stream;
+mod traffic;
 mod volume;
 mod webhook;
 
@@ -62,10 +64,15 @@ pub use plan::{
     ApplyAnswer, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance, PlannedNamespace,
 };
 pub use rebalance::{Move, MoveState, Rebalance, RebalanceRequest};
+pub use release::{
+    AbortRelease, AppliedRelease, ApplyDetails, PlanDetails, PromoteRelease, Release, ReleaseChange, ReleaseDetails, ReleaseDiff,
+    ReleaseEffect, ReleaseMember, ReleaseObject, ReleaseReply, RollbackRelease,
+};
 pub use route_spec::RouteSpec;
 pub use schedule::{RunOrigin, Schedule, ScheduleRun, StartRun};
 pub use session::{CreateSession, Session, SessionPeer};
 pub use stream::{DeploymentEvent, EventLevel, LogGap, LogGaps, LogItem, LogLine, LogStream};
+pub use traffic::{Canary, CanaryPhase, CanaryVersion, RouteTraffic, Traffic};
 pub use volume::{CreateVolume, Volume};
 pub use webhook::{CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook};
 

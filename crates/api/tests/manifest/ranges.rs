@@ -10,6 +10,8 @@ const NUMBERS: &[(&str, &str)] = &[
     ("autoscale.max", "autoscale: {min: 1, max: N, target_cpu: 50}"),
     ("autoscale.min", "autoscale: {min: N, max: 10000, target_cpu: 50}"),
     ("autoscale.target_cpu", "autoscale: {min: 1, max: 1, target_cpu: N}"),
+    ("canary.replicas", "update: {canary: {replicas: N}}"),
+    ("canary.weight", "update: {canary: {weight: N}}"),
     ("concurrency.limit", "kind: job, concurrency: {group: g, limit: N}"),
     ("deployment.completions", "kind: job, completions: N"),
     ("deployment.gpus", "gpus: N"),
@@ -88,11 +90,36 @@ fn a_zero_in_a_health_check_is_reported_at_its_field() {
 }
 
 #[test]
-fn an_update_needs_a_worker_and_a_deadline_above_zero() {
-    for (written, code) in [("kind: job, update: {}", "update.job"), ("update: {deadline: 0s}", "update.deadline.zero")] {
+fn each_rule_of_an_update_has_its_code() {
+    for (written, code) in [
+        ("kind: job, update: {}", "update.job"),
+        ("update: {deadline: 0s}", "update.deadline.zero"),
+        ("update: {canary: {duration: 0s}}", "update.canary.duration.zero"),
+        ("update: {canary: {keep_previous: 1m}}", "update.canary.keep_previous.mismatch"),
+        ("update: {order: stop_first, canary: {}}", "update.canary.ambiguous"),
+    ] {
         let tree = Node::from_yaml(&manifest(written)).unwrap();
         let Err(ManifestError::Invalid(found)) = ParsedManifest::from_tree(&tree) else { panic!("{written}") };
         assert_eq!(found.into_iter().map(|one| one.code).collect::<Vec<_>>(), [format!("deployment.{code}")]);
+    }
+}
+
+#[test]
+fn a_release_has_deployments_and_one_namespace() {
+    let read = |text: &str| ParsedManifest::from_tree(&Node::from_yaml(text).unwrap());
+    for (written, on_failure) in [("shop", "keep"), ("{name: shop, on_failure: rollback}", "rollback")] {
+        let text = format!("release: {written}\ndeployments: {{w: {{image: i}}}}");
+        let release = read(&text).unwrap().release.unwrap();
+        assert_eq!((release.name.as_str(), release.on_failure.as_str()), ("shop", on_failure));
+        assert_eq!(Schema::new().errors(&text), [""; 0]);
+    }
+    for (rest, code) in [
+        ("deployments: {}", "manifest.release.required"),
+        ("deployments: {a: {image: i}, b: {image: i, namespace: n}}", "manifest.release.mismatch"),
+        ("deployments: {a: {image: i}}\nconfigs: {c: {namespace: n, data: {k: v}}}", "manifest.release.mismatch"),
+    ] {
+        let Err(ManifestError::Invalid(found)) = read(&format!("release: shop\n{rest}")) else { panic!("{rest}") };
+        assert_eq!(found.into_iter().map(|one| one.code).collect::<Vec<_>>(), [code]);
     }
 }
 

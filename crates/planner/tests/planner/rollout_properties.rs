@@ -63,7 +63,7 @@ fn version(replicas: u32, image: &str, port: Option<u32>, update: Option<UpdateP
 }
 
 fn policy(parallelism: u32, order: UpdateOrder) -> UpdatePolicy {
-    UpdatePolicy { parallelism: UpdateParallelism::Count(parallelism), order, deadline: None }
+    UpdatePolicy { parallelism: UpdateParallelism::Count(parallelism), order, ..UpdatePolicy::default() }
 }
 
 struct Rolling {

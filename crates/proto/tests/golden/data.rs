@@ -65,7 +65,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 5] {
 
 fn restarted() -> Deployment {
     let spec = |parallelism, order, deadline| {
-        Arc::new(Specification { update: Some(UpdatePolicy { parallelism, order, deadline }), ..spec::plain() })
+        Arc::new(Specification { update: Some(UpdatePolicy { parallelism, order, deadline, canary: None }), ..spec::plain() })
     };
     let previous = PreviousVersion {
         spec: spec(UpdateParallelism::Count(3), UpdateOrder::StartFirst, None),

@@ -74,6 +74,7 @@ pub(crate) fn full() -> Specification {
         reschedule_with_data: false,
         routes: Vec::new(),
         update: None,
+        logs: ring_types::LogPolicy::default(),
     }
 }
 

@@ -12,6 +12,7 @@ use super::health_check::HEALTH_CHECK;
 use super::image::{IMAGE_CONFIG, ImageFields};
 use super::job::{CONCURRENCY, ParallelFields, SCHEDULE};
 use super::lifecycle::{DEPENDENCY, RESTART, UPDATE};
+use super::logs::LOGS;
 use super::mount::MOUNT;
 use super::network::{NETWORK, NetworkFields, PORT};
 use super::placement::{AUTOSCALE, PLACEMENT, RESOURCES};
@@ -44,7 +45,7 @@ table! {
         spec: Specification {
             image, runtime, kind, replicas, command, environment, ports, routes, volumes, labels, resources, health_checks,
             autoscale, placement, restart, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, concurrency,
-            update,
+            update, logs,
             // The bindings above stand for these fields. Add no other field to this list.
             name: _, namespace: _, config: _, network: _, allow_from: _, on_node_loss: _, reschedule_with_data: _,
             parallel: _, container: _,
@@ -80,6 +81,7 @@ table! {
         "A job uses only the delays, between the attempts that `retries` allows.", restart;
     "update": UPDATE.shape(), "none",
         "Only for workers. With this field, a worker also has rolling updates without health checks.", update, since UpdatePolicy;
+    "logs": LOGS.shape(), "archive and export", "", logs, write unless_default, since LogPolicy;
     "timeout": DURATION, "none", "Only for jobs. ring stops a job after this time, and the job has failed.", timeout;
     "retries": integer(0, MAX_RETRIES), "0", "Only for jobs. Number of further attempts after a failure.", retries;
     "depends_on": list(&[DEPENDENCY.shape()]).at_most(MAX_DEPENDENCIES), "none",

@@ -1,13 +1,13 @@
 //! The conditions for a start, for restarts and for updates.
 
 use ring_types::spec_limits::MAX_REPLICAS;
-use ring_types::{Dependency, DependencyCondition, Name, RestartPolicy, UpdateOrder, UpdateParallelism, UpdatePolicy};
-use serde_json::Value as Json;
+use ring_types::{Dependency, DependencyCondition, Name, RestartPolicy, UpdateOrder, UpdatePolicy};
 
+use super::release::CANARY;
 use crate::manifest::syntax::Node;
 use crate::manifest::table::Shape::{Either, Words};
 use crate::manifest::table::shape::{DURATION, NAME, PERCENTAGE, integer};
-use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, ToJson, table};
+use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table};
 
 table! {
     RESTART: RestartPolicy = RestartPolicy { max, backoff, max_backoff },
@@ -26,7 +26,7 @@ impl FromNode for RestartPolicy {
 }
 
 table! {
-    UPDATE: UpdatePolicy = UpdatePolicy { parallelism, order, deadline },
+    UPDATE: UpdatePolicy = UpdatePolicy { parallelism, order, deadline, canary },
     "Update",
     "The pace of [rolling updates](../how-to/workers.md#pace-of-an-update). A change of these fields replaces no instance.";
     "parallelism": Either(&[integer(1, MAX_REPLICAS), PERCENTAGE]), "1",
@@ -35,26 +35,12 @@ table! {
         "With `stop_first`, the old instance of a slot ends before the new one starts. Slots with data always stop first.", order;
     "deadline": DURATION, "the setting of the control node, `10m`",
         "The update fails if no further instance becomes ready within this time plus `start_period`.", deadline;
+    "canary": CANARY.shape(), "none", "The update continues only after a trial of the new version.", canary, since Canaries;
 }
 
 impl FromNode for UpdatePolicy {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
         UPDATE.parse(Self::default(), reader, node, at)
-    }
-}
-
-impl FromNode for UpdateParallelism {
-    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
-        reader.parse(node, at)
-    }
-}
-
-impl ToJson for UpdateParallelism {
-    fn to_json(&self) -> Json {
-        match self {
-            Self::Count(count) => Json::from(*count),
-            Self::Percent(_) => Json::from(self.to_string()),
-        }
     }
 }
 

@@ -11,10 +11,12 @@ mod ignored;
 mod image;
 mod job;
 mod lifecycle;
+mod logs;
 mod mount;
 mod name;
 mod network;
 mod placement;
+mod release;
 mod root;
 mod route;
 

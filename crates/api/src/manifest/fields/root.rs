@@ -1,21 +1,22 @@
 //! The top level of a manifest, and the list of all tables.
 
 use super::{
-    config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, mount, network, placement,
-    route,
+    config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, logs, mount, network,
+    placement, release, route,
 };
 use crate::manifest::entries::ParsedManifest;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
-use crate::manifest::table::Shape::Nothing;
-use crate::manifest::table::shape::map;
+use crate::manifest::table::Shape::{Either, Nothing};
+use crate::manifest::table::shape::{NAME, map};
 use crate::manifest::table::{Layout, Section, table};
 
 table! {
-    input MANIFEST: ParsedManifest = ParsedManifest { namespaces, configs, deployments },
+    input MANIFEST: ParsedManifest = ParsedManifest { release, namespaces, configs, deployments },
     "Manifest",
     "The keys of the maps are labels for the reader. An object is identified by its namespace and name. A single deployment \
      without `deployments:` is also valid. Several YAML documents are merged. In the manifest, namespaces, configs and \
      deployments, fields that start with `x-` are ignored.";
+    "release": Either(&[release::RELEASE.shape(), NAME]), "none", "Each apply becomes an entry in a history.", release, since Releases;
     "namespaces": map("label", &[config::NAMESPACE.shape(), Nothing]), "none",
         "Created first. Existing namespaces do not change.", namespaces, read config::namespaces;
     "configs": map("label", &[config::CONFIG.shape()]), "none",
@@ -35,6 +36,7 @@ macro_rules! sections {
 
 sections!(
     MANIFEST,
+    release::RELEASE,
     config::NAMESPACE,
     config::CONFIG,
     deployment_table::DEPLOYMENT,
@@ -52,6 +54,8 @@ sections!(
     placement::PLACEMENT,
     lifecycle::RESTART,
     lifecycle::UPDATE,
+    release::CANARY,
+    logs::LOGS,
     lifecycle::DEPENDENCY,
     job::SCHEDULE,
     job::CONCURRENCY,

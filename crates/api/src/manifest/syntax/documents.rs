@@ -47,6 +47,13 @@ pub(crate) fn merge(mut documents: Vec<Node>) -> Result<Node, ManifestError> {
             return Err(syntax_error(&format!("the document at line {line} is not a map")));
         };
         for entry in entries {
+            if let Some(first) = merged.iter().find(|known| known.key == entry.key && entry.key == "release") {
+                if first.value.to_plain_json() == entry.value.to_plain_json() {
+                    continue;
+                }
+                let (first, second) = (first.line, entry.line);
+                return Err(syntax_error(&format!("release differs at line {first} and at line {second}: keep one of them")));
+            }
             merge_entry(&mut merged, entry);
         }
     }
@@ -134,6 +141,9 @@ mod tests {
         assert_eq!(label, "duplicate key 'a' in deployments: at line 2 and at line 5");
         let name = names(&format!("{ONE}---\n{}", ONE.replace("  a:", "  b:"))).unwrap_err();
         assert!(name.contains("deployment.name.duplicate"), "{name}");
+        let releases = |second: &str| names(&format!("release: a\n{ONE}---\nrelease: {second}\n"));
+        assert_eq!(releases("a").unwrap(), ["n/a"]);
+        assert_eq!(releases("b").unwrap_err(), "release differs at line 1 and at line 5: keep one of them");
         let list = names(&format!("{ONE}---\n- a\n")).unwrap_err();
         assert_eq!(list, "the document at line 4 is not a map");
     }

@@ -1,6 +1,6 @@
 //! The types and ranges of manifest values.
 
-use ring_types::{Cpu, Feature, Memory, Name, Span};
+use ring_types::{Cpu, ErrorRate, Feature, Memory, Name, Span};
 use serde_json::Value as Json;
 
 use super::section::{Field, Section};
@@ -81,6 +81,7 @@ pub(crate) const MEMORY: Shape =
 pub(crate) const SIZE: Shape = text("amount", &["string", "integer"], Some("^[0-9]+(\\.[0-9]+)? *([KMGTkmgt][Ii]?)?[Bb]?$"))
     .in_files(r"^\s*[0-9]+((\.[0-9]{1,9})?\s*[KMGTkmgt][Ii]?)?\s*[Bb]?\s*$");
 pub(crate) const PERCENTAGE: Shape = text("percentage", &["string"], Some("^([1-9][0-9]?|100)%$")).such_as(&["25%"]);
+pub(crate) const ERROR_RATE: Shape = text("percentage", &["string"], Some(ErrorRate::PATTERN)).such_as(&["0.5%"]);
 pub(crate) const PATH: Shape = text("path", &["string"], None);
 pub(crate) const ABSOLUTE_PATH: Shape = text("absolute path", &["string"], Some("^/"));
 pub(crate) const URL: Shape = text("URL", &["string"], Some("^[Hh][Tt][Tt][Pp][Ss]?://"));

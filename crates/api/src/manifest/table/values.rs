@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use ring_types::{
-    CheckAction, Constraint, Cpu, DependencyCondition, Kind, Memory, Name, NetworkMode, OnNodeLoss, Overlap, Permission,
-    Protocol, PullPolicy, RuntimeKind, Span, Spread, UpdateOrder, VolumeDriver, VolumeKind,
+    CheckAction, Constraint, Cpu, DependencyCondition, ErrorRate, Kind, Memory, Name, NetworkMode, OnNodeLoss, OnReleaseFailure,
+    Overlap, Permission, Protocol, PullPolicy, RuntimeKind, Span, Spread, UpdateOrder, UpdateParallelism, VolumeDriver,
+    VolumeKind,
 };
 use serde_json::Value as Json;
 
@@ -64,6 +65,21 @@ impl FromNode for Spread {
     }
 }
 
+impl FromNode for UpdateParallelism {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        reader.parse(node, at)
+    }
+}
+
+impl ToJson for UpdateParallelism {
+    fn to_json(&self) -> Json {
+        match self {
+            Self::Count(count) => Json::from(*count),
+            Self::Percent(_) => Json::from(self.to_string()),
+        }
+    }
+}
+
 impl<T: FromNode> FromNode for Option<T> {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
         T::from_node(reader, node, at).map(Some)
@@ -97,10 +113,12 @@ parsed!(
     Constraint,
     Cpu,
     DependencyCondition,
+    ErrorRate,
     Kind,
     Memory,
     NetworkMode,
     OnNodeLoss,
+    OnReleaseFailure,
     Overlap,
     Permission,
     Protocol,
