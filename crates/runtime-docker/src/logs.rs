@@ -1,6 +1,7 @@
 //! Reads the output of a container.
 
 mod follow;
+mod json_files;
 mod log_file;
 mod position;
 mod tail;
@@ -50,6 +51,11 @@ async fn existing_lines(
     instance: InstanceId,
     request: LogRequest,
 ) -> Result<BoxStream<'static, Result<LogLine, RuntimeError>>, RuntimeError> {
+    if request.tail.is_none()
+        && let Some(lines) = json_files::lines(&containers, instance).await
+    {
+        return Ok(lines.try_filter(move |line| futures::future::ready(is_requested(line, request))).boxed());
+    }
     let output = containers.output(instance, options(request)).await?;
     let lines = stream::try_unfold((output, containers), move |(mut output, containers)| async move {
         let next = timeout(REQUEST_TIMEOUT, output.next()).await.map_err(|_| containers.client.timed_out())?;

@@ -1,0 +1,185 @@
+//! Reads the files of Docker's log driver `json-file`. Docker's API sends each line as a message of its own, which is too slow for
+//! a search.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::fs::{self, File, Metadata};
+use std::io::{self, BufRead, BufReader, Read, Take};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use ring_runtime::{LogLine, LogSource, RuntimeError, RuntimeErrorKind};
+use ring_types::{InstanceId, Timestamp};
+use serde::Deserialize;
+use tokio::task::spawn_blocking;
+
+use crate::config::Engine;
+use crate::containers::Containers;
+
+/// Bytes of a file that one step of the blocking thread parses.
+const BATCH: usize = 256 << 10;
+
+/// Docker splits lines at 16 KiB, and escapes a byte with at most 6 characters. The rest is for the labels of an entry.
+const MAX_ENTRY: u64 = 1 << 20;
+
+/// The existing output. `None` if only the engine can read it: on another host, with another driver, or during a rotation.
+pub(super) async fn lines(
+    containers: &Containers,
+    instance: InstanceId,
+) -> Option<BoxStream<'static, Result<LogLine, RuntimeError>>> {
+    if containers.config.engine != Engine::Docker || !containers.is_local() {
+        return None;
+    }
+    let container = containers.inspect(instance).await.ok()??;
+    let driver = container.host_config?.log_config?.typ?;
+    let path = container.log_path.filter(|_| driver == "json-file")?;
+    let files = spawn_blocking(move || Files::open(Path::new(&path))).await.ok()??;
+    let batches = stream::try_unfold(files, move |mut files| async move {
+        let read = spawn_blocking(move || files.next_batch().map(|batch| batch.map(|batch| (batch, files)))).await;
+        let failed = |error| RuntimeError::new(RuntimeErrorKind::Other, format!("log of instance {instance} failed: {error}"));
+        read.map_err(io::Error::other).flatten().map_err(failed)
+    });
+    Some(batches.map_ok(|batch| stream::iter(batch).map(Ok)).try_flatten().boxed())
+}
+
+#[derive(Deserialize)]
+struct Entry<'a> {
+    #[serde(borrow, default)]
+    log: Cow<'a, str>,
+    #[serde(borrow, default)]
+    stream: Cow<'a, str>,
+    time: &'a str,
+}
+
+/// The files of one container from the oldest to the newest, each up to its length at the start. They are open, so a later rotation
+/// loses no line.
+struct Files {
+    unread: VecDeque<BufReader<Take<File>>>,
+    /// An error that follows the lines of the last batch.
+    error: Option<io::Error>,
+}
+
+impl Files {
+    fn open(newest: &Path) -> Option<Self> {
+        let paths = rotated_paths(newest)?;
+        let opened = paths.iter().map(|path| File::open(path).and_then(|file| Ok((file.metadata()?, file))).ok());
+        let opened: Vec<(Metadata, File)> = opened.collect::<Option<_>>()?;
+        // A rotation between two of these calls would repeat or omit a file.
+        let is_same =
+            |(path, (before, _)): (&PathBuf, &(Metadata, File))| path.metadata().is_ok_and(|now| now.ino() == before.ino());
+        if !paths.iter().zip(&opened).all(is_same) || rotated_paths(newest)? != paths {
+            return None;
+        }
+        Some(Self {
+            unread: opened.into_iter().map(|(before, file)| BufReader::new(file.take(before.len()))).collect(),
+            error: None,
+        })
+    }
+
+    fn next_batch(&mut self) -> io::Result<Option<Vec<LogLine>>> {
+        if let Some(error) = self.error.take() {
+            return Err(error);
+        }
+        let Some(file) = self.unread.front_mut() else { return Ok(None) };
+        let (mut lines, mut entry, mut read) = (Vec::new(), Vec::new(), 0);
+        while read < BATCH {
+            entry.clear();
+            read += file.take(MAX_ENTRY).read_until(b'\n', &mut entry)?;
+            // Docker is still writing an entry without a line break.
+            if entry.last() != Some(&b'\n') && (entry.len() as u64) < MAX_ENTRY {
+                self.unread.pop_front();
+                break;
+            }
+            let Some(line) = parse(&entry) else {
+                self.error = Some(io::Error::new(io::ErrorKind::InvalidData, "the log file of Docker has a damaged entry"));
+                break;
+            };
+            lines.push(line);
+        }
+        Ok(Some(lines))
+    }
+}
+
+/// The paths `log.2`, `log.1` and `log`. `None` if a file is compressed, or if a number is missing because Docker is renaming them.
+fn rotated_paths(newest: &Path) -> Option<Vec<PathBuf>> {
+    let prefix = format!("{}.", newest.file_name()?.to_str()?);
+    let mut numbers = Vec::new();
+    for entry in fs::read_dir(newest.parent()?).ok()? {
+        if let Some(suffix) = entry.ok()?.file_name().to_str().and_then(|name| name.strip_prefix(&prefix)) {
+            numbers.push(suffix.parse::<usize>().ok()?);
+        }
+    }
+    let older = (1..=numbers.len()).rev().map(|number| newest.with_file_name(format!("{prefix}{number}")));
+    numbers.iter().all(|number| (1..=numbers.len()).contains(number)).then(|| older.chain([newest.to_owned()]).collect())
+}
+
+fn parse(entry: &[u8]) -> Option<LogLine> {
+    let entry: Entry<'_> = serde_json::from_slice(entry).ok()?;
+    let source = if entry.stream == "stderr" { LogSource::Stderr } else { LogSource::Stdout };
+    let at: Timestamp = entry.time.parse().ok()?;
+    let mut line = Bytes::from(entry.log.into_owned());
+    let partial = line.last() != Some(&b'\n');
+    line.truncate(line.len() - usize::from(!partial));
+    Some(LogLine { partial, ..LogLine::whole(at, source, line) })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{rename, write};
+
+    use super::*;
+
+    fn entry(text: &str) -> String {
+        format!("{}\n", serde_json::json!({ "log": text, "stream": "stdout", "time": "2026-04-12T13:20:00.123456789Z" }))
+    }
+
+    /// The lines, and whether an error follows them.
+    fn read_all(mut files: Files) -> (Vec<Bytes>, bool) {
+        let mut lines = Vec::new();
+        loop {
+            match files.next_batch() {
+                Ok(Some(batch)) => lines.extend(batch.into_iter().map(|line| line.line)),
+                end => return (lines, end.is_err()),
+            }
+        }
+    }
+
+    #[test]
+    fn an_entry_has_a_time_a_source_and_a_line_or_a_part() {
+        let line = parse(br#"{"log":"a \"b\" \u003c\n","stream":"stderr","attrs":{"k":"v"},"time":"2026-04-12T13:20:00.1239Z"}"#)
+            .unwrap();
+        let at = "2026-04-12T13:20:00.123Z".parse().unwrap();
+        assert_eq!(line, LogLine::whole(at, LogSource::Stderr, Bytes::from_static(b"a \"b\" <")));
+        assert!(parse(entry("half").as_bytes()).is_some_and(|part| part.partial && part.line == "half"));
+    }
+
+    #[test]
+    fn the_files_are_read_in_order_and_as_they_were_at_the_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        let many: Vec<_> = (0..10_000).map(|number| number.to_string()).collect();
+        write(path("log.2"), many.iter().map(|text| entry(&format!("{text}\n"))).collect::<String>()).unwrap();
+        write(path("log.1"), entry("middle\n")).unwrap();
+        write(path("log"), entry("last\n") + r#"{"log":"unfinis"#).unwrap();
+        let files = Files::open(&path("log")).unwrap();
+        rename(path("log.1"), path("log.2")).unwrap();
+        assert!(Files::open(&path("log")).is_none(), "a rotation is in progress");
+        rename(path("log"), path("log.1")).unwrap();
+        write(path("log"), entry("later\n")).unwrap();
+        let expected = many.into_iter().chain(["middle", "last"].map(str::to_owned)).map(Bytes::from).collect();
+        assert_eq!(read_all(files), (expected, false));
+        write(path("log.3.gz"), "").unwrap();
+        assert!(Files::open(&path("log")).is_none(), "only Docker reads compressed files");
+    }
+
+    #[test]
+    fn a_damaged_entry_is_an_error_after_the_lines_before_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        write(&path, entry("first\n") + "\0\0\0\n" + &entry("second\n")).unwrap();
+        assert_eq!(read_all(Files::open(&path).unwrap()), (vec![Bytes::from_static(b"first")], true));
+    }
+}
