@@ -3,7 +3,7 @@
 use ring_state::{AcmeAccount, Certificate, CertificateFailure, CertificateOrder, IngressCommand, IssuedCertificate};
 use ring_types::ingress::{
     Backend, IngressEntry, IngressKey, IngressOptions, IngressSettings, IngressStatus, IngressUpdate, Route, RouteKey,
-    RouteMetrics, RouteProtocol, RouteTls, ServedCertificate, ServedRoute,
+    RouteMetrics, RouteProtocol, RouteTls, ServedCanary, ServedCertificate, ServedRoute,
 };
 
 message! {
@@ -19,7 +19,8 @@ message! {
     CertificateFailure => CertificateFailure { message, next_step, at, failed_orders }
     IngressUpdate => IngressUpdate { complete, options, entries, removed }
     IngressOptions => IngressOptions { acme_thumbprint, trusted_proxies, proxy_protocol, trusted_headers, takeover_ports }
-    ServedRoute => ServedRoute { route, namespace, deployment, backends }
+    ServedRoute => ServedRoute { route, namespace, deployment, backends, canary }
+    ServedCanary => ServedCanary { deployment, weight, backends }
     Backend => Backend { instance, address, protocol, proxy_protocol }
     ServedCertificate => ServedCertificate { host, pem }
     IngressStatus => IngressStatus { listening, problems, connections, routes }

@@ -33,7 +33,7 @@ pub(crate) struct Target {
 
 impl Target {
     fn new(served: ServedRoute, key: RouteKey, old: Option<&Arc<Self>>) -> Self {
-        let ServedRoute { route, namespace, deployment, backends } = served;
+        let ServedRoute { route, namespace, deployment, backends, .. } = served;
         let known: HashMap<_, _> = old.iter().flat_map(|old| &old.upstreams).map(|known| (&known.backend, known)).collect();
         // An unchanged instance keeps its entry, and with it its load and its recent failures.
         let reuse = |backend| known.get(&backend).map_or_else(|| Arc::new(Upstream::new(backend)), |known| Arc::clone(known));

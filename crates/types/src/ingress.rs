@@ -16,7 +16,9 @@ pub use port_set::PortSet;
 pub use route::{Route, RouteKey, RouteProtocol, RouteTls};
 pub use status::{IngressStatus, LATENCY_BUCKETS, RouteMetrics};
 pub use syntax::{normal_host, normal_path};
-pub use view::{Backend, IngressEntry, IngressKey, IngressOptions, IngressUpdate, IngressView, ServedCertificate, ServedRoute};
+pub use view::{
+    Backend, IngressEntry, IngressKey, IngressOptions, IngressUpdate, IngressView, ServedCanary, ServedCertificate, ServedRoute,
+};
 
 /// The maximum number of routes of a deployment. Its labels can describe the same number again.
 pub const MAX_ROUTES: usize = 100;

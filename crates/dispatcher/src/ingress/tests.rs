@@ -73,7 +73,13 @@ async fn a_large_view_has_small_parts_that_do_not_fill_the_queue() {
     let pem = "x".repeat(7000);
     let entries = (0..10_000).flat_map(|number| {
         let label = format!("host{number}");
-        let served = ServedRoute { route: route(&label), namespace: name("ns"), deployment: name("w"), backends: Vec::new() };
+        let served = ServedRoute {
+            route: route(&label),
+            namespace: name("ns"),
+            deployment: name("w"),
+            backends: Vec::new(),
+            canary: None,
+        };
         [IngressEntry::Route(served), certificate(&label, &pem)]
     });
     let options = Some(IngressOptions::default());

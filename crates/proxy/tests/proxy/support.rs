@@ -72,7 +72,7 @@ impl Lab {
         };
         let (backends, namespace, deployment) =
             (addresses.iter().map(backend).collect(), "shop".parse().unwrap(), "web".parse().unwrap());
-        self.put(IngressEntry::Route(ServedRoute { route, namespace, deployment, backends }));
+        self.put(IngressEntry::Route(ServedRoute { route, namespace, deployment, backends, canary: None }));
     }
 
     pub(crate) async fn send(&self, data: impl AsRef<[u8]>) -> Wire {

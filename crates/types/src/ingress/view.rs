@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::{IpNet, Route, RouteKey, RouteProtocol};
-use crate::{InstanceId, Name};
+use crate::{DeploymentId, InstanceId, Name};
 
 /// A ready instance behind a route. Port and protocol come from its own version of the deployment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -27,7 +27,21 @@ pub struct ServedRoute {
     pub route: Route,
     pub namespace: Name,
     pub deployment: Name,
-    /// The instances that may receive new requests.
+    /// The instances that may receive new requests, without those of `canary`.
+    pub backends: Vec<Backend>,
+    /// The new version that waits for its promotion. It has its own list, so an older ingress process sends it no request.
+    #[serde(default)]
+    pub canary: Option<ServedCanary>,
+}
+
+/// The canary behind a route. After a promotion, a failure or an abort, the route has none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServedCanary {
+    /// The new version. Its id also decides which clients it gets.
+    pub deployment: DeploymentId,
+    /// Its share of the clients in percent. With 0, it gets only requests with the header `Ring-Canary`.
+    pub weight: u32,
+    /// Its ready instances. The list can be empty.
     pub backends: Vec<Backend>,
 }
 
