@@ -79,6 +79,8 @@ impl Agent {
             let (runtime, instances, context) = (Arc::clone(runtime), Arc::clone(&instances), Arc::clone(&context));
             parts.spawn(async move { watch_runtime(&runtime, &instances, &context).await });
         }
+        let counting = Arc::clone(&context);
+        parts.spawn(async move { counting.ingress.read_traffic().await });
         parts.spawn(usage::measure_periodically(Arc::clone(&context), Arc::clone(&instances)));
         parts.spawn(host_usage::measure_periodically(Arc::clone(&context)));
         parts.spawn(crate::disk::run(Arc::clone(&context), Arc::clone(&instances)));

@@ -1,24 +1,34 @@
-//! Passes the ingress view to the ingress of this host, and reads its status.
+//! Passes the ingress view to the ingress of this host, and reads its status and its counts.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use ring_proto::Wire as _;
 use ring_runtime::Ingress;
-use ring_types::ingress::{IngressStatus, IngressUpdate};
+use ring_types::ingress::{IngressStatus, IngressUpdate, RouteMetrics, TrafficReport};
+use tokio::time::{MissedTickBehavior, interval};
 
 /// Highest size of the route metrics in one status. A message above 4 MiB would end the session.
 const MAX_METRICS_BYTES: usize = 3 << 20;
 /// Highest number of problems in one status.
 const MAX_PROBLEMS: usize = 100;
+/// Interval between two readings of the counts. It adds to the time in which a bad canary gets requests.
+const TRAFFIC_INTERVAL: Duration = Duration::from_millis(500);
+/// Highest number of canaries in one report. They need at most 500 KiB.
+const MAX_CANARIES: usize = 5000;
+/// Highest size of the routes in one report.
+const MAX_PERIOD_BYTES: usize = 256 << 10;
 
 /// The ingress of this host, for all sessions.
 pub(crate) struct HostIngress {
     ingress: Option<Arc<dyn Ingress>>,
+    /// The newest counts that no heartbeat has carried yet.
+    traffic: Mutex<Option<TrafficReport>>,
 }
 
 impl HostIngress {
     pub(crate) fn new(ingress: Option<Arc<dyn Ingress>>) -> Self {
-        Self { ingress }
+        Self { ingress, traffic: Mutex::default() }
     }
 
     /// Passes an update on.
@@ -38,16 +48,52 @@ impl HostIngress {
         let ingress = self.ingress.as_ref().ok_or("this agent cannot run an ingress: give the role to another node")?;
         ingress.status().await.map(shorten)
     }
+
+    /// Reads the counts periodically, so that a slow process delays no heartbeat. Never returns.
+    pub(crate) async fn read_traffic(&self) -> String {
+        let Some(ingress) = &self.ingress else { return std::future::pending().await };
+        let mut ticks = interval(TRAFFIC_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let report = ingress.traffic().await.and_then(limit_report);
+            let mut unsent = self.unsent();
+            // After a failure, an older report must not show the leader a working process.
+            *unsent = report.map(|report| report.replacing(unsent.take()));
+        }
+    }
+
+    /// Removes and returns the counts for the next heartbeat.
+    pub(crate) fn take_traffic(&self) -> Option<ring_proto::state::v1::TrafficReport> {
+        self.unsent().take().map(|report| report.to_wire())
+    }
+
+    fn unsent(&self) -> MutexGuard<'_, Option<TrafficReport>> {
+        self.traffic.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// None if the canaries do not fit. The node then counts as silent, because an omitted canary would seem to have no errors.
+fn limit_report(mut report: TrafficReport) -> Option<TrafficReport> {
+    if let Some(period) = &mut report.period {
+        keep_within(&mut period.routes, MAX_PERIOD_BYTES);
+    }
+    (report.canaries.len() <= MAX_CANARIES).then_some(report)
+}
+
+fn keep_within(routes: &mut Vec<RouteMetrics>, limit: usize) {
+    let mut bytes = 0;
+    routes.retain(|route| {
+        // The tag and the length of a list element need at most 4 bytes.
+        bytes += route.encode().len() + 4;
+        bytes <= limit
+    });
 }
 
 fn shorten(mut status: IngressStatus) -> IngressStatus {
     status.problems.truncate(MAX_PROBLEMS);
-    let (all, mut bytes) = (status.routes.len(), 0);
-    status.routes.retain(|route| {
-        // The tag and the length of a list element need at most 4 bytes.
-        bytes += route.encode().len() + 4;
-        bytes <= MAX_METRICS_BYTES
-    });
+    let all = status.routes.len();
+    keep_within(&mut status.routes, MAX_METRICS_BYTES);
     let omitted = all - status.routes.len();
     if omitted > 0 {
         status.problems.push(format!(
@@ -60,7 +106,8 @@ fn shorten(mut status: IngressStatus) -> IngressStatus {
 
 #[cfg(test)]
 mod tests {
-    use ring_types::ingress::RouteMetrics;
+    use ring_types::Span;
+    use ring_types::ingress::RoutePeriod;
 
     use super::*;
 
@@ -75,5 +122,14 @@ mod tests {
         let large = with_names_of(1000);
         assert!(large.encode().len() < 4 << 20);
         assert!(large.problems[0].contains("size limit"));
+    }
+
+    #[test]
+    fn a_report_keeps_its_first_routes_within_the_size_limit() {
+        let route = |requests| RouteMetrics { route: "x".repeat(1000), requests, ..RouteMetrics::default() };
+        let period = RoutePeriod { span: Span::seconds(3), routes: (1..=1000).rev().map(route).collect() };
+        let period = limit_report(TrafficReport { canaries: Vec::new(), period: Some(period) }).unwrap().period.unwrap();
+        assert!(period.encode().len() <= MAX_PERIOD_BYTES);
+        assert_eq!(period.routes[0].requests, 1000);
     }
 }

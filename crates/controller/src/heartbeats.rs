@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use ring_planner::Heartbeat;
 use ring_state::State;
+use ring_types::ingress::{ClusterTraffic, TrafficReport};
 use ring_types::{Cpu, Epoch, InstanceId, MemberId, NodeId, Timestamp};
 
 use crate::loads::Loads;
+use crate::traffic::Traffic;
 
 /// The last heartbeat that the leader received from a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,11 +23,12 @@ pub struct ReceivedHeartbeat {
     pub at: Timestamp,
 }
 
-/// The last heartbeats and the processor loads that nodes reported. Clones share their content.
+/// The last heartbeats, the processor loads and the counts of requests that nodes reported. Clones share their content.
 #[derive(Clone, Debug, Default)]
 pub struct Heartbeats {
     heartbeats: Arc<Mutex<BTreeMap<NodeId, ReceivedHeartbeat>>>,
     loads: Loads,
+    traffic: Arc<Mutex<Traffic>>,
 }
 
 impl Heartbeats {
@@ -50,6 +54,20 @@ impl Heartbeats {
 
     pub(crate) const fn loads(&self) -> &Loads {
         &self.loads
+    }
+
+    /// Records the counts that an ingress node has just read.
+    pub fn record_traffic(&self, node: NodeId, report: TrafficReport) {
+        self.traffic().record(node, report, Instant::now());
+    }
+
+    /// The observations of all canaries and the rates of all routes. Only the leader receives the counts.
+    pub fn cluster_traffic(&self, state: &State) -> ClusterTraffic {
+        self.traffic().summary(state, Instant::now())
+    }
+
+    pub(crate) fn traffic(&self) -> MutexGuard<'_, Traffic> {
+        self.traffic.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The last heartbeat of a node.

@@ -105,7 +105,7 @@ impl AgentSession {
         let (epoch, revision) = applicant.register(&self.context, version, downgrade_node_info(version, info)).await?;
         let stopping = || SessionEnd::goodbye("this control node is stopping");
         claims::wait_applied(&self.context.store, revision).await.ok_or_else(stopping)?;
-        self.context.heartbeats.record(self.node, epoch, Vec::new());
+        self.context.heartbeats.record(self.node, epoch, Vec::new(), None);
         let changes = self.context.notifier.subscribe([Topic::Cluster, Topic::Node(self.node)]);
         let sent = self.send_initial_state(epoch).await?;
         tracing::info!(node = %self.node, epoch = epoch.0, "the agent's session is open");
@@ -335,8 +335,8 @@ impl AgentSession {
     ) -> Result<(), SessionEnd> {
         use agent_message::Message as Incoming;
         match message.message {
-            Some(Incoming::Heartbeat(Heartbeat { sequence, usage })) => {
-                self.context.heartbeats.record(self.node, registered.epoch, usage);
+            Some(Incoming::Heartbeat(Heartbeat { sequence, usage, traffic })) => {
+                self.context.heartbeats.record(self.node, registered.epoch, usage, traffic);
                 self.send(Message::Heartbeat(HeartbeatReply { sequence })).await
             }
             Some(Incoming::Claim(request)) => enqueue(&registered.claims, (request, ticket.take())),

@@ -1,11 +1,13 @@
 //! `ControlService`: requests between control nodes, except Raft messages.
 
+use ring_proto::Wire;
 use ring_proto::agent::v1::{Answer, ExecOutput};
 use ring_proto::cluster::v1::control_service_server::ControlService;
 use ring_proto::cluster::v1::{
     AskRequest, ContactsReply, ContactsRequest, ExecOpen, ExecRequest, LocateReply, LocateRequest, LogsReply, LogsRequest,
-    ResetPasswordReply, ResetPasswordRequest, exec_request,
+    ResetPasswordReply, ResetPasswordRequest, TrafficRequest, exec_request,
 };
+use ring_proto::state::v1::ClusterTraffic;
 use ring_store::Store;
 use ring_types::NodeId;
 use tokio::sync::mpsc;
@@ -47,6 +49,12 @@ impl ControlService for ControlApi {
         }
         self.heartbeats.record_forwarded(via, &request.get_ref().contacts);
         Ok(Response::new(ContactsReply { leader_term: leadership.term }))
+    }
+
+    async fn traffic(&self, request: Request<TrafficRequest>) -> Result<Response<ClusterTraffic>, Status> {
+        self.peer_auth.authorize_member(&request)?;
+        let traffic = self.heartbeats.own_traffic().ok_or_else(|| Status::unavailable("it does not lead a quorum"))?;
+        Ok(Response::new(traffic.to_wire()))
     }
 
     async fn locate(&self, request: Request<LocateRequest>) -> Result<Response<LocateReply>, Status> {

@@ -1,22 +1,28 @@
 //! Forwards heartbeats to the leader, and watches the contact with the leader.
 //!
-//! Heartbeats and resource usage never enter the Raft log. Each control node collects them from its agent sessions and sends
-//! them to the leader twice a second. The reply proves that this control node has leader contact and may serve agents.
+//! Heartbeats, resource usage and counts of requests never enter the Raft log. Each control node collects them from its agent
+//! sessions and sends them to the leader twice a second. The reply proves that this control node has leader contact and may
+//! serve agents.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use ring_proto::Wire;
 use ring_proto::agent::v1::InstanceUsage;
 use ring_proto::cluster::v1::control_service_client::ControlServiceClient;
 use ring_proto::cluster::v1::{Contact, ContactsRequest};
+use ring_proto::state::v1 as wire;
+use ring_state::State;
 use ring_store::{Store, wall_clock};
+use ring_types::ingress::{ClusterTraffic, TrafficReport};
 use ring_types::{Cpu, Epoch, InstanceId, MemberId, NodeId, Span, Timestamp};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::Peers;
+use super::traffic::{self, TrafficError, UnsentReports};
 
 /// Interval between two messages to the leader.
 const SEND_INTERVAL: Duration = Duration::from_millis(500);
@@ -28,13 +34,19 @@ const LEADER_LOST_AFTER: Duration = Duration::from_secs(3);
 /// A longer list of unsent measurements is dropped at the next heartbeat of its node.
 const MAX_UNSENT_USAGE: usize = 20_000;
 
-/// Receives heartbeats and processor loads for the controllers of the leader.
+/// Receives heartbeats, processor loads and counts of requests for the controllers of the leader.
 pub trait HeartbeatSink: Send + Sync {
     /// Records a heartbeat of `node` with its epoch. The control node `via` received it at `at`.
     fn record(&self, node: NodeId, epoch: Epoch, via: MemberId, at: Timestamp);
 
     /// Records the processor use of an instance.
     fn record_cpu(&self, node: NodeId, instance: InstanceId, cpu: Cpu, at: Timestamp);
+
+    /// Records the counts of an ingress node, which has just read them.
+    fn record_traffic(&self, node: NodeId, report: TrafficReport);
+
+    /// The sums of the recorded counts.
+    fn cluster_traffic(&self, state: &State) -> ClusterTraffic;
 }
 
 /// The last heartbeat of a node that was not sent to the leader yet.
@@ -51,23 +63,33 @@ pub struct HeartbeatForwarder {
     peers: Peers,
     sink: Arc<dyn HeartbeatSink>,
     unsent: Arc<Mutex<BTreeMap<NodeId, UnsentHeartbeat>>>,
+    reports: Arc<UnsentReports>,
     leader_contact: Arc<watch::Sender<Instant>>,
 }
 
 impl HeartbeatForwarder {
     /// Creates the forwarder. While this control node leads, heartbeats go to `sink`.
     pub fn new(store: Store, peers: Peers, sink: Arc<dyn HeartbeatSink>) -> Self {
-        Self { store, peers, sink, unsent: Arc::default(), leader_contact: Arc::new(watch::Sender::new(Instant::now())) }
+        let leader_contact = Arc::new(watch::Sender::new(Instant::now()));
+        Self { store, peers, sink, unsent: Arc::default(), reports: Arc::default(), leader_contact }
     }
 
-    /// Records a heartbeat from an agent session, with the resource usage of its instances.
-    pub(super) fn record(&self, node: NodeId, epoch: Epoch, usage: Vec<InstanceUsage>) {
+    /// Records a heartbeat from an agent session, with the resource usage of its instances and the counts of its ingress.
+    pub(super) fn record(&self, node: NodeId, epoch: Epoch, usage: Vec<InstanceUsage>, report: Option<wire::TrafficReport>) {
+        let report = report.and_then(|report| traffic::accept(&self.store.local_state(), node, report));
         let leadership = *self.store.leadership().borrow();
         if let Some(me) = leadership.leader.filter(|_| leadership.is_me) {
             self.record_in_sink(node, epoch, me, wall_clock(), &usage);
+            if let Some(report) = report {
+                self.sink.record_traffic(node, report);
+            }
             return;
         }
+        // The lock keeps a report and its heartbeat in the same message.
         let mut unsent = self.lock();
+        if let Some(report) = report {
+            self.reports.put(node, report, Instant::now());
+        }
         let before = unsent.insert(node, UnsentHeartbeat { epoch, at: Instant::now(), usage });
         // Most heartbeats have no measurements. They must not replace measurements that were not sent yet.
         if let (Some(now), Some(before)) = (unsent.get_mut(&node), before)
@@ -93,7 +115,29 @@ impl HeartbeatForwarder {
             let Ok(node) = contact.node_id.parse() else { continue };
             // The message has an age instead of a time, because the clocks of control nodes can differ.
             self.record_in_sink(node, Epoch(contact.epoch), via, wall_clock() - Span(contact.silent_ms), &contact.usage);
+            if let Some(Ok(report)) = contact.traffic.clone().map(TrafficReport::from_wire) {
+                self.sink.record_traffic(node, report);
+            }
         }
+    }
+
+    /// Returns the observations of all canaries and the rates of all routes from the memory of the leader.
+    ///
+    /// # Errors
+    /// [`TrafficError`] when no leader answers.
+    pub async fn cluster_traffic(&self) -> Result<ClusterTraffic, TrafficError> {
+        if let Some(own) = self.own_traffic() {
+            return Ok(own);
+        }
+        let leadership = *self.store.leadership().borrow();
+        let leader = leadership.leader.filter(|_| !leadership.is_me).ok_or(TrafficError::NoLeader)?;
+        traffic::ask_leader(&self.peers, leader).await
+    }
+
+    /// None unless this control node leads a quorum, because it would otherwise miss reports.
+    pub(super) fn own_traffic(&self) -> Option<ClusterTraffic> {
+        let leads = self.store.leadership().borrow().is_me && !self.lost_leader();
+        leads.then(|| self.sink.cluster_traffic(&self.store.local_state()))
     }
 
     /// Returns the time since the last leader contact.
@@ -161,8 +205,11 @@ impl HeartbeatForwarder {
     }
 
     async fn report_to_leader(&self, leader: MemberId) -> Result<(), String> {
-        let batch = std::mem::take(&mut *self.lock());
-        let contacts = batch.iter().map(|(node, unsent)| heartbeat_message(*node, unsent)).collect();
+        let (batch, mut reports) = {
+            let mut unsent = self.lock();
+            (std::mem::take(&mut *unsent), self.reports.take(Instant::now()))
+        };
+        let contacts = batch.iter().map(|(node, unsent)| heartbeat_message(*node, unsent, reports.remove(node))).collect();
         let request = ContactsRequest { member_id: self.store.status().id.0, contacts };
         let sent = tokio::time::timeout(ANSWER_TIMEOUT, self.send(leader, request)).await;
         let result = sent.map_err(|_| "no answer in time".to_owned()).and_then(|r| r);
@@ -190,7 +237,7 @@ impl HeartbeatForwarder {
     }
 }
 
-fn heartbeat_message(node: NodeId, unsent: &UnsentHeartbeat) -> Contact {
+fn heartbeat_message(node: NodeId, unsent: &UnsentHeartbeat, traffic: Option<wire::TrafficReport>) -> Contact {
     let silent_ms = u64::try_from(unsent.at.elapsed().as_millis()).unwrap_or(u64::MAX);
-    Contact { node_id: node.to_string(), epoch: unsent.epoch.0, silent_ms, usage: unsent.usage.clone() }
+    Contact { node_id: node.to_string(), epoch: unsent.epoch.0, silent_ms, usage: unsent.usage.clone(), traffic }
 }

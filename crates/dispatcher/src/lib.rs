@@ -32,6 +32,7 @@ mod security;
 mod service;
 mod session_locator;
 mod session_registry;
+mod traffic;
 
 pub use admission::note_copy;
 pub use agent_request::{AgentClient, AgentRequestError};
@@ -50,3 +51,4 @@ pub use peers::Peers;
 pub use security::SecurityPolicy;
 pub use service::{AgentApi, SessionContext};
 pub use session_registry::SessionRegistry;
+pub use traffic::TrafficError;

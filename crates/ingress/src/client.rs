@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ring_daemon::{Connection, Directory, Feed};
 use ring_runtime::Ingress;
-use ring_types::ingress::{IngressStatus, IngressUpdate, IngressView};
+use ring_types::ingress::{IngressStatus, IngressUpdate, IngressView, TrafficReport};
 use rustix::process::Signal;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -126,12 +126,28 @@ impl Shared {
         format!("the ingress process does not answer: {error}; see {}", self.config.dir.join(LOG).display())
     }
 
-    async fn status(&self) -> io::Result<IngressStatus> {
+    /// Opens another connection to the newest process.
+    async fn connect(&self) -> io::Result<(Connection, Hello)> {
         let dir = Directory::open(&self.config.dir)?;
         let mut connection = directory::newest(&dir).await?.ok_or_else(|| io::Error::other("no process is running"))?;
-        connection.receive::<Hello>().await?;
+        let hello = connection.receive().await?;
+        Ok((connection, hello))
+    }
+
+    async fn status(&self) -> io::Result<IngressStatus> {
+        let (mut connection, _) = self.connect().await?;
         connection.send(&Request::Status).await?;
         connection.receive().await
+    }
+
+    /// A draining process accepts no connections, so its report would hide that the node does not serve.
+    async fn traffic(&self) -> io::Result<Option<TrafficReport>> {
+        let (mut connection, hello) = self.connect().await?;
+        if hello.draining {
+            return Ok(None);
+        }
+        connection.send(&Request::Traffic).await?;
+        connection.receive().await.map(Some)
     }
 }
 
@@ -188,6 +204,13 @@ impl Ingress for IngressClient {
             }
             Err(error) => Err(failure.unwrap_or_else(|| self.shared.no_answer(&error))),
         }
+    }
+
+    async fn traffic(&self) -> Option<TrafficReport> {
+        if *self.role.borrow() != Some(true) {
+            return None;
+        }
+        timeout(STATUS_TIMEOUT, self.shared.traffic()).await.ok()?.ok()?
     }
 }
 

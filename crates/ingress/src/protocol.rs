@@ -31,4 +31,6 @@ pub(crate) enum Request {
     Handover,
     /// A successor serves. The answer is `null`, and a repetition has no effect.
     Drain,
+    /// The answer is a `TrafficReport`. A process of an older release closes the connection.
+    Traffic,
 }

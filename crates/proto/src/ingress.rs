@@ -2,9 +2,11 @@
 
 use ring_state::{AcmeAccount, Certificate, CertificateFailure, CertificateOrder, IngressCommand, IssuedCertificate};
 use ring_types::ingress::{
-    Backend, IngressEntry, IngressKey, IngressOptions, IngressSettings, IngressStatus, IngressUpdate, Route, RouteKey,
-    RouteMetrics, RouteProtocol, RouteTls, ServedCanary, ServedCertificate, ServedRoute,
+    Backend, CanaryCounts, ClusterTraffic, IngressEntry, IngressKey, IngressOptions, IngressSettings, IngressStatus,
+    IngressUpdate, ObservedCanary, Outcomes, Route, RouteKey, RouteMetrics, RoutePeriod, RouteProtocol, RouteRates, RouteTls,
+    ServedCanary, ServedCertificate, ServedRoute, TrafficReport,
 };
+use ring_types::traffic::{Comparison, Counts, Observation};
 
 message! {
     Route => Route { host, path, port, protocol, listen, tls, https_redirect, redirect, strip_path, proxy_protocol, timeout }
@@ -25,6 +27,16 @@ message! {
     ServedCertificate => ServedCertificate { host, pem }
     IngressStatus => IngressStatus { listening, problems, connections, routes }
     RouteMetrics => RouteMetrics { route, requests, responses, errors, active, latency, latency_micros }
+    TrafficReport => TrafficReport { canaries, period }
+    CanaryCounts => CanaryCounts { deployment, series, stable, canary }
+    Outcomes => Outcomes { answered, server_errors, failed_connections }
+    RoutePeriod => RoutePeriod { span, routes }
+    ClusterTraffic => ClusterTraffic { canaries, span, routes, silent }
+    ObservedCanary => ObservedCanary { deployment, observation }
+    Observation => CanaryObservation { since, total, recent, silent }
+    Comparison => VersionComparison { canary, previous }
+    Counts => VersionCounts { requests, errors }
+    RouteRates => RouteRates { route, requests_per_hour, errors_per_hour, p50_micros, p99_micros }
 }
 
 oneof! {

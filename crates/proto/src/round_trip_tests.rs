@@ -29,6 +29,8 @@ returns_unchanged! {
     ingress_command_returns_unchanged: ring_state::IngressCommand;
     ingress_update_returns_unchanged: ring_types::ingress::IngressUpdate;
     ingress_status_returns_unchanged: ring_types::ingress::IngressStatus;
+    traffic_report_returns_unchanged: ring_types::ingress::TrafficReport;
+    cluster_traffic_returns_unchanged: ring_types::ingress::ClusterTraffic;
     node_info_returns_unchanged: NodeInfo;
     an_exit_status_returns_unchanged: ExitStatus;
     a_report_returns_unchanged: InstanceReport;

@@ -1,4 +1,4 @@
-//! Selects an instance, and another one after a failure.
+//! Selects a version and its instance, and another one after a failure.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -9,6 +9,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::answer::Failure;
+use crate::canary::{Choice, Outcome, Version};
 use crate::exchange::Exchange;
 use crate::limits::{AVOID_FAILED, MAX_COMPARED, RETRY_PAUSE};
 use crate::socket;
@@ -72,7 +73,7 @@ impl<'a> Search<'a> {
 
     /// The instance for the next attempt.
     pub(crate) async fn next(&mut self) -> Result<Arc<Upstream>, Failure> {
-        let shared = self.exchange.shared();
+        let (shared, choice) = (self.exchange.shared(), self.exchange.choice.get());
         let is_over = |since: Instant| since.elapsed() >= shared.limits.backend_wait;
         loop {
             let mut now = self.exchange.started;
@@ -80,12 +81,16 @@ impl<'a> Search<'a> {
                 now = Instant::now();
                 // An update can have replaced the instances since the last attempt, so each further one reads the current table.
                 self.target = shared.table.load().current(&self.target).cloned().ok_or(Failure::NoInstance)?;
+                if choice == Choice::OnlyCanary && !self.has_first_canary() {
+                    return Err(Failure::NoInstance);
+                }
                 if is_over(*self.first_failure.get_or_insert(now)) {
-                    return Err(if self.target.upstreams.is_empty() { Failure::NoInstance } else { Failure::Connect });
+                    return Err(if self.target.allowed(choice).is_empty() { Failure::NoInstance } else { Failure::Connect });
                 }
             }
-            match self.select(now) {
-                Some(upstream) if !self.failed.contains(&upstream.id) => {
+            match self.select(choice, now) {
+                Some((version, upstream)) if !self.failed.contains(&upstream.id) => {
+                    self.exchange.attempt.set(self.is_compared().then_some(version));
                     upstream.active.fetch_add(1, Relaxed);
                     self.exchange.lease.replace(Some(Lease(upstream.clone())));
                     return Ok(upstream.clone());
@@ -98,8 +103,33 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn select(&self, now: Instant) -> Option<&Arc<Upstream>> {
-        let all = &self.target.upstreams;
+    /// Whether the route still has the canary that it had at the start of the request.
+    fn has_first_canary(&self) -> bool {
+        self.exchange.target.get().is_some_and(|first| first.canary_id() == self.target.canary_id())
+    }
+
+    /// Outcomes count only while the canary has an instance, so that both versions are compared over the same time.
+    fn is_compared(&self) -> bool {
+        !self.target.instances(Version::Canary).0.is_empty() && self.has_first_canary()
+    }
+
+    /// The load does not decide between versions, because a version that fails quickly would attract more requests.
+    fn select(&self, choice: Choice, now: Instant) -> Option<(Version, &Arc<Upstream>)> {
+        let best_of = |version| Some((version, self.select_in(version, now)?));
+        let (preferred, other) = self.target.versions(choice);
+        let best = best_of(preferred);
+        let Some(other) = other else { return best };
+        let unreachable = self.exchange.shared().unreachable.load();
+        // The failure of an earlier request is no fault here. Otherwise, a broken canary would get too few requests to fail.
+        let faults = |(_, one): &(Version, &Arc<Upstream>)| [one.is_in(&unreachable), self.failed.contains(&one.id)];
+        if best.is_some_and(|best| !faults(&best).contains(&true)) {
+            return best;
+        }
+        best.into_iter().chain(best_of(other)).min_by_key(faults)
+    }
+
+    fn select_in(&self, version: Version, now: Instant) -> Option<&Arc<Upstream>> {
+        let (all, turn) = self.target.instances(version);
         if all.len() < 2 {
             return all.first();
         }
@@ -118,7 +148,7 @@ impl<'a> Search<'a> {
             }
         }
         // `min_by_key` returns the first of equal instances, so a rotating start gives them requests in turn.
-        let (before, after) = all.split_at(self.target.turn.fetch_add(1, Relaxed) % all.len());
+        let (before, after) = all.split_at(turn.fetch_add(1, Relaxed) % all.len());
         after.iter().chain(before).min_by_key(rank)
     }
 
@@ -126,8 +156,9 @@ impl<'a> Search<'a> {
         time.duration_since(self.exchange.shared().started).as_millis() as u64
     }
 
-    /// Makes all requests prefer other instances for a short time.
+    /// Makes all requests prefer other instances for a short time. The failure counts even if a retry succeeds.
     pub(crate) fn avoid(&mut self, upstream: &Upstream) {
+        self.exchange.count(Outcome::FailedConnection);
         upstream.avoid_until.store(self.millis(Instant::now() + AVOID_FAILED), Relaxed);
         self.failed.push(upstream.id);
     }

@@ -14,6 +14,7 @@ use tokio::task::AbortHandle;
 use crate::access_log::LoggedRequest;
 use crate::answer::Failure;
 use crate::balance::Lease;
+use crate::canary::{Choice, Outcome, Version};
 use crate::client::Client;
 use crate::forwarded::Peer;
 use crate::metrics::Counters;
@@ -54,6 +55,11 @@ pub(crate) struct Exchange {
     pub(crate) task: OnceCell<AbortHandle>,
     pub(crate) logged: OnceCell<LoggedRequest>,
     pub(crate) target: OnceCell<Arc<Target>>,
+    pub(crate) choice: Cell<Choice>,
+    /// The version of the current attempt. None if its outcome does not count.
+    pub(crate) attempt: Cell<Option<Version>>,
+    /// For each version, whether it has an outcome.
+    counted: [Cell<bool>; 2],
     pub(crate) lease: RefCell<Option<Lease>>,
     /// The request body. It stays here, so it survives a failed attempt and ends with the exchange.
     pub(crate) body: RefCell<Option<Incoming>>,
@@ -79,6 +85,17 @@ impl Exchange {
     pub(crate) fn respond(&self, status: StatusCode) {
         self.status.set(Some(status));
         self.counters().respond(status, self.started.elapsed());
+        self.count(if status.is_server_error() { Outcome::ServerError } else { Outcome::Answered });
+    }
+
+    /// Counts the first outcome at each version. The retries of a single request could otherwise fail a canary.
+    pub(crate) fn count(&self, outcome: Outcome) {
+        if let Some(version) = self.attempt.get()
+            && let Some(canary) = self.target.get().and_then(|target| target.canary.as_ref())
+            && !self.counted[version as usize].replace(true)
+        {
+            canary.counters.count(version, outcome);
+        }
     }
 
     /// Records the first failure, and interrupts the wait for a response.
@@ -131,7 +148,8 @@ impl Exchange {
         }
         self.unreachable_since.set(Some(since));
         let table = self.shared().table.load();
-        let other = table.current(self.target.get()?).is_some_and(|now| now.upstreams.iter().any(|one| !one.is_in(&blocks)));
+        let allowed = table.current(self.target.get()?).map(|now| now.allowed(self.choice.get())).unwrap_or_default();
+        let other = allowed.iter().any(|one| !one.is_in(&blocks));
         (other || worker.expired(since, self.shared().limits.backend_wait)).then_some(Failure::Unreachable)
     }
 }
@@ -148,6 +166,9 @@ impl Active {
             task: OnceCell::new(),
             logged: OnceCell::new(),
             target: OnceCell::new(),
+            choice: Cell::default(),
+            attempt: Cell::default(),
+            counted: Default::default(),
             lease: RefCell::default(),
             body: RefCell::default(),
             body_reader: Cell::default(),

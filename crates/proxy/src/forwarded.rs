@@ -76,7 +76,7 @@ pub(crate) fn was_https(headers: &HeaderMap) -> bool {
 }
 
 /// The client of a trusted proxy: the last address that is not trusted. The client can invent all earlier addresses.
-pub(crate) fn origin(headers: &HeaderMap, table: &Table) -> Option<HeaderValue> {
+pub(crate) fn origin(headers: &HeaderMap, table: &Table) -> Option<IpAddr> {
     let mut origin = None;
     for token in headers::tokens(headers, &FOR).rev() {
         let Some(address) = str::from_utf8(token).ok().and_then(parse_address) else { break };
@@ -85,7 +85,7 @@ pub(crate) fn origin(headers: &HeaderMap, table: &Table) -> Option<HeaderValue> 
             break;
         }
     }
-    origin?.to_string().try_into().ok()
+    origin
 }
 
 /// Some load balancers add the port of the client.

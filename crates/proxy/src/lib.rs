@@ -9,6 +9,7 @@ mod answer;
 mod balance;
 mod batch;
 mod body;
+mod canary;
 mod client;
 mod connection;
 mod exchange;

@@ -20,6 +20,8 @@ pub struct Limits {
     pub connect_timeout: Duration,
     /// Open client connections on all ports. The proxy closes further connections immediately. Default: 50,000.
     pub max_connections: usize,
+    /// The shortest period in a report about the requests of routes. Default: 3 seconds.
+    pub report_period: Duration,
 }
 
 impl Default for Limits {
@@ -31,6 +33,7 @@ impl Default for Limits {
             backend_wait: Duration::from_secs(10),
             connect_timeout: Duration::from_millis(1500),
             max_connections: 50_000,
+            report_period: Duration::from_secs(3),
         }
     }
 }
@@ -87,5 +90,9 @@ pub(crate) const LOG_BATCHES: usize = 64;
 pub(crate) const LOG_FIELD_BYTES: usize = 1024;
 /// A WebSocket or TCP connection that one side has closed ends after this time without data.
 pub(crate) const HALF_CLOSED_IDLE: Duration = Duration::from_mins(10);
+/// A longer period is not reported, because its rates are not current. This happens after the agent was stopped.
+pub(crate) const MAX_REPORT_PERIOD: Duration = Duration::from_secs(30);
+/// A period contains only this many routes, those with the most requests.
+pub(crate) const MAX_REPORTED_ROUTES: usize = 1000;
 /// A stopping proxy waits for this time for the writer of the access log.
 pub(crate) const LOG_STOP_WAIT: Duration = Duration::from_secs(1);

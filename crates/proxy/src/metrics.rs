@@ -1,6 +1,7 @@
-//! The counters of a route.
+//! The counters of a route, and their growth in a period.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use http::StatusCode;
@@ -14,6 +15,8 @@ pub(crate) struct Counters {
     responses: [AtomicU64; 5],
     latency: [AtomicU64; LATENCY_BUCKETS.len() + 1],
     latency_micros: AtomicU64,
+    /// The values at the end of the last period.
+    reported: Mutex<RouteMetrics>,
 }
 
 impl Counters {
@@ -48,5 +51,28 @@ impl Counters {
             latency: self.latency.iter().map(read).collect(),
             latency_micros: read(&self.latency_micros),
         })
+    }
+
+    /// The growth since the last call. None without a new request or response.
+    pub(crate) fn end_period(&self, route: &str) -> Option<RouteMetrics> {
+        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = RouteMetrics { active: 0, ..self.read("")? };
+        if now == *reported {
+            return None;
+        }
+        let growth = |now: &[u64], before: &[u64]| -> Vec<u64> {
+            now.iter().zip(before.iter().chain(std::iter::repeat(&0))).map(|(now, before)| now.saturating_sub(*before)).collect()
+        };
+        let period = RouteMetrics {
+            route: route.to_owned(),
+            requests: now.requests.saturating_sub(reported.requests),
+            responses: growth(&now.responses, &reported.responses),
+            errors: now.errors.saturating_sub(reported.errors),
+            active: 0,
+            latency: growth(&now.latency, &reported.latency),
+            latency_micros: now.latency_micros.saturating_sub(reported.latency_micros),
+        };
+        *reported = now;
+        Some(period)
     }
 }

@@ -1,5 +1,6 @@
 //! The handle of a running proxy.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::io::{self, Write};
 use std::net::{IpAddr, TcpListener};
@@ -8,11 +9,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
-use ring_types::ingress::{IngressStatus, IngressUpdate, IpNet};
+use ring_types::ingress::{IngressStatus, IngressUpdate, IpNet, RoutePeriod, TrafficReport};
 use tokio_rustls::TlsAcceptor;
 
 use crate::access_log::{self, LogQueue};
-use crate::limits::{LOG_STOP_WAIT, Limits};
+use crate::limits::{LOG_STOP_WAIT, Limits, MAX_REPORT_PERIOD, MAX_REPORTED_ROUTES};
 use crate::listener::{Listener, ListenerKind};
 use crate::metrics::Counters;
 use crate::table::Table;
@@ -52,6 +53,7 @@ pub struct Proxy {
     workers: Vec<WorkerThread>,
     listeners: Mutex<Vec<Listener>>,
     updating: Mutex<()>,
+    period_start: Mutex<Instant>,
     /// The channel closes when the writer has ended.
     log: Option<(LogQueue, Mutex<mpsc::Receiver<()>>)>,
 }
@@ -75,7 +77,8 @@ impl Proxy {
         let log = config.access_log.map(access_log::start).transpose()?.map(|(queue, ended)| (queue, Mutex::new(ended)));
         let start = |index| WorkerThread::start(index, shared.clone(), log.as_ref().map(|(queue, _)| queue.clone()));
         let workers = (0..config.threads.max(1)).map(start).collect::<io::Result<_>>()?;
-        Ok(Self { shared, workers, listeners: Mutex::default(), updating: Mutex::default(), log })
+        let period_start = Mutex::new(shared.started);
+        Ok(Self { shared, workers, listeners: Mutex::default(), updating: Mutex::default(), period_start, log })
     }
 
     /// Accepts connections from a socket. A kind can have several sockets. A draining proxy closes the socket.
@@ -123,6 +126,25 @@ impl Proxy {
         problems.extend(listeners.iter().filter_map(Listener::problem));
         let listening = listeners.iter().map(|listener| listener.address).collect();
         IngressStatus { listening, problems, connections: connections as u64, routes }
+    }
+
+    /// The counters of all canaries, and the requests of the routes if a period has ended.
+    pub fn traffic(&self) -> TrafficReport {
+        let table = self.shared.table.load_full();
+        TrafficReport { canaries: table.canary_counts(), period: self.end_period(&table) }
+    }
+
+    fn end_period(&self, table: &Table) -> Option<RoutePeriod> {
+        let (mut start, now) = (lock(&self.period_start), Instant::now());
+        let span = now.duration_since(*start);
+        if span < self.shared.limits.report_period {
+            return None;
+        }
+        *start = now;
+        let mut routes: Vec<_> = table.targets().filter_map(|target| target.counters.end_period(&target.name)).collect();
+        routes.sort_by_key(|route| Reverse(route.requests));
+        routes.truncate(MAX_REPORTED_ROUTES);
+        (span <= MAX_REPORT_PERIOD).then(|| RoutePeriod { span: span.into(), routes })
     }
 
     /// Closes all ports and returns. HTTP/1 connections end after their next response or the idle timeout.

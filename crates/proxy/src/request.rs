@@ -15,6 +15,7 @@ use ring_types::ingress::{CHALLENGE_PATH, Route, RouteTls};
 use crate::access_log::LoggedRequest;
 use crate::answer::{self, Failure};
 use crate::body::{ResponseBody, Source};
+use crate::canary::{self, Choice};
 use crate::exchange::{Active, Exchange};
 use crate::forward::forward;
 use crate::forwarded::Sender;
@@ -47,6 +48,12 @@ pub(crate) async fn handle(
         result.inspect_err(|failure| exchange.fail(*failure)).unwrap_or_else(Failure::response).into_parts();
     exchange.respond(reply.status);
     reply.version = Version::HTTP_11;
+    if exchange.choice.get() == Choice::OnlyCanary
+        && let Some(id) = head.headers.get(&canary::HEADER)
+    {
+        // Without a canary of this id, the stable version answers. This field lets a smoke test see the difference.
+        reply.headers.insert(&canary::HEADER, id.clone());
+    }
     if reply.status == StatusCode::SWITCHING_PROTOCOLS {
         let (Source::Instance(_, Link::Http1(mut link)), Some(upgrade)) = (source, upgrade) else {
             return Err(Failure::BadResponse);
@@ -75,7 +82,8 @@ pub(crate) async fn handle(
 fn decide(exchange: &Exchange, head: &mut Parts, has_body: bool) -> Result<Decision, Failure> {
     let table = exchange.shared().table.load();
     let trusted = table.trusts(exchange.peer.source.ip());
-    let origin = if trusted { forwarded::origin(&head.headers, &table) } else { None };
+    let client = if trusted { forwarded::origin(&head.headers, &table) } else { None };
+    let origin = client.and_then(|address| HeaderValue::try_from(address.to_string()).ok());
     let authority = headers::authority(head);
     if exchange.client.worker.log.is_some() {
         exchange.logged.get_or_init(|| LoggedRequest::new(head, authority.clone(), origin.clone()));
@@ -96,6 +104,10 @@ fn decide(exchange: &Exchange, head: &mut Parts, has_body: bool) -> Result<Decis
     exchange.set_target(target.clone());
     if let Some(url) = redirect(exchange, head, &host, &target.route) {
         return answer::redirect(url, head.uri.query()).map(Decision::Answer);
+    }
+    if let Some(canary) = &target.canary {
+        let client = client.unwrap_or(exchange.peer.source.ip());
+        exchange.choice.set(if canary.is_named_in(&head.headers) { Choice::OnlyCanary } else { canary.choose(client) });
     }
     rewrite_target(head, &target.route).map_err(|_| Failure::BadRequest)?;
     head.extensions.clear();

@@ -2,18 +2,19 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use imbl::OrdMap;
-use ring_types::Name;
 use ring_types::ingress::{
-    IngressEntry, IngressKey, IngressOptions, IngressUpdate, Route, RouteKey, ServedCertificate, ServedRoute,
+    CanaryCounts, IngressEntry, IngressKey, IngressOptions, IngressUpdate, Route, RouteKey, ServedCertificate, ServedRoute,
 };
+use ring_types::{DeploymentId, Name};
 use rustls::sign::CertifiedKey;
 
 use crate::balance::Upstream;
+use crate::canary::{Canary, Choice, Version, VersionCounters};
 use crate::metrics::Counters;
 use crate::{access_log, tls};
 
@@ -23,31 +24,74 @@ pub(crate) struct Target {
     pub(crate) key: RouteKey,
     pub(crate) name: String,
     pub(crate) log_fields: Vec<u8>,
-    pub(crate) upstreams: Vec<Arc<Upstream>>,
-    /// The time at which the route lost its last instance.
+    /// The instances of the stable version, followed by those of the canary.
+    upstreams: Vec<Arc<Upstream>>,
+    pub(crate) canary: Option<Canary>,
+    /// The time at which the route lost its last instance for requests that name no canary.
     pub(crate) emptied: Option<Instant>,
-    pub(crate) turn: AtomicUsize,
+    turn: AtomicUsize,
     pub(crate) counters: Arc<Counters>,
     namespace: Name,
 }
 
 impl Target {
-    fn new(served: ServedRoute, key: RouteKey, old: Option<&Arc<Self>>) -> Self {
-        let ServedRoute { route, namespace, deployment, backends, .. } = served;
+    fn new(served: ServedRoute, key: RouteKey, old: Option<&Arc<Self>>, versions: Option<Arc<VersionCounters>>) -> Self {
+        let ServedRoute { route, namespace, deployment, mut backends, canary } = served;
+        let canary = canary.zip(versions).map(|(served, counters)| {
+            let canary = Canary::new(counters, served.weight, backends.len());
+            backends.extend(served.backends);
+            canary
+        });
         let known: HashMap<_, _> = old.iter().flat_map(|old| &old.upstreams).map(|known| (&known.backend, known)).collect();
         // An unchanged instance keeps its entry, and with it its load and its recent failures.
         let reuse = |backend| known.get(&backend).map_or_else(|| Arc::new(Upstream::new(backend)), |known| Arc::clone(known));
         let upstreams: Vec<_> = backends.into_iter().map(reuse).collect();
-        let emptied = match old {
-            Some(old) if upstreams.is_empty() && old.upstreams.is_empty() => old.emptied,
-            Some(_) if upstreams.is_empty() => Some(Instant::now()),
-            _ => None,
-        };
         let name = key.to_string();
         let log_fields = access_log::route_fields(&name, &namespace, &deployment);
         let counters = old.map(|old| old.counters.clone()).unwrap_or_default();
         let turn = AtomicUsize::new(rand::random::<u16>().into());
-        Self { route, key, name, log_fields, upstreams, emptied, turn, counters, namespace }
+        let mut new = Self { route, key, name, log_fields, upstreams, canary, emptied: None, turn, counters, namespace };
+        let is_empty = |target: &Self| target.allowed(Choice::PreferStable).is_empty();
+        new.emptied = match old {
+            Some(old) if is_empty(&new) && is_empty(old) => old.emptied,
+            Some(_) if is_empty(&new) => Some(Instant::now()),
+            _ => None,
+        };
+        new
+    }
+
+    /// The instances of a version, and the counter that gives them requests in turn.
+    pub(crate) fn instances(&self, version: Version) -> (&[Arc<Upstream>], &AtomicUsize) {
+        match (&self.canary, version) {
+            (None, Version::Stable) => (&self.upstreams, &self.turn),
+            (None, Version::Canary) => (&[], &self.turn),
+            (Some(canary), Version::Stable) => (&self.upstreams[..canary.first], &self.turn),
+            (Some(canary), Version::Canary) => (&self.upstreams[canary.first..], &canary.turn),
+        }
+    }
+
+    /// The version that a request tries first, and the one that may replace it.
+    pub(crate) fn versions(&self, choice: Choice) -> (Version, Option<Version>) {
+        let has_weight = self.canary.as_ref().is_some_and(|canary| canary.weight > 0);
+        match choice {
+            Choice::OnlyCanary => (Version::Canary, None),
+            _ if !has_weight => (Version::Stable, None),
+            Choice::PreferCanary => (Version::Canary, Some(Version::Stable)),
+            Choice::PreferStable => (Version::Stable, Some(Version::Canary)),
+        }
+    }
+
+    /// All instances that may get a request.
+    pub(crate) fn allowed(&self, choice: Choice) -> &[Arc<Upstream>] {
+        match self.versions(choice) {
+            (only, None) => self.instances(only).0,
+            (_, Some(_)) => &self.upstreams,
+        }
+    }
+
+    /// The id of the canary.
+    pub(crate) fn canary_id(&self) -> Option<DeploymentId> {
+        self.canary.as_ref().map(|canary| canary.counters.deployment)
     }
 }
 
@@ -83,6 +127,8 @@ pub(crate) struct Table {
     hosts: OrdMap<String, Paths>,
     ports: OrdMap<u16, Arc<Target>>,
     certificates: OrdMap<String, Arc<Certificate>>,
+    /// The routes of a canary share its counters, which end with the last of them.
+    canaries: OrdMap<DeploymentId, Weak<VersionCounters>>,
 }
 
 /// The key of `*.example.com` is `.example.com`, so a search needs no allocation.
@@ -120,6 +166,10 @@ impl Table {
         self.hosts.values().flat_map(OrdMap::values).chain(self.ports.values())
     }
 
+    pub(crate) fn canary_counts(&self) -> Vec<CanaryCounts> {
+        self.canaries.values().filter_map(Weak::upgrade).map(|counters| counters.read()).collect()
+    }
+
     pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
         self.certificates.values().filter_map(|certificate| certificate.problem.clone())
     }
@@ -137,6 +187,8 @@ impl Table {
         let (mut next, mut changed) =
             if update.complete { (Self::default(), self.targets().collect()) } else { (self.clone(), Vec::new()) };
         next.options = update.options.unwrap_or_default();
+        let in_use = self.canaries.iter().filter(|(_, counters)| counters.strong_count() > 0);
+        next.canaries = in_use.map(|(id, counters)| (*id, counters.clone())).collect();
         for key in update.removed {
             match key {
                 IngressKey::Certificate(host) => drop(next.certificates.remove(host_key(&host))),
@@ -157,7 +209,8 @@ impl Table {
                     let key = served.route.key();
                     let old = self.get(&key);
                     changed.extend(old);
-                    next.insert(Arc::new(Target::new(served, key, old)));
+                    let versions = served.canary.as_ref().map(|canary| next.version_counters(canary.deployment));
+                    next.insert(Arc::new(Target::new(served, key, old, versions)));
                 }
             }
         }
@@ -166,6 +219,13 @@ impl Table {
             removed.remove(&kept.id);
         }
         (next, removed.into_values().cloned().collect())
+    }
+
+    fn version_counters(&mut self, canary: DeploymentId) -> Arc<VersionCounters> {
+        let known = self.canaries.get(&canary).and_then(Weak::upgrade);
+        let counters = known.unwrap_or_else(|| Arc::new(VersionCounters::new(canary)));
+        self.canaries.insert(canary, Arc::downgrade(&counters));
+        counters
     }
 
     fn insert(&mut self, target: Arc<Target>) {

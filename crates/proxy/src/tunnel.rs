@@ -11,6 +11,7 @@ use tokio_util::io::InspectReader;
 
 use crate::answer::Failure;
 use crate::balance::Search;
+use crate::canary::Outcome;
 use crate::client::{Client, Phase};
 use crate::exchange::Active;
 use crate::proxy_protocol;
@@ -64,10 +65,14 @@ pub(crate) async fn serve_tcp(exchange: Active, socket: Socket, port: u16) -> io
 async fn connect(exchange: &Active, port: u16) -> Result<(TcpStream, bool), Failure> {
     let target = exchange.shared().table.load().get(&RouteKey::Tcp(port)).cloned().ok_or(Failure::NoRoute)?;
     exchange.set_target(target.clone());
+    if let Some(canary) = &target.canary {
+        exchange.choice.set(canary.choose(exchange.peer.source.ip()));
+    }
     let mut search = Search::new(exchange, target);
     loop {
         let upstream = search.next().await?;
         if let Some(stream) = search.connect(&upstream).await {
+            exchange.count(Outcome::Answered);
             return Ok((stream, upstream.backend.proxy_protocol));
         }
     }

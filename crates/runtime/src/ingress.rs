@@ -1,7 +1,7 @@
 //! The interface between the agent and the ingress process of its host.
 
 use async_trait::async_trait;
-use ring_types::ingress::{IngressStatus, IngressUpdate};
+use ring_types::ingress::{IngressStatus, IngressUpdate, TrafficReport};
 
 /// The ingress of this host.
 #[async_trait]
@@ -11,4 +11,9 @@ pub trait Ingress: Send + Sync + 'static {
 
     /// Asks the process for its status, for at most 2 seconds.
     async fn status(&self) -> Result<IngressStatus, String>;
+
+    /// Asks the process for its counts, for at most 2 seconds. None without the role, or if no process counts.
+    async fn traffic(&self) -> Option<TrafficReport> {
+        None
+    }
 }

@@ -2,9 +2,11 @@
 
 mod labels;
 mod port_set;
+mod report;
 mod route;
 mod settings_rules;
 mod status;
+mod summary;
 pub(crate) mod syntax;
 mod view;
 
@@ -13,8 +15,10 @@ use serde::{Deserialize, Serialize};
 pub use ipnet::IpNet;
 pub use labels::{LabelProblem, label_routes};
 pub use port_set::PortSet;
+pub use report::{CanaryCounts, Outcomes, RoutePeriod, TrafficReport};
 pub use route::{Route, RouteKey, RouteProtocol, RouteTls};
 pub use status::{IngressStatus, LATENCY_BUCKETS, RouteMetrics};
+pub use summary::{ClusterTraffic, ObservedCanary, RouteRates};
 pub use syntax::{normal_host, normal_path};
 pub use view::{
     Backend, IngressEntry, IngressKey, IngressOptions, IngressUpdate, IngressView, ServedCanary, ServedCertificate, ServedRoute,

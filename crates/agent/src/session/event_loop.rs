@@ -214,7 +214,8 @@ impl SessionLoop {
         }
         self.heartbeats.0 += 1;
         self.sent.push_back(since_boot());
-        self.send(Ours::Heartbeat(Heartbeat { sequence: self.heartbeats.0, usage: self.context.usage.take() }))
+        let (usage, traffic) = (self.context.usage.take(), self.context.ingress.take_traffic());
+        self.send(Ours::Heartbeat(Heartbeat { sequence: self.heartbeats.0, usage, traffic }))
     }
 
     /// Sends waiting claims and reports, unless a message of the same type is in flight.

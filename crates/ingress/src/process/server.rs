@@ -43,6 +43,10 @@ async fn serve(state: Arc<Mutex<State>>, number: u64, mut connection: Connection
                 let status = lock(&state).status();
                 connection.send(&status).await?;
             }
+            Request::Traffic => {
+                let report = lock(&state).traffic();
+                connection.send(&report).await?;
+            }
             Request::Handover => {
                 let (view, sockets) = lock(&state).handover();
                 WATCHDOG.limit(handover::give(&mut connection, view, sockets)).await?;

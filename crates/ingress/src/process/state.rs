@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use ring_daemon::Directory;
 use ring_proxy::Proxy;
-use ring_types::ingress::{IngressEntry, IngressStatus, IngressUpdate, IngressView};
+use ring_types::ingress::{IngressEntry, IngressStatus, IngressUpdate, IngressView, TrafficReport};
 
 use super::ROUND;
 use super::handover::Predecessor;
@@ -101,6 +101,10 @@ impl State {
         let mut status = self.proxy.status();
         status.problems.extend(self.listeners.problems.values().cloned());
         status
+    }
+
+    pub(super) fn traffic(&self) -> TrafficReport {
+        self.proxy.traffic()
     }
 
     /// Closes the ports. A further call can only shorten the drain.

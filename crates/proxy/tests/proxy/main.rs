@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod balancing;
+mod canary;
 mod framing;
 mod grpc;
 mod http2;

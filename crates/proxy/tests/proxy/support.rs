@@ -36,6 +36,18 @@ pub(crate) fn root() -> Route {
     route("a.test", "/")
 }
 
+pub(crate) fn served(route: Route, addresses: &[SocketAddr]) -> ServedRoute {
+    let backend = |address: &SocketAddr| Backend {
+        instance: format!("00000000-0000-0000-0000-{:012}", address.port()).parse().unwrap(),
+        address: *address,
+        protocol: route.protocol,
+        proxy_protocol: route.proxy_protocol,
+    };
+    let (backends, namespace, deployment) =
+        (addresses.iter().map(backend).collect(), "shop".parse().unwrap(), "web".parse().unwrap());
+    ServedRoute { route, namespace, deployment, backends, canary: None }
+}
+
 pub(crate) struct Lab {
     pub(crate) proxy: Proxy,
     pub(crate) http: SocketAddr,
@@ -64,15 +76,7 @@ impl Lab {
     }
 
     pub(crate) fn serve(&self, route: Route, addresses: &[SocketAddr]) {
-        let backend = |address: &SocketAddr| Backend {
-            instance: format!("00000000-0000-0000-0000-{:012}", address.port()).parse().unwrap(),
-            address: *address,
-            protocol: route.protocol,
-            proxy_protocol: route.proxy_protocol,
-        };
-        let (backends, namespace, deployment) =
-            (addresses.iter().map(backend).collect(), "shop".parse().unwrap(), "web".parse().unwrap());
-        self.put(IngressEntry::Route(ServedRoute { route, namespace, deployment, backends, canary: None }));
+        self.put(IngressEntry::Route(served(route, addresses)));
     }
 
     pub(crate) async fn send(&self, data: impl AsRef<[u8]>) -> Wire {

@@ -1,0 +1,87 @@
+//! The rates of routes. Each node measures its own periods, so a lost report shortens the measured time and lowers no rate.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use ring_types::Span;
+use ring_types::ingress::{LATENCY_BUCKETS, RouteMetrics, RoutePeriod, RouteRates};
+
+/// The rates cover the periods that have ended in this time.
+const WINDOW: Duration = Duration::from_secs(30);
+/// Highest number of periods of one node. A further one replaces the oldest.
+const MAX_PERIODS: usize = 16;
+
+/// The last periods of one node, each with its end.
+#[derive(Debug, Default)]
+pub(super) struct Periods(VecDeque<(Instant, RoutePeriod)>);
+
+impl Periods {
+    pub(super) fn add(&mut self, period: RoutePeriod, now: Instant) {
+        self.0.retain(|(end, _)| now.duration_since(*end) < WINDOW);
+        if self.0.len() >= MAX_PERIODS {
+            self.0.pop_front();
+        }
+        self.0.push_back((now, period));
+    }
+
+    fn current(&self, now: Instant) -> impl Iterator<Item = &RoutePeriod> {
+        self.0.iter().filter(move |(end, period)| now.duration_since(*end) < WINDOW && period.span > Span::ZERO).map(|(_, period)| period)
+    }
+}
+
+/// The counts of one route in each hour.
+#[derive(Default)]
+struct Hourly {
+    requests: f64,
+    errors: f64,
+    latency: [f64; LATENCY_BUCKETS.len() + 1],
+}
+
+impl Hourly {
+    fn add(&mut self, counts: &RouteMetrics, factor: f64) {
+        // A request that no instance answered gets a status from 500. A TCP route has no responses.
+        let errors = counts.responses.get(4).copied().unwrap_or_default().max(counts.errors);
+        self.requests += counts.requests as f64 * factor;
+        self.errors += errors as f64 * factor;
+        for (sum, count) in self.latency.iter_mut().zip(&counts.latency) {
+            *sum += *count as f64 * factor;
+        }
+    }
+
+    /// Interpolates within a bucket, like `histogram_quantile` of Prometheus. The result is at most the last bound.
+    fn quantile_micros(&self, share: f64) -> Option<u64> {
+        let mut rank = self.latency.iter().sum::<f64>() * share;
+        if rank <= 0.0 {
+            return None;
+        }
+        let mut seconds = 0.0;
+        for (count, bound) in self.latency.iter().zip(LATENCY_BUCKETS) {
+            if rank <= *count {
+                seconds += (bound - seconds) * rank / count;
+                break;
+            }
+            (rank, seconds) = (rank - count, bound);
+        }
+        Some((seconds * 1e6).round() as u64)
+    }
+}
+
+/// The longest measured time of a node, and the sums of the rates of all nodes.
+pub(super) fn sum<'a>(nodes: impl Iterator<Item = &'a Periods>, now: Instant) -> (Span, Vec<RouteRates>) {
+    let (mut longest, mut routes) = (0, BTreeMap::<&str, Hourly>::new());
+    for periods in nodes {
+        let millis = periods.current(now).fold(0_u64, |sum, period| sum.saturating_add(period.span.0));
+        longest = longest.max(millis);
+        for counts in periods.current(now).flat_map(|period| &period.routes) {
+            routes.entry(&counts.route).or_default().add(counts, 3_600_000.0 / millis as f64);
+        }
+    }
+    let rates = routes.into_iter().map(|(route, hourly)| RouteRates {
+        route: route.to_owned(),
+        requests_per_hour: hourly.requests.round() as u64,
+        errors_per_hour: hourly.errors.round() as u64,
+        p50_micros: hourly.quantile_micros(0.5),
+        p99_micros: hourly.quantile_micros(0.99),
+    });
+    (Span(longest), rates.collect())
+}
