@@ -1,5 +1,6 @@
 //! Tests of the controllers on a cluster in memory.
 
+mod canaries;
 pub(crate) mod fake;
 
 use std::sync::Arc;

@@ -36,6 +36,8 @@ struct Reporter {
 #[derive(Debug)]
 struct Tally {
     since: Timestamp,
+    /// The same time on the monotonic clock.
+    started: Instant,
     total: Comparison,
     recent: VecDeque<(Instant, Comparison)>,
 }
@@ -73,7 +75,6 @@ pub(crate) struct Traffic {
 impl Traffic {
     /// Adds the growth of the counters since the previous report of the node.
     pub(crate) fn record(&mut self, node: NodeId, report: TrafficReport, now: Instant) {
-        // The counts in the first report can be from before the election, so they are only the base for later ones.
         let pause = self.nodes.get(&node).map(|reporter| now.duration_since(reporter.last_report));
         let new = || Reporter { last_report: now, readings: Readings::default(), periods: Periods::default() };
         let reporter = self.nodes.entry(node).or_insert_with(new);
@@ -82,20 +83,24 @@ impl Traffic {
             reporter.periods.add(period, now);
         }
         for (canary, growth) in reporter.readings.advance(&report.canaries, now) {
-            let Some((tally, pause)) = self.canaries.get_mut(&canary).zip(pause) else { continue };
-            add(&mut tally.total, growth);
-            if pause < RECENT {
+            let Some(tally) = self.canaries.get_mut(&canary) else { continue };
+            // The first report has counts from before the election, so it is only the base for later ones. That of a node that
+            // was silent counts, because it has the errors for which the promotion has waited.
+            if pause.is_some() || now.duration_since(tally.started) >= SILENT_AFTER {
+                add(&mut tally.total, growth);
+            }
+            if pause.is_some_and(|pause| pause < RECENT) {
                 tally.add_recent(growth, now);
             }
         }
     }
 
     /// Starts the counts of new canaries at `since`. Forgets all other canaries, and nodes without the ingress role.
-    pub(crate) fn watch(&mut self, state: &State, canaries: &BTreeSet<DeploymentId>, since: Timestamp) {
+    pub(crate) fn watch(&mut self, state: &State, canaries: &BTreeSet<DeploymentId>, since: Timestamp, now: Instant) {
         self.nodes.retain(|id, _| state.node(*id).is_some_and(|node| node.ingress));
         self.canaries.retain(|id, _| canaries.contains(id));
         for id in canaries {
-            self.canaries.entry(*id).or_insert_with(|| Tally { since, total: Comparison::default(), recent: VecDeque::new() });
+            self.canaries.entry(*id).or_insert_with(|| Tally { since, started: now, total: Comparison::default(), recent: VecDeque::new() });
         }
     }
 
@@ -114,6 +119,6 @@ impl Traffic {
     /// A lost node is silent too, because its ingress process can serve without agent and control nodes.
     fn silent(&self, state: &State, now: Instant) -> Vec<NodeId> {
         let reports = |id| self.nodes.get(&id).is_some_and(|reporter| now.duration_since(reporter.last_report) < SILENT_AFTER);
-        state.nodes().filter(|node| node.ingress && !reports(node.id)).map(|node| node.id).collect()
+        state.ingress_nodes().map(|node| node.id).filter(|id| !reports(*id)).collect()
     }
 }

@@ -95,8 +95,8 @@ async fn request(peers: &Peers, leader: MemberId) -> Result<ClusterTraffic, Stri
 #[cfg(test)]
 mod tests {
     use ring_state::{Command, IngressCommand};
-    use ring_types::Span;
     use ring_types::ingress::{CanaryCounts, Outcomes, RouteMetrics, RoutePeriod};
+    use ring_types::{Feature, NodeInfo, RequestId, Span};
     use uuid::Uuid;
 
     use super::*;
@@ -115,6 +115,8 @@ mod tests {
     fn only_an_ingress_node_reports_counts() {
         let (mut state, sent) = (cluster(), report(1, Some(1)));
         assert_eq!(accept(&state, NODE, sent.to_wire()), None);
+        let info = NodeInfo { level: Feature::Ingress.version(), ..NodeInfo::default() };
+        run(&mut state, Command::RegisterNode { node: NODE, boot: RequestId(Uuid::from_u128(5)), info });
         run(&mut state, Command::Ingress(IngressCommand::SetRole { node: NODE, enabled: true }));
         assert_eq!(accept(&state, NODE, sent.to_wire()), Some(sent));
     }

@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ring_state::{ApplyDeployment, Command, EnrolNode, Entry, InstanceReport, Reply, RowKey, State};
+use ring_state::{ApplyDeployment, Bootstrap, Command, EnrolNode, Entry, InstanceReport, Reply, RowKey, State};
 use ring_store::{Change, Committed, Leadership, MemberError, MemberVersion, ProposeError, StoreStatus, Update};
 use ring_types::{
-    Cpu, DeploymentId, ExitOutcome, ExitStatus, InstanceId, InstanceState, Kind, MemberId, Memory, Name, NodeCapacity, NodeId,
-    NodeInfo, RequestId, RuntimeKind, RuntimeReport, Specification, Timestamp,
+    ClusterId, Cpu, DeploymentId, ExitOutcome, ExitStatus, InstanceId, InstanceState, Kind, MemberId, Memory, Name, NodeCapacity,
+    NodeId, NodeInfo, RequestId, RuntimeKind, RuntimeReport, Specification, Timestamp, UserId,
 };
 use tokio::sync::{broadcast, watch};
 use uuid::Uuid;
@@ -135,6 +135,28 @@ impl FakeCluster {
             let capacity = NodeCapacity { cpu: Cpu(4000), memory: Memory(1 << 30) };
             let info = NodeInfo { capacity, runtimes, ..NodeInfo::default() };
             fake.apply(Command::RegisterNode { node, boot: RequestId(Uuid::now_v7()), info });
+        }
+        fake
+    }
+
+    /// A cluster of the newest version, with agents that support it.
+    pub(crate) fn bootstrapped(nodes: u32) -> Self {
+        let (fake, level) = (Self::with_nodes(nodes), ring_state::SUPPORTED_VERSION);
+        fake.apply(Command::Bootstrap(Bootstrap {
+            cluster: ClusterId(Uuid::from_u128(9)),
+            ca_certificate: String::new(),
+            ca_key_sealed: Vec::new(),
+            data_key_sealed: Vec::new(),
+            member_name: Name::new("c1").unwrap(),
+            address: String::new(),
+            api_address: String::new(),
+            admin: UserId(Uuid::from_u128(1)),
+            admin_password_hash: String::new(),
+            level,
+        }));
+        for node in fake.state().nodes() {
+            let info = NodeInfo { level, ..node.info.clone() };
+            fake.apply(Command::RegisterNode { node: node.id, boot: RequestId(Uuid::now_v7()), info });
         }
         fake
     }

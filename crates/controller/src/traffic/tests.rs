@@ -29,9 +29,9 @@ impl Leader {
         for node in &nodes {
             fake.apply(Command::Ingress(IngressCommand::SetRole { node: *node, enabled: true }));
         }
-        let (state, mut traffic) = (fake.state(), Traffic::default());
-        traffic.watch(&state, &BTreeSet::from([CANARY]), Timestamp(7));
-        Self { traffic, state, nodes, start: Instant::now() }
+        let (state, mut traffic, start) = (fake.state(), Traffic::default(), Instant::now());
+        traffic.watch(&state, &BTreeSet::from([CANARY]), Timestamp(7), start);
+        Self { traffic, state, nodes, start }
     }
 
     fn at(&self, second: u64) -> Instant {
@@ -78,6 +78,14 @@ fn counts_from_before_the_first_report_are_left_out() {
     let seen = leader.observe(1);
     assert_eq!((seen.since, seen.total.canary, seen.total.previous), (Timestamp(7), counts(33, 3), counts(270, 0)));
     assert_eq!(seen.recent, seen.total);
+}
+
+#[test]
+fn the_first_report_of_a_node_that_was_silent_counts() {
+    let mut leader = Leader::new();
+    leader.report(300, 0, 1, (80, 20));
+    let seen = leader.observe(300);
+    assert_eq!((seen.total.canary, seen.recent.canary), (counts(100, 20), counts(0, 0)));
 }
 
 #[test]
@@ -131,9 +139,9 @@ fn an_ingress_node_is_silent_before_its_first_report_and_after_its_last() {
 #[test]
 fn an_observation_keeps_its_start_and_ends_with_its_canary() {
     let mut leader = Leader::new();
-    leader.traffic.watch(&leader.state, &BTreeSet::from([CANARY]), Timestamp(9));
+    leader.traffic.watch(&leader.state, &BTreeSet::from([CANARY]), Timestamp(9), leader.at(0));
     assert_eq!(leader.observe(0).since, Timestamp(7));
-    leader.traffic.watch(&leader.state, &BTreeSet::new(), Timestamp(9));
+    leader.traffic.watch(&leader.state, &BTreeSet::new(), Timestamp(9), leader.at(0));
     leader.report(0, 0, 1, (0, 0));
     leader.report(1, 0, 1, (5, 5));
     assert!(leader.traffic.observations(&leader.state, leader.at(1)).is_empty());
