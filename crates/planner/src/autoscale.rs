@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ring_state::{Action, Deployment, State};
+use ring_state::{Action, Deployment, State, TrafficRole};
 use ring_types::{Autoscale, Cpu, Goal, InstanceId, InstanceState, Kind, NodeId, Resources, Span, Timestamp};
 
 /// The recent processor load of one instance, as its node measured it.
@@ -62,7 +62,10 @@ fn decide(
     let spec = &deployment.spec;
     // The number does not change during a rollout, because each version has only a part of the load.
     let updating = deployment.is_rolling_out() || state.child_of(deployment).is_some();
-    let scales = spec.kind == Kind::Worker && !deployment.deleting && !deployment.status.is_final() && !updating;
+    // A canary can wait for days, so the version with the regular requests can still grow. It lacks the load of the canary, so it
+    // does not shrink.
+    let only_grows = updating && state.runs_side_by_side(deployment) && state.traffic_role(deployment) == TrafficRole::Regular;
+    let scales = spec.kind == Kind::Worker && !deployment.deleting && !deployment.status.is_final() && (!updating || only_grows);
     let bounds = spec.autoscale.filter(|_| scales)?;
     let fresh = |load: &&Load| load.samples >= options.samples && load.at + options.stale_after >= now;
     let runs = state.instances_of(deployment.id).filter(|i| i.state == InstanceState::Running && i.goal == Goal::Run);
@@ -78,7 +81,7 @@ fn decide(
     let replicas = bounds.within(each.needed(total, count, u64::from(desired))?);
     let since = deployment.scale.and_then(|scale| scale.at).unwrap_or(deployment.created_at);
     let pause = if replicas > desired { options.up_after } else { options.down_after };
-    (replicas != desired && since + pause <= now).then(|| {
+    ((replicas > desired || (replicas < desired && !only_grows)) && since + pause <= now).then(|| {
         let message = each.message(total, count, &bounds, desired, replicas);
         Action::Autoscale { deployment: deployment.id, from: desired, replicas, message }
     })

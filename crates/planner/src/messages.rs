@@ -2,6 +2,8 @@
 //!
 //! A message depends only on the state, never on the time. So the same situation has the same message and is recorded once.
 
+pub(crate) mod canary;
+
 use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason};
 use ring_types::{
     CheckKind, Cpu, DependencyCondition, DeploymentId, ExitOutcome, Memory, Name, RestartPolicy, RuntimeKind, Span,

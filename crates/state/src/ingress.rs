@@ -8,6 +8,7 @@ mod declared;
 mod index;
 mod list;
 mod ports;
+mod split;
 mod view;
 
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use ring_types::{
     Specification, Timestamp, VolumeKind,
 };
 
-use crate::{Deployment, Instance, RegistryPassword, State};
+use crate::{Canary, Deployment, Instance, RegistryPassword, State};
 
 /// Progress of a rolling update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +30,8 @@ pub struct Rollout {
     /// The old instance of a slot stops before the new one starts, because of its data or `update.order`. Requires cluster
     /// version 5.
     pub by_slot: bool,
+    /// The update begins with a canary. Requires cluster version 5.
+    pub canary: Option<Canary>,
 }
 
 /// Phase of a rolling update. It only moves forward.
@@ -180,11 +182,16 @@ impl State {
 
     /// Number of instances that all versions of a name may still start. None without a rolling update. The total may
     /// exceed the number of replicas by the parallelism of the current version. Instances on hold do not count.
+    ///
+    /// Also None while two versions run side by side, because each of them then has its own number of instances.
     pub fn surge(&self, namespace: &Name, name: &Name) -> Option<u32> {
         let unfinished = |d: &Deployment| d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
         let mut any = false;
         let (mut limit, mut live) = (0_u32, 0);
         for deployment in self.deployments_named(namespace, name) {
+            if deployment.keeps_parent() {
+                return None;
+            }
             any |= unfinished(deployment);
             live += self.startable_count(deployment.id);
             if !deployment.deleting && !deployment.has_failed_rollout() {

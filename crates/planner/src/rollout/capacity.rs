@@ -99,7 +99,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
         let Some(child) = named.find(|d| d.is_rolling_out() && d.id != self.deployment.id && stops_first(d)) else {
             return;
         };
-        if child.replaces_at_once() {
+        if child.replaces_at_once() || child.keeps_parent() {
             return;
         }
         if child.replaces_by_slot() {

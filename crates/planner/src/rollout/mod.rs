@@ -8,6 +8,7 @@ pub(crate) mod capacity;
 mod hold;
 pub(crate) mod outdated;
 pub(crate) mod pairs;
+mod side_by_side;
 
 use std::collections::BTreeSet;
 
@@ -47,7 +48,7 @@ pub(crate) enum RolloutRole<'a> {
 impl RolloutRole<'_> {
     /// Returns the stop cause for surplus instances.
     pub(crate) fn surplus_cause(self) -> StopCause {
-        if matches!(self, Self::Parent(_)) { StopCause::Superseded } else { StopCause::ScaledDown }
+        if matches!(self, Self::Parent(child) if !child.keeps_parent()) { StopCause::Superseded } else { StopCause::ScaledDown }
     }
 }
 
@@ -150,6 +151,11 @@ impl<'a> DeploymentPlanner<'a, '_> {
                 self.max_new = surge;
                 return RolloutProgress::default();
             }
+            RolloutRole::Parent(child) if child.keeps_parent() => return RolloutProgress::default(),
+            RolloutRole::Child if self.deployment.keeps_parent() => {
+                self.desired = self.deployment.phase_replicas();
+                progress(state, self.deployment, self.now)
+            }
             RolloutRole::Parent(child) if child.replaces_at_once() => {
                 if state.can_switch(child) {
                     self.desired = 0;
@@ -210,7 +216,12 @@ impl<'a> DeploymentPlanner<'a, '_> {
         if rollout.at_once && self.creates_on_hold() && self.state.can_switch(self.deployment) {
             return false;
         }
-        let delayed_until = dependencies::delayed_until(self.state, self.deployment, self.now);
+        if self.is_observed() {
+            return false;
+        }
+        // The old version cannot stop before the end of `keep_previous`, so that time does not count either.
+        let delayed_until =
+            dependencies::delayed_until(self.state, self.deployment, self.now).max(self.deployment.keeps_parent_until());
         let start = delayed_until.map_or(rollout.progress_at, |until| until.max(rollout.progress_at));
         let due = start + self.deployment.rollout_deadline() + start_period(self.deployment);
         if due > self.now {
@@ -253,7 +264,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
     /// A deleted update keeps them at most until the retention deadline, and not for an old version that has failed.
     pub(crate) fn retained_instances(&mut self) -> Vec<InstanceId> {
         // The old version starts only after all instances of this update have ended.
-        if self.deployment.replaces_at_once() || self.retention_expired() {
+        if self.deployment.replaces_at_once() || self.state.is_withdrawn_canary(self.deployment) || self.retention_expired() {
             return Vec::new();
         }
         let recovers = |parent: &Deployment| !(self.deployment.deleting && parent.status.is_final());
@@ -270,9 +281,9 @@ impl<'a> DeploymentPlanner<'a, '_> {
         // The current update and earlier failed ones replace missing instances too.
         let holds = |d: &Deployment| d.id < self.deployment.id && retention_deadline(d).is_none_or(|until| until > self.now);
         let others = named.filter(|d| d.parent == Some(parent.id) && (d.is_rolling_out() || holds(d)));
-        let others: u32 = others.map(|other| self.state.serving_count(other)).sum();
+        let others: u32 = others.map(|other| self.state.substitute_count(other)).sum();
         // Instances that the old version is going to stop for the current update do not count.
-        let retained = self.state.child_of(parent).map_or(u32::MAX, |child| {
+        let retained = self.state.child_of(parent).filter(|child| !child.keeps_parent()).map_or(u32::MAX, |child| {
             let ready = progress(self.state, child, self.now).ready;
             parent_replicas(parent.desired_replicas(), child.desired_replicas(), ready)
         });
@@ -348,7 +359,7 @@ impl RolloutEnd {
             matches!(deployment.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
         let detail = Some(deployment.message.as_str()).filter(|_| !active || deployment.reason != "rolling_out");
         let message =
-            messages::rollout_overdue(progress.ready, deployment.desired_replicas(), deadline, detail.unwrap_or_default());
+            messages::rollout_overdue(progress.ready, deployment.phase_replicas(), deadline, detail.unwrap_or_default());
         Self::Failed { reason: "rollout_deadline".to_owned(), message }
     }
 

@@ -49,8 +49,15 @@ pub(super) fn with_rollout(
     planner: &DeploymentPlanner<'_, '_>,
 ) -> DerivedStatus {
     let deployment = planner.deployment;
+    let mut reason = Condition::RollingOut.as_str();
     let message = match role {
         RolloutRole::Alone => return derived,
+        RolloutRole::Parent(child) if child.keeps_parent() => messages::canary::beside(child),
+        RolloutRole::Child if deployment.keeps_parent() => {
+            let (own_reason, message) = planner.side_by_side_status(progress);
+            reason = own_reason;
+            message
+        }
         RolloutRole::Parent(child) => messages::being_replaced(child.id),
         RolloutRole::Child if let Some(old) = planner.state.unstoppable(deployment) => {
             messages::waits_for_unstoppable(planner.state.node(old.node).map_or("", |node| node.name.as_str()))
@@ -63,7 +70,7 @@ pub(super) fn with_rollout(
     derived.conditions.push(Condition::RollingOut);
     let active = matches!(derived.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
     if active && derived.message.is_empty() {
-        Condition::RollingOut.as_str().clone_into(&mut derived.reason);
+        reason.clone_into(&mut derived.reason);
         derived.message = message;
     }
     derived

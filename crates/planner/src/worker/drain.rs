@@ -11,12 +11,12 @@ use crate::rollout::{Readiness, RolloutRole};
 
 /// Stops the next instance on a draining node, or allows one more instance as its replacement.
 ///
-/// A rollout replaces these instances anyway, so it only stops those past the deadline. Returns false if no instance has to leave
-/// its node.
+/// A rollout replaces these instances anyway, so it only stops those past the deadline. A canary can wait for days, so both of its
+/// versions move as usual. Returns false if no instance has to leave its node.
 pub(super) fn evict_next(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutRole<'_>) -> bool {
     drain::stop_overdue(planner, Goal::Remove);
     let leaving: Vec<usize> = (0..planner.views.len()).filter(|&index| is_leaving(planner, &planner.views[index])).collect();
-    if leaving.is_empty() || !matches!(role, RolloutRole::Alone) {
+    if leaving.is_empty() || !(matches!(role, RolloutRole::Alone) || planner.state.runs_side_by_side(planner.deployment)) {
         return !leaving.is_empty();
     }
     let used = slots::slots(&planner.views).iter().filter(|slot| slot.in_use()).count() as u32;

@@ -59,7 +59,7 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     let progress = planner.set_rollout_size(role);
     let is_child = matches!(role, RolloutRole::Child);
     let settling = !matches!(role, RolloutRole::Alone) && planner.is_new_leader();
-    if is_child && !settling && progress.ready < planner.deployment.desired_replicas() && planner.deadline_exceeded() {
+    if is_child && !settling && progress.ready < planner.deployment.phase_replicas() && planner.deadline_exceeded() {
         planner.end_rollout(RolloutEnd::overdue(planner.deployment, progress));
         return;
     }
@@ -91,6 +91,7 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
         Some(failed) => planner.end_rollout(failed),
         None => {
             if is_child {
+                planner.record_canary(progress);
                 planner.record_progress(progress);
             }
             derive::with_rollout(derived, role, progress, planner).record(planner.deployment, planner.out);
@@ -138,11 +139,11 @@ fn is_alive(planner: &mut DeploymentPlanner<'_, '_>) -> bool {
 
 /// Returns the result of the rollout, if it has ended.
 fn rollout_end(
-    planner: &DeploymentPlanner<'_, '_>,
+    planner: &mut DeploymentPlanner<'_, '_>,
     progress: RolloutProgress,
     derived: &crate::status::DerivedStatus,
 ) -> Option<RolloutEnd> {
-    if progress.ready >= planner.deployment.desired_replicas() {
+    if !planner.parent_stays() && progress.ready >= planner.deployment.desired_replicas() {
         return Some(RolloutEnd::Completed);
     }
     let stopped = slots::slots(&planner.views).iter().any(|slot| matches!(slot.state, SlotState::Stopped(_)));
@@ -241,6 +242,8 @@ fn has_starting_replacement(planner: &DeploymentPlanner<'_, '_>) -> bool {
 /// Creates an instance. `Err(None)` means that the rolling update has to wait for capacity.
 fn create(planner: &mut DeploymentPlanner<'_, '_>, instance: NewInstance) -> Result<bool, Option<NoFeasibleNode>> {
     let refused = match planner.create(instance) {
+        // No old instance gives up its capacity before the promotion.
+        Err(refused) if planner.deployment.keeps_parent() => return Err(Some(refused)),
         Err(refused) => refused,
         Ok(created) => return Ok(created),
     };

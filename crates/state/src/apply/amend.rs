@@ -76,6 +76,7 @@ impl Tx<'_> {
             || spec.has_host_address() != current.spec.has_host_address()
             || (spec.restart, spec.update, &spec.volumes) != (current.spec.restart, current.spec.update, &current.spec.volumes);
         self.replace_spec(current, spec);
+        self.promote_without_policy(current.id);
         has_effect
     }
 

@@ -65,6 +65,7 @@ impl Tx<'_> {
             }
             Action::NoteRollout { deployment, ready } => self.record_rollout_progress(*deployment, *ready),
             Action::EndRollout { deployment, phase, reason, message } => self.end_rollout(*deployment, *phase, reason, message),
+            Action::StepCanary { deployment, step, message } => self.step_canary(*deployment, *step, message),
             Action::ForgetDeployment { deployment } => self.forget_deployment(*deployment),
             Action::AdvanceSchedule { deployment, time, run, missed } => self.advance_schedule(*deployment, *time, *run, missed),
             Action::ExpireRun { deployment } => self.expire_run(*deployment),
@@ -78,7 +79,7 @@ impl Tx<'_> {
             && self.slot_exists(deployment, planned.slot)
             && self.state.instance(planned.id).is_none()
             && self.slot_is_free(deployment, planned)
-            && self.may_create_now(&node, deployment, planned.hold)
+            && self.may_create_now(&node, deployment, planned)
             && self.state.home_node(deployment, planned.slot).is_none_or(|home| home == node.id)
             && (planned.hold || self.state.is_only_writer(deployment, planned.slot, node.id))
             && self.node_fits(&node, deployment, planned)
@@ -154,11 +155,13 @@ impl Tx<'_> {
 
     /// Whether the instance can be created now. On hold, it needs an agent that supports this. Otherwise no excluded version may
     /// run, and the rolling update must allow another instance.
-    fn may_create_now(&self, node: &Node, deployment: &Deployment, hold: bool) -> bool {
-        if hold {
-            return deployment.is_rolling_out() && node.supports_hold();
+    fn may_create_now(&self, node: &Node, deployment: &Deployment, planned: &PlannedInstance) -> bool {
+        if planned.hold {
+            let replaces = deployment.is_rolling_out() && !deployment.keeps_parent();
+            return replaces && node.supports_hold() && self.may_prepare_slot(deployment, planned.slot);
         }
         !self.state.excluded_version_runs(deployment)
+            && self.canary_has_room(deployment)
             && self.state.surge(&deployment.spec.namespace, &deployment.spec.name) != Some(0)
     }
 
@@ -310,7 +313,7 @@ impl Tx<'_> {
         let serves = self.state.serves(instance, deployment);
         let job = deployment.spec.kind == Kind::Job && instance.state != InstanceState::Assigned;
         let replaced =
-            !serves || self.state.serving_count(deployment) > deployment.desired_replicas() || !self.state.may_surge(deployment);
+            !serves || self.state.serving_count(deployment) > deployment.phase_replicas() || !self.state.may_surge(deployment);
         drain.deadline <= self.at || (replaced && !job)
     }
 
@@ -378,6 +381,15 @@ impl Tx<'_> {
         let Some(deployment) = self.state.deployment(id).filter(fits).cloned() else { return false };
         let scale = Some(Scale { replicas, at: Some(self.at) });
         self.edit_deployment(&deployment, |d| d.scale = scale);
+        // Either of two versions that run side by side can get all requests at any moment, so both need the instances.
+        if self.state.runs_side_by_side(&deployment) {
+            let other = self.state.child_of(&deployment).or_else(|| self.state.parent_of(&deployment));
+            if let Some(other) =
+                other.filter(|other| other.spec.autoscale.is_some() && other.desired_replicas() < replicas).cloned()
+            {
+                self.edit_deployment(&other, |d| d.scale = scale);
+            }
+        }
         self.emit_scaled(&deployment, (from, replicas), "autoscale", message);
         self.event(id, EventLevel::Info, EventKind::Autoscaled, EventSubject::NONE, message.to_owned());
         true

@@ -1,15 +1,16 @@
 //! Commands and actions for rolling updates, restarts and rollbacks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentStatus, Feature, Goal, Kind, Specification};
+use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentStatus, Feature, Goal, InstanceState, Kind, Specification};
 
 use super::deployments::{ApplyOptions, Pace};
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason,
-    ReplaceDeployment, Reply, RolloutPhase, Run, Table, parent_replicas, released_texts,
+    ReplaceDeployment, Reply, RolloutPhase, Run, Table, may_run, parent_replicas, released_texts,
 };
 
 impl Tx<'_> {
@@ -181,7 +182,8 @@ impl Tx<'_> {
     }
 
     fn complete_rollout(&mut self, child: &Arc<Deployment>, parent: &Arc<Deployment>) -> bool {
-        if self.state.serving_count(child) < child.desired_replicas() {
+        let waits = child.is_canary() || child.keeps_parent_until().is_some_and(|until| self.at < until);
+        if waits || self.state.serving_count(child) < child.desired_replicas() {
             return false;
         }
         self.set_phase(child, RolloutPhase::Completed);
@@ -218,7 +220,8 @@ impl Tx<'_> {
     /// older than a cancellation of the update or the latest readiness reports.
     pub(super) fn may_stop_superseded(&self, instance: &Instance) -> bool {
         let Some(deployment) = self.state.deployment(instance.deployment) else { return true };
-        if !self.state.serves(instance, deployment) || deployment.is_replaced_run() {
+        if !self.state.serves(instance, deployment) || deployment.is_replaced_run() || self.state.is_withdrawn_canary(deployment)
+        {
             return true;
         }
         if deployment.deleting || deployment.has_failed_rollout() {
@@ -233,7 +236,7 @@ impl Tx<'_> {
                     || self.total_serving_count(parent) > parent.desired_replicas()
             });
         }
-        let Some(child) = self.state.child_of(deployment) else { return false };
+        let Some(child) = self.state.child_of(deployment).filter(|child| !child.keeps_parent()) else { return false };
         if child.replaces_at_once() {
             return self.state.can_switch(child);
         }
@@ -253,6 +256,26 @@ impl Tx<'_> {
             && (state.has_slot_data(parent) || state.has_slot_data(update) || parent.stopped || is_in_limit())
     }
 
+    /// Whether an update slot by slot may prepare another slot. The old instance of a prepared slot stops, so a late plan would
+    /// otherwise take more slots down than `update.parallelism` allows. A slot that is already down can always be prepared.
+    pub(super) fn may_prepare_slot(&self, child: &Deployment, slot: u32) -> bool {
+        let state = &*self.state;
+        let is_served = |slot: u32| {
+            let serves =
+                |d: &Deployment| state.instances_of_slot(d.id, slot).any(|i| state.serves(i, d) && state.is_reachable(i));
+            state.versions(child).any(|version| serves(version))
+        };
+        if !child.replaces_by_slot() || !is_served(slot) {
+            return true;
+        }
+        let is_pending = |i: &&Arc<Instance>| match i.state {
+            InstanceState::Exited => i.goal < Goal::Remove && !is_served(i.slot),
+            _ => i.goal == Goal::Run && may_run(i) && !state.serves(i, child),
+        };
+        let pending: BTreeSet<u32> = state.instances_of(child.id).filter(is_pending).map(|i| i.slot).collect();
+        (pending.len() as u32) < child.update_parallelism()
+    }
+
     /// Whether an old instance may stop before its replacement starts.
     ///
     /// The new version must need an instance, and none may be starting. The requested number of instances must be able to receive
@@ -264,7 +287,7 @@ impl Tx<'_> {
         }
         let mut named = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
         let Some(child) = named.find(|d| d.is_rolling_out() && d.id != deployment.id) else { return false };
-        let Some(parent) = self.state.parent_of(child) else { return false };
+        let Some(parent) = self.state.parent_of(child).filter(|_| !child.keeps_parent()) else { return false };
         if child.replaces_by_slot() {
             let is_prepared = |i: &Arc<Instance>| i.hold && i.prepared && i.goal == Goal::Run && i.state.is_live();
             return self.state.instances_of_slot(child.id, instance.slot).any(is_prepared);
@@ -275,10 +298,10 @@ impl Tx<'_> {
         is_due && self.total_serving_count(parent) >= parent.desired_replicas().min(child.desired_replicas())
     }
 
-    /// Number of instances of all versions that can receive requests.
+    /// Number of instances of all versions that can receive requests, without those of canaries.
     fn total_serving_count(&self, deployment: &Deployment) -> u32 {
         let all = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
-        all.map(|one| self.state.serving_count(one)).sum()
+        all.map(|one| self.state.substitute_count(one)).sum()
     }
 }
 

@@ -8,7 +8,7 @@ use ring_types::ingress::{Route, label_routes};
 use ring_types::{DeploymentId, Name, Specification, Timestamp};
 
 use crate::refusal::full_name;
-use crate::{Deployment, State};
+use crate::{Deployment, State, TrafficRole};
 
 /// Decides conflicts, together with the age of a route. The lowest rank wins. The fields are compared in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,6 +31,7 @@ pub(super) struct DeclaredRoute {
     pub(super) namespace: Name,
     pub(super) name: Name,
     pub(super) route: Route,
+    pub(super) role: TrafficRole,
     /// The time since which the deployment declares the host.
     pub(super) host_since: Timestamp,
     /// The time since which the deployment declares the route key.
@@ -82,6 +83,13 @@ pub(crate) fn routed_ports(spec: &Specification) -> Vec<u16> {
     ports.into_iter().collect()
 }
 
+impl Deployment {
+    /// A route of the manifest or of the labels leads to the instances.
+    pub fn has_routes(&self) -> bool {
+        routes_of(&self.spec).any(|route| route.redirect.is_none())
+    }
+}
+
 pub(super) fn declared_routes(state: &State, version: &Deployment) -> Ranked {
     let spec = &*version.spec;
     let since = |name: &str| version.routed_since.get(name).copied().unwrap_or(version.created_at);
@@ -95,7 +103,8 @@ pub(super) fn declared_routes(state: &State, version: &Deployment) -> Ranked {
             position,
         };
         let (host_since, key_since) = (since(&route.host), since(&route.key().to_string()));
-        Arc::new(DeclaredRoute { rank, namespace: spec.namespace.clone(), name: spec.name.clone(), route, host_since, key_since })
+        let (namespace, name, role) = (spec.namespace.clone(), spec.name.clone(), state.traffic_role(version));
+        Arc::new(DeclaredRoute { rank, namespace, name, route, role, host_since, key_since })
     };
     routes_of(spec).enumerate().map(declare).collect()
 }

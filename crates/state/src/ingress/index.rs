@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use ring_types::ingress::{Route, RouteKey, RouteTls};
-use ring_types::{DeploymentId, InstanceId, Name, NetworkMode, NodeId, RuntimeKind, Specification};
+use ring_types::{DeploymentId, Feature, InstanceId, Name, NetworkMode, NodeId, RuntimeKind, Specification};
 
 use super::TlsHost;
 use super::declared::{DeclaredRoute, Ranked, declared_routes};
@@ -32,6 +32,8 @@ pub(crate) struct RouteIndex {
 pub(super) struct IngressNode {
     pub(super) id: NodeId,
     in_network: bool,
+    /// Its agent passes canaries on to the ingress process.
+    pub(super) supports_canaries: bool,
 }
 
 /// An instance that serves, of a version with routes.
@@ -73,13 +75,14 @@ impl RouteIndex {
 
     /// The instances behind a served route, each with the route of its own version.
     pub(super) fn backends(&self, key: &RouteKey) -> Vec<(&DeclaredRoute, Target)> {
+        let versions = self.served.get(key).into_iter().flatten().take_while(|one| one.route.redirect.is_none());
+        versions.flat_map(|one| self.targets_of(one.rank.deployment).map(move |target| (&**one, target))).collect()
+    }
+
+    /// The instances of a version that serve.
+    pub(super) fn targets_of(&self, version: DeploymentId) -> impl Iterator<Item = Target> {
         let id = |bytes| InstanceId(uuid_from(bytes));
-        let mut found = Vec::new();
-        for one in self.served.get(key).into_iter().flatten().take_while(|one| one.route.redirect.is_none()) {
-            let range = (one.rank.deployment, id(0))..=(one.rank.deployment, id(u128::MAX));
-            found.extend(self.targets.range(range).map(|(_, target)| (&**one, *target)));
-        }
-        found
+        self.targets.range((version, id(0))..=(version, id(u128::MAX))).map(|(_, target)| *target)
     }
 
     /// The deployments whose served routes use the ACME certificate of a host.
@@ -167,7 +170,11 @@ impl State {
     pub(crate) fn index_ingress_node(&mut self, id: NodeId) {
         let entry = self.node(id).filter(|node| node.ingress).map(|node| {
             let has_tunnel = node.info.network.as_ref().is_some_and(|network| network.tunnel.is_some());
-            IngressNode { id, in_network: has_tunnel && node.block.is_some() }
+            IngressNode {
+                id,
+                in_network: has_tunnel && node.block.is_some(),
+                supports_canaries: node.info.level.has(Feature::Canaries),
+            }
         });
         set(&mut self.routes.nodes, id, entry);
     }

@@ -1,12 +1,11 @@
 //! The options and routes of one ingress node, and their changes.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use ring_types::NodeId;
-use ring_types::ingress::{Backend, IngressEntry, IngressKey, IngressOptions, IngressUpdate, RouteKey, ServedRoute};
+use ring_types::ingress::{IngressEntry, IngressKey, IngressOptions, IngressUpdate, RouteKey, ServedRoute};
 
 use super::index::{IngressNode, RouteIndex};
 use crate::State;
@@ -65,18 +64,7 @@ impl IngressSnapshot {
     }
 
     fn route(&self, key: &RouteKey) -> Option<ServedRoute> {
-        let (node, winner) = (self.node?, self.index.winner(key)?);
-        let backends = self.index.backends(key).into_iter().filter_map(|(own, target)| {
-            let address = SocketAddr::new(target.address_from(node)?, own.route.port);
-            Some(Backend {
-                instance: target.instance,
-                address,
-                protocol: own.route.protocol,
-                proxy_protocol: own.route.proxy_protocol,
-            })
-        });
-        let (namespace, deployment) = (winner.namespace.clone(), winner.name.clone());
-        Some(ServedRoute { route: winner.route.clone(), namespace, deployment, backends: backends.collect() })
+        self.index.served_route(key, self.node?)
     }
 }
 

@@ -100,18 +100,62 @@ impl State {
             index.subnet_rows.remove(&prefix);
             index.set(NetworkKey::Subnet(prefix), None);
         }
-        let endpoint = new.filter(|new| new.uses_resources()).zip(spec).map(|(new, spec)| Endpoint {
-            address,
-            namespace: spec.namespace.clone(),
-            service: spec.name.clone(),
-            instance: new.id,
-            slot: new.slot,
-            ready: new.serves(&spec),
-            routed_ports: crate::ingress::routed_ports(&spec),
-        });
+        let endpoint =
+            new.zip(self.deployment(instance.deployment)).and_then(|(new, d)| endpoint(new, d, self.is_discoverable(d)));
         // The address of an ended instance may already belong to another one.
         if endpoint.is_some() || old.is_some_and(Instance::uses_resources) {
-            index.set(NetworkKey::Endpoint(address), endpoint.map(NetworkEntry::Endpoint));
+            self.network.set(NetworkKey::Endpoint(address), endpoint.map(NetworkEntry::Endpoint));
         }
     }
+
+    /// Updates the canaries, and the endpoints of all versions, after a change of a deployment.
+    pub(crate) fn index_canary(&mut self, changed: &Deployment) {
+        if changed.canary().is_none() {
+            return;
+        }
+        if self.deployment(changed.id).is_some_and(|current| current.is_canary()) {
+            self.open_canaries.insert(changed.id);
+        } else {
+            self.open_canaries.remove(&changed.id);
+        }
+        self.index_discovery(changed);
+    }
+
+    /// Updates the endpoints of the other versions when a version gets its first ready instance, or loses its last one.
+    pub(crate) fn index_fallback(&mut self, old: Option<&Instance>, new: Option<&Instance>) {
+        let Some((instance, version)) = new.or(old).and_then(|one| Some((one, self.deployment(one.deployment)?))) else { return };
+        let serves = |one: &Instance| one.serves(&version.spec);
+        if old.is_some_and(serves) != new.is_some_and(serves)
+            && self.versions(version).any(|one| one.canary().is_some())
+            && !self.instances_of(version.id).any(|other| other.id != instance.id && serves(other))
+        {
+            let version = version.clone();
+            self.index_discovery(&version);
+        }
+    }
+
+    fn index_discovery(&mut self, any_version: &Deployment) {
+        let mut endpoints = Vec::new();
+        for version in self.versions(any_version) {
+            let is_discoverable = self.is_discoverable(version);
+            endpoints.extend(self.instances_of(version.id).filter_map(|one| endpoint(one, version, is_discoverable)));
+        }
+        for one in endpoints {
+            self.network.set(NetworkKey::Endpoint(one.address), Some(NetworkEntry::Endpoint(one)));
+        }
+    }
+}
+
+/// None for an instance without an address, or one that has ended.
+fn endpoint(instance: &Instance, version: &Deployment, is_discoverable: bool) -> Option<Endpoint> {
+    let spec = &version.spec;
+    Some(Endpoint {
+        address: instance.network_address.filter(|_| instance.uses_resources())?,
+        namespace: spec.namespace.clone(),
+        service: spec.name.clone(),
+        instance: instance.id,
+        slot: instance.slot,
+        ready: is_discoverable && instance.serves(spec),
+        routed_ports: crate::ingress::routed_ports(spec),
+    })
 }

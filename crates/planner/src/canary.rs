@@ -1,0 +1,63 @@
+//! Decides a canary from the requests that the ingress nodes have counted.
+//!
+//! A canary fails if its share of errors exceeds that of the old version by more than `max_error_rate`, and chance is no likely
+//! explanation. An outage of both versions raises both shares, so it fails no canary. Design record 51 gives the reasons.
+
+use ring_state::{Action, CanaryStep, Deployment, State};
+use ring_types::traffic::{Comparison, Counts, Observation};
+use ring_types::{ErrorRate, NodeId, Timestamp};
+
+use crate::messages::canary as messages;
+
+/// A canary with fewer requests never fails because of its errors.
+pub const MIN_REQUESTS: u64 = 100;
+
+/// A canary with fewer errors never fails because of them.
+pub const MIN_ERRORS: u64 = 5;
+
+/// The margin for chance during the observation, in standard errors. It is wide, because each of the many checks is another
+/// opportunity for a false alarm.
+const MARGIN: f64 = 3.0;
+
+/// The margin of the last check, which happens once. With a wide one, a canary with few requests and many errors would pass.
+const FINAL_MARGIN: f64 = 2.0;
+
+/// Returns the failure or the promotion of a canary, or None while it is undecided. A canary without `duration` is never promoted
+/// here, but can fail for as long as it waits.
+pub fn judge(state: &State, child: &Deployment, observation: &Observation, now: Timestamp) -> Option<Action> {
+    let policy = child.canary_policy().filter(|_| child.is_canary())?;
+    let parent = state.parent_of(child)?;
+    let decide = |step, message| Some(Action::StepCanary { deployment: child.id, step, message });
+    // A new leader has no earlier counts, so it observes for the whole duration.
+    let start = child.canary()?.ready_at.map(|ready_at| ready_at.max(observation.since));
+    let end = start.zip(policy.duration).map(|(start, duration)| start + duration).filter(|end| *end <= now);
+    let silent: &[NodeId] = if child.has_routes() { &observation.silent } else { &[] };
+    let is_last_check = end.is_some() && silent.is_empty();
+
+    // An old version without a ready instance has no errors only because it has no requests.
+    let can_compare = state.serving_count(parent) > 0;
+    let checks = [(observation.recent, MARGIN), (observation.total, if is_last_check { FINAL_MARGIN } else { MARGIN })];
+    let failed = checks.into_iter().find(|(compared, margin)| can_compare && is_worse(*compared, policy.max_error_rate, *margin));
+    if let Some((compared, _)) = failed {
+        return decide(CanaryStep::FailErrors, messages::too_many_errors(compared, policy.max_error_rate));
+    }
+    let (end, duration) = end.zip(policy.duration)?;
+    if !silent.is_empty() {
+        let name = |id: &NodeId| state.node(*id).map_or_else(|| id.to_string(), |node| node.name.to_string());
+        let (names, deadline): (Vec<_>, _) = (silent.iter().map(name).collect(), child.rollout_deadline());
+        return decide(CanaryStep::FailUnobserved, messages::unobserved(&names, deadline)).filter(|_| end + deadline <= now);
+    }
+    let has_compared = can_compare && observation.total.canary.requests >= MIN_REQUESTS;
+    let cause = if has_compared { messages::passed } else { messages::passed_on_health };
+    decide(CanaryStep::Promote, cause(duration, observation.total))
+        .filter(|_| state.serving_count(child) >= child.phase_replicas())
+}
+
+/// Returns true if the lower bound of the difference between both shares of errors is above the limit. The bound is that of the
+/// Wald interval for two proportions. An old version without requests counts as one without errors.
+fn is_worse(Comparison { canary, previous }: Comparison, limit: ErrorRate, margin: f64) -> bool {
+    let rate = |counts: Counts| counts.error_rate().unwrap_or(0.0).min(1.0);
+    let variance = |counts: Counts| rate(counts) * (1.0 - rate(counts)) / counts.requests.max(1) as f64;
+    let lower_bound = rate(canary) - rate(previous) - margin * (variance(canary) + variance(previous)).sqrt();
+    canary.requests >= MIN_REQUESTS && canary.errors >= MIN_ERRORS && lower_bound > limit.fraction()
+}
