@@ -7,7 +7,7 @@ use ring_types::{CanaryPolicy, DeploymentId, Feature, Goal, Kind, NodeStatus, Ti
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
-    Canary, CanaryStep, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, RefusalReason, Reply,
+    Canary, CanaryStep, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Node, RefusalReason, Reply,
     RolloutPhase, Table,
 };
 
@@ -41,8 +41,8 @@ impl Tx<'_> {
         if !overlaps {
             return Err(reason!(CanaryCannotOverlap, deployment));
         }
-        let mut nodes = self.state.ingress_nodes().filter(|node| child.has_routes() && node.status != NodeStatus::Lost);
-        if let Some(node) = nodes.find(|node| !node.info.level.has(Feature::Canaries)) {
+        let is_too_old = |node: &&Arc<Node>| node.status != NodeStatus::Lost && !node.info.level.has(Feature::Canaries);
+        if let Some(node) = self.state.ingress_nodes().find(is_too_old).filter(|_| child.has_routes()) {
             return Err(reason!(CanaryIngressTooOld, deployment, node = node.name));
         }
         self.edit_canary(child, Canary::default(), |progress_at| progress_at);
