@@ -249,9 +249,9 @@ fn first_versions_force_restarts_and_rollbacks_have_no_canary() {
     let (mut world, _, _) = update(manual(gated("db", 2, "v1"), Count(1)), manual(gated("db", 2, "v1"), Count(1)));
     let changes: [fn(&mut World); 4] = [
         |_| {},
-        |world| drop(world.change(manual(gated("db", 2, "v2"), Count(1)), true)),
-        |world| drop(world.restart_or_rollback(world.db(), Command::RestartDeployment).unwrap()),
-        |world| drop(world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap()),
+        |world| _ = world.change(manual(gated("db", 2, "v2"), Count(1)), true),
+        |world| _ = world.restart_or_rollback(world.db(), Command::RestartDeployment).unwrap(),
+        |world| _ = world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap(),
     ];
     for change in changes {
         change(&mut world);
