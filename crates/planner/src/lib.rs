@@ -12,12 +12,14 @@
 //! | `deployment` | the plan of one deployment, as far as workers and jobs share it |
 //! | `worker`, `job` | the instances and the status of workers and jobs |
 //! | `rollout` | the replacement of one version of a worker by the next |
+//! | `canary` | the decision about a canary, from the counts of its requests |
 //! | `placement` | the choice of a node |
 //!
 //! The other files contain one public function each, or the messages and the status that all parts use.
 
 mod affected;
 mod autoscale;
+pub mod canary;
 mod deployment;
 mod job;
 mod leases;

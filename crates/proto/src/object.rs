@@ -7,6 +7,7 @@ use ring_state::{
     PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, Rollout, RolloutPhase, Run, RuntimeOutage, Scale,
     ScheduleProgress, Secret, SlotHome, Volume,
 };
+use ring_state::{Canary, CanaryStep};
 use ring_types::{Condition, DeploymentStatus};
 
 message! {
@@ -26,7 +27,8 @@ message! {
     SlotHome => SlotHome { namespace, name, owner, slot, node, folders, volumes, used, updated_at, version }
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
-    Rollout => Rollout { phase, deadline, progress_at, ready, at_once, by_slot }
+    Rollout => Rollout { phase, deadline, progress_at, ready, at_once, by_slot, canary }
+    Canary => Canary { ready_at, promoted_at, switched }
     PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest }
     Scale => Scale { replicas, at }
     RegistryPassword => RegistryPassword { sealed, key, digest }
@@ -99,6 +101,7 @@ enumeration! {
     }
     Condition => Condition { NodeUnreachable, NotPlaced, BackingOff, Unhealthy, NotReady, RollingOut, Waiting }
     RolloutPhase => RolloutPhase { Progressing, Completed, Failed }
+    CanaryStep => CanaryStep { Observe, Interrupt, Promote, FailErrors, FailUnobserved }
     CaPhase => CaPhase { Trust, Renew }
     Role => Role { Viewer, Operator, Admin }
     JoinRole => JoinRole { Agent, Control }
@@ -108,5 +111,6 @@ enumeration! {
         Created, Scaled, Deleting, StatusChanged, InstanceAssigned, InstanceStarted, InstanceExited, InstanceLost, ExitCorrected,
         NotPlaced, HealthCheckFailed, HealthCheckRecovered, InstanceReady, InstanceStopping, RolloutStarted, RolloutCompleted,
         RolloutFailed, RestartRequested, Autoscaled, Retried, RunCreated, RunSkipped, CertificateIssued, CertificateFailed,
+        CanaryStarted, CanaryChanged, CanaryPromoted,
     }
 }

@@ -2,7 +2,7 @@
 
 use ring_types::{Condition, DeploymentId, DeploymentStatus, ExitStatus, Goal, InstanceId, NodeId, StopCause, Timestamp};
 
-use crate::{PlacementNote, RolloutPhase};
+use crate::{CanaryStep, PlacementNote, RolloutPhase};
 
 /// One decision of a controller. The state machine skips an action that no longer fits the state. The reply counts the skipped
 /// actions.
@@ -77,6 +77,14 @@ pub enum Action {
         phase: RolloutPhase,
         /// One word for the cause of a failure.
         reason: String,
+        /// Explanation for users.
+        message: String,
+    },
+    /// Records a step of a canary. The action is skipped after its decision. Requires cluster version 5.
+    StepCanary {
+        /// The new version.
+        deployment: DeploymentId,
+        step: CanaryStep,
         /// Explanation for users.
         message: String,
     },

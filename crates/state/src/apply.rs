@@ -7,6 +7,7 @@ mod access;
 mod amend;
 mod audit;
 mod authority;
+mod canaries;
 mod cluster;
 mod deployments;
 mod failed_starts;
@@ -117,6 +118,7 @@ impl<'a> Tx<'a> {
             Command::RestartDeployment(replacement) => self.restart_deployment(replacement),
             Command::RollbackDeployment(replacement) => self.with_route_check(|tx| tx.rollback_deployment(replacement)),
             Command::ScaleDeployment { id, replicas } => self.scale_deployment(*id, *replicas),
+            Command::PromoteDeployment { id } => self.promote_deployment(*id),
             Command::StopDeployment { id } => self.stop_deployment(*id),
             Command::StartDeployment { id, empty, slot } => self.start_deployment(*id, *empty, *slot),
             Command::RerunFailed(replacement) => self.rerun_failed(replacement),

@@ -58,6 +58,11 @@ pub enum Command {
         /// The number of instances. The proposer checks it against the specification.
         replicas: u32,
     },
+    /// Promotes a canary. The reply is `Scaled` for the canary, or `Unchanged` if it was promoted before. Requires cluster version 5.
+    PromoteDeployment {
+        /// The canary or its parent.
+        id: DeploymentId,
+    },
     /// Stops a worker until it is started again, or cancels a job. Requires cluster version 5.
     StopDeployment {
         /// The current version.

@@ -90,6 +90,7 @@ impl Command {
                 (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id)))
             }
             Self::ScaleDeployment { id, .. } => (Some(Feature::Scale), Unchanged, Anytime, Deployments(from_ref(id))),
+            Self::PromoteDeployment { id } => (Some(Feature::Canaries), Unchanged, Anytime, Deployments(from_ref(id))),
             Self::StopDeployment { id } | Self::StartDeployment { id, .. } => {
                 (Some(Feature::StopAndStart), Unchanged, Anytime, Deployments(from_ref(id)))
             }

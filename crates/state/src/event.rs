@@ -48,6 +48,12 @@ pub enum EventKind {
     RolloutCompleted,
     /// A rolling update failed. The old version stays.
     RolloutFailed,
+    /// A rolling update began with a canary. Requires cluster version 5.
+    CanaryStarted,
+    /// A canary became ready, is no longer ready, or was omitted. Requires cluster version 5.
+    CanaryChanged,
+    /// A user or the leader promoted a canary. Requires cluster version 5.
+    CanaryPromoted,
     /// A restart was requested.
     RestartRequested,
     /// Autoscaling changed the number of replicas.

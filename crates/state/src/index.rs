@@ -78,6 +78,7 @@ impl State {
         }
         self.index_service(new);
         self.index_routes(new);
+        self.index_canary(new);
         self.runs.extend(new.run_key());
         self.queues.extend(new.queue_key());
         // `completed_before` is set in the log entry that creates the job, so no instance exists yet.
@@ -104,6 +105,7 @@ impl State {
         self.remove_job_keys(old);
         self.index_service(old);
         self.index_routes(old);
+        self.index_canary(old);
         self.index_progress.remove(&id);
     }
 
@@ -128,6 +130,7 @@ impl State {
             self.node_instances.insert((new.node, new.id));
         }
         self.index_endpoint(old, Some(new));
+        self.index_fallback(old, Some(new));
         self.index_target(new.deployment, new.id);
         // The resources of an instance never change. So the usage changes only when the instance starts or stops to count.
         let held = old.is_some_and(Instance::uses_resources);
@@ -148,6 +151,7 @@ impl State {
 
     pub(crate) fn unindex_instance(&mut self, old: &Instance) {
         self.index_endpoint(Some(old), None);
+        self.index_fallback(Some(old), None);
         self.index_target(old.deployment, old.id);
         self.deployment_instances.remove(&(old.deployment, old.id));
         self.slot_instances.remove(&(old.deployment, old.slot, old.id));

@@ -94,6 +94,7 @@ tables! {
         node_instances: OrdSet<(NodeId, InstanceId)>,
         usage: OrdMap<NodeId, Usage>,
         migrating: OrdSet<InstanceId>,
+        open_canaries: OrdSet<DeploymentId>,
         published: OrdSet<(NodeId, u16, InstanceId)>,
         user_names: OrdMap<Name, UserId>,
         token_hashes: OrdMap<[u8; 32], TokenId>,

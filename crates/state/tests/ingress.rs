@@ -1,5 +1,6 @@
 //! Routes, conflicts, views and certificates of the ingress.
 
+mod canaries;
 mod ports;
 
 use std::sync::Arc;

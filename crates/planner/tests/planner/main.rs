@@ -8,6 +8,7 @@ mod attempts;
 mod autoscale;
 mod broken_nodes;
 mod by_slot;
+mod canaries;
 mod capacity;
 mod concurrency;
 mod data;

@@ -362,8 +362,9 @@ fn reports() -> Vec<InstanceReport> {
 }
 
 /// Not in [`actions`], because that list is one example as a whole.
-pub(crate) fn newer_actions() -> [Action; 4] {
+pub(crate) fn newer_actions() -> [Action; 5] {
     [
+        Action::StepCanary { deployment: DEPLOYMENT, step: ring_state::CanaryStep::Promote, message: "passed".into() },
         Action::ReleaseInstance { instance: INSTANCE },
         Action::ForgiveInstance { instance: INSTANCE },
         Action::AdvanceSchedule { deployment: OLDER, time: AT, run: Some(DEPLOYMENT), missed: "skipped".into() },

@@ -14,6 +14,7 @@ use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, map, name, object, spe
 
 pub(crate) fn commands() -> Vec<Command> {
     vec![
+        Command::PromoteDeployment { id: DEPLOYMENT },
         Command::StopDeployment { id: DEPLOYMENT },
         Command::StartDeployment { id: DEPLOYMENT, empty: true, slot: Some(0) },
         Command::LoseRuntime(LostRuntime { node: NODE, runtime: RuntimeKind::Docker, since: AT }),
@@ -41,7 +42,7 @@ pub(crate) fn home() -> Row {
     }))
 }
 
-pub(crate) fn rows() -> [(&'static str, Row); 5] {
+pub(crate) fn rows() -> [(&'static str, Row); 6] {
     let instance = Instance {
         volumes: map(&[("/data", "0a1b")]),
         process_ended: true,
@@ -57,10 +58,17 @@ pub(crate) fn rows() -> [(&'static str, Row); 5] {
     [
         ("deployment_with_data", Row::Deployment(Arc::new(deployment()))),
         ("deployment_with_update", Row::Deployment(Arc::new(restarted()))),
+        ("deployment_with_canary_rollout", Row::Deployment(Arc::new(promoted()))),
         ("instance_with_data", Row::Instance(Arc::new(instance))),
         ("node_with_problems", Row::Node(Arc::new(node))),
         ("volume_used", Row::Volume(Arc::new(Volume { used: true, ..object::volumes()[0].clone() }))),
     ]
+}
+
+fn promoted() -> Deployment {
+    let canary = Some(ring_state::Canary { ready_at: Some(AT), promoted_at: Some(LATER), switched: true });
+    let deployment = object::deployment();
+    Deployment { rollout: deployment.rollout.map(|rollout| Rollout { canary, ..rollout }), ..deployment }
 }
 
 fn restarted() -> Deployment {
@@ -105,6 +113,7 @@ fn deployment() -> Deployment {
             ready: 1,
             at_once: false,
             by_slot: true,
+            canary: None,
         }),
         previous: Some(Arc::new(previous)),
         stopped: true,

@@ -22,7 +22,7 @@ names! {
         EnrolMember, CreateVolume, DeleteVolume, UpdateMember, ActivateMember, RemoveMember, RegisterNode, SetNodeStatus,
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
-        RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
+        PromoteDeployment, RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
         StopDeployment, StartDeployment, LoseRuntime, Host, Plain,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
@@ -31,7 +31,7 @@ names! {
     plain(PlainCommand) { Put, Delete }
     action(Action) {
         CreateInstance, SetGoal, LoseInstance, ForgetInstance, SetStatus, NotePlacement, ForgiveRestarts, ForgetDeployment,
-        NoteRollout, EndRollout, Autoscale, DropMove, ReleaseInstance, ForgiveInstance, AdvanceSchedule, ExpireRun,
+        NoteRollout, EndRollout, StepCanary, Autoscale, DropMove, ReleaseInstance, ForgiveInstance, AdvanceSchedule, ExpireRun,
     }
     reply(Reply) { Done, Refused, Deployments, Deleted, Member, Node, Epoch, Claims, Planned }
 }
@@ -56,7 +56,7 @@ macro_rules! enums {
 }
 
 enums! {
-    CaPhase CheckAction Condition DependencyCondition DeploymentStatus EventKind EventLevel Goal HookKind InstanceState JoinRole Kind MemberState
+    CanaryStep CaPhase CheckAction Condition DependencyCondition DeploymentStatus EventKind EventLevel Goal HookKind InstanceState JoinRole Kind MemberState
     NetworkMode NodeStatus OnNodeLoss Permission Protocol PullPolicy RefusalCode Role RolloutPhase RuntimeKind SecurityLevel StartFailure StopCause UnknownExit
     VolumeDriver VolumeKind Overlap RouteProtocol
 }

@@ -167,6 +167,7 @@ pub(crate) fn rolling() -> Row {
             ready: 1,
             at_once: false,
             by_slot: false,
+            canary: None,
         }),
         previous: Some(Arc::new(previous)),
         ..deployment()
@@ -391,6 +392,7 @@ pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
         ready: 1,
         at_once: true,
         by_slot: false,
+        canary: None,
     };
     [
         ("namespace_security", Row::Namespace(Arc::new(namespace))),

@@ -184,6 +184,9 @@ const fn kind(kind: EventKind) -> &'static str {
         EventKind::RunCreated => "run_created",
         EventKind::RunSkipped => "run_skipped",
         EventKind::CertificateIssued => "certificate_issued",
+        EventKind::CanaryStarted => "canary_started",
+        EventKind::CanaryChanged => "canary_changed",
+        EventKind::CanaryPromoted => "canary_promoted",
         EventKind::CertificateFailed => "certificate_failed",
     }
 }

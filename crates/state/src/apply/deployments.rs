@@ -97,7 +97,11 @@ impl Tx<'_> {
         if !cycle.is_empty() {
             return Err(reason!(DependencyCycle, names = cycle.join(", ")));
         }
-        Ok(Reply::Deployments(requests.iter().map(|one| self.apply_one(one, options)).collect()))
+        let outcomes: Vec<_> = requests.iter().map(|one| self.apply_one(one, options)).collect();
+        if !options.force {
+            self.start_canaries(&outcomes)?;
+        }
+        Ok(Reply::Deployments(outcomes))
     }
 
     fn apply_one(&mut self, request: &ApplyDeployment, options: ApplyOptions) -> DeploymentOutcome {
@@ -206,6 +210,8 @@ impl Tx<'_> {
     /// replaces that one.
     fn finish_switchover(&mut self, current: &Arc<Deployment>) -> Arc<Deployment> {
         let switched = current.replaces_at_once() && current.is_rolling_out() && self.state.has_switched(current);
+        // A promoted blue-green version has all requests, which must not return to its parent.
+        let switched = switched || (current.has_standby_parent() && self.state.serving_count(current) > 0);
         if let Some(parent) = self.state.parent_of(current).filter(|_| switched).cloned() {
             self.mark_deleting(&parent, &format!("{} took its place", current.id));
         }
@@ -278,8 +284,8 @@ impl Tx<'_> {
             Predecessor::Replaced(old) => (Some(*old), Some(old.id), None),
             Predecessor::RollingUpdate(parent, options) => {
                 let RolloutOptions { deadline, at_once, by_slot } = *options;
-                let phase = RolloutPhase::Progressing;
-                (Some(*parent), None, Some(Rollout { phase, deadline, progress_at: self.at, ready: 0, at_once, by_slot }))
+                let (phase, progress_at) = (RolloutPhase::Progressing, self.at);
+                (Some(*parent), None, Some(Rollout { phase, deadline, progress_at, ready: 0, at_once, by_slot, canary: None }))
             }
         };
         let (previous, restarted_digest) = before.map(|before| self.history(before, request)).unwrap_or_default();

@@ -169,6 +169,20 @@ reasons! {
         "deployment '{deployment}' has nothing to undo, because its last update has failed and the version before it has \
          stayed; to go back further, delete that update with `ring rm {id}` and repeat the rollback";
 
+    // Canaries.
+    536 CanaryCannotOverlap { deployment } Invalid
+        "deployment '{deployment}': update.canary: the new version cannot run beside the current one, because of writable data, \
+         the host network, stop_on_disconnect or update.order; apply this version without update.canary";
+    537 CanaryIngressTooOld { deployment, node } Conflict
+        "deployment '{deployment}': update.canary: the agent of ingress node '{node}' is too old to divide requests; start it \
+         with the current release";
+    538 NoCanary { deployment, id } Conflict
+        "deployment '{deployment}': version {id} is not a canary that waits for its promotion; see \
+         `ring deployment events {id}`";
+    539 CanaryNotReady { deployment, ready, replicas } Conflict
+        "deployment '{deployment}': only {ready} of {replicas} instances of its canary are ready; wait for the others, and \
+         promote it again";
+
     // Jobs and schedules.
     600 JobRunsOnce { deployment } Invalid
         "deployment '{deployment}' is a job, which runs once: apply it with force to run it again";

@@ -257,6 +257,7 @@ pub(crate) fn deployment_of(state: &State, action: &Action) -> Option<Deployment
         | Action::SetStatus { deployment, .. }
         | Action::ForgiveRestarts { deployment }
         | Action::NoteRollout { deployment, .. }
+        | Action::StepCanary { deployment, .. }
         | Action::EndRollout { deployment, .. }
         | Action::ForgetDeployment { deployment }
         | Action::AdvanceSchedule { deployment, .. }
