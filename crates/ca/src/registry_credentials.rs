@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring_proto::agent::v1::RegistryLogin;
-use ring_state::{Deployment, RegistryPassword, State};
+use ring_state::{Deployment, HistoryKey, RegistryPassword, State};
 use ring_types::{DeploymentId, Name, Specification};
 use serde_json::Value;
 
@@ -33,9 +33,23 @@ pub fn seal(key: &SecretKey, state: &State, spec: &Specification, password: &str
 pub(crate) fn rekey(key: &SecretKey, state: &State, id: DeploymentId, digest: &[u8; 32]) -> Result<Vec<u8>, SealError> {
     let deployment = state.deployment(id).ok_or(SealError::Open)?;
     let stored = state.registry_password(id, digest, state.current_key_id()).ok_or(SealError::Open)?;
-    let context = context(&deployment.spec.namespace, deployment.manifest_name());
-    let clear = keyring::open(key, state, stored.key, &context, &stored.sealed)?;
-    Ok(keyring::seal(key, state, &context, &clear)?.1)
+    reseal(key, state, &context(&deployment.spec.namespace, deployment.manifest_name()), stored)
+}
+
+/// Like [`rekey`], for the password that a release keeps for its rollback.
+pub(crate) fn rekey_of_release(
+    key: &SecretKey,
+    state: &State,
+    release: &HistoryKey,
+    member: &Name,
+) -> Result<Vec<u8>, SealError> {
+    let stored = state.release_password(release, member).ok_or(SealError::Open)?;
+    reseal(key, state, &context(&release.namespace, member), stored)
+}
+
+fn reseal(key: &SecretKey, state: &State, context: &str, stored: &RegistryPassword) -> Result<Vec<u8>, SealError> {
+    let clear = keyring::open(key, state, stored.key, context, &stored.sealed)?;
+    Ok(keyring::seal(key, state, context, &clear)?.1)
 }
 
 /// Returns the registry credentials of a deployment. None means that the deployment has none, and the node uses its own.

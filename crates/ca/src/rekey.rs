@@ -13,6 +13,9 @@ pub fn rekey(secret: &SecretKey, state: &State, value: &SealedValue) -> Result<V
     match value {
         SealedValue::Secret { id, .. } => secrets::rekey(secret, state, *id),
         SealedValue::Password { deployment, digest } => registry_credentials::rekey(secret, state, *deployment, digest),
+        SealedValue::ReleasePassword { release, member, .. } => {
+            registry_credentials::rekey_of_release(secret, state, release, member)
+        }
         SealedValue::Webhook { id, .. } => webhook_secrets::rekey(secret, state, *id),
         SealedValue::Certificate { host, .. } => certificates::rekey(secret, state, host),
         SealedValue::AcmeAccount => certificates::rekey_account(secret, state),
@@ -30,6 +33,12 @@ pub fn unreadable(secret: &SecretKey, state: &State, value: &SealedValue) -> Opt
         SealedValue::Password { deployment, .. } => {
             let spec = &state.deployment(*deployment)?.spec;
             format!("registry password of deployment {}/{}", spec.namespace, spec.name)
+        }
+        SealedValue::ReleasePassword { release, member, .. } => {
+            format!(
+                "registry password of deployment {}/{member} in release {} of {}",
+                release.namespace, release.number, release.name
+            )
         }
         SealedValue::Webhook { id, .. } => format!("secret of webhook {id}"),
         SealedValue::Certificate { host, .. } => format!("private key of certificate {host}"),

@@ -7,7 +7,7 @@ use ring_ca::pki::SecretKey;
 use ring_ca::{registry_credentials, secrets};
 use ring_proto::agent::v1::{ClaimResult, MountedFile};
 use ring_state::{Deployment, Instance, State};
-use ring_types::{EnvValue, InstanceId, MountSpec, Name, Specification, VolumeDriver, VolumeKind};
+use ring_types::{EnvValue, InstanceId, MountSpec, Specification, VolumeDriver, VolumeKind};
 
 use super::SecurityPolicy;
 
@@ -46,7 +46,7 @@ fn add_data(
     let spec = &*deployment.spec;
     Ok(ClaimResult {
         secret_environment: environment(key, state, spec)?,
-        files: files(key, state, spec)?,
+        files: files(key, state, deployment)?,
         registry: registry_credentials::login(key, state, deployment)?,
         exports: exports(state, spec)?,
         volume_ids: volume_ids(state, instance, spec)?,
@@ -78,12 +78,13 @@ fn environment(key: &SecretKey, state: &State, spec: &Specification) -> Result<B
     references.map(open).collect()
 }
 
-fn files(key: &SecretKey, state: &State, spec: &Specification) -> Result<Vec<MountedFile>, String> {
+fn files(key: &SecretKey, state: &State, deployment: &Deployment) -> Result<Vec<MountedFile>, String> {
+    let spec = &*deployment.spec;
     let mut found = Vec::new();
     for (i, mount) in spec.volumes.iter().enumerate() {
         let at = |field: &str| format!("volumes[{i}].{field}");
         match mount.kind {
-            VolumeKind::Config => found.push(config(state, spec, mount, at)?),
+            VolumeKind::Config => found.push(config(state, deployment, mount, at)?),
             VolumeKind::Secret => {
                 let clear = secrets::open(key, state, &spec.namespace, &mount.source);
                 let content = clear.map_err(|why| format!("{}: {why}", at("source")))?;
@@ -99,15 +100,13 @@ fn files(key: &SecretKey, state: &State, spec: &Specification) -> Result<Vec<Mou
     Ok(found)
 }
 
-fn config(state: &State, spec: &Specification, mount: &MountSpec, at: impl Fn(&str) -> String) -> Result<MountedFile, String> {
-    let (name, namespace) = (&mount.source, &spec.namespace);
-    let found = Name::new(name).ok().and_then(|name| state.config_named(namespace, &name));
-    let found = found.ok_or_else(|| {
+fn config(state: &State, deployment: &Deployment, mount: &MountSpec, at: impl Fn(&str) -> String) -> Result<MountedFile, String> {
+    let (name, namespace) = (&mount.source, &deployment.spec.namespace);
+    let found = state.mounted_config(deployment, name).ok_or_else(|| {
         format!("{}: config '{name}' not found in namespace '{namespace}': apply a manifest that defines it", at("source"))
     })?;
     let key = mount.key.as_deref().unwrap_or_default();
-    let text = found.data.get(key).map(String::as_bytes);
-    let content = text.or_else(|| found.binary.get(key).map(Vec::as_slice)).ok_or_else(|| {
+    let content = found.file(key).ok_or_else(|| {
         format!("{}: config '{name}' in namespace '{namespace}' has no key '{key}': add this key or mount another one", at("key"))
     })?;
     Ok(MountedFile { destination: mount.destination.clone(), content: content.to_vec(), secret: false })

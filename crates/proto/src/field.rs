@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use ring_state::{AuditedCommand, Command, Migration, Registration};
+use ring_state::{AuditedCommand, Command, Migration, Registration, ReleaseCommand};
 use ring_types::ingress::{IpNet, PortSet};
 use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
@@ -202,7 +202,7 @@ macro_rules! boxed {
     )*};
 }
 
-boxed! { ContainerOptions ExitStatus Health Migration NodeNetwork Registration }
+boxed! { ContainerOptions ExitStatus Health Migration NodeNetwork Registration ReleaseCommand }
 
 /// Types that are one number, text or byte string: `Type as Form: |value| to form, |form, at| from form`.
 macro_rules! scalars {

@@ -16,6 +16,7 @@ mod node;
 mod object;
 mod redact;
 mod refusal;
+mod release;
 mod reply;
 pub mod rows;
 mod spec;

@@ -21,7 +21,7 @@ message! {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
         schedule, run, order, completed_before, virtual_ip, routed_since, stopped, failed_starts, anonymous_volumes,
-        volume_origin, restarted_digest,
+        volume_origin, restarted_digest; membership
     }
     FailedStart => FailedStart { node, count, at, message }
     SlotHome => SlotHome { namespace, name, owner, slot, node, folders, volumes, used, updated_at, version }
@@ -29,7 +29,7 @@ message! {
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
     Rollout => Rollout { phase, deadline, progress_at, ready, at_once, by_slot, canary }
     Canary => Canary { ready_at, promoted_at, switched }
-    PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest }
+    PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs }
     Scale => Scale { replicas, at }
     RegistryPassword => RegistryPassword { sealed, key, digest }
     ClusterVersionRow => ClusterLevel { level }

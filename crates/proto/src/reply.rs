@@ -9,7 +9,7 @@ message! {
 
 oneof! {
     Reply => Reply in reply {
-        values { Refused, Epoch }
+        values { Refused, Epoch, Release }
         records { Done {}, Planned { skipped } }
         tuples { Deployments(deployments), Deleted(ids), Member(id, name), Node(id, name), Claims(claims) }
     }

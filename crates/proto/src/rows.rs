@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_state::{Row, RowKey, RowReader, RowWriter, SlotKey, State, Table};
+use ring_state::{HistoryKey, Row, RowKey, RowReader, RowWriter, SlotKey, State, Table};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
@@ -75,6 +75,13 @@ impl RowWriter<Box<SlotKey>> for KeyEncoder {
         let owner = key.owner.map_or(Uuid::nil(), |owner| owner.0).into_bytes();
         let (namespace, name) = (key.namespace.as_str().as_bytes(), key.name.as_str().as_bytes());
         self.0.extend([namespace, &[0], name, &[0], &owner, &key.slot.to_be_bytes()].concat());
+    }
+}
+
+impl RowWriter<Box<HistoryKey>> for KeyEncoder {
+    fn write(&mut self, key: &Box<HistoryKey>) {
+        let (namespace, name) = (key.namespace.as_str().as_bytes(), key.name.as_str().as_bytes());
+        self.0.extend([namespace, &[0], name, &[0], &key.number.to_be_bytes()].concat());
     }
 }
 

@@ -17,7 +17,10 @@ message! {
 oneof! {
     HookObject => HookObject in hook_object {
         values {}
-        records { Deployment { id, namespace, name }, Node { id, name }, Cluster { id }, Webhook { id } }
+        records {
+            Deployment { id, namespace, name }, Node { id, name }, Cluster { id }, Webhook { id },
+            Release { namespace, name, number },
+        }
         tuples {}
     }
 }
@@ -39,5 +42,6 @@ oneof! {
 enumeration! {
     HookKind => HookKind {
         StatusChanged, HealthCheckFailed, RollingUpdate, Scaled, Error, NodeStatusChanged, LeaderChanged, Test,
+        ReleaseStatusChanged,
     }
 }

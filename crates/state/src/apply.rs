@@ -23,6 +23,7 @@ mod outages;
 mod plain;
 mod plan;
 mod previous;
+mod releases;
 mod rerun;
 mod rollouts;
 mod schedules;
@@ -35,12 +36,12 @@ mod webhooks;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, InstanceId, Name, NodeId, RequestId, Revision, Timestamp};
+use ring_types::{DeploymentId, InstanceId, NodeId, RequestId, Revision, Timestamp};
 
 use crate::command_properties::Rejection;
 use crate::{
-    AppliedEntry, ApplyConfig, ApplyDeployment, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance,
-    PastRequest, PlainId, Refusal, RefusalReason, Reply, Row, RowChange, RowKey, State, limits,
+    AppliedEntry, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance, PastRequest, PlainId, Refusal,
+    RefusalReason, Reply, Row, RowChange, RowKey, State, limits,
 };
 
 use deployments::ApplyOptions;
@@ -112,16 +113,15 @@ impl<'a> Tx<'a> {
     fn run(&mut self, command: &Command) -> CommandResult {
         match command {
             Command::Bootstrap(bootstrap) => self.bootstrap(bootstrap),
-            Command::Apply { namespaces, configs, deployments, force, rollout_deadline } => {
-                self.apply_with_routes(namespaces, configs, deployments, ApplyOptions::new(*force, *rollout_deadline))
-            }
-            Command::RestartDeployment(replacement) => self.restart_deployment(replacement),
-            Command::RollbackDeployment(replacement) => self.with_route_check(|tx| tx.rollback_deployment(replacement)),
+            Command::Apply { .. } | Command::PutSecret { .. } | Command::PutConfig { .. } => self.store_objects(command),
+            Command::Release(command) => self.apply_release_command(command),
+            Command::RestartDeployment(replacement) => self.restart_member(replacement, Self::restart_deployment),
+            Command::RollbackDeployment(replacement) => self.rollback_member(replacement),
             Command::ScaleDeployment { id, replicas } => self.scale_deployment(*id, *replicas),
             Command::PromoteDeployment { id } => self.promote_deployment(*id),
             Command::StopDeployment { id } => self.stop_deployment(*id),
             Command::StartDeployment { id, empty, slot } => self.start_deployment(*id, *empty, *slot),
-            Command::RerunFailed(replacement) => self.rerun_failed(replacement),
+            Command::RerunFailed(replacement) => self.restart_member(replacement, Self::rerun_failed),
             Command::RunSchedule(request) => self.run_schedule(request),
             Command::SuspendSchedule { id, suspended } => self.suspend_schedule(*id, *suspended),
             Command::DeleteDeployments { ids } => self.delete_deployments(ids),
@@ -131,13 +131,7 @@ impl<'a> Tx<'a> {
             Command::SetNamespaceSecurity { name, security } => self.set_namespace_security(name, *security),
             Command::SetNamespaceNetwork { name, enabled } => self.set_namespace_network(name, *enabled),
             Command::ConfigureNetwork { enabled, plan } => self.configure_network(*enabled, *plan),
-            Command::PutSecret { id, namespace, name, sealed, key, create } => {
-                self.put_secret(*id, (namespace, name), (sealed, *key), *create)
-            }
             Command::DeleteSecret { id, force } => self.delete_secret(*id, *force),
-            Command::PutConfig { id, namespace, name, data, binary, labels, create } => {
-                self.put_config(*id, (namespace, name), (data, binary), labels, *create)
-            }
             Command::DeleteConfig { id, force } => self.delete_plain(PlainId::Config(*id), *force),
             Command::Plain(command) => self.apply_plain_command(command),
             Command::CreateVolume(request) => self.create_or_continue_volume(request),
@@ -181,14 +175,21 @@ impl<'a> Tx<'a> {
         }
     }
 
-    fn apply_with_routes(
-        &mut self,
-        namespaces: &[Name],
-        configs: &[ApplyConfig],
-        deployments: &[ApplyDeployment],
-        options: ApplyOptions,
-    ) -> CommandResult {
-        self.with_route_check(|tx| tx.apply_manifest(namespaces, configs, deployments, options))
+    /// The part of [`Self::run`] for the commands that carry the contents of objects.
+    fn store_objects(&mut self, command: &Command) -> CommandResult {
+        match command {
+            Command::Apply { namespaces, configs, deployments, force, rollout_deadline } => {
+                let options = ApplyOptions::new(*force, *rollout_deadline);
+                self.with_route_check(|tx| tx.apply_manifest(namespaces, configs, deployments, options))
+            }
+            Command::PutSecret { id, namespace, name, sealed, key, create } => {
+                self.put_secret(*id, (namespace, name), (sealed, *key), *create)
+            }
+            Command::PutConfig { id, namespace, name, data, binary, labels, create } => {
+                self.put_config(*id, (namespace, name), (data, binary), labels, *create)
+            }
+            other => self.run(other),
+        }
     }
 
     fn record_audit(&mut self, records: &[AuditRecord]) -> CommandResult {

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{ClusterVersion, Epoch, ExitOutcome, Feature, NodeInfo, UnknownExit};
+use ring_types::{ClusterVersion, Epoch, EventFilter, ExitOutcome, Feature, HookKind, NodeInfo, UnknownExit};
 
 use crate::RejectionReason::{Data, Disk, Writer};
 use crate::{
-    Action, ApplyConfig, ApplyDeployment, Command, InstanceReport, NodeChange, NodeUpdate, Refusal, RefusalCode, Rekey,
-    SealedValue, State, UserUpdate,
+    Action, ApplyConfig, ApplyDeployment, Command, InstanceReport, JoinToken, NodeChange, NodeUpdate, Refusal, RefusalCode,
+    Rekey, SealedValue, State, UserUpdate,
 };
 
 /// The cluster version that this release supports.
@@ -42,12 +42,25 @@ pub(crate) fn of_config(binary: &BTreeMap<String, Vec<u8>>) -> Option<Feature> {
 }
 
 pub(crate) fn of_rekey(request: &Rekey) -> Option<Feature> {
-    let used = request.values.iter().any(|one| matches!(one.value, SealedValue::Certificate { .. } | SealedValue::AcmeAccount));
-    used.then_some(Feature::Ingress)
+    Feature::newest(request.values.iter().filter_map(|one| match one.value {
+        SealedValue::Secret { .. } | SealedValue::Password { .. } | SealedValue::Webhook { .. } => None,
+        SealedValue::Certificate { .. } | SealedValue::AcmeAccount => Some(Feature::Ingress),
+        SealedValue::ReleasePassword { .. } => Some(Feature::Releases),
+    }))
+}
+
+/// An older control node cannot read a filter that selects only the events of releases.
+pub(crate) fn of_event_filters(filters: &[EventFilter]) -> Option<Feature> {
+    let is_new = |filter: &EventFilter| *filter != EventFilter::All && filter.takes(HookKind::ReleaseStatusChanged);
+    filters.iter().any(is_new).then_some(Feature::Releases)
 }
 
 pub(crate) fn of_user_update(update: &UserUpdate) -> Option<Feature> {
     update.revoke_tokens.then_some(Feature::RevokeTokens)
+}
+
+pub(crate) fn of_join_token(token: &JoinToken) -> Option<Feature> {
+    token.replaces.map(|_| Feature::NodeReplacement)
 }
 
 pub(crate) fn of_agent(info: &NodeInfo) -> Option<Feature> {

@@ -12,7 +12,8 @@ use ring_types::{
 use crate::{
     Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, HostCommand, IngressCommand,
     InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlainId, PlainObject,
-    Rebalance, RegistryPassword, Rekey, ReplaceDeployment, Role, RunSchedule, TokenRotation, TokenUse, UserUpdate,
+    Rebalance, RegistryPassword, Rekey, ReleaseCommand, ReplaceDeployment, Role, RunSchedule, TokenRotation, TokenUse,
+    UserUpdate,
 };
 
 /// A log entry: a command with the time of the leader.
@@ -43,6 +44,8 @@ pub enum Command {
         /// Longest time of a rolling update between two ready instances. Default: [`crate::limits::ROLLOUT_DEADLINE`].
         rollout_deadline: Option<Span>,
     },
+    /// Changes a release. Requires cluster version 5.
+    Release(Box<ReleaseCommand>),
     /// Replaces all instances with the same specification: one at a time if possible, otherwise all together.
     RestartDeployment(ReplaceDeployment),
     /// Returns to the previous specification. Cancels a running update, or creates a new record from the previous one.

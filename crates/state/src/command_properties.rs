@@ -12,7 +12,7 @@ use crate::cluster_version as version;
 use crate::webhook::origin;
 use crate::{
     ApplyConfig, ApplyDeployment, Command, HookCommand, HostCommand, IngressCommand, MigrationRequest, PlainCommand, PlainId,
-    PlainObject, RunSchedule,
+    PlainObject, ReleaseCommand, RunSchedule,
 };
 
 /// All releases can apply the command.
@@ -82,10 +82,8 @@ impl Command {
         let (feature, access, rejection, objects) = match self {
             Self::Audited(audited) => return audited.command.properties(),
             Self::Bootstrap(_) | Self::RaiseLevel { .. } | Self::RecordAudit { .. } => (ANY, Unchanged, Anytime, Objects::None),
-            Self::Apply { namespaces, configs, deployments, .. } => {
-                let objects = Objects::Manifest(namespaces, configs, deployments);
-                (version::of_manifest(configs, deployments), Unchanged, Anytime, objects)
-            }
+            Self::Apply { namespaces, configs, deployments, .. } => return of_manifest(namespaces, configs, deployments),
+            Self::Release(command) => return command.properties(),
             Self::RestartDeployment(request) | Self::RollbackDeployment(request) => {
                 (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id)))
             }
@@ -120,9 +118,7 @@ impl Command {
             Self::RevokeTokens { ids } => (ANY, Revoked, Anytime, Objects::Tokens(ids)),
             Self::RotateToken(rotation) => (ANY, Revoked, Anytime, Objects::Tokens(from_ref(&rotation.id))),
             Self::NoteTokenUse { .. } => (ANY, Unchanged, BeforeChange, Objects::None),
-            Self::CreateJoinToken(new) => {
-                (new.replaces.map(|_| Feature::NodeReplacement), Unchanged, Anytime, Global("join-token", "", &new.id))
-            }
+            Self::CreateJoinToken(new) => (version::of_join_token(new), Unchanged, Anytime, Global("join-token", "", &new.id)),
             Self::RevokeJoinToken { id } => (ANY, Unchanged, Anytime, Global("join-token", "", id)),
             // The reply names the admitted host.
             Self::EnrolNode(_) | Self::EnrolMember(_) => (ANY, Unchanged, Anytime, Objects::None),
@@ -151,6 +147,26 @@ impl Command {
     }
 }
 
+fn of_manifest<'c>(namespaces: &'c [Name], configs: &'c [ApplyConfig], deployments: &'c [ApplyDeployment]) -> Properties<'c> {
+    let objects = Objects::Manifest(namespaces, configs, deployments);
+    Properties { feature: version::of_manifest(configs, deployments), access: Unchanged, rejection: Anytime, objects }
+}
+
+impl ReleaseCommand {
+    fn properties(&self) -> Properties<'_> {
+        let (namespace, name) = self.names();
+        let of = |objects| Properties { feature: Some(Feature::Releases), access: Unchanged, rejection: Anytime, objects };
+        match self {
+            Self::Apply(request) => {
+                let manifest = of_manifest(&request.namespaces, &request.configs, &request.deployments);
+                Properties { feature: Feature::newest([Feature::Releases].into_iter().chain(manifest.feature)), ..manifest }
+            }
+            Self::Rollback(_) | Self::Abort(_) | Self::Promote(_) => of(Named("release", namespace, name, &"")),
+            Self::Advance { .. } | Self::End(_) => of(Objects::None),
+        }
+    }
+}
+
 impl PlainCommand {
     fn properties(&self) -> Properties<'_> {
         let (id, of_fields, rejection, objects) = match self {
@@ -171,7 +187,8 @@ impl HookCommand {
             }
             Self::Settle { .. } | Self::NoteLeader { .. } => (BeforeChange, Objects::None),
         };
-        Properties { feature: ANY, access: Unchanged, rejection, objects }
+        let feature = if let Self::Create(new) = self { version::of_event_filters(&new.events) } else { ANY };
+        Properties { feature, access: Unchanged, rejection, objects }
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use ring_types::{DeploymentId, KeyId, Name, Revision, SecretId, Timestamp, WebhookId};
 
-use crate::{Deployment, RegistryPassword, State};
+use crate::{Deployment, HistoryKey, RegistryPassword, Release, State};
 
 /// A secret. The state contains only the encrypted value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,6 +80,13 @@ pub enum SealedValue {
         /// Digest of the password. It changes with the password.
         digest: [u8; 32],
     },
+    /// The registry password of a member of a release. Requires cluster version 5.
+    ReleasePassword {
+        release: HistoryKey,
+        member: Name,
+        /// Digest of the password, because a later history can have the same name and number.
+        digest: [u8; 32],
+    },
     /// The signing secret of a webhook. It never changes, but each delivery changes the version of its row. So the key identifies
     /// it.
     Webhook {
@@ -148,6 +155,7 @@ impl State {
         let webhooks = self.webhooks().filter(move |webhook| webhook.key != key);
         let webhooks = webhooks.map(|webhook| SealedValue::Webhook { id: webhook.id, key: webhook.key });
         let passwords = self.deployments().flat_map(move |deployment| old_passwords(deployment, key));
+        let passwords = passwords.chain(self.releases().flat_map(move |release| old_release_passwords(release, key)));
         let certificates = self.certificates().filter(move |one| one.key != key && !one.sealed.is_empty());
         let certificates = certificates.map(|one| SealedValue::Certificate { host: one.host.clone(), version: one.version });
         let account = self.acme_account().filter(|account| account.key != key).map(|_| SealedValue::AcmeAccount);
@@ -171,4 +179,11 @@ fn old_passwords(deployment: &Deployment, key: KeyId) -> impl Iterator<Item = Se
     digests.dedup();
     let deployment = deployment.id;
     digests.into_iter().map(move |digest| SealedValue::Password { deployment, digest })
+}
+
+fn old_release_passwords(release: &Release, key: KeyId) -> impl Iterator<Item = SealedValue> {
+    release.members.iter().filter_map(move |member| {
+        let digest = member.registry_password.as_ref().filter(|password| password.key != key)?.digest;
+        Some(SealedValue::ReleasePassword { release: release.key(), member: member.spec.name.clone(), digest })
+    })
 }

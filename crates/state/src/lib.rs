@@ -38,6 +38,7 @@ mod outage;
 mod parallel;
 mod placement;
 mod refusal;
+mod release;
 mod released_texts;
 mod remains;
 mod reply;
@@ -84,6 +85,10 @@ pub use outage::{LostRuntime, RuntimeOutage};
 pub use parallel::IndexProgress;
 pub use placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
 pub use refusal::{Explanation, Refusal, RefusalCode, RefusalReason};
+pub use release::{
+    AbortRelease, ApplyRelease, ConfigVersion, EndRelease, HistoryKey, Membership, PinnedConfigs, Release, ReleaseCommand,
+    ReleaseMember, ReleaseOutcome, ReleasePreview, ReleaseTarget, RollbackRelease,
+};
 pub use remains::{DeletedVolume, Remains, RemovedNode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
 pub use report::InstanceReport;
@@ -106,6 +111,10 @@ pub mod limits {
     pub const PAST_REQUESTS: usize = 10_000;
     /// Deployments in one apply request.
     pub const DEPLOYMENTS_PER_APPLY: usize = 1_000;
+    /// Releases of one name. The oldest is deleted first, but never the newest one or the last one that has succeeded.
+    pub const RELEASES_PER_NAME: usize = 10;
+    /// Bytes of the specifications and configs in the releases of one name, with the same rule. Equal configs count once.
+    pub const RELEASE_BYTES_PER_NAME: usize = 32 << 20;
     /// Actions in one plan.
     pub const ACTIONS_PER_PLAN: usize = 2_000;
     /// Instances in one rebalance request.

@@ -14,8 +14,8 @@ use ring_types::{
 
 use crate::ingress::routed_ports;
 use crate::{
-    AcmeAccount, FailedStart, FailedStarts, Migration, NodeHost, PlacementFailure, PreviousVersion, RegistryPassword, Remains,
-    Reply, Rollout, Run, RuntimeOutage, Scale, ScheduleProgress,
+    AcmeAccount, FailedStart, FailedStarts, Membership, Migration, NodeHost, PlacementFailure, PreviousVersion, RegistryPassword,
+    Remains, Reply, Rollout, Run, RuntimeOutage, Scale, ScheduleProgress,
 };
 
 /// Properties of the whole cluster. There is one row.
@@ -134,6 +134,8 @@ pub struct Deployment {
     pub volume_origin: Option<DeploymentId>,
     /// The image digest of the version that this one restarts, until an instance reports its own. Requires cluster version 5.
     pub restarted_digest: Option<String>,
+    /// The release of the deployment, and the configs that it has fixed. Requires cluster version 5.
+    pub membership: Membership,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }

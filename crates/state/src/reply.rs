@@ -2,7 +2,7 @@
 
 use ring_types::{DeploymentId, Epoch, InstanceId, MemberId, Name, NodeId, Revision};
 
-use crate::{Refusal, RowChange};
+use crate::{Refusal, ReleaseOutcome, RowChange};
 
 /// The reply to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,6 +13,8 @@ pub enum Reply {
     Refused(Refusal),
     /// Results of an apply, in the order of the manifest.
     Deployments(Vec<DeploymentOutcome>),
+    /// The result of a request for a release.
+    Release(ReleaseOutcome),
     /// Deployments that were marked for deletion.
     Deleted(Vec<DeploymentId>),
     /// Id and name of a new control node.

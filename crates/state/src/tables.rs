@@ -47,9 +47,9 @@ use crate::ingress::RouteIndex;
 use crate::network::NetworkIndex;
 use crate::row::{RowReader, RowWriter};
 use crate::{
-    Account, ApiToken, AuditEntry, Backlog, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow, DataKey, Delivery,
-    Deployment, Event, IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node, PastRequest, RefusalReason, Secret,
-    SlotHome, SlotKey, State, Usage, Volume, Webhook,
+    Account, ApiToken, AuditEntry, Backlog, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow, ConfigVersion,
+    DataKey, Delivery, Deployment, Event, HistoryKey, IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node,
+    PastRequest, RefusalReason, Release, Secret, SlotHome, SlotKey, State, Usage, Volume, Webhook,
 };
 
 tables! {
@@ -81,6 +81,10 @@ tables! {
         // The box keeps all keys small.
         24 SlotHome(key: Box<SlotKey> = SlotHome::key) => Arc<SlotHome>, slot_homes: [OrdMap<SlotKey, Arc<SlotHome>>],
             indexes(index_slot_home, unindex_slot_home), since DataSafety;
+        25 Release(key: Box<HistoryKey> = Release::key) => Arc<Release>, releases: [OrdMap<HistoryKey, Arc<Release>>],
+            since Releases;
+        26 ConfigVersion(key: Box<HistoryKey> = ConfigVersion::key) => Arc<ConfigVersion>,
+            config_versions: [OrdMap<HistoryKey, Arc<ConfigVersion>>], since Releases;
     }
 
     // These fields are not stored. `State::from_rows` builds them again.

@@ -63,6 +63,12 @@ pub enum HookObject {
     Cluster {
         id: ClusterId,
     },
+    /// Requires cluster version 5.
+    Release {
+        namespace: Name,
+        name: Name,
+        number: u64,
+    },
     /// The webhook that a test event checks.
     Webhook {
         id: WebhookId,

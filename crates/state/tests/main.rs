@@ -17,6 +17,7 @@ mod levels;
 mod network;
 mod plain;
 mod refusals;
+mod releases;
 mod requests;
 mod webhooks;
 mod workload_data;

@@ -38,7 +38,7 @@ pub(crate) fn examples() -> Vec<Command> {
         crate::network::commands(),
         crate::data::commands(),
         vec![Command::Ingress(ring_state::IngressCommand::Configure(Default::default()))],
-        vec![Command::Plain(crate::plain::delete())],
+        vec![Command::Plain(crate::plain::delete()), crate::release::promote().into()],
         vec![Command::Plan { actions: actions() }],
     ]
     .concat()

@@ -80,6 +80,7 @@ fn restarted() -> Deployment {
         registry_password: None,
         volume_origin: None,
         image_digest: Some("sha256:01".to_owned()),
+        configs: Default::default(),
     };
     Deployment {
         spec: spec(UpdateParallelism::Percent(25), UpdateOrder::StopFirst, Some(Span::seconds(60))),
@@ -102,6 +103,7 @@ fn deployment() -> Deployment {
         registry_password: None,
         volume_origin: Some(OLDER),
         image_digest: None,
+        configs: Default::default(),
     };
     Deployment {
         spec: Arc::new(spec),

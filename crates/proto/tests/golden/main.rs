@@ -16,6 +16,7 @@ mod network;
 mod object;
 mod plain;
 mod refusal;
+mod release;
 mod reply;
 mod spec;
 mod webhook;
@@ -147,6 +148,16 @@ fn commands_for_plain_kinds_keep_their_bytes() {
     for command in plain::commands() {
         check_wire(&names::plain(&command), &ring_state::Command::Plain(command));
     }
+}
+
+#[test]
+fn releases_keep_their_bytes() {
+    for command in release::commands() {
+        check_wire(&names::release(&command), &ring_state::Command::from(command));
+    }
+    check_wire("reseal_release", &release::resealed());
+    let row = release::member();
+    check("deployment_of_release", &row, &encode_row(&row), |bytes| decode_row(Table::Deployment, bytes));
 }
 
 #[test]
@@ -303,6 +314,7 @@ fn names_of_variant_examples() -> Vec<String> {
         host::commands().iter().map(names::host).collect(),
         ingress::commands().iter().map(names::ingress).collect(),
         plain::commands().iter().map(names::plain).collect(),
+        release::commands().iter().map(names::release).collect(),
         reply::examples().iter().map(names::reply).collect(),
         [object::examples(), object::rotations()].concat().iter().map(|row| names::row(row.key().table())).collect(),
     ]
@@ -351,6 +363,8 @@ fn examples_cover_all_kinds_and_files() {
         "deployment_sealed",
         "reseal_webhook",
         "reseal_ingress",
+        "reseal_release",
+        "deployment_of_release",
         "refusal_reason",
         "refusal_audited",
         "webhook_create_sealed",

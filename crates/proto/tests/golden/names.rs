@@ -1,6 +1,6 @@
 //! Names of the examples. The matches are exhaustive: each new variant needs a name here, and each name needs an example.
 
-use ring_state::{Action, Command, HookCommand, HostCommand, IngressCommand, PlainCommand, Reply, Table};
+use ring_state::{Action, Command, HookCommand, HostCommand, IngressCommand, PlainCommand, ReleaseCommand, Reply, Table};
 
 macro_rules! names {
     ($($function:ident($type:ident) { $($variant:ident),* $(,)? })*) => {
@@ -23,17 +23,18 @@ names! {
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
         PromoteDeployment, RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
-        StopDeployment, StartDeployment, LoseRuntime, Host, Plain,
+        StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
     host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume }
     ingress(IngressCommand) { SetRole, Configure, CreateAccount, PutCertificate, DeleteCertificate, RenewCertificate }
+    release(ReleaseCommand) { Apply, Rollback, Abort, Promote, Advance, End }
     plain(PlainCommand) { Put, Delete }
     action(Action) {
         CreateInstance, SetGoal, LoseInstance, ForgetInstance, SetStatus, NotePlacement, ForgiveRestarts, ForgetDeployment,
         NoteRollout, EndRollout, StepCanary, Autoscale, DropMove, ReleaseInstance, ForgiveInstance, AdvanceSchedule, ExpireRun,
     }
-    reply(Reply) { Done, Refused, Deployments, Deleted, Member, Node, Epoch, Claims, Planned }
+    reply(Reply) { Done, Refused, Deployments, Deleted, Member, Node, Epoch, Claims, Planned, Release }
 }
 
 pub(crate) fn row(table: Table) -> String {
@@ -58,5 +59,5 @@ macro_rules! enums {
 enums! {
     CanaryStep CaPhase CheckAction Condition DependencyCondition DeploymentStatus EventKind EventLevel Goal HookKind InstanceState JoinRole Kind MemberState
     NetworkMode NodeStatus OnNodeLoss Permission Protocol PullPolicy RefusalCode Role RolloutPhase RuntimeKind SecurityLevel StartFailure StopCause UnknownExit
-    VolumeDriver VolumeKind Overlap RouteProtocol
+    VolumeDriver VolumeKind Overlap RouteProtocol ReleaseStatus OnReleaseFailure
 }

@@ -23,7 +23,7 @@ use crate::{
 const VERSION: Revision = Revision(300);
 
 pub(crate) fn examples() -> Vec<Row> {
-    [objects(), crate::webhook::rows(), vec![crate::data::home()]].concat()
+    [objects(), crate::webhook::rows(), vec![crate::data::home()], crate::release::rows()].concat()
 }
 
 pub(crate) fn meta() -> ClusterMeta {
@@ -158,6 +158,7 @@ pub(crate) fn rolling() -> Row {
         registry_password: Some(password()),
         volume_origin: None,
         image_digest: None,
+        configs: Default::default(),
     };
     Row::Deployment(Arc::new(Deployment {
         rollout: Some(Rollout {
@@ -269,6 +270,7 @@ pub(crate) fn deployment() -> Deployment {
         anonymous_volumes: Vec::new(),
         volume_origin: None,
         restarted_digest: None,
+        membership: Default::default(),
     }
 }
 

@@ -27,5 +27,6 @@ pub(crate) fn examples() -> Vec<Reply> {
             ClaimOutcome { instance: INSTANCE, granted: false },
         ]),
         Reply::Planned { skipped: 1 },
+        crate::release::reply(),
     ]
 }

@@ -11,7 +11,7 @@ use crate::command_properties::AuditedObjects;
 use crate::webhook::origin;
 use crate::{
     AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, DeploymentChange, MigrationRequest, PlainId, PlainObject,
-    Reply, Row, RowKey, State, limits,
+    ReleaseOutcome, Reply, Row, RowKey, State, limits,
 };
 
 /// Objects by namespace. None for objects of the cluster.
@@ -28,7 +28,7 @@ impl Tx<'_> {
     ) {
         let after: &State = self.state;
         let before = before.unwrap_or(after);
-        let in_reply = matches!(reply, Reply::Deployments(_) | Reply::Deleted(_));
+        let in_reply = matches!(reply, Reply::Deployments(_) | Reply::Release(_) | Reply::Deleted(_));
         let mut objects = command_objects(before, named, in_reply);
         add_reply_objects(&mut objects, (before, after), reply);
         if objects.is_empty() {
@@ -95,7 +95,11 @@ fn add_reply_objects(objects: &mut Objects, (before, after): (&State, &State), r
         }
     };
     match reply {
-        Reply::Deployments(outcomes) => outcomes.iter().for_each(|one| deployment(one.id, outcome_name(&one.outcome))),
+        Reply::Deployments(outcomes) | Reply::Release(ReleaseOutcome { deployments: outcomes, .. }) => {
+            for one in outcomes {
+                deployment(one.id, outcome_name(&one.outcome));
+            }
+        }
         Reply::Deleted(ids) => ids.iter().for_each(|id| deployment(*id, "deleting")),
         Reply::Member(id, name) => objects.entry(None).or_default().push(object("member", name, id, "admitted")),
         Reply::Node(id, name) => objects.entry(None).or_default().push(object("node", name, id, "admitted")),

@@ -28,6 +28,9 @@ impl ApplyOptions {
     }
 }
 
+/// Whether an existing version may stay if its specification is the requested one. A release also compares files and digests.
+type MayStay<'a> = &'a dyn Fn(&Deployment) -> bool;
+
 /// The predecessor of a new deployment.
 pub(super) enum Predecessor<'a> {
     /// No current deployment. An older one with this name may still be stopping.
@@ -79,6 +82,15 @@ impl Tx<'_> {
     }
 
     fn apply_deployments(&mut self, requests: &[ApplyDeployment], options: ApplyOptions) -> CommandResult {
+        self.check_deployments(requests)?;
+        let outcomes: Vec<_> = requests.iter().map(|one| self.apply_one(one, options, &|_| true)).collect();
+        if !options.force {
+            self.start_canaries(&outcomes)?;
+        }
+        Ok(Reply::Deployments(outcomes))
+    }
+
+    pub(super) fn check_deployments(&self, requests: &[ApplyDeployment]) -> Result<(), RefusalReason> {
         if requests.len() > limits::DEPLOYMENTS_PER_APPLY {
             return Err(reason!(TooManyDeployments, count = requests.len(), limit = limits::DEPLOYMENTS_PER_APPLY));
         }
@@ -97,14 +109,15 @@ impl Tx<'_> {
         if !cycle.is_empty() {
             return Err(reason!(DependencyCycle, names = cycle.join(", ")));
         }
-        let outcomes: Vec<_> = requests.iter().map(|one| self.apply_one(one, options)).collect();
-        if !options.force {
-            self.start_canaries(&outcomes)?;
-        }
-        Ok(Reply::Deployments(outcomes))
+        Ok(())
     }
 
-    fn apply_one(&mut self, request: &ApplyDeployment, options: ApplyOptions) -> DeploymentOutcome {
+    pub(super) fn apply_one(
+        &mut self,
+        request: &ApplyDeployment,
+        options: ApplyOptions,
+        may_stay: MayStay<'_>,
+    ) -> DeploymentOutcome {
         let spec = &request.spec;
         self.ensure_namespace(&spec.namespace);
         self.ensure_volumes(request);
@@ -115,7 +128,7 @@ impl Tx<'_> {
             return DeploymentOutcome { id: request.id, outcome: DeploymentChange::Created };
         };
         if !options.force
-            && let Some(outcome) = self.update_in_place(&current, request)
+            && let Some(outcome) = self.update_in_place(&current, request, may_stay)
         {
             return outcome;
         }
@@ -124,13 +137,20 @@ impl Tx<'_> {
     }
 
     /// Applies changes that need no new record: none, another number of replicas, or the cancellation of a running update.
-    fn update_in_place(&mut self, current: &Arc<Deployment>, request: &ApplyDeployment) -> Option<DeploymentOutcome> {
-        if let Some(outcome) = self.change_parallelism(current, request) {
+    fn update_in_place(
+        &mut self,
+        current: &Arc<Deployment>,
+        request: &ApplyDeployment,
+        may_stay: MayStay<'_>,
+    ) -> Option<DeploymentOutcome> {
+        if may_stay(current)
+            && let Some(outcome) = self.change_parallelism(current, request)
+        {
             return Some(outcome);
         }
         let spec = &request.spec;
         let in_place = self.state.supports_worker_recovery();
-        let same = differs_only_in_place(current, request, in_place);
+        let same = may_stay(current) && differs_only_in_place(current, request, in_place);
         if same && in_place {
             return Some(self.amend(current, spec));
         }
@@ -141,7 +161,7 @@ impl Tx<'_> {
             self.scale(current, spec.replicas);
             return Some(DeploymentOutcome { id: current.id, outcome: DeploymentChange::Scaled });
         }
-        let parent = self.state.parent_of(current).cloned()?;
+        let parent = self.state.parent_of(current).filter(|parent| may_stay(parent)).cloned()?;
         differs_only_in_place(&parent, request, in_place).then(|| {
             if in_place {
                 self.set_policies(&parent, spec);
@@ -324,6 +344,7 @@ impl Tx<'_> {
             anonymous_volumes,
             volume_origin,
             restarted_digest,
+            membership: before.map(|before| before.inherited_membership(request)).unwrap_or_default(),
             version: self.revision,
         };
         self.emit_status(&deployment, None);
@@ -388,7 +409,7 @@ impl Tx<'_> {
     }
 
     /// Reads the deployment again, because an earlier deletion may have changed it.
-    fn delete_deployment(&mut self, id: DeploymentId, reason: &str) {
+    pub(super) fn delete_deployment(&mut self, id: DeploymentId, reason: &str) {
         let Some(deployment) = self.state.deployment(id).filter(|d| !d.deleting).cloned() else { return };
         // For users, an update that replaces all instances together is one deployment. So the old version must not return.
         let at_once = deployment.is_rolling_out() && deployment.replaces_at_once();

@@ -216,6 +216,9 @@ impl Tx<'_> {
                 d.image_digest = digest;
             }
         });
+        if new_digest {
+            self.record_member_digest(deployment.id);
+        }
     }
 
     /// A new image digest for the deployment, if the report contains one.

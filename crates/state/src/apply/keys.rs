@@ -61,6 +61,9 @@ impl Tx<'_> {
                     SealedValue::Password { deployment, digest } => {
                         self.rekey_password(*deployment, digest, request.key, &one.sealed)
                     }
+                    SealedValue::ReleasePassword { release, member, digest } => {
+                        self.rekey_release_password((release, member), digest, request.key, &one.sealed)
+                    }
                     SealedValue::Webhook { id, key } => self.rekey_webhook(*id, *key, request.key, &one.sealed),
                     SealedValue::Certificate { host, version } => {
                         self.rekey_certificate(host, *version, request.key, &one.sealed)

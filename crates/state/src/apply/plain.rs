@@ -2,7 +2,7 @@
 
 use super::{CommandResult, Tx};
 use crate::refusal::{full_name, reason};
-use crate::{PlainCommand, PlainId, PlainObject, RefusalReason, Reply};
+use crate::{PlainCommand, PlainId, PlainObject, RefusalReason, Reply, Table};
 
 impl Tx<'_> {
     pub(super) fn apply_plain_command(&mut self, command: &PlainCommand) -> CommandResult {
@@ -28,13 +28,23 @@ impl Tx<'_> {
         Ok(Reply::Done)
     }
 
-    /// An object with the same contents stays unchanged, and keeps its version.
+    /// Stores an object of a request that is no release.
     pub(super) fn store_plain(&mut self, object: PlainObject) {
-        let namespace = object.names().0.clone();
-        if let Some(row) = object.into_changed_row(self.state, self.at, self.revision) {
-            self.ensure_namespace(&namespace);
-            self.put(row);
+        let (namespace, name) = object.names();
+        let (namespace, name, table) = (namespace.clone(), name.clone(), object.id().key().table());
+        self.write_plain(object);
+        if table == Table::Config {
+            self.unpin_config(&namespace, &name);
         }
+    }
+
+    /// An object with the same contents stays unchanged, and keeps its version. Returns whether the object has changed.
+    pub(super) fn write_plain(&mut self, object: PlainObject) -> bool {
+        let namespace = object.names().0.clone();
+        let Some(row) = object.into_changed_row(self.state, self.at, self.revision) else { return false };
+        self.ensure_namespace(&namespace);
+        self.put(row);
+        true
     }
 
     pub(super) fn delete_plain(&mut self, id: PlainId, force: bool) -> CommandResult {

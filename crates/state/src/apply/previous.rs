@@ -6,7 +6,7 @@ use ring_types::{DeploymentId, Feature};
 
 use super::Tx;
 use super::amend::differs_only_in_place;
-use crate::{ApplyDeployment, Deployment, PreviousVersion};
+use crate::{ApplyDeployment, Deployment, Membership, PinnedConfigs, PreviousVersion};
 
 impl Deployment {
     /// The version that ran before this record. After a restart without a report, it is the restarted one.
@@ -17,10 +17,17 @@ impl Deployment {
         }
     }
 
-    fn with_digest(&self, image_digest: Option<String>) -> Arc<PreviousVersion> {
+    pub(super) fn with_digest(&self, image_digest: Option<String>) -> Arc<PreviousVersion> {
         let volume_origin = (!self.anonymous_volumes.is_empty()).then(|| self.volume_owner());
-        let registry_password = self.registry_password.clone();
-        Arc::new(PreviousVersion { spec: self.spec.clone(), registry_password, volume_origin, image_digest })
+        let (registry_password, configs) = (self.registry_password.clone(), self.membership.configs.clone());
+        Arc::new(PreviousVersion { spec: self.spec.clone(), registry_password, volume_origin, image_digest, configs })
+    }
+
+    /// The membership of the next version. Only a restart keeps the files, because another specification can need newer ones.
+    pub(super) fn inherited_membership(&self, request: &ApplyDeployment) -> Membership {
+        let is_restart = !self.membership.configs.is_empty() && differs_only_in_place(self, request, true);
+        let configs = if is_restart { self.membership.configs.clone() } else { PinnedConfigs::new() };
+        Membership { release: self.membership.release.clone(), configs, skipped_dependencies: Vec::new() }
     }
 }
 

@@ -10,8 +10,8 @@ use super::deployments::Predecessor;
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
-    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, RefusalReason, RejectedNodes,
-    RejectionReason, Reply, Run, RunSchedule, ScheduleProgress, Table, limits,
+    ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Membership, RefusalReason,
+    RejectedNodes, RejectionReason, Reply, Run, RunSchedule, ScheduleProgress, Table, limits,
 };
 
 /// After this number of failed starts in a row, a run of an old version does not block a new version.
@@ -122,6 +122,8 @@ impl Tx<'_> {
         let registry_password = job.registry_password.clone();
         let new = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.run, Arc::new(spec)) };
         self.create(&new, &Predecessor::Deleting(None));
+        // A run reads the files of its schedule, but is no member that a prune could delete.
+        self.edit_membership(new.id, |membership| *membership = Membership { release: None, ..job.membership.clone() });
         let exclusive = overlap != Overlap::Allow;
         self.set_run(new.id, Run { schedule: job.spec.name.clone(), scheduled_at, manual, exclusive, replaced: false });
         self.event(job.id, EventLevel::Info, EventKind::RunCreated, EventSubject::NONE, message);

@@ -28,7 +28,7 @@ impl WebhookEvent {
 
 impl Tx<'_> {
     /// Sends an event to all webhooks that subscribe to its kind.
-    fn emit(&mut self, event: WebhookEvent) {
+    pub(super) fn emit(&mut self, event: WebhookEvent) {
         let subscribers: Vec<_> = self.state.webhooks().filter(|webhook| webhook.subscribes_to(event.kind)).cloned().collect();
         if !subscribers.is_empty() {
             self.enqueue(&subscribers, event);

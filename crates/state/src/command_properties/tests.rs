@@ -13,8 +13,8 @@ use super::*;
 use crate::{
     Action, ApiToken, AuditContext, AuditObject, AuditedCommand, Bootstrap, CaConfirm, CaPhase, CaStep, Config, CreateVolume,
     EnrolMember, EnrolNode, Entry, InstanceReport, JoinRole, JoinToken, NewCa, NewDataKey, NewIncarnation, NewWebhook,
-    NodeUpdate, PlacementNote, Rebalance, Rekey, ReplaceDeployment, Role, RolloutPhase, SUPPORTED_VERSION, State, TokenRotation,
-    UserUpdate,
+    NodeUpdate, PlacementNote, Rebalance, Rekey, ReleaseCommand, ReleaseTarget, ReplaceDeployment, Role, RolloutPhase,
+    SUPPORTED_VERSION, State, TokenRotation, UserUpdate,
 };
 
 /// Most objects have this id.
@@ -112,6 +112,7 @@ fn deployments_and_objects() -> Vec<Case> {
     let put = PlainCommand::Put { object: draft(BTreeMap::new()), create: false };
     let delete = PlainCommand::Delete { id: PlainId::Config(config), force: false };
     let lost_runtime = crate::LostRuntime { node: NodeId(ID), runtime: RuntimeKind::Docker, since: Timestamp(0) };
+    let release = ReleaseTarget { namespace: name("ns"), name: name("shop"), if_release: None };
     vec![
         (bootstrap(), 1, Unchanged, Anytime, ""),
         (apply(|_, _| ()), 1, Unchanged, Anytime, manifest),
@@ -143,6 +144,7 @@ fn deployments_and_objects() -> Vec<Case> {
         (put_config(BTreeMap::new()), 1, Unchanged, BeforeChange, "ns: config settings"),
         (put_config([("logo".to_owned(), vec![0xff])].into()), 4, Unchanged, BeforeChange, "ns: config settings"),
         (Command::DeleteConfig { id: config, force: false }, 1, Unchanged, Anytime, "ns: config settings"),
+        (ReleaseCommand::Promote(release).into(), 5, Unchanged, Anytime, "ns: release shop"),
         (Command::Plain(put), 5, Unchanged, BeforeChange, "ns: config settings"),
         (Command::Plain(delete), 5, Unchanged, Anytime, "ns: config settings"),
         (create_volume(), 1, Unchanged, Anytime, "ns: volume data"),
@@ -359,6 +361,7 @@ variants!(
         StepCa,
         BeginGeneration,
         Hook,
+        Release,
         Plan,
     }
 );

@@ -252,4 +252,31 @@ reasons! {
         "delivery {number} of webhook '{webhook}' not found; see `ring webhook deliveries {webhook}`";
     902 DeliveryPending { delivery } Invalid
         "delivery '{delivery}' is still pending; repeat it only after it has become a dead letter";
+
+    // Releases. A `release` is `NAMESPACE/NAME`.
+    1000 ReleaseNotFound { release } NotFound "release '{release}' not found; see `ring release list`";
+    1001 ReleaseNumberNotFound { release, number } NotFound
+        "release '{release}' has no number {number}, or no longer keeps it; see `ring release list {release}`";
+    1002 ReleaseChanged { release, expected, newest } Conflict
+        "release '{release}': if_release is {expected}, but the newest number is {newest}; check the other change with \
+         `ring release list`, and repeat the request with {newest} if it is still correct";
+    1003 ReleaseWithoutDeployments { release } Invalid
+        "release '{release}': deployments: the manifest has none; add one, or apply the manifest without a release";
+    1004 ReleaseNamespaceDiffers { release, kind, name } Invalid
+        "release '{release}': {kind} '{name}' is in another namespace; move it into a manifest with its own release";
+    1005 MemberOfOtherRelease { deployment, release } Conflict
+        "deployment '{deployment}' belongs to release '{release}'; apply that release without it first, or delete the deployment";
+    1006 NoRollbackTarget { release } Invalid
+        "release '{release}' has nothing to undo, because no earlier release has succeeded; choose a number from \
+         `ring release list {release}`, or apply a manifest";
+    1007 ReleaseRunsAlready { release, number } Invalid
+        "release '{release}' has nothing to undo, because its workers and configs equal those of number {number}; to go back \
+         further, choose a number from `ring release list {release}`";
+    1008 RollbackLacksObject { deployment, number, kind, name } Conflict
+        "deployment '{deployment}' of release {number} needs {kind} '{name}', which no longer exists; create it, or choose \
+         another release";
+    1009 ReleaseHasEnded { release, number, status } Invalid
+        "release '{release}': number {number} has ended as {status}; undo it with `ring release rollback {release}`";
+    1010 ReleaseWithoutCanary { release, number } Invalid
+        "release '{release}': number {number} has no canary that waits for its promotion; see `ring release list {release}`";
 }

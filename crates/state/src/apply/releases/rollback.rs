@@ -1,0 +1,202 @@
+//! The return to a stored release: on request, after an abort, and after a failure.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ring_types::{DeploymentId, Kind, Name, OnReleaseFailure, ReleaseStatus, Span, Specification};
+
+use super::members::{AppliedMembers, WantedMember};
+use crate::apply::Tx;
+use crate::apply::amend::differs_only_in_place;
+use crate::apply::deployments::ApplyOptions;
+use crate::apply::rollouts::with_replicas;
+use crate::refusal::{full_name, name_of, reason};
+use crate::state::uuid_from;
+use crate::{
+    AbortRelease, ApplyDeployment, Deployment, DeploymentOutcome, RefusalReason, Release, ReleaseMember, ReleaseOutcome,
+    RollbackRelease, Table,
+};
+
+impl Tx<'_> {
+    pub(super) fn rollback_release(&mut self, request: &RollbackRelease) -> Result<ReleaseOutcome, RefusalReason> {
+        let newest = self.existing_newest(&request.target)?;
+        let (namespace, name) = (&newest.namespace, &newest.name);
+        let release = full_name(namespace, name);
+        let target = match request.to {
+            Some(number) => {
+                self.state.release(namespace, name, number).ok_or_else(|| reason!(ReleaseNumberNotFound, release, number))
+            }
+            None => self.state.default_rollback_target(namespace, name).ok_or_else(|| reason!(NoRollbackTarget, release)),
+        };
+        let target = target?.clone();
+        let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
+        let (restored, applied) = self.restore(&target, &newest, request.id_seed, deadline)?;
+        let prunes = request.prune && self.state.left_members(&restored).next().is_some();
+        if !applied.has_changes() && !prunes {
+            return Err(reason!(ReleaseRunsAlready, release, number = target.number));
+        }
+        self.withdraw_jobs(&newest);
+        let restored = Release { author: request.author.clone(), note: request.note.clone(), prune: request.prune, ..restored };
+        Ok(self.add_release(restored, applied.outcomes))
+    }
+
+    pub(super) fn abort_release(&mut self, request: &AbortRelease) -> Result<ReleaseOutcome, RefusalReason> {
+        let running = self.existing_newest(&request.target)?;
+        let (number, status) = (running.number, running.status);
+        if !running.is_progressing() {
+            return Err(reason!(ReleaseHasEnded, release = full_name(&running.namespace, &running.name), number, status));
+        }
+        let user = if request.author.is_empty() { "a user".to_owned() } else { format!("user '{}'", request.author) };
+        self.end_release(&running, ReleaseStatus::Aborted, format!("{user} requested it"));
+        if let Some(target) = self.state.last_succeeded_release(&running.namespace, &running.name).cloned() {
+            return self.undo(&running, &target, request.id_seed, &request.author, format!("release {number} was aborted"));
+        }
+        self.withdraw_jobs(&running);
+        Ok(ReleaseOutcome { number, created: false, deployments: self.cancel_updates(&running, &[]) })
+    }
+
+    /// Ends a release as failed, and starts the rollback that its `on_failure` requests. A rollback starts no other.
+    pub(super) fn fail_with_policy(&mut self, release: &Release, message: &str, seed: DeploymentId) {
+        if release.on_failure == OnReleaseFailure::Keep || release.rollback_to.is_some() {
+            return self.end_release(release, ReleaseStatus::Failed, message.to_owned());
+        }
+        let Some(target) = self.state.last_succeeded_release(&release.namespace, &release.name).cloned() else {
+            let message = format!("{message}; no rollback follows, because no earlier release has succeeded");
+            return self.end_release(release, ReleaseStatus::Failed, message);
+        };
+        let before = (self.state.clone(), self.changed.clone());
+        self.end_release(release, ReleaseStatus::Failed, message.to_owned());
+        if self.undo(release, &target, seed, "", format!("release {} has failed", release.number)).is_err() {
+            // The release must end in any case. The text of the refusal can change, so it must not enter the state.
+            (*self.state, self.changed) = before;
+            let command = format!("ring release rollback {} {}", full_name(&release.namespace, &release.name), target.number);
+            self.end_release(
+                release,
+                ReleaseStatus::Failed,
+                format!("{message}; the rollback was refused, and `{command}` shows why"),
+            );
+        }
+    }
+
+    /// Follows an ended release by a rollback, also if nothing differs. The newest release then describes what runs.
+    fn undo(
+        &mut self,
+        ended: &Release,
+        target: &Release,
+        seed: DeploymentId,
+        author: &str,
+        note: String,
+    ) -> Result<ReleaseOutcome, RefusalReason> {
+        let (restored, applied) = self.restore(target, ended, seed, ended.deadline)?;
+        self.withdraw_jobs(ended);
+        Ok(self.add_release(Release { author: author.to_owned(), note, ..restored }, applied.outcomes))
+    }
+
+    /// Applies the contents of `target`, and cancels the other updates of `newest`. Returns the release that is not yet stored.
+    fn restore(
+        &mut self,
+        target: &Release,
+        newest: &Release,
+        seed: DeploymentId,
+        deadline: Span,
+    ) -> Result<(Release, AppliedMembers), RefusalReason> {
+        let mut release = Release {
+            on_failure: target.on_failure,
+            rollback_to: Some(target.number),
+            configs: target.configs.clone(),
+            ..self.next_release(&target.namespace, &target.name, deadline)
+        };
+        let mut wanted = Vec::new();
+        for (index, member) in (1..).zip(&target.members) {
+            let one = self.wanted_member(target, member, derived_id(seed, index));
+            let stopped = self.stopped_version(target, &one);
+            if member.runs_once() || stopped.is_some() {
+                release.members.push(ReleaseMember { deployment: stopped, finished: true, ..member.clone() });
+            } else {
+                wanted.push(one);
+            }
+        }
+        let mut applied = self.apply_members(&mut release, &wanted, ApplyOptions::new(false, Some(deadline)))?;
+        // Existing versions need no check, so that a deleted secret cannot prevent the cancellation of an update.
+        let mut created = wanted.iter().filter_map(|one| self.state.deployment(one.request.id));
+        created.try_for_each(|version| self.check_references(version, target.number))?;
+        release.members.sort_by_cached_key(|member| target.members.iter().position(|one| one.spec.name == member.spec.name));
+        let cancelled = self.cancel_updates(newest, &applied.outcomes);
+        applied.outcomes.extend(cancelled);
+        Ok((release, applied))
+    }
+
+    fn wanted_member(&self, target: &Release, member: &ReleaseMember, id: DeploymentId) -> WantedMember {
+        let current = self.state.deployment_named(&target.namespace, &member.spec.name);
+        let spec = match current.filter(|current| current.spec.kind == Kind::Worker && member.spec.kind == Kind::Worker) {
+            Some(current) => with_replicas(&member.spec, current.spec.replicas, self.state.cluster_version()),
+            None => member.spec.clone(),
+        };
+        let is_job = |name: &String| Name::new(name).is_ok_and(|name| target.member(&name).is_some_and(ReleaseMember::runs_once));
+        let skipped_dependencies = spec.depends_on.iter().map(|one| one.deployment.clone()).filter(is_job).collect();
+        let request = ApplyDeployment { registry_password: member.registry_password.clone(), ..ApplyDeployment::new(id, spec) };
+        WantedMember { request, image_digest: member.image_digest.clone(), skipped_dependencies }
+    }
+
+    /// The wanted version, if a user has stopped it. A rollback keeps the number of instances, so it does not start this worker.
+    fn stopped_version(&self, target: &Release, wanted: &WantedMember) -> Option<DeploymentId> {
+        let current = self.state.deployment_named(&target.namespace, &wanted.request.spec.name)?;
+        let is_stopped = current.stopped && current.spec.kind == Kind::Worker;
+        let is_wanted = || {
+            differs_only_in_place(current, &wanted.request, true) && wanted.has_contents_of(self.state, current, &target.configs)
+        };
+        (is_stopped && is_wanted()).then_some(current.id)
+    }
+
+    /// A rollback creates no volume, because the old version would start without its data.
+    fn check_references(&self, version: &Deployment, number: u64) -> Result<(), RefusalReason> {
+        let (state, spec): (_, &Specification) = (&*self.state, &version.spec);
+        let has_secret = |name: &str| Name::new(name).is_ok_and(|name| state.secret_named(&spec.namespace, &name).is_some());
+        let secrets = spec.secret_refs().into_iter().filter(|name| !has_secret(name)).map(|name| (Table::Secret, name));
+        let configs = spec.config_refs().into_iter().filter(|name| state.mounted_config(version, name).is_none());
+        let volumes = state.mounted_volumes(spec).filter(|(_, volume)| volume.is_none());
+        let volumes = volumes.map(|(mount, _)| (Table::Volume, mount.source.as_str()));
+        match secrets.chain(volumes).chain(configs.map(|name| (Table::Config, name))).next() {
+            Some((table, name)) => {
+                Err(reason!(RollbackLacksObject, deployment = name_of(spec), number, kind = table.object_name(), name))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Cancels the running updates of a release, except for those that a rollback has kept.
+    fn cancel_updates(&mut self, release: &Release, kept: &[DeploymentOutcome]) -> Vec<DeploymentOutcome> {
+        let kept: BTreeSet<_> = kept.iter().map(|one| one.id).collect();
+        let mut outcomes = Vec::new();
+        for id in release.members.iter().filter_map(|member| member.deployment).filter(|id| !kept.contains(id)) {
+            let Some(child) = self.state.deployment(id).filter(|d| d.is_rolling_out()).cloned() else { continue };
+            if let Some(parent) = self.state.parent_of(&child).cloned() {
+                outcomes.push(self.cancel_rollout(&child, &parent, None));
+            }
+        }
+        outcomes
+    }
+
+    /// Deletes the jobs of an undone release that have not started, because they would run beside the restored version. A job that
+    /// may have started stays, since an interrupted migration does more harm.
+    fn withdraw_jobs(&mut self, undone: &Release) {
+        let cause = format!("release {} of '{}' was undone before the job started", undone.number, undone.name);
+        for id in
+            undone.members.iter().filter(|member| member.runs_once() && !member.finished).filter_map(|member| member.deployment)
+        {
+            let waits = |job: &Arc<Deployment>| !job.is_finished_job() && self.state.instances_of(id).all(|i| i.never_ran());
+            if self.state.deployment(id).is_some_and(waits) {
+                self.delete_deployment(id, &cause);
+            }
+        }
+    }
+}
+
+/// The id of a new version. All its digits depend on `index`, because users name a deployment by a part of its id.
+fn derived_id(seed: DeploymentId, index: u128) -> DeploymentId {
+    /// 2^128 divided by the golden ratio, which spreads consecutive numbers evenly.
+    const SPREAD: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
+    /// The version and the variant of a UUID.
+    const FIXED_BITS: u128 = (0xf << 76) | (0x3 << 62);
+    DeploymentId(uuid_from(seed.0.as_u128() ^ (index.wrapping_mul(SPREAD) & !FIXED_BITS)))
+}
