@@ -18,6 +18,7 @@ mod leases;
 mod loads;
 mod options;
 mod planner_loop;
+mod releases;
 mod supervise;
 mod timers;
 mod version_upgrade;
@@ -74,6 +75,8 @@ impl Controllers {
         tasks.spawn(supervise::run_while_leader("autoscaling", cluster.clone(), stop.clone(), scaling));
         let refresh = config_restart::ConfigRestart::new(options.clone());
         tasks.spawn(supervise::run_while_leader("config-restart", cluster.clone(), stop.clone(), refresh));
+        let releases = releases::Releases(options.clone());
+        tasks.spawn(supervise::run_while_leader("releases", cluster.clone(), stop.clone(), releases));
         let rotation = data_key_rotation::DataKeyRotation::new(rekeyer, options.clone());
         tasks.spawn(supervise::run_while_leader("key-rotation", cluster.clone(), stop.clone(), rotation));
         tasks.spawn(supervise::run_while_leader("ca-rotation", cluster.clone(), stop.clone(), ca_rotation::Phases));

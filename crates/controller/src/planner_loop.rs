@@ -18,7 +18,7 @@ use crate::supervise::Controller;
 use crate::work_queue::WorkQueue;
 
 /// Largest change of the system clock that does not restart timers.
-const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
+pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 /// Timers use the system clock, but a sleep does not notice its changes.
 const MAX_SLEEP: Duration = Duration::from_secs(5);
 /// Delay for deployments after two plans in a row with skipped actions.
@@ -36,7 +36,7 @@ impl PlannerController {
 }
 
 /// Creates ids that grow with time, so that new instances are neighbours in the order of ids.
-struct FreshIds;
+pub(crate) struct FreshIds;
 
 impl IdSource for FreshIds {
     fn instance(&mut self) -> InstanceId {

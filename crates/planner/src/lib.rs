@@ -28,6 +28,7 @@ mod placement;
 mod plan_builder;
 mod preview;
 mod rebalance;
+mod release;
 mod rollout;
 mod status;
 mod worker;
@@ -44,6 +45,7 @@ use placement::Placer;
 use plan_builder::PlanBuilder;
 pub use preview::{Preview, PreviewInstance, preview};
 pub use rebalance::{PlannedMove, rebalance};
+pub use release::plan_releases;
 pub use rollout::outdated::outdated_workers;
 
 /// Creates ids for new instances and runs, because the planner has no randomness.

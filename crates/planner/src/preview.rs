@@ -67,7 +67,7 @@ fn preview_deployment<'a>(state: &'a State, placer: &mut Placer<'a>, deployment:
     let unmet = dependencies::find_unmet(state, deployment).map(|unmet| unmet.reason_and_message().1.to_owned());
     let waits_for = unmet
         .or_else(|| queue::waiting_message(state, deployment))
-        .or_else(|| references::find_missing(state, &deployment.spec).map(|missing| missing.to_string()));
+        .or_else(|| references::find_missing(state, deployment).map(|missing| missing.to_string()));
     let views = view::instances(state, deployment.id);
     let mut counts = InstanceCounts::from_views(state, &deployment.spec, &views);
     let running = || views.iter().filter(|view| view.may_run()).map(|view| view.slot);

@@ -30,6 +30,7 @@ mod properties;
 mod rebalances;
 mod recovery;
 mod references;
+mod releases;
 mod replace_at_once;
 mod restart_and_rollback;
 mod rollout_properties;

@@ -1,0 +1,133 @@
+//! Decides which members of a release have finished, and when a release has failed.
+
+use ring_state::{Deployment, EndRelease, Release, ReleaseCommand, ReleaseMember, State};
+use ring_types::{DeploymentId, DeploymentStatus, InstanceState, Kind, ReleaseStatus, Span, Timestamp};
+
+use crate::deployment::dependencies;
+use crate::{IdSource, PlanTime, rollout};
+
+/// After an election, no deadline expires for this time, because the leader first needs the reports of the agents.
+const NEW_LEADER_WAIT: Span = Span::seconds(5);
+
+/// The progress of one member.
+enum Progress {
+    Waiting,
+    Finished(DeploymentId),
+    Failed(String),
+    /// A user has changed the member outside the release. A rollback would undo this change, so none follows.
+    Withdrawn(ReleaseStatus, String),
+}
+
+/// Returns at most one command for each progressing release. The state machine skips a command that is outdated or repeated.
+pub fn plan_releases(state: &State, when: PlanTime, ids: &mut dyn IdSource) -> Vec<ReleaseCommand> {
+    let progressing = state.releases().filter(|release| release.is_progressing());
+    progressing.filter_map(|release| plan_release(state, release, when, ids)).collect()
+}
+
+fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn IdSource) -> Option<ReleaseCommand> {
+    let (mut finished, mut failure, mut overdue) = (Vec::new(), None, None);
+    let end = |status, message, id_seed| ReleaseCommand::End(EndRelease { release: release.key(), status, message, id_seed });
+    for member in &release.members {
+        let Some(id) = member.deployment else { continue };
+        match progress(state, release, member, id, when.now) {
+            Progress::Withdrawn(status, message) => return Some(end(status, message, None)),
+            Progress::Failed(message) => failure = failure.or(Some(message)),
+            _ if member.finished => {}
+            Progress::Finished(id) => finished.push(id),
+            Progress::Waiting => overdue = overdue.or_else(|| overdue_message(state, release, state.deployment(id)?, when)),
+        }
+    }
+    // A finished member restarts the deadline of the others, which may have waited for it.
+    let advances = !finished.is_empty() || release.members.iter().all(|member| member.finished);
+    match failure.or(overdue.filter(|_| !advances)) {
+        Some(message) => Some(end(ReleaseStatus::Failed, message, Some(ids.deployment()))),
+        None => advances.then(|| ReleaseCommand::Advance { release: release.key(), finished }),
+    }
+}
+
+fn progress(state: &State, release: &Release, member: &ReleaseMember, id: DeploymentId, now: Timestamp) -> Progress {
+    let (kind, name) = (member.spec.kind, &member.spec.name);
+    let Some(deployment) = state.deployment(id).filter(|d| !d.deleting) else {
+        // A completed job may be deleted, and a finished worker may be replaced.
+        return if member.finished { Progress::Finished(id) } else { withdrawn(state, release, member) };
+    };
+    if (kind == Kind::Job && deployment.status == DeploymentStatus::Completed) || deployment.schedule.is_some() {
+        return Progress::Finished(id);
+    }
+    if deployment.stopped {
+        let message = format!("a user stopped {kind} '{name}'");
+        return if member.finished { Progress::Finished(id) } else { Progress::Withdrawn(ReleaseStatus::Failed, message) };
+    }
+    let is_too_large = deployment.status == DeploymentStatus::InsufficientResources && !member.finished;
+    if state.is_final(deployment) || is_too_large {
+        return Progress::Failed(failure_message(release, deployment));
+    }
+    if kind == Kind::Worker && (member.finished || runs(state, release, deployment, now)) {
+        return Progress::Finished(id);
+    }
+    Progress::Waiting
+}
+
+fn withdrawn(state: &State, release: &Release, member: &ReleaseMember) -> Progress {
+    let (kind, name) = (member.spec.kind, &member.spec.name);
+    if state.deployment_named(&release.namespace, name).is_some_and(|current| current.created_at > release.created_at) {
+        Progress::Withdrawn(ReleaseStatus::Superseded, format!("a request outside the release replaced {kind} '{name}'"))
+    } else {
+        Progress::Withdrawn(ReleaseStatus::Failed, format!("a user deleted {kind} '{name}', or cancelled its update"))
+    }
+}
+
+/// Whether a worker runs completely. Without an update, its instances need the same readiness that an update requires, because the
+/// status `running` also applies to a process that exits after two seconds.
+fn runs(state: &State, release: &Release, worker: &Deployment, now: Timestamp) -> bool {
+    let was_updated = worker.rollout.is_some() && worker.created_at >= release.created_at;
+    let is_ready = || was_updated || rollout::progress(state, worker, now).ready >= worker.desired_replicas();
+    !worker.is_rolling_out() && worker.status == DeploymentStatus::Running && is_ready()
+}
+
+fn failure_message(release: &Release, deployment: &Deployment) -> String {
+    let spec = &deployment.spec;
+    let text = with_cause(format!("{} '{}' failed", spec.kind, spec.name), deployment);
+    if spec.kind == Kind::Job && deployment.created_at < release.created_at {
+        let (namespace, name) = (&spec.namespace, &spec.name);
+        return format!("{text}; an unchanged job keeps its result, so run `ring deployment rerun {namespace}/{name}` first");
+    }
+    text
+}
+
+/// Describes a member that has exceeded its deadline. An update has its own deadline, and ends with its own failure.
+fn overdue_message(state: &State, release: &Release, deployment: &Deployment, when: PlanTime) -> Option<String> {
+    if deployment.is_rolling_out() || when.now < when.leading_since + NEW_LEADER_WAIT {
+        return None;
+    }
+    let spec = &deployment.spec;
+    let deadline = spec.update.and_then(|update| update.deadline).unwrap_or(release.deadline);
+    let start_period = spec.health_checks.iter().map(|check| check.start_period).max().unwrap_or(Span::ZERO);
+    // The time of the jobs must not count after the first instance either.
+    let delayed = dependencies::delayed_until(state, &Deployment { released: false, ..deployment.clone() }, when.now);
+    let starts = [
+        Some(release.progress_at),
+        deployment.rollout.map(|rollout| rollout.progress_at),
+        delayed,
+        last_run(state, deployment, when.now),
+    ];
+    let start = starts.into_iter().flatten().max()?;
+    (start + deadline + start_period <= when.now).then(|| {
+        let goal = if spec.kind == Kind::Job { "start" } else { "become ready" };
+        with_cause(format!("{} '{}' did not {goal} within {deadline}", spec.kind, spec.name), deployment)
+    })
+}
+
+/// The last time at which a process of a job ran. Only the `timeout` of the job limits the time of a process.
+fn last_run(state: &State, job: &Deployment, now: Timestamp) -> Option<Timestamp> {
+    let started = state.instances_of(job.id).filter(|i| job.spec.kind == Kind::Job && i.state >= InstanceState::Running);
+    let ends = started.filter_map(|instance| match instance.exit.as_deref() {
+        Some(exit) => instance.running_since.or(exit.started_at).map(|_| exit.finished_at),
+        None => instance.state.is_live().then_some(now),
+    });
+    ends.max()
+}
+
+fn with_cause(text: String, deployment: &Deployment) -> String {
+    if deployment.message.is_empty() { text } else { format!("{text}: {}", deployment.message) }
+}
