@@ -27,7 +27,8 @@ impl CanaryJudge {
             traffic.watch(state, &state.canaries().map(|child| child.id).collect(), now, Instant::now());
             traffic.observations(state, Instant::now())
         };
-        let decisions = observations.iter().filter_map(|one| judge(state, state.deployment(one.deployment)?, &one.observation, now));
+        let decisions =
+            observations.iter().filter_map(|one| judge(state, state.deployment(one.deployment)?, &one.observation, now));
         decisions.take(limits::ACTIONS_PER_PLAN).collect()
     }
 }

@@ -6,6 +6,7 @@
 
 mod autoscaler;
 mod ca_rotation;
+mod canary_judge;
 mod clock;
 mod cluster;
 mod config_restart;
@@ -21,6 +22,7 @@ mod planner_loop;
 mod releases;
 mod supervise;
 mod timers;
+mod traffic;
 mod version_upgrade;
 mod work_queue;
 
@@ -91,6 +93,8 @@ impl Controllers {
         if let Some(removal) = options.remove_dead_after.map(dead_member_cleanup::DeadMemberCleanup::new) {
             tasks.spawn(supervise::run_while_leader("removal", cluster.clone(), stop.clone(), removal));
         }
+        let canaries = canary_judge::CanaryJudge(heartbeats.clone());
+        tasks.spawn(supervise::run_while_leader("canaries", cluster.clone(), stop.clone(), canaries));
         let leases = leases::LeaseMonitor::new(heartbeats, options);
         tasks.spawn(supervise::run_while_leader("leases", cluster, stop.clone(), leases));
         Self { stop, tasks }

@@ -100,14 +100,22 @@ impl Traffic {
         self.nodes.retain(|id, _| state.node(*id).is_some_and(|node| node.ingress));
         self.canaries.retain(|id, _| canaries.contains(id));
         for id in canaries {
-            self.canaries.entry(*id).or_insert_with(|| Tally { since, started: now, total: Comparison::default(), recent: VecDeque::new() });
+            self.canaries.entry(*id).or_insert_with(|| Tally {
+                since,
+                started: now,
+                total: Comparison::default(),
+                recent: VecDeque::new(),
+            });
         }
     }
 
     /// The observations of all watched canaries.
     pub(crate) fn observations(&self, state: &State, now: Instant) -> Vec<ObservedCanary> {
         let silent = self.silent(state, now);
-        self.canaries.iter().map(|(id, tally)| ObservedCanary { deployment: *id, observation: tally.observation(&silent, now) }).collect()
+        self.canaries
+            .iter()
+            .map(|(id, tally)| ObservedCanary { deployment: *id, observation: tally.observation(&silent, now) })
+            .collect()
     }
 
     /// The observations, and the rates of all routes.

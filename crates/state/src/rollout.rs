@@ -12,7 +12,7 @@ use ring_types::{
     Specification, Timestamp, VolumeKind,
 };
 
-use crate::{Canary, Deployment, Instance, RegistryPassword, State};
+use crate::{Canary, Deployment, Instance, PinnedConfigs, RegistryPassword, State};
 
 /// Progress of a rolling update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +65,8 @@ pub struct PreviousVersion {
     pub volume_origin: Option<DeploymentId>,
     /// The digest of its image. None for an image that is in no registry. Requires cluster version 5.
     pub image_digest: Option<String>,
+    /// The contents of configs that a release gave it. Requires cluster version 5.
+    pub configs: PinnedConfigs,
 }
 
 /// Returns how many instances the parent keeps while `ready` instances of the child are ready.

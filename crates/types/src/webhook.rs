@@ -18,6 +18,8 @@ pub enum HookKind {
     Scaled,
     /// A deployment entered an error status.
     Error,
+    /// A release started or ended. Requires cluster version 5.
+    ReleaseStatusChanged,
     /// A node joined, was removed or changed its status.
     NodeStatusChanged,
     /// Another control node became the leader.
@@ -32,13 +34,14 @@ words!(HookKind {
     RollingUpdate = "deployment.rolling_update",
     Scaled = "deployment.scaled",
     Error = "deployment.error",
+    ReleaseStatusChanged = "release.status_changed",
     NodeStatusChanged = "node.status_changed",
     LeaderChanged = "cluster.leader_changed",
     Test = "webhook.test",
 });
 
 impl HookKind {
-    /// The part before the dot: `deployment`, `node`, `cluster` or `webhook`.
+    /// The part before the dot: `deployment`, `release`, `node`, `cluster` or `webhook`.
     pub fn family(self) -> &'static str {
         self.as_str().split('.').next().unwrap_or_default()
     }

@@ -25,7 +25,10 @@ impl Periods {
     }
 
     fn current(&self, now: Instant) -> impl Iterator<Item = &RoutePeriod> {
-        self.0.iter().filter(move |(end, period)| now.duration_since(*end) < WINDOW && period.span > Span::ZERO).map(|(_, period)| period)
+        self.0
+            .iter()
+            .filter(move |(end, period)| now.duration_since(*end) < WINDOW && period.span > Span::ZERO)
+            .map(|(_, period)| period)
     }
 }
 

@@ -47,7 +47,8 @@ pub(crate) fn find_unmet(state: &State, deployment: &Deployment) -> Option<Unmet
         return None;
     }
     let spec = &deployment.spec;
-    spec.depends_on.iter().filter_map(|dependency| check_dependency(state, &spec.namespace, dependency)).max()
+    let counted = spec.depends_on.iter().filter(|one| !deployment.membership.skipped_dependencies.contains(&one.deployment));
+    counted.filter_map(|dependency| check_dependency(state, &spec.namespace, dependency)).max()
 }
 
 /// Returns until when jobs have delayed the first instance, also through other deployments. This is `now` while such a job runs.

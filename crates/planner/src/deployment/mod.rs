@@ -162,7 +162,7 @@ impl DeploymentPlanner<'_, '_> {
         if let Some(message) = job::queue::waiting_message(self.state, self.deployment) {
             return Some(Blocker::Dependency(UnmetDependency::Queued(message)));
         }
-        references::find_missing(self.state, &self.deployment.spec).map(Blocker::Reference)
+        references::find_missing(self.state, self.deployment).map(Blocker::Reference)
     }
 
     /// Returns true if new instances wait for their release.

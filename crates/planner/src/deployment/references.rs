@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ring_state::State;
+use ring_state::{Deployment, State};
 use ring_types::{EnvValue, Name, Specification, VolumeDriver, VolumeKind};
 
 /// A missing object, with the field that references it.
@@ -53,8 +53,9 @@ impl fmt::Display for MissingReference {
 }
 
 /// Returns the first missing object.
-pub(crate) fn find_missing(state: &State, spec: &Specification) -> Option<MissingReference> {
-    let found = missing_secret(state, spec).or_else(|| missing_config(state, spec)).or_else(|| missing_volume(state, spec));
+pub(crate) fn find_missing(state: &State, deployment: &Deployment) -> Option<MissingReference> {
+    let spec = &*deployment.spec;
+    let found = missing_secret(state, spec).or_else(|| missing_config(state, deployment)).or_else(|| missing_volume(state, spec));
     found.map(|(fault, field)| MissingReference { fault, field, namespace: spec.namespace.clone() })
 }
 
@@ -71,11 +72,11 @@ fn missing_secret(state: &State, spec: &Specification) -> Option<(Fault, String)
     all.find(|(name, _)| !exists(name)).map(|(name, field)| (Fault::Secret(name.clone()), field))
 }
 
-fn missing_config(state: &State, spec: &Specification) -> Option<(Fault, String)> {
-    let mut mounts = spec.volumes.iter().enumerate().filter(|(_, volume)| volume.kind == VolumeKind::Config);
+fn missing_config(state: &State, deployment: &Deployment) -> Option<(Fault, String)> {
+    let mut mounts = deployment.spec.volumes.iter().enumerate().filter(|(_, volume)| volume.kind == VolumeKind::Config);
     mounts.find_map(|(i, volume)| {
         let name = &volume.source;
-        let found = Name::new(name).ok().and_then(|name| state.config_named(&spec.namespace, &name));
+        let found = state.mounted_config(deployment, name);
         let Some(config) = found else { return Some((Fault::Config(name.clone()), format!("volumes[{i}].source"))) };
         let key = volume.key.as_ref().filter(|key| !config.data.contains_key(*key) && !config.binary.contains_key(*key))?;
         Some((Fault::Key(name.clone(), key.clone()), format!("volumes[{i}].key")))

@@ -50,7 +50,7 @@ fn needs_next_instance(state: &State, child: &Deployment, progress: RolloutProgr
         && !child.conditions.contains(&Condition::BackingOff)
         && !predecessor::is_running(state, child)
         && dependencies::find_unmet(state, child).is_none()
-        && references::find_missing(state, &child.spec).is_none()
+        && references::find_missing(state, child).is_none()
 }
 
 /// Returns what the next instance of `child` needs.

@@ -22,7 +22,8 @@ fn is_outdated(state: &State, deployment: &Deployment) -> bool {
 /// Returns the time of the last config change that requires a restart.
 fn last_change(state: &State, deployment: &Deployment) -> Option<Timestamp> {
     let mounts = deployment.spec.volumes.iter().filter(|v| v.kind == VolumeKind::Config && v.rollout_on_change);
-    let names = mounts.filter_map(|volume| Name::new(&volume.source).ok());
+    let names =
+        mounts.filter(|volume| deployment.follows_config(&volume.source)).filter_map(|volume| Name::new(&volume.source).ok());
     let configs = names.filter_map(|name| state.config_named(&deployment.spec.namespace, &name));
     configs.map(|config: &std::sync::Arc<Config>| config.updated_at).max()
 }

@@ -406,6 +406,7 @@ impl Tx<'_> {
         }
         self.delete(RowKey::Deployment(id));
         self.forget_homes(&deployment);
+        self.forget_membership(&deployment);
         true
     }
 }

@@ -313,7 +313,7 @@ pub(super) fn check_not_scheduled(job: &Deployment) -> Result<(), RefusalReason>
 }
 
 /// The specification with this number of replicas, if that is valid.
-fn with_replicas(spec: &Arc<Specification>, replicas: u32, level: ClusterVersion) -> Arc<Specification> {
+pub(super) fn with_replicas(spec: &Arc<Specification>, replicas: u32, level: ClusterVersion) -> Arc<Specification> {
     let scaled = Specification { replicas, ..Specification::clone(spec) };
     // From cluster version 4 on, an accepted specification can violate an old rule of `validate`. So only additional violations
     // count.
