@@ -24,6 +24,11 @@ impl DirWatch {
         Self(watch(dirs).ok())
     }
 
+    /// Polls, and so needs no inotify instance.
+    pub(crate) const fn polling() -> Self {
+        Self(None)
+    }
+
     /// Waits for a possible change. It also returns regularly without a change.
     pub async fn changed(&self) {
         let Some(changes) = &self.0 else { return tokio::time::sleep(POLL_INTERVAL).await };

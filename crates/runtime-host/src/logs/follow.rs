@@ -5,9 +5,13 @@ use std::path::{Path, PathBuf};
 
 use futures::stream::{self, BoxStream, StreamExt};
 use ring_runtime::{LogLine, LogRequest, RuntimeError, RuntimeErrorKind};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::stored::StoredLines;
 use crate::dir_watch::DirWatch;
+
+/// The followers that use inotify. The others poll, because by default all programs of a user share 128 inotify instances.
+static WATCHES: Semaphore = Semaphore::const_new(64);
 
 struct Follower<Ended> {
     dir: PathBuf,
@@ -15,6 +19,7 @@ struct Follower<Ended> {
     /// None before the first read and during a read.
     stored: Option<StoredLines>,
     changes: Option<DirWatch>,
+    _watch: Option<SemaphorePermit<'static>>,
     ended: Ended,
     /// All output was read.
     last: bool,
@@ -25,9 +30,11 @@ pub fn stream<Ended>(dir: &Path, request: LogRequest, ended: Ended) -> BoxStream
 where
     Ended: Fn() -> bool + Send + Sync + 'static,
 {
+    let watch = request.follow.then(|| WATCHES.try_acquire().ok()).flatten();
     // The exit record appears in the parent directory, which belongs to the instance.
-    let changes = request.follow.then(|| DirWatch::new(std::iter::once(dir).chain(dir.parent())));
-    let follower = Follower { dir: dir.to_owned(), request, stored: None, changes, ended, last: false };
+    let dirs = std::iter::once(dir).chain(dir.parent());
+    let changes = request.follow.then(|| if watch.is_some() { DirWatch::new(dirs) } else { DirWatch::polling() });
+    let follower = Follower { dir: dir.to_owned(), request, stored: None, changes, _watch: watch, ended, last: false };
     stream::try_unfold(follower, |mut follower| async move {
         let line = follower.next().await.map_err(|error| RuntimeError::new(RuntimeErrorKind::Other, error.to_string()))?;
         Ok(line.map(|line| (line, follower)))
