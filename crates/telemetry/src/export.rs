@@ -1,5 +1,6 @@
 //! The thread that sends the queues to their collectors.
 
+mod output;
 #[cfg(test)]
 mod tests;
 
@@ -9,8 +10,11 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::output::OutputExporter;
+pub use self::output::OutputSender;
 use crate::queue::Queue;
 use crate::response::{Accepted, Failure};
+use crate::settings::Settings;
 use crate::transport::{Identity, Transport};
 
 /// Time in which items accumulate for a batch. It doubles after each failure.
@@ -37,7 +41,7 @@ pub(crate) struct Control {
 }
 
 /// The subject of the current warning of each signal. Signals with the same collector share one warning.
-type Outages = RefCell<[Option<String>; 3]>;
+type Outages = RefCell<[Option<String>; 4]>;
 
 /// Sums up lost items, so that a lasting problem causes few log lines.
 #[derive(Default)]
@@ -65,9 +69,13 @@ pub(crate) struct Exporter {
 }
 
 /// Starts the thread. The returned channel closes after the last export.
-pub(crate) fn spawn(exporters: Vec<Exporter>, control: Arc<Control>) -> std::io::Result<mpsc::Receiver<()>> {
+pub(crate) fn spawn(
+    exporters: Vec<Exporter>,
+    output: Option<OutputExporter>,
+    control: Arc<Control>,
+) -> std::io::Result<mpsc::Receiver<()>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
-        .max_blocking_threads(exporters.len())
+        .max_blocking_threads(exporters.len() + 1)
         .on_thread_start(|| IS_EXPORT_THREAD.set(true))
         .enable_all()
         .build()?;
@@ -75,7 +83,10 @@ pub(crate) fn spawn(exporters: Vec<Exporter>, control: Arc<Control>) -> std::io:
     std::thread::Builder::new().name("ring-telemetry".to_owned()).spawn(move || {
         IS_EXPORT_THREAD.set(true);
         let outages = Outages::default();
-        runtime.block_on(futures::future::join_all(exporters.iter().map(|exporter| exporter.run(&control, &outages))));
+        let queues = futures::future::join_all(exporters.iter().map(|exporter| exporter.run(&control, &outages)));
+        // Output needs no last export, because the next run of the agent continues at its cursors.
+        let output = output.map(|output| control.stop.run_until_cancelled(output.run(&control, &outages)));
+        runtime.block_on(futures::future::join(queues, futures::future::OptionFuture::from(output)));
         drop(running);
     })?;
     Ok(ended)
@@ -103,7 +114,7 @@ impl Exporter {
                     if !failure.is_temporary {
                         self.queue.remove(count);
                     }
-                    self.log_failure(outages, &failure);
+                    log_failure(&self.transport.settings, outages, &failure);
                     delay = (delay * 2).min(MAX_DELAY).max(failure.retry_after.unwrap_or_default());
                 }
             }
@@ -119,28 +130,31 @@ impl Exporter {
 
     fn log_success(&self, outages: &Outages, accepted: &Accepted, [drops, rejections]: &mut [Note; 2]) {
         let settings = &self.transport.settings;
-        let signal = settings.signal;
-        if outages.borrow_mut()[signal as usize].take().is_some() {
-            tracing::info!("the collector accepts {} again", signal.name());
-        }
+        log_accepted(settings, outages, accepted, rejections);
         if let Some(dropped) = drops.add(self.queue.take_dropped(), Instant::now()) {
-            tracing::info!(dropped, "the export queue for {} was full", signal.name());
-        }
-        if let Some(rejected) = rejections.add(accepted.rejected, Instant::now()) {
-            let reason = accepted.reason(&settings.url, &settings.headers);
-            let reason = reason.map_or_else(|| "; see its log for the reason".to_owned(), |reason| format!(": {reason}"));
-            tracing::warn!(rejected, "the collector has rejected a part of the {}{reason}", signal.name());
+            tracing::info!(dropped, "the export queue for {} was full", settings.signal.name());
         }
     }
+}
 
-    fn log_failure(&self, outages: &Outages, failure: &Failure) {
-        let settings = &self.transport.settings;
-        let data = if failure.is_temporary { "telemetry" } else { settings.signal.name() };
-        let subject = format!("{data} to {}", settings.url.origin().ascii_serialization());
-        let mut outages = outages.borrow_mut();
-        if !outages.iter().flatten().any(|known| *known == subject) {
-            tracing::warn!("cannot export {subject}: {}; check the collector and [server.telemetry]", failure.reason);
-        }
-        outages[settings.signal as usize] = Some(subject);
+fn log_accepted(settings: &Settings, outages: &Outages, accepted: &Accepted, rejections: &mut Note) {
+    let signal = settings.signal;
+    if outages.borrow_mut()[signal as usize].take().is_some() {
+        tracing::info!("the collector accepts {} again", signal.name());
     }
+    if let Some(rejected) = rejections.add(accepted.rejected, Instant::now()) {
+        let reason = accepted.reason(&settings.url, &settings.headers);
+        let reason = reason.map_or_else(|| "; see its log for the reason".to_owned(), |reason| format!(": {reason}"));
+        tracing::warn!(rejected, "the collector has rejected a part of the {}{reason}", signal.name());
+    }
+}
+
+fn log_failure(settings: &Settings, outages: &Outages, failure: &Failure) {
+    let data = if failure.is_temporary { "telemetry" } else { settings.signal.name() };
+    let subject = format!("{data} to {}", settings.url.origin().ascii_serialization());
+    let mut outages = outages.borrow_mut();
+    if !outages.iter().flatten().any(|known| *known == subject) {
+        tracing::warn!("cannot export {subject}: {}; check the collector and [server.telemetry]", failure.reason);
+    }
+    outages[settings.signal as usize] = Some(subject);
 }

@@ -1,4 +1,4 @@
-//! Exports traces, metrics and logs with OTLP: see docs/design/0040-telemetry.md.
+//! Exports traces, metrics, logs and the output of instances with OTLP: see docs/design/0040-telemetry.md.
 //!
 //! A process has at most one [`Telemetry`], as it has one log subscriber. Producers only append to bounded queues.
 
@@ -18,6 +18,7 @@ mod transport;
 mod values;
 mod variables;
 
+pub use export::OutputSender;
 pub use logs::LogLayer;
 /// The OTLP messages, for receivers in tests.
 pub use opentelemetry_proto::tonic as otlp;

@@ -28,6 +28,7 @@ const MAX_RETRY_AFTER: Duration = Duration::from_mins(5);
 const TEMPORARY_CODES: [u8; 6] = [1, 4, 10, 11, 14, 15];
 /// Temporary only with a delay, because it also means that a request is too large.
 const RESOURCE_EXHAUSTED: u8 = 8;
+const INVALID_ARGUMENT: u8 = 3;
 
 /// A gRPC message starts with a compression flag and its length.
 const GRPC_PREFIX: usize = 5;
@@ -62,6 +63,8 @@ pub(crate) struct Failure {
     pub(crate) reason: String,
     /// The collector may accept the same batch later.
     pub(crate) is_temporary: bool,
+    /// The collector rejects this batch, but may accept others.
+    pub(crate) blames_content: bool,
     /// The shortest delay that the collector has asked for.
     pub(crate) retry_after: Option<Duration>,
 }
@@ -86,11 +89,13 @@ impl Failure {
         let until = |date: &str| httpdate::parse_http_date(date).ok()?.duration_since(now).ok();
         let header = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok());
         let delay = header.and_then(|text| text.parse().ok().map(Duration::from_secs).or_else(|| until(text)));
-        Self::new(format!("HTTP status {status}"), matches!(status.as_u16(), 429 | 502..=504), delay)
+        let failure = Self::new(format!("HTTP status {status}"), matches!(status.as_u16(), 429 | 502..=504), delay);
+        Self { blames_content: matches!(status.as_u16(), 400 | 413 | 422), ..failure }
     }
 
     fn new(reason: String, is_temporary: bool, delay: Option<Duration>) -> Self {
-        Self { reason, is_temporary, retry_after: delay.filter(|_| is_temporary).map(|delay| delay.min(MAX_RETRY_AFTER)) }
+        let retry_after = delay.filter(|_| is_temporary).map(|delay| delay.min(MAX_RETRY_AFTER));
+        Self { reason, is_temporary, blames_content: false, retry_after }
     }
 }
 
@@ -154,7 +159,10 @@ pub(crate) fn of_grpc(trailers: &HeaderMap, body: &[u8]) -> Result<Accepted, Fai
         Some(code) => {
             let delay = grpc_delay(trailers);
             let is_temporary = TEMPORARY_CODES.contains(&code) || (code == RESOURCE_EXHAUSTED && delay.is_some());
-            Err(Failure::new(format!("gRPC status {code}"), is_temporary, delay))
+            Err(Failure {
+                blames_content: code == INVALID_ARGUMENT,
+                ..Failure::new(format!("gRPC status {code}"), is_temporary, delay)
+            })
         }
         None => Err(Failure::new("the response has no gRPC status".to_owned(), false, None)),
     }
@@ -223,7 +231,10 @@ mod tests {
         ];
         for (code, details, is_temporary, retry_after) in cases {
             let failure = of_grpc(&headers(&[("grpc-status", code), ("grpc-status-details-bin", &details)]), &[]).unwrap_err();
-            assert_eq!(failure, Failure { reason: format!("gRPC status {code}"), is_temporary, retry_after });
+            assert_eq!(
+                failure,
+                Failure { reason: format!("gRPC status {code}"), is_temporary, blames_content: code == "3", retry_after }
+            );
         }
     }
 

@@ -22,7 +22,7 @@ pub struct Sources<'a> {
     pub configured: &'a dyn Fn(&str, &str) -> Option<String>,
     /// Returns a non-empty environment variable.
     pub variable: &'a dyn Fn(&str) -> Option<String>,
-    /// The process is a control node. An agent exports only logs.
+    /// The process is a control node. An agent exports only its logs and the output of instances.
     pub is_control_node: bool,
 }
 
@@ -56,7 +56,8 @@ impl Sources<'_> {
     pub(crate) fn read(&self, signal: Signal, warnings: &mut BTreeSet<String>) -> Result<Option<Settings>, String> {
         let enabled = (self.configured)(signal.name(), "enabled").is_some_and(|text| text == "true");
         let mut variables = Variables { signal, lookup: self.variable, warnings };
-        if !enabled || (!self.is_control_node && signal != Signal::Logs) || variables.is_disabled() {
+        let needs_control_node = matches!(signal, Signal::Traces | Signal::Metrics);
+        if !enabled || (needs_control_node && !self.is_control_node) || variables.is_disabled() {
             return Ok(None);
         }
         variables.warn_about_unsupported();
@@ -85,6 +86,13 @@ impl Sources<'_> {
 
     fn attributes(&self, variables: &mut Variables<'_>) -> BTreeMap<String, String> {
         let mut attributes = variables.resource_attributes();
+        if variables.signal == Signal::WorkloadLogs {
+            // The variables describe the service of the node, and each deployment is a service of its own.
+            attributes.retain(|key, _| !key.starts_with("service."));
+            attributes
+                .extend((self.configured)(variables.signal.name(), "service_name").map(|name| ("service.name".to_owned(), name)));
+            return attributes;
+        }
         let name = (self.variable)("OTEL_SERVICE_NAME")
             .or_else(|| attributes.remove("service.name"))
             .or_else(|| (self.configured)(variables.signal.name(), "service_name"));
@@ -106,7 +114,7 @@ impl Sources<'_> {
         let other_form = if is_grpc { ", or HOST:PORT" } else { "" };
         let mut url =
             url.ok_or_else(|| format!("{source} is invalid: use a URL that starts with http:// or https://{other_form}"))?;
-        let (base, suffix) = (url.path().trim_end_matches('/').to_owned(), format!("/v1/{}", signal.name()));
+        let (base, suffix) = (url.path().trim_end_matches('/').to_owned(), format!("/v1/{}", signal.otlp_name()));
         if is_grpc {
             url.set_path(&format!("/opentelemetry.proto.collector.{}/Export", signal.grpc_service()));
         } else if source != signal.exporter_variables("ENDPOINT")[0] && !base.ends_with(&suffix) {

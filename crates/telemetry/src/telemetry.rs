@@ -7,7 +7,7 @@ use std::time::Duration;
 use ring_types::ClusterId;
 use ring_types::metrics::MetricFamily;
 
-use crate::export::{self, Control, Exporter};
+use crate::export::{self, Control, Exporter, OutputExporter, OutputSender};
 use crate::queue::Queue;
 use crate::signal::Signal;
 use crate::transport::{Identity, Transport};
@@ -16,7 +16,7 @@ use crate::{LogLayer, Sources, Tracer, metrics, values};
 /// Longest wait for the last export.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-const SIGNALS: [Signal; 3] = [Signal::Traces, Signal::Metrics, Signal::Logs];
+const SIGNALS: [Signal; 4] = [Signal::Traces, Signal::Metrics, Signal::Logs, Signal::WorkloadLogs];
 
 static CURRENT: OnceLock<Telemetry> = OnceLock::new();
 
@@ -27,6 +27,7 @@ pub struct Telemetry {
     tracer: Option<Tracer>,
     metrics: Option<(Arc<Queue>, Duration)>,
     logs: Option<Arc<Queue>>,
+    output: Option<OutputSender>,
 }
 
 /// Dropping the guard sends the remaining items. This blocks for at most one second.
@@ -58,19 +59,22 @@ impl Telemetry {
     /// and for each ignored variable.
     pub fn start(sources: &Sources<'_>) -> (Option<ExportGuard>, Vec<String>) {
         let (mut telemetry, mut exporters, mut warnings) = (Self::default(), Vec::new(), Vec::new());
-        let mut ignored = BTreeSet::new();
+        let (mut ignored, mut output) = (BTreeSet::new(), None);
         for signal in SIGNALS {
             match sources.read(signal, &mut ignored).and_then(|settings| settings.map(Transport::new).transpose()) {
+                Ok(transport) if signal == Signal::WorkloadLogs => {
+                    (telemetry.output, output) = transport.map(OutputExporter::new).unzip();
+                }
                 Ok(transport) => exporters.extend(transport.map(|transport| telemetry.add(transport))),
                 Err(reason) => warnings.push(disabled_warning(signal, &reason)),
             }
         }
         warnings.extend(ignored);
-        if exporters.is_empty() {
+        if exporters.is_empty() && output.is_none() {
             return (None, warnings);
         }
         let control = telemetry.control.clone();
-        match export::spawn(exporters, control.clone()) {
+        match export::spawn(exporters, output, control.clone()) {
             Ok(ended) => (CURRENT.set(telemetry).ok().and(Some(ExportGuard { control, ended })), warnings),
             Err(error) => (None, vec![format!("telemetry is disabled: cannot start its thread: {error}")]),
         }
@@ -83,6 +87,7 @@ impl Telemetry {
             Signal::Traces => self.tracer = Some(Tracer::new(queue.clone(), settings.sampler)),
             Signal::Metrics => self.metrics = Some((queue.clone(), settings.interval)),
             Signal::Logs => self.logs = Some(queue.clone()),
+            Signal::WorkloadLogs => {}
         }
         Exporter { queue, transport }
     }
@@ -101,6 +106,11 @@ impl Telemetry {
     /// The tracer. `None` if traces are disabled.
     pub fn tracer(&self) -> Option<&Tracer> {
         self.tracer.as_ref()
+    }
+
+    /// The receiver for the output of instances. `None` if its export is disabled.
+    pub fn output(&self) -> Option<OutputSender> {
+        self.output.clone()
     }
 
     /// The layer for the log subscriber.

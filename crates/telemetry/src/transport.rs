@@ -83,7 +83,11 @@ impl Transport {
     }
 
     pub(crate) async fn send(&self, identity: Option<&Identity>, items: Vec<Vec<u8>>) -> Result<Accepted, Failure> {
-        let mut message = self.encode(identity, items);
+        self.post(self.encode(identity, items)).await
+    }
+
+    /// Sends an encoded export request.
+    pub(crate) async fn post(&self, mut message: Vec<u8>) -> Result<Accepted, Failure> {
         let mut request = self.client.post(self.settings.url.clone());
         if self.settings.uses_gzip {
             message = compress(&message).map_err(|error| Failure::of_connection(&error))?;

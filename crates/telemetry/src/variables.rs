@@ -58,7 +58,7 @@ pub(crate) struct Variables<'a> {
 
 impl Variables<'_> {
     pub(crate) fn is_disabled(&mut self) -> bool {
-        let exporter = format!("OTEL_{}_EXPORTER", self.signal.name().to_uppercase());
+        let exporter = format!("OTEL_{}_EXPORTER", self.signal.otlp_name().to_uppercase());
         let is_none =
             |text: &str| if text.eq_ignore_ascii_case("none") { Some(true) } else { lists(text, "otlp").then_some(false) };
         self.parse("OTEL_SDK_DISABLED", "true or false", boolean) == Some(true)

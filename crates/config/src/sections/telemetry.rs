@@ -14,6 +14,7 @@ section! {
         traces: Traces => Nested;
         metrics: Metrics => Nested;
         logs: Signal => Nested;
+        workload_logs: Signal => Nested;
     }
 }
 
@@ -37,9 +38,11 @@ section! {
 }
 
 section! {
-    /// The keys that traces, metrics and logs have in common.
+    /// The keys that all signals have in common.
     pub struct Signal {
-        enabled: bool => key("[export this signal](../how-to/telemetry.md); an agent exports only logs", "true").default("false");
+        enabled: bool =>
+            key("[export this signal](../how-to/telemetry.md); an agent exports only `logs` and `workload_logs`", "true")
+                .default("false");
         endpoint: Option<Setting> =>
             key("address of the collector; with `http/protobuf`, the default has the port 4318", r#""https://otel.example.com""#)
                 .kind("URL")
@@ -49,7 +52,9 @@ section! {
         headers: Option<Setting> => key("headers of each export, such as an API key", r#"{ api-key = "KEY" }"#).kind("table");
         ca_file: Option<Setting> => key("additional certificate authorities, PEM", r#""/etc/ring/ca.pem""#).kind("path");
         service_name: Option<Setting> =>
-            key("value of `service.name`; the default of an agent is `ring-agent`", r#""shop""#).default("ring-server");
+            key("value of `service.name`; an agent has `ring-agent` instead of `ring-server`", r#""shop""#)
+                .default("ring-server")
+                .default_in("workload_logs", "name of the deployment");
     }
 }
 
@@ -81,6 +86,7 @@ impl TelemetrySection {
             "traces" => &self.traces.signal,
             "metrics" => &self.metrics.signal,
             "logs" => &self.logs,
+            "workload_logs" => &self.workload_logs,
             _ => return None,
         };
         let setting = match key {

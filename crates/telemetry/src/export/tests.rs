@@ -6,10 +6,13 @@ use std::net::TcpListener;
 
 use flate2::read::GzDecoder;
 use prost::Message;
+use ring_types::output::{OutputBatch, OutputKind, OutputRecord, OutputSource};
+use ring_types::{Name, Timestamp};
 
 use super::*;
 use crate::Sources;
 use crate::otlp::collector::logs::v1::ExportLogsServiceRequest;
+use crate::otlp::common::v1::any_value::Value;
 use crate::otlp::logs::v1::LogRecord;
 use crate::signal::Signal;
 use crate::values::text;
@@ -43,23 +46,30 @@ fn collector(responses: Vec<(&'static str, &'static [u8])>) -> (String, mpsc::Re
     (url, received)
 }
 
-/// Returns an exporter with one waiting log record.
-fn exporter(url: &str, variables: &[(&str, &str)]) -> Exporter {
+fn transport(signal: Signal, url: &str, variables: &[(&str, &str)]) -> Transport {
     let variable = |name: &str| variables.iter().find(|pair| pair.0 == name).map(|pair| pair.1.to_owned());
     let keys = [("enabled", "true"), ("protocol", "http/protobuf"), ("endpoint", url)];
     let configured = |_: &str, key: &str| keys.iter().find(|pair| pair.0 == key).map(|pair| pair.1.to_owned());
     let sources = Sources { configured: &configured, variable: &variable, is_control_node: false };
-    let settings = sources.read(Signal::Logs, &mut BTreeSet::new()).unwrap().unwrap();
+    Transport::new(sources.read(signal, &mut BTreeSet::new()).unwrap().unwrap()).unwrap()
+}
+
+/// Returns an exporter with one waiting log record.
+fn exporter(url: &str, variables: &[(&str, &str)]) -> Exporter {
     let queue = Arc::new(Queue::new(Signal::Logs));
     queue.push(&LogRecord { time_unix_nano: 1, ..LogRecord::default() });
-    Exporter { queue, transport: Transport::new(settings).unwrap() }
+    Exporter { queue, transport: transport(Signal::Logs, url, variables) }
 }
 
 fn start(exporter: Exporter) -> Arc<Control> {
+    start_all(vec![exporter], None)
+}
+
+fn start_all(exporters: Vec<Exporter>, output: Option<OutputExporter>) -> Arc<Control> {
     let control = Arc::new(Control::default());
     control.identity.get_or_init(|| Identity { cluster: "c-1".to_owned(), node: "a1".to_owned() });
     control.begin.cancel();
-    drop(spawn(vec![exporter], control.clone()).unwrap());
+    drop(spawn(exporters, output, control.clone()).unwrap());
     control
 }
 
@@ -122,4 +132,34 @@ fn a_note_sums_up_the_items_since_the_last_one() {
     let now = Instant::now();
     assert_eq!([0, 2, 3, 4].map(|count| note.add(count, now)), [None, Some(2), None, None]);
     assert_eq!(note.add(0, now + NOTE_INTERVAL), Some(7));
+}
+
+fn output(bytes: &[u8]) -> OutputBatch {
+    let (name, id) = (|text: &str| Name::new(text).unwrap(), "019a2b3c-0000-7000-8000-000000000001");
+    let (deployment, instance) = (id.parse().unwrap(), id.parse().unwrap());
+    let source = OutputSource { namespace: name("shop"), name: name("web"), deployment, schedule: None, instance };
+    let record = OutputRecord { at: Timestamp(7), kind: OutputKind::Stderr, bytes: bytes.to_vec(), partial: false };
+    OutputBatch { source: Arc::new(source), records: vec![record] }
+}
+
+#[tokio::test]
+async fn output_waits_for_correct_credentials_but_invalid_content_blocks_nothing() {
+    let (url, requests) = collector(vec![("401 Unauthorized", b""), ("200 OK", b""), ("400 Bad Request", b"")]);
+    let variables = [("OTEL_SERVICE_NAME", "node"), ("OTEL_RESOURCE_ATTRIBUTES", "team=a,service.name=node,ring.namespace=x")];
+    let (sender, exporter) = OutputExporter::new(transport(Signal::WorkloadLogs, &url, &variables));
+    let control = start_all(Vec::new(), Some(exporter));
+    for line in [b"\xff", b"b"] {
+        tokio::time::timeout(DEADLINE, sender.send(output(line))).await.unwrap();
+    }
+    let sent: Vec<_> = requests.try_iter().collect();
+    assert!(sent.len() == 3 && sent[0].body == sent[1].body && sent[0].head.starts_with("POST /v1/logs "));
+    let mut logs = ExportLogsServiceRequest::decode(sent[1].body.as_slice()).unwrap().resource_logs.remove(0);
+    let attributes = logs.resource.unwrap().attributes;
+    for (key, value) in [("service.name", "web"), ("ring.namespace", "shop"), ("ring.node.name", "a1"), ("team", "a")] {
+        assert!(attributes.contains(&text(key, value)), "{key}: {attributes:?}");
+    }
+    let record = logs.scope_logs[0].log_records.remove(0);
+    assert_eq!((record.time_unix_nano, record.attributes), (7_000_000, vec![text("log.iostream", "stderr")]));
+    assert_eq!(record.body.unwrap().value, Some(Value::BytesValue(vec![0xff])));
+    control.stop.cancel();
 }
