@@ -1,6 +1,7 @@
 //! Tests large outputs. All lines and bytes must arrive, and no process may need more memory for more output.
 
 mod archive;
+mod export;
 
 use std::fmt::Write as _;
 use std::fs;

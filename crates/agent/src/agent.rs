@@ -20,6 +20,7 @@ use crate::data::{Folders, Storage, storage};
 use crate::disk::Disks;
 use crate::drain_on_stop::DrainOnStop;
 use crate::error::AgentError;
+use crate::export::{Collector, Export};
 use crate::host_usage::{self, HostHistory};
 use crate::ingress::HostIngress;
 use crate::instances::Instances;
@@ -43,12 +44,18 @@ const HINTS_RETRY_DELAY: Duration = Duration::from_secs(1);
 pub struct Agent {
     config: AgentConfig,
     connection: watch::Sender<Connection>,
+    collector: Option<Arc<dyn Collector>>,
 }
 
 impl Agent {
     /// Creates an agent. It does nothing until [`Agent::run`].
     pub fn new(config: AgentConfig) -> Self {
-        Self { config, connection: watch::Sender::default() }
+        Self { config, connection: watch::Sender::default(), collector: None }
+    }
+
+    /// Makes the agent send the output of its instances to a collector.
+    pub fn export_to(&mut self, collector: Arc<dyn Collector>) {
+        self.collector = Some(collector);
     }
 
     /// The current connection to the control plane.
@@ -62,9 +69,9 @@ impl Agent {
     /// [`AgentError`] when the ledger cannot be opened, when the node was removed from the cluster, or when a task failed. After
     /// a failed task, start the agent again: it continues from the ledger.
     pub async fn run(self, shutdown: impl Future<Output = ()> + Send) -> Result<(), AgentError> {
-        let Self { config, connection } = self;
+        let Self { config, connection, collector } = self;
         let (ledger, records) = Ledger::open(&config.data_dir, config.node)?;
-        let context = Arc::new(open_context(&config, ledger, connection.subscribe()));
+        let context = Arc::new(open_context(&config, ledger, connection.subscribe(), collector));
         tracing::info!(node = %config.node, instances = records.len(), "agent starting");
         let stop = CancellationToken::new();
         let _stop_all = stop.clone().drop_guard();
@@ -85,6 +92,11 @@ impl Agent {
         parts.spawn(host_usage::measure_periodically(Arc::clone(&context)));
         parts.spawn(crate::disk::run(Arc::clone(&context), Arc::clone(&instances)));
         parts.spawn(maintain_logs(Arc::clone(&context), Arc::clone(&instances)));
+        let export = context.export.clone();
+        if let Some(export) = export.clone() {
+            let instances = Arc::clone(&instances);
+            parts.spawn(export.run(move |instance| instances.contains(instance)));
+        }
         let all = Arc::clone(&instances);
         let (drain_context, drain) = (Arc::clone(&context), config.drain_on_stop);
         parts.spawn(async move { run_sessions(config, context, all, (connection, reports)).await });
@@ -104,14 +116,25 @@ impl Agent {
         };
         parts.shutdown().await;
         instances.stop().await;
+        if let Some(export) = export {
+            export.save().await;
+        }
         tracing::info!(instances = instances.count(), "agent stopped; its instances keep running");
         result
     }
 }
 
-fn open_context(config: &AgentConfig, ledger: Ledger, connection: watch::Receiver<Connection>) -> Context {
+fn open_context(
+    config: &AgentConfig,
+    ledger: Ledger,
+    connection: watch::Receiver<Connection>,
+    collector: Option<Arc<dyn Collector>>,
+) -> Context {
     let runtimes: BTreeMap<_, _> = config.runtimes.iter().map(|runtime| (runtime.kind(), Arc::clone(runtime))).collect();
     let host_boot = boot_id();
+    let disks = Disks::open(&config.data_dir, config.disk, config.runtimes.clone());
+    let export =
+        collector.map(|collector| Export::open(&config.data_dir, collector, Arc::clone(&disks.archive), runtimes.clone()));
     Context {
         node: config.node,
         last_heartbeat: LastHeartbeat::open(&config.data_dir, &host_boot, since_boot()),
@@ -121,7 +144,8 @@ fn open_context(config: &AgentConfig, ledger: Ledger, connection: watch::Receive
         stats: Sampler::default(),
         stats_cache: StatsCache::default(),
         host_usage: HostHistory::default(),
-        disks: Disks::open(&config.data_dir, config.disk, config.runtimes.clone()),
+        disks,
+        export: export.map(Arc::new),
         searches: Searches::default(),
         usage: UsageBuffer::default(),
         drain_on_stop: DrainOnStop::default(),

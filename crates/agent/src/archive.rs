@@ -3,6 +3,7 @@
 //! `docs/design/0049-log-archive.md` explains the rules.
 
 mod copy;
+mod deletions;
 mod file;
 mod store;
 #[cfg(test)]
@@ -21,9 +22,10 @@ use tokio::sync::{Mutex, Notify, Semaphore, watch};
 use tokio::time::timeout;
 
 use self::copy::Output;
+use self::deletions::{Cause, Deletions};
 pub(crate) use self::file::{BLOCK_BYTES, Reader};
-use self::store::Store;
 pub(crate) use self::store::{Entry, Limits};
+use self::store::{Store, is_in_deleted_namespace};
 use crate::data::file::SavedValue;
 use crate::mailbox::short_id;
 
@@ -51,6 +53,12 @@ pub(crate) struct Origin {
     pub(crate) revision: Revision,
     /// Time of the first assignment that had this data.
     pub(crate) assigned_at: Timestamp,
+    /// The manifest has `logs.archive: false`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) no_archive: bool,
+    /// The manifest has `logs.export: false`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) no_export: bool,
 }
 
 impl Origin {
@@ -60,10 +68,21 @@ impl Origin {
                 || self.schedule.as_ref().is_some_and(|schedule| schedule.as_str() == text.as_str())
                 || text.parse::<DeploymentId>().is_ok_and(|id| id == self.deployment)
         };
-        self.namespace_key == selection.namespace_key
-            && self.namespace.as_str() == selection.namespace.as_str()
-            && (selection.deployments.is_empty() || selection.deployments.iter().any(is_named))
+        self.is_in_namespace(selection) && (selection.deployments.is_empty() || selection.deployments.iter().any(is_named))
     }
+
+    fn is_in_namespace(&self, selection: &LogSelection) -> bool {
+        self.namespace_key == selection.namespace_key && self.namespace.as_str() == selection.namespace.as_str()
+    }
+}
+
+/// The part of the output of an instance that the archive has received.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Copied {
+    All,
+    NoOutput,
+    /// The archive is off for the instance, or the copy has failed.
+    NotAll,
 }
 
 /// The archive of this node.
@@ -74,6 +93,7 @@ pub(crate) struct Archive {
     store: Arc<Mutex<Store>>,
     /// The instances of this node. It is on disk, because a lost node removes its instances without their assignments.
     origins: SavedValue<BTreeMap<InstanceId, Origin>>,
+    deletions: Arc<SavedValue<Deletions>>,
     /// The latest list of a control node, with sorted keys. The first value has revision 0, so it deletes nothing.
     namespaces: watch::Sender<Arc<Namespaces>>,
     namespaces_changed: Notify,
@@ -89,6 +109,7 @@ impl Archive {
             dir,
             limits,
             origins: SavedValue::open(data_dir.join("log-origins.json")),
+            deletions: Arc::new(SavedValue::open(data_dir.join("log-deletions.json"))),
             namespaces: watch::Sender::default(),
             namespaces_changed: Notify::new(),
             copies: Semaphore::new(MAX_COPIES),
@@ -104,6 +125,10 @@ impl Archive {
         for (instance, origin) in origins {
             known.entry(instance).or_insert(origin);
         }
+    }
+
+    pub(crate) fn origin(&self, instance: InstanceId) -> Option<Origin> {
+        self.origins.lock().get(&instance).cloned()
     }
 
     pub(crate) fn retain_origins(&self, keep: impl Fn(InstanceId) -> bool) {
@@ -124,18 +149,20 @@ impl Archive {
 
     /// Copies the output of an exited instance. It never fails, because the removal must continue: searches report the missing
     /// output instead.
-    pub(crate) async fn add(&self, runtime: &dyn Runtime, instance: InstanceId) {
-        let origin = self.origins.lock().get(&instance).cloned();
-        let Some(origin) = origin.filter(|_| self.is_enabled()) else { return };
-        if timeout(MAX_DELAY, self.copy(runtime, instance, origin)).await.is_err() {
+    pub(crate) async fn add(&self, runtime: &dyn Runtime, instance: InstanceId) -> Copied {
+        let Some(origin) = self.origin(instance).filter(|origin| self.is_enabled() && !origin.no_archive) else {
+            return Copied::NotAll;
+        };
+        timeout(MAX_DELAY, self.copy(runtime, instance, origin)).await.unwrap_or_else(|_| {
             tracing::warn!(instance = short_id(instance), "cannot archive the output, because the disk does not answer");
-        }
+            Copied::NotAll
+        })
     }
 
-    async fn copy(&self, runtime: &dyn Runtime, instance: InstanceId, origin: Origin) {
+    async fn copy(&self, runtime: &dyn Runtime, instance: InstanceId, origin: Origin) -> Copied {
         // An interrupted removal may have deleted a part of the output since the first copy.
         if self.entry(instance).await.is_some_and(|entry| entry.header.problem.is_none()) {
-            return;
+            return Copied::All;
         }
         let turn = timeout(TURN_TIMEOUT, self.copies.acquire()).await;
         let mut output = Output::new(self.limits.bytes);
@@ -147,13 +174,14 @@ impl Archive {
         if let Some(problem) = &problem {
             tracing::warn!(instance = short_id(instance), %problem, "cannot archive all output");
         }
-        let Some((header, blocks)) = output.finish(instance, origin, problem) else { return };
+        let Some((header, blocks)) = output.finish(instance, origin, problem) else { return Copied::NoOutput };
         let (limits, namespaces) = (self.limits, self.namespaces());
         self.with_store(move |store| {
             store.add(header, &blocks);
             store.sweep(limits, &namespaces, now());
+            if store.get(instance).is_some_and(|entry| entry.header.problem.is_none()) { Copied::All } else { Copied::NotAll }
         })
-        .await;
+        .await
     }
 
     pub(crate) async fn entry(&self, instance: InstanceId) -> Option<Arc<Entry>> {
@@ -162,6 +190,16 @@ impl Archive {
 
     pub(crate) async fn entries(&self, selection: LogSelection) -> Vec<Arc<Entry>> {
         self.with_store(move |store| store.select(|entry| entry.header.origin.is_in(&selection))).await
+    }
+
+    /// The files that were written after this time.
+    pub(crate) async fn entries_after(&self, time: Timestamp) -> Vec<Arc<Entry>> {
+        self.with_store(move |store| store.select(|entry| entry.header.archived_at > time)).await
+    }
+
+    /// Describes the selected output that age, size or disk pressure have deleted, in the times for which `overlaps` is true.
+    pub(crate) fn deletions(&self, selection: &LogSelection, overlaps: impl Fn(Timestamp, Timestamp) -> bool) -> Vec<String> {
+        self.deletions.lock().describe(selection, overlaps)
     }
 
     /// The reader opens the file at its first block.
@@ -181,7 +219,7 @@ impl Archive {
 
     /// Deletes at least this number of bytes, or the whole archive.
     pub(crate) async fn free(&self, bytes: u64) {
-        let files = self.with_store(move |store| store.shrink(bytes, Entry::disk_size)).await;
+        let files = self.with_store(move |store| store.shrink(bytes, Entry::disk_size, Cause::DiskPressure)).await;
         if files > 0 {
             tracing::warn!(files, "deleted archived output, because the disk is nearly full");
         }
@@ -192,11 +230,13 @@ impl Archive {
         let _ = timeout(SWEEP_INTERVAL, self.namespaces_changed.notified()).await;
     }
 
-    /// Deletes the output that exceeds a limit or has no namespace, and saves the origins.
+    /// Deletes the output that exceeds a limit or has no namespace, and saves the origins and the deletions.
     pub(crate) async fn sweep(&self) {
         let (limits, namespaces) = (self.limits, self.namespaces());
+        self.deletions.lock().retain(|origin| !is_in_deleted_namespace(origin, &namespaces));
         self.with_store(move |store| store.sweep(limits, &namespaces, now())).await;
         self.origins.save().await;
+        self.deletions.save().await;
     }
 
     fn namespaces(&self) -> Arc<Namespaces> {
@@ -205,10 +245,15 @@ impl Archive {
 
     async fn with_store<T: Send + 'static>(&self, work: impl FnOnce(&mut Store) -> T + Send + 'static) -> T {
         let mut store = Arc::clone(&self.store).lock_owned().await;
+        let deletions = Arc::clone(&self.deletions);
         // The thread keeps the lock, because it continues when the caller is cancelled.
         blocking(move || {
             store.load();
-            work(&mut store)
+            let result = work(&mut store);
+            for (entry, cause) in store.take_deleted() {
+                deletions.lock().add(&entry.header, cause);
+            }
+            result
         })
         .await
     }

@@ -15,6 +15,7 @@ use crate::config::AgentTiming;
 use crate::data::{Folders, Storage};
 use crate::disk::Disks;
 use crate::drain_on_stop::DrainOnStop;
+use crate::export::Export;
 use crate::host_rules::HostRules;
 use crate::host_usage::HostHistory;
 use crate::ingress::HostIngress;
@@ -41,6 +42,8 @@ pub(crate) struct Context {
     pub(crate) host_usage: HostHistory,
     pub(crate) disks: Disks,
     pub(crate) searches: Searches,
+    /// None without a collector.
+    pub(crate) export: Option<Arc<Export>>,
     pub(crate) usage: UsageBuffer,
     pub(crate) drain_on_stop: DrainOnStop,
     pub(crate) last_heartbeat: LastHeartbeat,

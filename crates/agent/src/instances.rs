@@ -198,6 +198,11 @@ impl Instances {
         self.context.disks.archive.retain_origins(|instance| state.entries.contains_key(&instance));
     }
 
+    /// Whether an instance has a task.
+    pub(crate) fn contains(&self, instance: InstanceId) -> bool {
+        self.state().entries.contains_key(&instance)
+    }
+
     /// Whether any instance uses this runtime.
     pub(crate) fn uses(&self, kind: RuntimeKind) -> bool {
         self.state().entries.values().any(|known| known.mailbox.runtime() == Some(kind))

@@ -240,7 +240,10 @@ impl InstanceTask {
                 // and its successor would wait for the copy.
                 if matches!(self.observed, Some(Observed::Exited { .. })) {
                     let runtime = self.runtime()?;
-                    self.context.disks.archive.add(&*runtime, self.instance).await;
+                    let copied = self.context.disks.archive.add(&*runtime, self.instance).await;
+                    if let Some(export) = &self.context.export {
+                        export.release(self.instance, copied).await;
+                    }
                 }
                 self.observed = None;
                 self.remove().await?;

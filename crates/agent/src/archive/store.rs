@@ -9,6 +9,8 @@ use std::{fs, io};
 use ring_proto::agent::v1::Namespaces;
 use ring_types::{InstanceId, Memory, Name, Span, Timestamp};
 
+use super::Origin;
+use super::deletions::Cause;
 use super::file::{self, Header};
 use crate::mailbox::short_id;
 
@@ -47,11 +49,13 @@ pub(super) struct Store {
     dir: PathBuf,
     entries: BTreeMap<InstanceId, Arc<Entry>>,
     is_loaded: bool,
+    /// The files that a limit has deleted since [`Self::take_deleted`].
+    deleted: Vec<(Arc<Entry>, Cause)>,
 }
 
 impl Store {
     pub(super) fn new(dir: PathBuf) -> Self {
-        Self { dir, entries: BTreeMap::new(), is_loaded: false }
+        Self { dir, entries: BTreeMap::new(), is_loaded: false, deleted: Vec::new() }
     }
 
     /// Builds the index from the headers. After an error, the next call tries again.
@@ -137,24 +141,28 @@ impl Store {
         }
     }
 
+    fn expire(&mut self, entries: &[Arc<Entry>], cause: Cause) {
+        self.discard(entries);
+        let deleted = entries.iter().filter(|entry| !self.entries.contains_key(&entry.header.instance));
+        self.deleted.extend(deleted.map(|entry| (Arc::clone(entry), cause)));
+    }
+
+    pub(super) fn take_deleted(&mut self) -> Vec<(Arc<Entry>, Cause)> {
+        std::mem::take(&mut self.deleted)
+    }
+
     /// Deletes the output that exceeds a limit or has no namespace. The keys of `namespaces` are sorted.
     pub(super) fn sweep(&mut self, limits: Limits, namespaces: &Namespaces, now: Timestamp) {
-        let unwanted = self.select(|entry| {
-            let origin = &entry.header.origin;
-            // The list of a control node that lags behind lacks the newest namespaces.
-            let is_deleted =
-                origin.revision.0 <= namespaces.revision && namespaces.keys.binary_search(&origin.namespace_key).is_err();
-            is_deleted || now.since(entry.header.archived_at) > limits.age
-        });
-        self.discard(&unwanted);
-        self.shrink((self.entries.len() as u64).saturating_sub(limits.files), |_| 1);
+        self.discard(&self.select(|entry| is_in_deleted_namespace(&entry.header.origin, namespaces)));
+        self.expire(&self.select(|entry| now.since(entry.header.archived_at) > limits.age), Cause::Age);
+        self.shrink((self.entries.len() as u64).saturating_sub(limits.files), |_| 1, Cause::Size);
         let bytes: u64 = self.entries.values().map(|entry| entry.disk_size()).sum();
-        self.shrink(bytes.saturating_sub(limits.bytes), Entry::disk_size);
+        self.shrink(bytes.saturating_sub(limits.bytes), Entry::disk_size, Cause::Size);
     }
 
     /// Deletes files until their measures add up to `excess`, and returns their number. The largest deployment loses its oldest
     /// file first, so that one crash loop cannot displace the others. All runs of a schedule count as one deployment.
-    pub(super) fn shrink(&mut self, mut excess: u64, measure: fn(&Entry) -> u64) -> usize {
+    pub(super) fn shrink(&mut self, mut excess: u64, measure: fn(&Entry) -> u64, cause: Cause) -> usize {
         if excess == 0 {
             return 0;
         }
@@ -180,7 +188,12 @@ impl Store {
             unwanted.push(Arc::clone(oldest));
             largest.extend(deployments[index].last().map(|next| (total - size, Reverse(next.header.archived_at), index)));
         }
-        self.discard(&unwanted);
+        self.expire(&unwanted, cause);
         unwanted.len()
     }
+}
+
+/// The keys of `namespaces` are sorted. The list of a control node that lags behind lacks the newest namespaces.
+pub(super) fn is_in_deleted_namespace(origin: &Origin, namespaces: &Namespaces) -> bool {
+    origin.revision.0 <= namespaces.revision && namespaces.keys.binary_search(&origin.namespace_key).is_err()
 }

@@ -21,7 +21,7 @@ pub(crate) fn id(number: u128) -> InstanceId {
     InstanceId(Uuid::from_u128(number))
 }
 
-fn origin(deployment: &str) -> Origin {
+pub(crate) fn origin(deployment: &str) -> Origin {
     Origin {
         namespace: name("shop"),
         namespace_key: 7,
@@ -31,6 +31,8 @@ fn origin(deployment: &str) -> Origin {
         slot: 0,
         revision: Revision(10),
         assigned_at: Timestamp(0),
+        no_archive: false,
+        no_export: false,
     }
 }
 
@@ -255,4 +257,18 @@ fn a_selection_needs_the_name_and_the_key_of_the_namespace() {
     assert!(!named("back") && !named(""));
     assert!(!run.is_in(&LogSelection { namespace_key: 8, ..shop() }));
     assert!(!run.is_in(&LogSelection { namespace: "other".to_owned(), ..shop() }));
+}
+
+#[tokio::test]
+async fn the_note_about_a_deleted_file_outlives_a_restart_but_not_its_namespace() {
+    let mut node = Node::new();
+    node.create(1, timed(&[(1, "one")])).await;
+    node.copy(1).await;
+    node.restart(Limits { files: 0, ..LIMITS }).await;
+    node.restart(LIMITS).await;
+    let notes = node.archive.deletions(&shop(), |_, _| true);
+    assert!(notes.len() == 1 && notes[0].contains("server.logs.max_size"), "{notes:?}");
+    node.archive.set_namespaces(Namespaces { revision: 10, keys: Vec::new() });
+    node.archive.sweep().await;
+    assert!(node.archive.deletions(&shop(), |_, _| true).is_empty());
 }

@@ -95,6 +95,12 @@ impl Merge {
                 queue.insert((first.0, instance), Box::new(Source::archived(entry)));
             }
         }
+        // This follows the list of the files, so that a file that is deleted in between is not missed.
+        if self.shared.archive.is_enabled() {
+            for reason in self.shared.archive.deletions(&filter.selection, |first, last| filter.overlaps(first, last)) {
+                self.add_problem(LogProblem { reason, permanent: true, ..LogProblem::default() });
+            }
+        }
         (queue, instances)
     }
 

@@ -111,6 +111,18 @@ async fn a_damaged_file_is_reported_and_the_others_are_searched() {
 }
 
 #[tokio::test]
+async fn deleted_files_are_reported_only_in_the_time_of_the_search() {
+    let node = three_instances().await;
+    node.archive.free(1).await;
+    let (found, problems) = search_after(&node, all(), &[3], 0).await;
+    assert_eq!(found, ["b1", "c1", "b2", "c2"]);
+    assert!(problems.len() == 1 && problems[0].permanent && problems[0].reason.contains("nearly full"), "{problems:?}");
+    assert_eq!(lines(&node, LogSearch { since_ms: Some(41), ..all() }, &[3]).await, "b2 c2");
+    assert_eq!(lines(&node, LogSearch { until_ms: Some(10), ..all() }, &[3]).await, "");
+    assert_eq!(lines(&node, LogSearch { archived: false, ..all() }, &[3]).await, "c1 c2");
+}
+
+#[tokio::test]
 async fn a_limit_or_a_broken_runtime_never_looks_like_no_match() {
     let node = three_instances().await;
     let nothing = LogSearch { pattern: Some("absent".to_owned()), ..all() };

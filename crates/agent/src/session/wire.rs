@@ -53,6 +53,8 @@ fn origin(assignment: &Assignment, namespace_key: u64, schedule: Option<Name>) -
         slot: assignment.slot,
         revision: assignment.revision,
         assigned_at: now(),
+        no_archive: !assignment.spec.logs.archive,
+        no_export: !assignment.spec.logs.export,
     }
 }
 

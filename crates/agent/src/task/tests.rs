@@ -38,6 +38,7 @@ fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathReso
         stats_cache: StatsCache::default(),
         host_usage: HostHistory::default(),
         searches: crate::search::Searches::default(),
+        export: None,
         usage: UsageBuffer::default(),
         drain_on_stop: DrainOnStop::default(),
         last_heartbeat: LastHeartbeat::open(dir, "", since_boot()),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_runtime::{Observed, RuntimeError, RuntimeErrorKind};
-use ring_types::Goal;
+use ring_types::{ExitOutcome, Goal};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::InstanceTask;
@@ -81,6 +81,10 @@ impl InstanceTask {
         if self.mailbox.set_presence(presence) != presence && presence == Presence::Removed {
             self.context.storage.check_soon();
         }
+        if let Some((export, record)) = self.context.export.as_ref().zip(self.record.as_ref().filter(|record| has_output(record)))
+        {
+            export.begin(self.instance, record.runtime);
+        }
         if self.record.as_ref().is_none_or(|record| record.phase != Phase::Started) {
             (self.prober, self.exit_watch) = (None, None);
             return;
@@ -141,4 +145,11 @@ impl InstanceTask {
             mailbox.put(|update| (update.process_ended, update.inspect) = (true, true));
         })))
     }
+}
+
+/// Whether the process may have run, and the runtime still has its instance.
+fn has_output(record: &Record) -> bool {
+    let has_run = |outcome: &ExitOutcome| !matches!(outcome, ExitOutcome::NotStarted { .. } | ExitOutcome::CommandError { .. });
+    record.phase == Phase::Started
+        || (record.phase == Phase::Exited && record.exit.as_ref().is_some_and(|exit| has_run(&exit.outcome)))
 }

@@ -1,16 +1,19 @@
 //! Runs the agent of a host, alone or with a control node in the same process.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ring_agent::{Agent, AgentConfig, AgentError, AgentTiming, DiskRules, Gpus, HostRules};
+use futures::future::BoxFuture;
+use ring_agent::{Agent, AgentConfig, AgentError, AgentTiming, Collector, DiskRules, Gpus, HostRules};
 use ring_cli::output::print_note;
 use ring_cli::{AgentStart, ClusterJoin, NodeSettings};
 use ring_server::JoinRole;
 use ring_server::node::{AgentHost, JoinOptions, NodeError, has_joined, host_name, join as join_cluster};
 use ring_server::pki::HostRecord;
-use ring_telemetry::Telemetry;
+use ring_telemetry::{OutputSender, Telemetry};
+use ring_types::output::OutputBatch;
 use ring_types::{RuntimeKind, Span};
 use tokio_util::sync::CancellationToken;
 
@@ -20,6 +23,15 @@ use super::{ingress, leftovers, runtimes, signals};
 
 /// Pause before a restart after an internal error. The agent then continues from its ledger.
 const RESTART: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+struct OtlpCollector(OutputSender);
+
+impl Collector for OtlpCollector {
+    fn send(&self, batch: OutputBatch) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.send(batch))
+    }
+}
 
 /// `ring agent start`. `joined` means that the host has just joined.
 pub(super) async fn start(settings: &NodeSettings, args: &AgentStart, joined: bool) -> anyhow::Result<()> {
@@ -120,8 +132,12 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
             disk: disk_rules(settings),
             timing: AgentTiming::default(),
         };
+        let mut agent = Agent::new(config);
+        if let Some(output) = Telemetry::current().and_then(Telemetry::output) {
+            agent.export_to(Arc::new(OtlpCollector(output)));
+        }
         let ended = tokio::select! {
-            ended = Agent::new(config).run(stop.clone().cancelled_owned()) => ended,
+            ended = agent.run(stop.clone().cancelled_owned()) => ended,
             () = signals::second_signal(&stop) => {
                 tracing::warn!("received a second signal: stopping immediately; the remaining instances keep running");
                 return Ok(());
