@@ -22,6 +22,7 @@ mod mount;
 mod name;
 pub mod network;
 mod node;
+pub mod output;
 mod plural;
 mod quantity;
 mod release;
