@@ -1,6 +1,5 @@
 //! `POST /deployments`: applies a manifest completely, or rejects it with all violations.
 
-mod changes;
 mod outdated;
 mod plan;
 mod restarts;

@@ -5,6 +5,7 @@ mod audit;
 mod certificate;
 mod cluster;
 mod deployment;
+pub(super) mod field_changes;
 mod ingress;
 mod jobs;
 mod network;

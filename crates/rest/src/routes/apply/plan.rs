@@ -11,12 +11,12 @@ use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry
 use ring_types::{Name, Revision, Specification};
 use serde_json::Value;
 
-use super::changes::{added, changes};
 use super::{apply_outcome, data_warnings, missing_references, namespaces};
 use crate::clock;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::view;
+use crate::view::field_changes::{added, changes};
 
 /// Applies `command` to a copy of `before` and describes the result.
 pub(super) fn plan(before: &State, manifest: &ParsedManifest, request: &RequestContext, command: Command) -> Result<PlanReply> {

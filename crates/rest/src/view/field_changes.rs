@@ -4,14 +4,14 @@ use ring_api::model::FieldChange;
 use serde_json::Value;
 
 /// All fields that differ, with their paths. A missing field, null, and an empty list or map are equal.
-pub(super) fn changes(from: &Value, to: &Value) -> Vec<FieldChange> {
+pub(crate) fn changes(from: &Value, to: &Value) -> Vec<FieldChange> {
     let mut found = Vec::new();
     compare("", from, to, &mut found);
     found
 }
 
 /// All fields of a new object.
-pub(super) fn added(to: &Value) -> Vec<FieldChange> {
+pub(crate) fn added(to: &Value) -> Vec<FieldChange> {
     changes(&Value::Null, to)
 }
 
