@@ -1,37 +1,53 @@
-//! Names the versions that a changed config creates. The leader restarts a worker with `on_change: rollout` shortly after the
-//! commit, so a client that waited for the earlier version would report its result instead.
-
-use std::time::Duration;
+//! Restarts the workers of a manifest with `on_change: rollout` below cluster version 5, whose apply does not do it. The leader
+//! would restart them later, so a client that waited for the earlier version would report its result instead.
 
 use ring_api::manifest::{ParsedDeployment, ParsedManifest};
 use ring_api::model::{Applied, ApplyOutcome};
-use ring_dispatcher::Topic;
 use ring_planner::outdated_workers;
-use tokio::time::timeout;
+use ring_state::{Command, ReplaceDeployment, State};
+use ring_types::{DeploymentId, Feature};
 
 use crate::App;
+use crate::commit::RequestContext;
+use crate::error::Result;
 
-/// The leader checks the configs every second. Without a leader, the reply keeps the earlier version.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
+const AFTER_UPDATE: &str = "a mounted config has changed during an update, so ring restarts the worker after that update; to wait \
+                            for the restart, apply the manifest again when the update has ended";
 
-/// Requires that this control node has applied the manifest.
-pub(super) async fn follow(app: &App, manifest: &ParsedManifest, applied: &mut [Applied]) {
+/// Puts the new versions into the reply. `after` contains the manifest.
+pub(super) async fn restart(
+    app: &App,
+    request: &RequestContext,
+    (manifest, after): (&ParsedManifest, &State),
+    applied: &mut [Applied],
+) -> Result<()> {
     let follows = |entry: &ParsedDeployment| entry.spec.volumes.iter().any(|mount| mount.rollout_on_change);
-    let workers: Vec<_> = manifest.deployments.iter().zip(applied).filter(|(entry, _)| follows(entry)).collect();
-    if workers.is_empty() {
-        return;
+    if after.has(Feature::RestartInApply) || !manifest.deployments.iter().any(follows) {
+        return Ok(());
     }
-    let ids: Vec<_> = workers.iter().map(|(_, one)| one.id).collect();
-    let mut changes = app.notifier.subscribe([Topic::AllDeployments]);
-    let is_due = || outdated_workers(&app.store.local_state()).iter().any(|id| ids.contains(id));
-    let _ = timeout(LONGEST_WAIT, async { while is_due() && changes.next().await.is_some() {} }).await;
-
-    let state = app.store.local_state();
-    for (entry, one) in workers {
-        // A version with another specification comes from another request.
-        let current = state.deployment_named(&entry.spec.namespace, &entry.spec.name);
-        if let Some(restart) = current.filter(|current| current.id != one.id && *current.spec == entry.spec) {
-            (one.id, one.outcome) = (restart.id, ApplyOutcome::Updated);
+    for id in outdated_workers(after).into_iter().filter(|id| applied.iter().any(|one| one.id == *id)) {
+        let restart = RequestContext(request.derive_id(&format!("restart/{id}")), request.1.clone());
+        let successor = DeploymentId(restart.derive_id("successor").0);
+        let command =
+            Command::RestartDeployment(ReplaceDeployment { id, successor, rollout_deadline: Some(app.rollout_deadline) });
+        // A refusal means that the leader or another request was faster.
+        if let Err(error) = app.commit(&restart, command).await
+            && !error.is_rejected_by_log()
+        {
+            return Err(error);
         }
     }
+    let state = app.store.read().await?;
+    for (entry, one) in manifest.deployments.iter().zip(applied).filter(|(entry, _)| follows(entry)) {
+        // A version with another specification comes from another request.
+        let current = state.deployment_named(&entry.spec.namespace, &entry.spec.name);
+        let Some(current) = current.filter(|current| *current.spec == entry.spec) else { continue };
+        if current.id != one.id {
+            (one.id, one.outcome) = (current.id, ApplyOutcome::Updated);
+        }
+        if current.is_rolling_out() && state.has_old_files(current) {
+            one.warnings.push(AFTER_UPDATE.to_owned());
+        }
+    }
+    Ok(())
 }
