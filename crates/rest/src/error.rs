@@ -98,12 +98,17 @@ impl ApiError {
         self
     }
 
+    /// The state machine has refused the command.
+    pub(super) const fn is_rejected_by_log(&self) -> bool {
+        self.rejected_by_log
+    }
+
     /// The body of the reply.
     pub(super) fn into_problem(self) -> Box<Problem> {
         self.problem
     }
 
-    fn unavailable(code: ErrorCode, detail: String, missing: &[MissingMember]) -> Self {
+    pub(super) fn unavailable(code: ErrorCode, detail: String, missing: &[MissingMember]) -> Self {
         let mut error = Self::new(code, detail);
         error.problem.missing = missing.iter().map(ToString::to_string).collect();
         error.retry_after = Some(1);

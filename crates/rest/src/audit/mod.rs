@@ -69,13 +69,19 @@ impl RequestInfo {
 
     /// The object in the path, with the id or name from the request.
     fn object(&self, note: &AuditContext) -> Option<AuditObject> {
-        let at = self.route.as_ref()?.as_str().split('/').position(|part| part.starts_with('{'))?;
-        let named = self.uri.path().split('/').nth(at)?;
+        let segments = self.route.as_ref()?.as_str().split('/').zip(self.uri.path().split('/'));
+        let is_fixed = |(pattern, _): &(&str, &str)| !pattern.starts_with('{');
+        // The name of a release has several consecutive segments.
+        let named: Vec<_> =
+            segments.skip_while(is_fixed).take_while(|segment| !is_fixed(segment)).map(|(_, text)| text).collect();
+        if named.is_empty() {
+            return None;
+        }
         let kind = note.action.split('.').next().unwrap_or_default();
         Some(AuditObject {
             kind: kind.to_owned(),
             name: String::new(),
-            id: named.chars().take(200).collect(),
+            id: named.join("/").chars().take(200).collect(),
             outcome: String::new(),
         })
     }

@@ -137,6 +137,15 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::POST, "/deployments/{id}/scale", Permission(Write, Deployments)),
     (Method::POST, "/deployments/{id}/stop", Permission(Write, Deployments)),
     (Method::POST, "/deployments/{id}/start", Permission(Write, Deployments)),
+    (Method::POST, "/deployments/{id}/promote", Permission(Write, Deployments)),
+    (Method::GET, "/canaries", Permission(Read, Deployments)),
+    // The handlers also check the permission for the configs of a release.
+    (Method::GET, "/releases", Permission(Read, Deployments)),
+    (Method::GET, "/releases/{namespace}/{name}/{number}", Permission(Read, Deployments)),
+    (Method::GET, "/releases/{namespace}/{name}/diff", Permission(Read, Deployments)),
+    (Method::POST, "/releases/{namespace}/{name}/rollback", Permission(Write, Deployments)),
+    (Method::POST, "/releases/{namespace}/{name}/abort", Permission(Write, Deployments)),
+    (Method::POST, "/releases/{namespace}/{name}/promote", Permission(Write, Deployments)),
     (Method::GET, "/overview", Permission(Read, Deployments)),
     (Method::GET, "/schedules", Permission(Read, Deployments)),
     (Method::GET, "/schedules/{id}", Permission(Read, Deployments)),
@@ -208,6 +217,7 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     // An ingress node receives the private keys of all routes.
     (Method::PUT, "/nodes/{id}/ingress", Permission(Write, Cluster)),
     (Method::GET, "/routes", Permission(Read, Deployments)),
+    (Method::GET, "/ingress/traffic", Permission(Read, Deployments)),
     (Method::GET, "/certificates", Permission(Read, Deployments)),
     (Method::POST, "/certificates/{host}/renew", Permission(Write, Deployments)),
     (Method::GET, "/cluster", Permission(Read, Cluster)),

@@ -55,7 +55,10 @@ fn only_free_values_have_no_structure() {
         is_any || (has_type(schema, "object") && !has(&["properties", "additionalProperties"]))
     };
     let bare: BTreeSet<_> = schemas(&document).into_iter().filter(|(_, schema)| is_bare(schema)).map(|(path, _)| path).collect();
-    assert_eq!(Vec::from_iter(bare), ["FieldChange.from", "FieldChange.to", "ManifestConfig.data", "get_openapi"]);
+    assert_eq!(
+        Vec::from_iter(bare),
+        ["FieldChange.from", "FieldChange.to", "ManifestConfig.data", "ReleaseDetails.manifest", "get_openapi"]
+    );
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod outdated;
 mod plan;
+mod release;
 mod restarts;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,15 +11,20 @@ use std::sync::Arc;
 use axum::extract::State as Shared;
 use ring_api::errors::ErrorCode;
 use ring_api::manifest::{ManifestError, ParsedDeployment, ParsedManifest};
-use ring_api::model::{Applied, ApplyAnswer, ApplyOutcome, ApplyReply, ApplyRequest};
+use ring_api::model::{Applied, ApplyDetails, ApplyOutcome, ApplyReply, ApplyRequest, PlanDetails};
 use ring_api::query;
 use ring_ca::pki::SecretKey;
 use ring_ca::registry_credentials;
-use ring_state::{ApplyConfig, ApplyDeployment, Command, DeploymentChange, DeploymentOutcome, Reply, State};
+use ring_state::{
+    ApplyConfig, ApplyDeployment, ApplyRelease, Command, DeploymentChange, DeploymentOutcome, ReleaseCommand, Reply, State,
+};
 use ring_types::{ConfigId, DeploymentId, Name, RestartPolicy, Span, Specification, VolumeDriver, VolumeId};
+use serde::Serialize;
+use utoipa::ToSchema;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
+use self::release::ReleaseOptions;
 use super::{data_warnings, dependencies, feasibility, missing_references};
 use crate::App;
 use crate::auth::{self, Caller, Resource, Verb};
@@ -26,10 +32,21 @@ use crate::body::{Json, Raw};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
+use crate::view::release_changes::applied_release;
 
 /// The routes of this file, grouped by path.
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     vec![routes!(apply_deployments)]
+}
+
+/// Reply to `POST /deployments`: the result, or with `dry_run` the plan.
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+enum ApplyAnswer {
+    /// The manifest was applied.
+    Applied(ApplyDetails),
+    /// The plan of a dry run.
+    Planned(PlanDetails),
 }
 
 /// Applies a manifest completely, or rejects it with all violations.
@@ -37,6 +54,9 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     params(("force" = Option<bool>, Query),
         ("dry_run" = Option<bool>, Query,
             description = "Return the planned changes and placements without applying them"),
+        ("note" = Option<String>, Query, description = "With a release: a text for its history"),
+        ("prune" = Option<bool>, Query, description = "With a release: delete the deployments that left it, after its success"),
+        ("if_release" = Option<u64>, Query, description = "With a release: the required newest number, or 0 for no history"),
         ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyAnswer), (status = 422, body = ring_api::problem::Problem)))]
 async fn apply_deployments(
@@ -51,9 +71,14 @@ async fn apply_deployments(
     // A commit checks the state again. A plan does not, so it needs the current state.
     let view = if dry_run { StateView::current(&app).await? } else { view };
     let manifest = parse_manifest(&body, &caller, &view.state)?;
+    let release = ReleaseOptions::parse(&query, &manifest, &caller)?;
+    // The permissions and the reply of a release depend on its history.
+    let view = if release.is_some() && !dry_run { StateView::current(&app).await? } else { view };
     check_permissions(&caller, &manifest, &view.state)?;
-    auth::check_security_levels(&app, &manifest, &view.state)?;
-    let build = |state: &State| command((&app.secret, app.rollout_deadline), state, &request, &manifest, force);
+    release.iter().try_for_each(|release| release.check_permissions(&caller, &view.state))?;
+    auth::check_security_levels(&app, manifest.deployments.iter().map(|entry| (entry.label.as_str(), &entry.spec)), &view.state)?;
+    let build =
+        |state: &State| command((&app.secret, app.rollout_deadline), state, &request, (&manifest, release.as_ref()), force);
     if dry_run {
         let command = build(&view.state)?;
         // Placement of many instances takes long, so it must not block an async thread.
@@ -61,21 +86,25 @@ async fn apply_deployments(
         return planned.await.map_err(ApiError::internal)?.map(|plan| Json(ApplyAnswer::Planned(plan)));
     }
     let done = app.commit_sealed(&request, &view.state, build).await?;
-    let Reply::Deployments(outcomes) = &done.reply else {
-        return Err(ApiError::internal(format!("unexpected reply to an apply command: {:?}", done.reply)));
+    let (outcomes, released) = match &done.reply {
+        Reply::Deployments(outcomes) => (outcomes, None),
+        Reply::Release(outcome) => (&outcome.deployments, release.as_ref().map(|release| (&release.target, outcome))),
+        other => return Err(ApiError::internal(format!("unexpected reply to an apply command: {other:?}"))),
     };
-    let mut applied = reply(&manifest, outcomes, &view.state, done.revision.0);
+    let mut details = ApplyDetails::new(reply(&manifest, outcomes, &view.state, done.revision.0), None);
     let mounts = |entry: &ParsedDeployment| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
-    // Most requests need no warning from the new state, and do not wait until this control node has it.
-    if !manifest.configs.is_empty() || manifest.deployments.iter().any(mounts) {
-        let after = app.wait_applied(&done).await?;
+    // Most requests need nothing from the new state, and do not wait until this control node has it.
+    if released.is_some() || !manifest.configs.is_empty() || manifest.deployments.iter().any(mounts) {
+        let (applied, after) = (&mut details.reply, app.wait_applied(&done).await?);
         applied.outdated = outdated::outdated(&manifest, &after);
         for one in &mut applied.deployments {
             one.warnings.extend(after.deployment(one.id).and_then(|new| data_warnings::discarded(&view.state, new)));
         }
-        restarts::follow(&app, &manifest, &mut applied.deployments).await;
+        restarts::restart(&app, &request, (&manifest, &after), &mut applied.deployments).await?;
+        details.release =
+            released.map(|(target, outcome)| applied_release((&view.state, &after), (&target.namespace, &target.name), outcome));
     }
-    Ok(Json(ApplyAnswer::Applied(applied)))
+    Ok(Json(ApplyAnswer::Applied(details)))
 }
 
 fn has_anonymous_volumes(state: &State, spec: &Specification) -> bool {
@@ -135,7 +164,7 @@ fn command(
     (key, deadline): (&SecretKey, Span),
     state: &State,
     request: &RequestContext,
-    manifest: &ParsedManifest,
+    (manifest, release): (&ParsedManifest, Option<&ReleaseOptions>),
     force: bool,
 ) -> Result<Command> {
     let config = |entry: &ring_api::manifest::ConfigEntry| ApplyConfig {
@@ -146,13 +175,22 @@ fn command(
         binary: entry.binary.clone(),
         labels: entry.labels.clone(),
     };
-    Ok(Command::Apply {
-        namespaces: manifest.namespaces.iter().map(|entry| entry.name.clone()).collect(),
-        configs: manifest.configs.iter().map(config).collect(),
-        deployments: deployments((key, state), request, manifest)?,
+    let namespaces = manifest.namespaces.iter().map(|entry| entry.name.clone()).collect();
+    let configs = manifest.configs.iter().map(config).collect();
+    let (deployments, rollout_deadline) = (deployments((key, state), request, manifest)?, Some(deadline));
+    let Some(release) = release else { return Ok(Command::Apply { namespaces, configs, deployments, force, rollout_deadline }) };
+    Ok(Command::from(ReleaseCommand::Apply(ApplyRelease {
+        target: release.target.clone(),
+        on_failure: release.on_failure,
+        author: release.author.clone(),
+        note: release.note.clone(),
+        prune: release.prune,
+        namespaces,
+        configs,
+        deployments,
         force,
-        rollout_deadline: Some(deadline),
-    })
+        rollout_deadline,
+    })))
 }
 
 fn deployments(

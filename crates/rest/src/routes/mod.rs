@@ -3,6 +3,7 @@
 mod apply;
 mod audit;
 mod authority;
+mod canaries;
 mod certificates;
 mod cluster;
 mod configs;
@@ -29,6 +30,7 @@ mod network;
 mod nodes;
 mod overview;
 mod rebalance;
+mod releases;
 mod resource;
 mod resource_list;
 mod resource_openapi;
@@ -64,6 +66,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         apply::routes(),
         audit::routes(),
         authority::routes(),
+        canaries::routes(),
         certificates::routes(),
         cluster::routes(),
         deployments::routes(),
@@ -84,6 +87,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         nodes::routes(),
         overview::routes(),
         rebalance::routes(),
+        releases::routes(),
         resource_list::routes(),
         restart_rollback::routes(),
         scale::routes(),

@@ -2,7 +2,7 @@
 
 use axum::extract::State as Shared;
 use ring_api::model::{Applied, ApplyOutcome, ApplyReply};
-use ring_state::{Command, ReplaceDeployment, Reply, State};
+use ring_state::{Command, DeploymentOutcome, ReplaceDeployment, Reply, State};
 use ring_types::{DeploymentId, RuntimeKind};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -57,7 +57,7 @@ async fn roll_back_deployment(
 }
 
 /// Warns that a rollback runs a tag, which may have moved since the previous version ran.
-fn unknown_digest(state: &State, id: DeploymentId) -> Option<String> {
+pub(super) fn unknown_digest(state: &State, id: DeploymentId) -> Option<String> {
     let spec = &state.deployment(id).filter(|target| target.image_digest.is_none())?.spec;
     let has_tag = spec.runtime != RuntimeKind::Process && spec.schedule.is_none() && !spec.image.contains('@');
     has_tag
@@ -84,8 +84,13 @@ pub(super) async fn commit_deployments(app: &App, request: &RequestContext, comm
     let Reply::Deployments(outcomes) = &done.reply else {
         return Err(ApiError::internal(format!("unexpected reply to a deployment command: {:?}", done.reply)));
     };
+    Ok(Json(ApplyReply { deployments: applied(&before, &state, outcomes), outdated: Vec::new(), revision: done.revision.0 }))
+}
+
+/// The results of a command without a manifest. Deployments that no longer exist are omitted.
+pub(super) fn applied(before: &State, after: &State, outcomes: &[DeploymentOutcome]) -> Vec<Applied> {
     let applied = outcomes.iter().filter_map(|outcome| {
-        let deployment = state.deployment(outcome.id)?;
+        let deployment = after.deployment(outcome.id)?;
         let spec = &deployment.spec;
         Some(Applied {
             label: spec.name.to_string(),
@@ -93,8 +98,8 @@ pub(super) async fn commit_deployments(app: &App, request: &RequestContext, comm
             namespace: spec.namespace.to_string(),
             name: spec.name.to_string(),
             outcome: apply_outcome(outcome.outcome),
-            warnings: data_warnings::discarded(&before, deployment).into_iter().collect(),
+            warnings: data_warnings::discarded(before, deployment).into_iter().collect(),
         })
     });
-    Ok(Json(ApplyReply { deployments: applied.collect(), outdated: Vec::new(), revision: done.revision.0 }))
+    applied.collect()
 }

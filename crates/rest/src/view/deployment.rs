@@ -76,7 +76,18 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
 }
 
 pub(crate) fn deployment_details(state: &State, found: &Deployment) -> model::DeploymentDetails {
-    model::DeploymentDetails::new(deployment(state, found), to_manifest(&found.spec).as_object().cloned())
+    let mut details = model::DeploymentDetails::new(deployment(state, found), to_manifest(&found.spec).as_object().cloned());
+    details.release = found.membership.release.as_ref().map(ToString::to_string);
+    details.previous = previous_version(found);
+    details
+}
+
+fn previous_version(found: &Deployment) -> Option<model::PreviousVersion> {
+    let target = found.rollback_target()?;
+    let mut previous = model::PreviousVersion::default();
+    previous.manifest = to_manifest(&target.spec).as_object().cloned().unwrap_or_default();
+    previous.image_digest.clone_from(&target.image_digest);
+    Some(previous)
 }
 
 /// Counts running and ready instances. In a parallel job, only open indexes can have them.

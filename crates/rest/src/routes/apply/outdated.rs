@@ -35,7 +35,8 @@ fn changed_configs(state: &State, deployment: &Deployment) -> Vec<Name> {
         return Vec::new();
     };
     let mounts = spec.volumes.iter().filter(|mount| mount.kind == VolumeKind::Config && !mount.rollout_on_change);
-    let names = mounts.filter_map(|mount| Name::new(&mount.source).ok());
+    // The files that a release has fixed do not change with the config.
+    let names = mounts.filter(|mount| deployment.follows_config(&mount.source)).filter_map(|mount| Name::new(&mount.source).ok());
     let mut changed: Vec<_> =
         names.filter(|name| state.config_named(&spec.namespace, name).is_some_and(|config| config.updated_at > oldest)).collect();
     changed.sort_unstable();

@@ -1,32 +1,26 @@
 //! Plans an apply. The command runs on a copy of the state, and the planner places the new instances. Nothing is committed.
 
-use std::collections::BTreeMap;
-
-use ring_api::manifest::{ConfigEntry, ParsedDeployment, ParsedManifest, to_manifest};
+use ring_api::manifest::{ConfigEntry, ParsedDeployment, ParsedManifest};
 use ring_api::model::{
-    ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance, PlannedNamespace,
+    AppliedRelease, ApplyOutcome, FieldChange, Manner, PlanDetails, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance,
+    PlannedNamespace,
 };
 use ring_planner::{Preview, preview};
-use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, Reply, State};
-use ring_types::{Name, Revision, Specification};
-use serde_json::Value;
+use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, ReleasePreview, Reply, State};
+use ring_types::{Name, Revision};
 
 use super::{apply_outcome, data_warnings, missing_references, namespaces};
 use crate::clock;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::view;
+use crate::view::differences::{changed_fields, changed_files, changed_password, contents, new_fields, stored_contents};
 use crate::view::field_changes::{added, changes};
+use crate::view::release_changes::applied_release;
 
 /// Applies `command` to a copy of `before` and describes the result.
-pub(super) fn plan(before: &State, manifest: &ParsedManifest, request: &RequestContext, command: Command) -> Result<PlanReply> {
-    let mut after = before.clone();
-    let entry = Entry { at: clock::now(), request: request.0, command };
-    let outcomes = match after.apply(Revision(before.revision().0 + 1), &entry).reply {
-        Reply::Deployments(outcomes) => outcomes,
-        Reply::Refused(refusal) => return Err(refusal.into()),
-        other => return Err(ApiError::internal(format!("unexpected reply to an apply command: {other:?}"))),
-    };
+pub(super) fn plan(before: &State, manifest: &ParsedManifest, request: &RequestContext, command: Command) -> Result<PlanDetails> {
+    let (after, outcomes, release) = apply_to_copy(before, request, command)?;
     let changed = |outcome: &&DeploymentOutcome| outcome.outcome != DeploymentChange::Unchanged;
     let ids: Vec<_> = outcomes.iter().filter(changed).map(|outcome| outcome.id).collect();
     let mut previews = preview(&after, &ids).into_iter();
@@ -34,12 +28,33 @@ pub(super) fn plan(before: &State, manifest: &ParsedManifest, request: &RequestC
         let preview = if changed(&outcome) { previews.next() } else { None };
         deployment(BeforeAfter { before, after: &after }, manifest, (entry, outcome), preview)
     });
-    Ok(PlanReply {
+    let plan = PlanReply {
         deployments: deployments.collect(),
         namespaces: namespaces(manifest).into_iter().map(|name| namespace(name, before)).collect(),
         configs: manifest.configs.iter().map(|entry| config(entry, before)).collect(),
         revision: before.revision().0,
-    })
+    };
+    Ok(PlanDetails::new(plan, release))
+}
+
+/// The state after the command, the result for each deployment, and the effect on the release.
+fn apply_to_copy(
+    before: &State,
+    request: &RequestContext,
+    command: Command,
+) -> Result<(State, Vec<DeploymentOutcome>, Option<AppliedRelease>)> {
+    if let Command::Release(command) = command {
+        let ReleasePreview { outcome, release, after, .. } = before.preview_release(*command, clock::now())?;
+        let applied = applied_release((before, &after), (&release.namespace, &release.name), &outcome);
+        return Ok((after, outcome.deployments, Some(applied)));
+    }
+    let mut after = before.clone();
+    let entry = Entry { at: clock::now(), request: request.0, command };
+    match after.apply(Revision(before.revision().0 + 1), &entry).reply {
+        Reply::Deployments(outcomes) => Ok((after, outcomes, None)),
+        Reply::Refused(refusal) => Err(refusal.into()),
+        other => Err(ApiError::internal(format!("unexpected reply to an apply command: {other:?}"))),
+    }
 }
 
 /// The state before and after the command.
@@ -56,9 +71,8 @@ fn namespace(name: &Name, before: &State) -> PlannedNamespace {
 
 fn config(entry: &ConfigEntry, before: &State) -> PlannedConfig {
     let current = before.config_named(&entry.namespace, &entry.name);
-    let shape = |data: &BTreeMap<_, String>, binary: &BTreeMap<String, Vec<u8>>, labels: &BTreeMap<_, String>| serde_json::json!({ "data": data, "binary": view::base64(binary), "labels": labels });
-    let desired = shape(&entry.data, &entry.binary, &entry.labels);
-    let (outcome, changes) = match current.map(|known| changes(&shape(&known.data, &known.binary, &known.labels), &desired)) {
+    let desired = contents(&entry.data, &entry.binary, &entry.labels);
+    let (outcome, changes) = match current.map(|known| changes(&stored_contents(known), &desired)) {
         None => (ApplyOutcome::Created, added(&desired)),
         Some(changes) if changes.is_empty() => (ApplyOutcome::Unchanged, changes),
         Some(changes) => (ApplyOutcome::Updated, changes),
@@ -84,7 +98,8 @@ fn deployment(
     });
     let then: Option<&Deployment> = after.deployment(outcome.id).map(AsRef::as_ref);
     let how = manner(outcome.outcome, then.is_some_and(Deployment::replaces_at_once));
-    let about_pace = then.filter(|_| how == Some(Manner::Rolling)).and_then(pace).into_iter().collect();
+    let rolling = then.filter(|_| how == Some(Manner::Rolling));
+    let about_pace = rolling.and_then(canary).into_iter().chain(rolling.and_then(pace)).collect();
     let discarded = then.and_then(|new| data_warnings::discarded(before, new));
     let about_data = discarded.into_iter().chain(current.and_then(|_| data_warnings::ties(spec))).collect();
     PlannedDeployment {
@@ -95,11 +110,18 @@ fn deployment(
         outcome: apply_outcome(outcome.outcome),
         how,
         current_id: current.map(|current| current.id),
-        changes: fields(current.map(AsRef::as_ref), then, entry),
+        changes: fields(BeforeAfter { before, after }, current.map(AsRef::as_ref), then, entry),
         placement: placed.collect(),
         waits_for: preview.waits_for,
         warnings: [entry.warnings.clone(), missing_references::missing(entry, manifest, before), about_data, about_pace].concat(),
     }
+}
+
+/// Describes the canary with which a rolling update begins.
+fn canary(new: &Deployment) -> Option<String> {
+    let policy = new.canary_policy().filter(|_| new.is_canary())?;
+    let end = policy.duration.map_or_else(|| "until a user promotes it".to_owned(), |duration| format!("for {duration}"));
+    Some(format!("the update begins with a canary of {} of {} instances, {end}", new.phase_replicas(), new.desired_replicas()))
 }
 
 /// Describes a rolling update whose manifest changes the default pace.
@@ -124,22 +146,20 @@ const fn manner(outcome: DeploymentChange, at_once: bool) -> Option<Manner> {
 }
 
 /// The changed fields of a deployment. A new deployment is compared with the default values of its kind.
-fn fields(current: Option<&Deployment>, then: Option<&Deployment>, entry: &ParsedDeployment) -> Vec<FieldChange> {
+fn fields(
+    BeforeAfter { before, after }: BeforeAfter<'_>,
+    current: Option<&Deployment>,
+    then: Option<&Deployment>,
+    entry: &ParsedDeployment,
+) -> Vec<FieldChange> {
     let spec = &entry.spec;
-    let Some(current) = current else {
-        let (namespace, name) = (spec.namespace.clone(), spec.name.clone());
-        let plain = Specification::new(namespace, name, spec.kind, spec.runtime, "");
-        let new = |change: FieldChange| FieldChange { from: Value::Null, ..change };
-        return changes(&to_manifest(&plain), &to_manifest(spec)).into_iter().map(new).collect();
-    };
-    // A manifest omits the default of `on_node_loss`. Writing it is a change only with data, which the comparison below finds.
-    let compared = |spec: &Specification| {
-        let mut fields = to_manifest(spec);
-        fields["on_node_loss"] = spec.on_node_loss.as_str().into();
-        fields
-    };
-    let mut found = changes(&compared(&current.spec), &compared(spec));
-    found.extend(then.and_then(|then| password(current, then)));
+    let Some(current) = current else { return new_fields(spec) };
+    let mut found = changed_fields(&current.spec, spec);
+    if let Some(then) = then {
+        found.extend(changed_password(current.registry_password.as_ref(), then.registry_password.as_ref()));
+        found.extend(changed_files((before, current), (after, then)));
+    }
+    // Writing the default of `on_node_loss` is a change only for a worker with data.
     let policies = then.map(|then| (view::on_node_loss(current), view::on_node_loss(then)));
     if let Some((from, to)) = policies.filter(|(from, to)| from != to && current.spec.on_node_loss == spec.on_node_loss)
         && current.spec.reschedule_with_data != spec.reschedule_with_data
@@ -147,16 +167,4 @@ fn fields(current: Option<&Deployment>, then: Option<&Deployment>, entry: &Parse
         found.push(FieldChange { path: "on_node_loss".to_owned(), from: serde_json::json!(from), to: serde_json::json!(to) });
     }
     found
-}
-
-/// Reports that the registry password changes, without its value.
-fn password(current: &Deployment, then: &Deployment) -> Option<FieldChange> {
-    let masked = |set: bool| if set { Value::from(NOT_SHOWN) } else { Value::Null };
-    let digest = |deployment: &Deployment| deployment.registry_password.as_ref().map(|password| password.digest);
-    let (from, to) = (digest(current), digest(then));
-    (from != to).then(|| FieldChange {
-        path: "config.password".to_owned(),
-        from: masked(from.is_some()),
-        to: masked(to.is_some()),
-    })
 }

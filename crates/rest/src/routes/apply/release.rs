@@ -1,0 +1,47 @@
+//! The options of an apply that concern its release.
+
+use ring_api::manifest::ParsedManifest;
+use ring_api::query::{self, QueryError};
+use ring_state::{ReleaseTarget, State};
+use ring_types::{OnReleaseFailure, ReleasePolicy};
+
+use crate::auth::{Caller, Resource, Verb};
+use crate::error::Result;
+
+/// The release of a manifest, completed by the request.
+pub(super) struct ReleaseOptions {
+    pub(super) target: ReleaseTarget,
+    pub(super) on_failure: OnReleaseFailure,
+    pub(super) author: String,
+    pub(super) note: String,
+    pub(super) prune: bool,
+}
+
+impl ReleaseOptions {
+    /// `None` for a manifest without a release. Its request must then have none of the options, because they would have no effect.
+    pub(super) fn parse(query: &str, manifest: &ParsedManifest, caller: &Caller) -> Result<Option<Self>> {
+        let (note, prune) = (query::value(query, "note"), query::flag(query, "prune")?);
+        let if_release = query::parse_query_value(query, "if_release")?;
+        let invalid = |key: &str, reason: String| Err(QueryError { key: key.to_owned(), reason }.into());
+        let Some((policy, first)) = manifest.release.as_ref().zip(manifest.deployments.first()) else {
+            let options = [("note", note.is_some()), ("prune", prune), ("if_release", if_release.is_some())];
+            let Some((key, _)) = options.into_iter().find(|(_, is_set)| *is_set) else { return Ok(None) };
+            return invalid(key, "the manifest has no release: add `release: NAME` to it, or omit the parameter".to_owned());
+        };
+        let note = note.unwrap_or_default();
+        if note.len() > ReleasePolicy::MAX_NOTE {
+            return invalid("note", format!("the note has more than {} bytes: shorten it", ReleasePolicy::MAX_NOTE));
+        }
+        let target = ReleaseTarget { namespace: first.spec.namespace.clone(), name: policy.name.clone(), if_release };
+        Ok(Some(Self { target, on_failure: policy.on_failure, author: caller.user.username.to_string(), note, prune }))
+    }
+
+    /// An automatic rollback writes the configs of the last successful release for the caller.
+    pub(super) fn check_permissions(&self, caller: &Caller, state: &State) -> Result<()> {
+        let fallback = state.last_succeeded_release(&self.target.namespace, &self.target.name);
+        if self.on_failure == OnReleaseFailure::Rollback && fallback.is_some_and(|release| !release.configs.is_empty()) {
+            caller.require(Verb::Write, Resource::Configs)?;
+        }
+        Ok(())
+    }
+}

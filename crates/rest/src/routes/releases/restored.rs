@@ -1,0 +1,67 @@
+//! The changes of a rollback or an abort. They compare with the cluster, which can differ from the newest release.
+
+use std::collections::BTreeMap;
+
+use ring_api::model::{ReleaseChange, ReleaseEffect, ReleaseObject};
+use ring_state::{DeploymentChange, DeploymentOutcome, Release, ReleaseMember, ReleasePreview, State};
+
+use crate::auth::Caller;
+use crate::routes::data_warnings;
+use crate::routes::restart_rollback::unknown_digest;
+use crate::view::differences::changed_files;
+use crate::view::release_changes::{Version, change, config_change, deployment_change, left_members};
+
+/// The new release. An abort creates none if no earlier release has succeeded.
+pub(super) fn release(preview: &ReleasePreview) -> Option<&Release> {
+    preview.outcome.created.then_some(&*preview.release)
+}
+
+/// One change for each affected object, the deployments first.
+pub(super) fn changes(before: &State, newest: &Release, preview: &ReleasePreview, caller: &Caller) -> Vec<ReleaseChange> {
+    let (after, restored) = (&preview.after, release(preview));
+    let jobs = restored.iter().flat_map(|release| &release.members).filter_map(|member| skipped_job(before, member));
+    let updates = preview.outcome.deployments.iter().filter_map(|outcome| update(before, after, outcome));
+    let withdrawn = newest.members.iter().filter_map(|member| withdrawn_job(before, after, member));
+    let mut deployments: BTreeMap<_, _> = jobs.chain(updates).chain(withdrawn).map(|one| (one.name.clone(), one)).collect();
+    for left in restored.map(|release| left_members(after, release)).unwrap_or_default() {
+        // A member that has left can also have a cancelled update, whose fields stay.
+        deployments.entry(left.name.clone()).and_modify(|known| known.effect = left.effect).or_insert(left);
+    }
+    let configs = restored.into_iter().flat_map(|release| after.release_configs(release));
+    let configs = configs.filter_map(|new| config_change(before.config_named(&new.namespace, &new.name), new, caller));
+    deployments.into_values().chain(configs).collect()
+}
+
+fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<ReleaseChange> {
+    let new = after.deployment(outcome.id).filter(|_| outcome.outcome != DeploymentChange::Unchanged)?;
+    let old = before.deployment_named(&new.spec.namespace, &new.spec.name);
+    let mut change = deployment_change(old.map(|old| Version::of_deployment(old)), Version::of_deployment(new));
+    if let Some(old) = old {
+        change.fields.extend(changed_files((before, old), (after, new)));
+    }
+    if matches!(outcome.outcome, DeploymentChange::Restored(_)) {
+        change.warnings.push("the running update is cancelled, and the version before it stays".to_owned());
+    } else if before.deployment(new.id).is_none() {
+        change.warnings.extend(data_warnings::discarded(before, new).into_iter().chain(unknown_digest(after, new.id)));
+    }
+    Some(change)
+}
+
+/// A job that differs from the existing one. Its effects stay, such as a migration.
+fn skipped_job(before: &State, member: &ReleaseMember) -> Option<ReleaseChange> {
+    let current = before.deployment_named(&member.spec.namespace, &member.spec.name).filter(|_| member.runs_once())?;
+    let mut change = deployment_change(Some(Version::of_deployment(current)), Version::of_member(member));
+    change.effect = ReleaseEffect::Skipped;
+    (!change.fields.is_empty()).then_some(change)
+}
+
+/// A job of the undone release that the request deletes.
+fn withdrawn_job(before: &State, after: &State, member: &ReleaseMember) -> Option<ReleaseChange> {
+    let id = member.deployment.filter(|_| member.runs_once())?;
+    let exists = |state: &State| state.deployment(id).is_some_and(|job| !job.deleting);
+    (exists(before) && !exists(after)).then(|| {
+        let mut removed = change(ReleaseObject::Deployment, &member.spec.name, ReleaseEffect::Removed);
+        removed.warnings.push("the job has not started, so it is deleted at once".to_owned());
+        removed
+    })
+}
