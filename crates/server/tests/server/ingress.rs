@@ -32,7 +32,7 @@ impl ring_runtime::Ingress for FixedIngress {
 }
 
 /// A control node that has its own port as the ACME service, and resolves no host.
-async fn start() -> (TestControlNode, Api) {
+pub(crate) async fn start() -> (TestControlNode, Api) {
     let control = TestControlNode::first().await;
     let admin = control.admin().await;
     configure(&admin, json!({ "acme_directory": format!("https://{}/directory", control.cluster), "dns_check": false }))
@@ -50,7 +50,7 @@ async fn publish(api: &Api, namespace: &str, route: Value) -> Answer {
     api.post("/deployments", &json!({ "deployments": { "web": web } })).await
 }
 
-async fn shop_token(admin: &Api, scope: &str) -> Api {
+pub(crate) async fn shop_token(admin: &Api, scope: &str) -> Api {
     let body = json!({ "name": scope.replace(':', "-"), "scopes": [scope], "namespaces": ["shop"] });
     admin.with_token(admin.post("/tokens", &body).await.expect(200)["token"].as_str().unwrap())
 }

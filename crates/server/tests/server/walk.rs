@@ -177,7 +177,7 @@ async fn lists_are_filtered_by_the_namespaces_of_the_token() {
     let user = world.user("bound", Role::Admin).await;
     let who = Caller { role: Role::Admin, scopes: vec!["admin".to_owned()], namespaces: vec![HERE] };
     let (_, bound) = world.token(user, &who, None).await;
-    for (kind, count) in expected::listed().map(|kind| (kind, 1)).chain([("deployments", 2), ("schedules", 1)]) {
+    for (kind, count) in expected::listed().map(|kind| (kind, 1)).chain([("deployments", 2), ("schedules", 1), ("releases", 1)]) {
         let listed = bound.get(&format!("/{kind}")).await.expect(200);
         assert_eq!((listed.as_array().unwrap().len(), &listed[0]["namespace"]), (count, &json!(HERE)), "{kind}");
         let asked = bound.get(&format!("/{kind}?namespace[]={ELSEWHERE}")).await.expect(200);

@@ -67,6 +67,9 @@ impl AccessRule {
             ("POST", "/namespaces/{name}/prune") => may("deployments", true),
             // The output belongs to deployments.
             (_, "/namespaces/{name}/logs") => may("deployments", method != "GET"),
+            // Releases, canaries and the requests of routes describe deployments.
+            _ if path.starts_with("/releases") => may("deployments", method != "GET"),
+            ("GET", "/canaries" | "/ingress/traffic") => may("deployments", false),
             // A schedule is a deployment.
             _ if path.starts_with("/schedules") => may("deployments", method != "GET"),
             _ => may(path.split('/').nth(1).unwrap_or_default(), method != "GET"),

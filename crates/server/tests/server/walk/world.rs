@@ -159,7 +159,10 @@ impl World {
     async fn make(&self, kind: &str, namespace: &str, name: &str) -> Option<String> {
         match kind {
             "deployments" => {
-                let applied = self.admin.post("/deployments", &job(namespace, name)).await.expect(200);
+                // Each job is also the only member of a release with its name.
+                let mut manifest = job(namespace, name);
+                manifest["release"] = json!(name);
+                let applied = self.admin.post("/deployments", &manifest).await.expect(200);
                 applied["deployments"][0]["id"].as_str().map(str::to_owned)
             }
             "schedules" => Some(apply(&self.admin, namespace, &format!("{name}-schedule"), scheduled()).await),
@@ -202,6 +205,16 @@ impl World {
         self.standing.get(kind).cloned().unwrap_or_else(|| Uuid::nil().to_string())
     }
 
+    /// The path of a release route. A change gets its own release.
+    async fn release_path(&self, route: &Route, through: bool) -> String {
+        let mut name = "standing".to_owned();
+        if through && route.method != "GET" {
+            name = format!("o{}", self.number());
+            self.make("deployments", HERE, &name).await;
+        }
+        route.path.replace("{namespace}", HERE).replace("{name}", &name).replace("{number}", "1")
+    }
+
     async fn new_token(&self, path: &str) -> String {
         let made = if path.starts_with("/cluster") {
             self.admin.post("/cluster/tokens", &json!({ "role": "agent" })).await
@@ -231,7 +244,9 @@ impl World {
     /// Calls a route. With `through`, the call must succeed, and gets its own object to change.
     pub(super) async fn call(&self, api: &Api, route: &Route, query: &str, through: bool) -> Answer {
         let mut path = route.path.clone();
-        if let Some((before, rest)) = route.path.split_once('{') {
+        if route.path.starts_with("/releases/") {
+            path = self.release_path(route, through).await;
+        } else if let Some((before, rest)) = route.path.split_once('{') {
             let after = rest.split_once('}').unwrap().1;
             path = format!("{before}{}{after}", self.parameter(route, through).await);
         }
@@ -249,7 +264,7 @@ impl World {
     /// All objects, without the last use of tokens.
     pub(super) async fn everything(&self) -> Vec<Value> {
         let mut found = Vec::new();
-        for list in listed().chain(["deployments", "namespaces", "users", "nodes", "cluster/tokens", "tokens"]) {
+        for list in listed().chain(["deployments", "releases", "namespaces", "users", "nodes", "cluster/tokens", "tokens"]) {
             let mut listed = self.admin.get(&format!("/{list}")).await.expect(200);
             for token in listed.as_array_mut().into_iter().flatten().filter(|_| list == "tokens") {
                 token["last_used_at"] = Value::Null;
