@@ -9,6 +9,7 @@ mod audit;
 mod authority;
 mod canaries;
 mod cluster;
+mod config_restarts;
 mod deployments;
 mod failed_starts;
 mod hosts;

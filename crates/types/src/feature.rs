@@ -106,6 +106,8 @@ features! {
         RollbackDigest = "a rollback to an image digest";
         NothingToUndo = "the rejection of a rollback after a failed update";
         JobParallelismInPlace = "a change of the parallelism of a job in place";
+        /// Before, only the leader restarted such a worker, after the apply.
+        RestartInApply = "a restart for on_change: rollout in an apply";
         Releases = "a release";
         Canaries = "a canary";
         LogPolicy = "the field logs";

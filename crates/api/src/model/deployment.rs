@@ -216,6 +216,21 @@ pub struct DeploymentDetails {
     /// Name of the release that the deployment belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
+    /// The version that a rollback starts, unless an update runs or has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<PreviousVersion>,
+}
+
+/// The version that ran before a deployment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct PreviousVersion {
+    /// Its specification as one deployment of a manifest, without the registry password.
+    #[schema(value_type = ManifestDeployment)]
+    pub manifest: serde_json::Map<String, serde_json::Value>,
+    /// The digest that ran. Null if ring does not know it.
+    #[serde(default)]
+    pub image_digest: Option<String>,
 }
 
 /// Names the schema that `manifest::request_schemas` puts in its place.
@@ -225,7 +240,7 @@ struct ManifestDeployment {}
 impl DeploymentDetails {
     /// Combines both parts.
     pub const fn new(deployment: Deployment, manifest: Option<serde_json::Map<String, serde_json::Value>>) -> Self {
-        Self { deployment, manifest, release: None }
+        Self { deployment, manifest, release: None, previous: None }
     }
 }
 

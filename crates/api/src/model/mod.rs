@@ -40,7 +40,7 @@ pub use cluster::{
     AuthorityPhase, AuthorityRotation, ClusterStatus, CreateJoinToken, Drain, DrainRequest, JoinRole, JoinToken, Member,
     MemberRole, Node, NodeCounts, NodeGpus, NodePatch, TransferLeader,
 };
-pub use deployment::{Deployment, DeploymentDetails, Network, RolloutPhase, ScaleDeployment, StartDeployment};
+pub use deployment::{Deployment, DeploymentDetails, Network, PreviousVersion, RolloutPhase, ScaleDeployment, StartDeployment};
 pub use disk::{NodeDisk, PruneImages, PrunedImage, PrunedImages};
 pub use exit::ExitStatus;
 pub use health_check::{HealthCheckResult, HealthCheckStatus};

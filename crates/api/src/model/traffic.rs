@@ -68,6 +68,7 @@ pub struct Canary {
     /// Current step.
     pub phase: CanaryPhase,
     /// Percentage of the clients that reach the new version before the promotion.
+    #[schema(maximum = 100)]
     pub weight: u32,
     /// The tolerated difference of the error rates, such as `2%`.
     pub max_error_rate: String,
@@ -121,6 +122,7 @@ pub struct RouteTraffic {
     pub path: String,
     /// Port of a TCP route.
     #[serde(default)]
+    #[schema(minimum = 1, maximum = 65535)]
     pub listen: Option<u16>,
     /// Requests in each second. A TCP route counts connections.
     pub requests_per_second: f64,

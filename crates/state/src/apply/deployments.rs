@@ -78,7 +78,8 @@ impl Tx<'_> {
         for config in configs {
             self.apply_config(config);
         }
-        self.apply_deployments(deployments, options)
+        let applied = self.apply_deployments(deployments, options)?;
+        self.restart_for_configs(deployments, applied, options.deadline)
     }
 
     fn apply_deployments(&mut self, requests: &[ApplyDeployment], options: ApplyOptions) -> CommandResult {

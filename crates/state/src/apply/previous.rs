@@ -10,7 +10,7 @@ use crate::{ApplyDeployment, Deployment, Membership, PinnedConfigs, PreviousVers
 
 impl Deployment {
     /// The version that ran before this record. After a restart without a report, it is the restarted one.
-    pub(super) fn rollback_target(&self) -> Option<Arc<PreviousVersion>> {
+    pub fn rollback_target(&self) -> Option<Arc<PreviousVersion>> {
         match &self.restarted_digest {
             Some(digest) => Some(self.with_digest(Some(digest.clone()))),
             None => self.previous.clone(),
