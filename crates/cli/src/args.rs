@@ -7,7 +7,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
     apply, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, ingress, init,
-    login, namespace, namespaced, network, node, resource, route, run, schedule, schema, snapshot, token, user, webhook,
+    login, namespace, namespaced, network, node, release, resource, route, run, schedule, schema, snapshot, token, user, webhook,
 };
 use crate::completion::{NamesOf, names};
 use crate::env::env_var;
@@ -126,6 +126,9 @@ pub(crate) enum Command {
     /// Manage deployments: list, inspect, stop, start, restart, logs, exec, events, wait
     #[command(subcommand)]
     Deployment(deployment::DeploymentCommand),
+    /// Manage releases: list, inspect, diff, rollback, promote, abort
+    #[command(subcommand)]
+    Release(release::ReleaseCommand),
     /// Manage scheduled jobs: list, runs, run, suspend, resume
     #[command(subcommand)]
     Schedule(schedule::ScheduleCommand),

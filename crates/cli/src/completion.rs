@@ -3,7 +3,7 @@
 //! The scripts of `ring completions` run `ring` with [`VARIABLE`] for each request of the user. Names come from the cluster. If it
 //! does not answer quickly, the shell gets none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -60,6 +60,7 @@ pub(crate) enum NamesOf {
     Deployments,
     Namespaces,
     Nodes,
+    Releases,
     Resource(ListNames),
     Schedules,
 }
@@ -127,6 +128,9 @@ impl Request {
             NamesOf::Deployments => deployments(&client, namespace).await?,
             NamesOf::Namespaces => client.namespaces().await?.into_iter().map(|namespace| namespace.name).collect(),
             NamesOf::Nodes => full_names(&client.nodes().await?),
+            NamesOf::Releases => {
+                full_names(&client.releases(namespace, None).await?).into_iter().collect::<BTreeSet<_>>().into_iter().collect()
+            }
             NamesOf::Resource(list) => list(&client, namespace).await?,
             NamesOf::Schedules => full_names(&client.schedules(namespace).await?),
         })

@@ -5,7 +5,7 @@ use crate::commands::deployment::DeploymentCommand;
 use crate::commands::node::NodeCommandArgs;
 use crate::commands::{
     apply, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, ingress, init,
-    login, namespace, network, node, route, run, schedule, schema, token, user, webhook,
+    login, namespace, network, node, release, route, run, schedule, schema, token, user, webhook,
 };
 use crate::context::Context;
 use crate::control_nodes;
@@ -13,7 +13,6 @@ use crate::error::CliError;
 use crate::globals::Globals;
 use crate::host_checks::HostChecks;
 use crate::output::{Reply, print_warning};
-use crate::rows::DeploymentView;
 
 /// Runs a client command.
 pub(crate) async fn run(globals: Globals, command: Command, host: Option<&dyn HostChecks>) -> Result<Reply, CliError> {
@@ -59,6 +58,7 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Nodes(args) => node::run(context, NodeCommandArgs::List(args)).await,
         Command::Dashboard(args) => dashboard::run(context.client()?, args).await,
         Command::Deployment(command) => deployment::run(context, command).await,
+        Command::Release(command) => release::run(&context.client()?, command).await,
         Command::Schedule(command) => schedule::run(&context.client()?, command).await,
         Command::Resource(group) => group.run(context).await,
         Command::Namespace(command) => namespace::run(context, command).await,
@@ -77,8 +77,8 @@ async fn status(context: &Context, args: StatusArgs) -> Result<Reply, CliError> 
     let client = context.client()?;
     match args.deployment {
         Some(name) => {
-            let found = deployment::lookup::find_in(&client, args.scope.as_deref(), &name).await?;
-            Ok(Reply::view(DeploymentView(found), args.output.format))
+            let found = deployment::lookup::find_details(&client, args.scope.as_deref(), &name).await?;
+            deployment::inspect::show(&client, found, args.output.format).await
         }
         None => cluster::status(&client, args.output).await,
     }

@@ -209,12 +209,13 @@ macro_rules! exits {
 
 exits! {
     Ok = 0: "success";
-    General = 1: "other errors, such as an invalid command line or manifest; with `--wait`, a failed deployment that ring does not retry; with `ring diff --exit-code`, there are changes";
+    General = 1: "other errors, such as an invalid command line or manifest; with `--wait`, a failed deployment that ring does not retry, or a failed, aborted or superseded release; with `ring diff --exit-code`, there are changes";
     Denied = 2: "not logged in, or permission denied";
     Unreachable = 3: "no control node is reachable, or the cluster has no quorum";
     NotFound = 4: "the object does not exist";
     Conflict = 5: "conflict: the object exists, is in use or has changed";
     Removed = 6: "the cluster has removed this control node or agent; its systemd unit does not restart it";
+    AwaitsPromotion = 7: "with `--wait`: only a canary without `duration` remains, and it waits for `promote`";
     TimedOut = 124: "`--timeout` expired, or there was no progress for 10 minutes; the operation continues";
     Interrupted = 130: "interrupted with Ctrl-C; the operation continues";
 }

@@ -75,6 +75,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("operator raft", "cluster members"),
     ("operator snapshot", "cluster snapshot save FILE"),
     ("plan", "diff FILE"),
+    ("promote", "release promote NAME"),
     ("replace", "apply --force FILE"),
     ("rerun", "deployment rerun NAME"),
     ("restart", "deployment restart NAME"),

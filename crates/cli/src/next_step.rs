@@ -69,6 +69,7 @@ fn list_command(kind: &str) -> Option<String> {
         "node" => "node list",
         "control node" => "cluster members",
         "context" => "context configs",
+        "release" => "release list",
         "schedule" => "schedule list",
         "namespace" => "namespace list",
         "user" => "user list",

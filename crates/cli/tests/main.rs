@@ -15,6 +15,7 @@ mod names;
 mod network;
 mod plans;
 mod reference;
+mod releases;
 mod resources;
 mod short_commands;
 mod support;

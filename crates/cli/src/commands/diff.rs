@@ -1,9 +1,12 @@
 //! `ring diff`: the changes that a manifest would make.
 
 use clap::Args;
+use ring_api::client::ApplyOptions;
+use ring_api::model::{AppliedRelease, ReleaseEffect};
 
 use super::apply::files::ManifestArgs;
 use super::apply::load;
+use super::apply::release::{self, ReleaseArgs};
 use super::plan::{PlanView, warnings};
 use crate::context::Context;
 use crate::error::CliError;
@@ -15,6 +18,8 @@ use crate::output::{Reply, print_warning};
 pub(crate) struct DiffArgs {
     #[command(flatten)]
     manifests: ManifestArgs,
+    #[command(flatten)]
+    release: ReleaseArgs,
     /// Show the changes of `ring apply --force`
     #[arg(long)]
     force: bool,
@@ -26,16 +31,22 @@ pub(crate) struct DiffArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: DiffArgs) -> Result<Reply, CliError> {
-    let loaded = load::load(context, &args.manifests, load::MissingVariables::error_if(args.manifests.strict_env))?;
+    let mut loaded = load::load(context, &args.manifests, load::MissingVariables::error_if(args.manifests.strict_env))?;
     for line in &loaded.warnings {
         print_warning(line);
     }
-    let mut plan = context.client()?.plan_in_order(&loaded.json, &loaded.queue_order(), args.force).await?;
-    let (changes, warning_lines) = (plan.changes_anything(), warnings(&plan));
+    let mut options = ApplyOptions::default();
+    options.force = args.force;
+    let options = args.release.prepare(&mut loaded, options)?;
+    let mut details = release::plan(&context.client()?, &loaded, &options).await?;
+    let changes_release =
+        |release: &AppliedRelease| release.created || release.left.iter().any(|one| one.effect == ReleaseEffect::Removed);
+    let changes = details.plan.changes_anything() || details.release.as_ref().is_some_and(changes_release);
+    let warning_lines = warnings(&details.plan);
     let is_table = matches!(args.output.format, Format::Table | Format::Wide);
     if is_table {
-        plan.drop_unchanged();
+        details.plan.drop_unchanged();
     }
-    let reply = Reply::view(PlanView(plan), args.output.format).warn(warning_lines).exit(u8::from(args.exit_code && changes));
+    let reply = Reply::view(PlanView(details), args.output.format).warn(warning_lines).exit(u8::from(args.exit_code && changes));
     Ok(if is_table && !changes { reply.note("no changes") } else { reply })
 }

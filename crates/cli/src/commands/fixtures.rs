@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::model::{Deployment, DeploymentOptions, ExitStatus, FailingCheck, Instance, Network};
+use ring_api::model::{
+    Canary, CanaryPhase, CanaryVersion, Deployment, DeploymentOptions, ExitStatus, FailingCheck, Instance, Network,
+};
 use ring_types::{
     DeploymentId, DeploymentStatus, EnvValue, ImageConfig, InstanceId, InstanceState, Kind, Placement, Resources, RestartPolicy,
     RuntimeKind, Timestamp,
@@ -56,6 +58,15 @@ pub(crate) fn job() -> Deployment {
         instances: vec![instance],
         ..worker()
     }
+}
+
+/// The canary of [`worker`], with one error in 200 requests.
+pub(crate) fn canary(phase: CanaryPhase) -> Canary {
+    let previous = CanaryVersion::new(DeploymentId(Uuid::from_u128(3)), "myapp:v1.2.2");
+    let mut canary = Canary::new("production", "api", CanaryVersion::new(worker().id, "myapp:v1.2.3"), previous);
+    (canary.phase, canary.weight, canary.observed_since) = (phase, 10, Some(TIME));
+    (canary.canary.requests, canary.canary.errors) = (200, 1);
+    canary
 }
 
 fn failing() -> FailingCheck {

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use owo_colors::{OwoColorize, Style};
 use ring_api::model::{
-    ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanReply, PlannedConfig, PlannedDeployment, PlannedInstance,
+    AppliedRelease, ApplyOutcome, FieldChange, Manner, NOT_SHOWN, PlanDetails, PlanReply, PlannedConfig, PlannedDeployment,
+    PlannedInstance, ReleaseChange, ReleaseEffect,
 };
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::amounts::{exact_memory, is_memory_field};
@@ -14,7 +16,7 @@ use crate::format::Format;
 use crate::output::{ObjectView, TerminalInfo, View};
 
 /// A plan that supports all output formats.
-pub(crate) struct PlanView(pub(crate) PlanReply);
+pub(crate) struct PlanView(pub(crate) PlanDetails);
 
 impl View for PlanView {
     fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
@@ -23,9 +25,30 @@ impl View for PlanView {
             Format::Table | Format::Wide => Ok(plan_lines(&self.0, DiffStyle(terminal.colour)).join("\n")),
             Format::Name => {
                 let name = |one: &PlannedDeployment| format!("{}/{}", one.namespace, one.name);
-                Ok(self.0.deployments.iter().map(name).collect::<Vec<_>>().join("\n"))
+                Ok(self.0.plan.deployments.iter().map(name).collect::<Vec<_>>().join("\n"))
             }
         }
+    }
+}
+
+/// The differences between two releases, or between the cluster and a release.
+pub(crate) struct ChangesView<T> {
+    /// The reply, for programs.
+    pub(crate) object: T,
+    /// The lines before the changes.
+    pub(crate) heading: Vec<String>,
+    pub(crate) namespace: String,
+    pub(crate) changes: Vec<ReleaseChange>,
+}
+
+impl<T: Serialize> View for ChangesView<T> {
+    fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
+        if format.is_for_programs() {
+            return ObjectView(&self.object).render(format, terminal);
+        }
+        let mut lines = self.heading.clone();
+        self.changes.iter().for_each(|one| change_lines(&self.namespace, one, DiffStyle(terminal.colour), &mut lines));
+        Ok(lines.join("\n"))
     }
 }
 
@@ -75,14 +98,37 @@ impl DiffStyle {
     }
 }
 
-fn plan_lines(plan: &PlanReply, style: DiffStyle) -> Vec<String> {
-    let mut lines = Vec::new();
+fn plan_lines(details: &PlanDetails, style: DiffStyle) -> Vec<String> {
+    let (plan, mut lines) = (&details.plan, Vec::new());
     for namespace in plan.namespaces.iter().filter(|namespace| namespace.outcome != ApplyOutcome::Unchanged) {
         lines.push(style.title(namespace.outcome, &format!("namespace {} {}", namespace.name, namespace.outcome)));
     }
     plan.configs.iter().for_each(|one| config_lines(one, style, &mut lines));
     plan.deployments.iter().for_each(|one| deployment_lines(one, style, &mut lines));
+    if let Some(AppliedRelease { namespace, name, number, created, left, .. }) = &details.release {
+        for one in left {
+            change_lines(namespace, one, style, &mut lines);
+        }
+        if *created {
+            lines.push(style.title(ApplyOutcome::Created, &format!("release {number} of {namespace}/{name} created")));
+        }
+    }
     lines
+}
+
+fn change_lines(namespace: &str, change: &ReleaseChange, style: DiffStyle, lines: &mut Vec<String>) {
+    let title = format!("{} {namespace}/{} {}", change.object, change.name, change.effect);
+    lines.push(match change.effect {
+        ReleaseEffect::Added => style.title(ApplyOutcome::Created, &title),
+        ReleaseEffect::Removed => style.paint(&format!("- {title}"), Style::new().red().bold()),
+        ReleaseEffect::Kept => {
+            style.paint(&format!("? {title}: the release lacks it, but only --prune deletes it"), Style::new().bold())
+        }
+        ReleaseEffect::Skipped => style.title(ApplyOutcome::Unchanged, &format!("{title}: a rollback runs no job")),
+        _ => style.title(ApplyOutcome::Updated, &title),
+    });
+    change.fields.iter().for_each(|field| field_lines(field, style, lines));
+    lines.extend(change.warnings.iter().map(|warning| format!("    warning: {warning}")));
 }
 
 fn config_lines(config: &PlannedConfig, style: DiffStyle, lines: &mut Vec<String>) {
@@ -233,9 +279,13 @@ deployments:
         serde_json::from_value(Node::from_yaml(text).unwrap().to_json()).unwrap()
     }
 
+    fn view(plan: PlanReply) -> PlanView {
+        PlanView(PlanDetails::new(plan, None))
+    }
+
     #[test]
     fn a_plan_is_rendered_as_text() {
-        insta::assert_snapshot!(PlanView(plan()).render(Format::Table, TerminalInfo::default()).unwrap());
+        insta::assert_snapshot!(view(plan()).render(Format::Table, TerminalInfo::default()).unwrap());
         assert_eq!(outcome_summary(&plan()), "deployments: 1 created, 1 updated, 1 replaced, 1 unchanged");
     }
 
@@ -251,7 +301,7 @@ deployments:
 
     #[test]
     fn colour_changes_nothing_but_colour() {
-        let coloured = PlanView(plan()).render(Format::Table, TerminalInfo { colour: true, width: None }).unwrap();
+        let coloured = view(plan()).render(Format::Table, TerminalInfo { colour: true, width: None }).unwrap();
         let mut plain = String::new();
         let mut rest = coloured.as_str();
         while let Some((before, after)) = rest.split_once('\u{1b}') {
@@ -260,7 +310,7 @@ deployments:
         }
         plain.push_str(rest);
         assert_ne!(plain, coloured);
-        assert_eq!(plain, PlanView(plan()).render(Format::Table, TerminalInfo::default()).unwrap());
+        assert_eq!(plain, view(plan()).render(Format::Table, TerminalInfo::default()).unwrap());
     }
 
     #[test]
@@ -272,7 +322,7 @@ deployments:
             change("resources.requests", Value::Null, serde_json::json!({ "memory": "107374183" })),
             change("environment.memory", Value::Null, "1000".into()),
         ];
-        let render = |format| PlanView(plan.clone()).render(format, TerminalInfo::default()).unwrap();
+        let render = |format| view(plan.clone()).render(format, TerminalInfo::default()).unwrap();
         for part in ["500M -> 1536Mi", r#"{"memory":"0.1Gi"}"#, "environment.memory: 1000"] {
             assert!(render(Format::Table).contains(part), "{part}");
         }

@@ -40,12 +40,12 @@ impl Cell {
     /// A status. Its meaning determines the colour.
     pub(crate) fn status(text: &str) -> Self {
         let style = match text {
-            "running" | "completed" | "ready" | "yes" | "leader" | "success" | "scheduled" | "active" | "valid" => {
+            "running" | "completed" | "ready" | "yes" | "leader" | "success" | "scheduled" | "active" | "valid" | "succeeded" => {
                 CellStyle::Good
             }
             "pending" | "creating" | "joining" | "deleted" | "unreachable" | "learner" | "draining" | "assigned" | "claimed"
-            | "preparing" | "starting" | "not ready" | "queued" | "stopping" => CellStyle::Pending,
-            "no" | "voter" | "drained" | "exit 0" | "suspended" | "stopped" => CellStyle::Plain,
+            | "preparing" | "starting" | "not ready" | "queued" | "stopping" | "progressing" => CellStyle::Pending,
+            "no" | "voter" | "drained" | "exit 0" | "suspended" | "stopped" | "superseded" => CellStyle::Plain,
             _ => CellStyle::Bad,
         };
         Self { style, ..Self::from(text) }

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
-use owo_colors::OwoColorize;
+use owo_colors::{OwoColorize, Style};
 use ring_api::model::LogStream;
 
 use super::view::TerminalInfo;
@@ -95,7 +95,12 @@ pub fn print_error_message(message: &str, hint: Option<&str>, exit: Exit) -> Exi
 
 fn print_report(failure: &ErrorReport) {
     let colour = stderr_has_colour();
-    let word = if colour { "error:".red().bold().to_string() } else { "error:".to_owned() };
+    // A canary that waits for its promotion is the requested result, although the command has not succeeded yet.
+    let (word, style) = match failure.exit {
+        Exit::AwaitsPromotion => ("paused:", Style::new().yellow().bold()),
+        _ => ("error:", Style::new().red().bold()),
+    };
+    let word = if colour { word.style(style).to_string() } else { word.to_owned() };
     print_stderr(&format!("{word} {}", failure.message));
     for detail in &failure.details {
         print_stderr(&format!("  {detail}"));

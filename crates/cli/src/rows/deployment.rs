@@ -1,8 +1,13 @@
 //! Table rows of deployments, events and health checks.
 
-use ring_api::model::{Deployment, DeploymentEvent, HealthCheckResult};
-use ring_types::{DeploymentStatus, Kind};
+use std::collections::BTreeMap;
 
+use ring_api::model::{Canary, Deployment, DeploymentDetails, DeploymentEvent, HealthCheckResult};
+use ring_types::{DeploymentStatus, Kind};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::canary::canary_summary;
 use crate::error::CliError;
 use crate::format::Format;
 use crate::output::{Cell, ObjectView, Row, TerminalInfo, View};
@@ -10,14 +15,49 @@ use crate::resolve::Named;
 use crate::text::in_words;
 
 /// All fields of a deployment. Formats for people show [`status_word`] as its status.
-pub(crate) struct DeploymentView(pub(crate) Deployment);
+#[derive(Serialize)]
+pub(crate) struct DeploymentView {
+    #[serde(flatten)]
+    pub(crate) details: DeploymentDetails,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) canary: Option<Canary>,
+}
+
+/// The fields for people. The complete `manifest` would repeat most of them.
+#[derive(Serialize)]
+struct ForPeople<'a> {
+    #[serde(flatten)]
+    deployment: &'a Deployment,
+    release: Option<&'a str>,
+    canary: Option<String>,
+    #[serde(flatten)]
+    further: BTreeMap<String, &'a Value>,
+}
 
 impl View for DeploymentView {
     fn render(&self, format: Format, terminal: TerminalInfo) -> Result<String, CliError> {
-        let text = ObjectView(&self.0).render(format, terminal)?;
+        if format.is_for_programs() {
+            return ObjectView(self).render(format, terminal);
+        }
+        let (deployment, release) = (&self.details.deployment, self.details.release.as_deref());
+        let (canary, further) = (self.canary.as_ref().map(canary_summary), only_in_manifest(&self.details));
+        let text = ObjectView(ForPeople { deployment, release, canary, further }).render(format, terminal)?;
         // Only the id and two times precede the status.
-        Ok(if format.is_for_programs() { text } else { text.replacen(self.0.status.as_str(), status_word(&self.0), 1) })
+        Ok(text.replacen(deployment.status.as_str(), status_word(deployment), 1))
     }
+}
+
+/// The fields of a deployment and its mounts that the released model lacks, by path.
+fn only_in_manifest(details: &DeploymentDetails) -> BTreeMap<String, &Value> {
+    let Some(manifest) = &details.manifest else { return BTreeMap::new() };
+    let known = serde_json::json!(details.deployment);
+    let further = manifest.iter().filter(|(key, _)| known.get(key).is_none());
+    let mut found: BTreeMap<_, _> = further.map(|(key, value)| (key.clone(), value)).collect();
+    for (i, mount) in manifest.get("volumes").and_then(Value::as_array).into_iter().flatten().enumerate() {
+        let further = mount.as_object().into_iter().flatten().filter(|(key, _)| known["volumes"][i].get(key).is_none());
+        found.extend(further.map(|(key, value)| (format!("volumes[{i}].{key}"), value)));
+    }
+    found
 }
 
 /// The status for people. Stopped workers, and scheduled and queued jobs are `pending` in the API.
@@ -204,7 +244,8 @@ mod tests {
     fn memory_has_a_unit_only_for_people() {
         let mut worker = worker();
         worker.resources.limits.memory = Some(ring_types::Memory(500_000_000));
-        let render = |format| DeploymentView(worker.clone()).render(format, TerminalInfo::default()).unwrap();
+        let view = DeploymentView { details: DeploymentDetails::new(worker, None), canary: None };
+        let render = |format| view.render(format, TerminalInfo::default()).unwrap();
         assert!(render(Format::Table).contains(" 500M") && render(Format::Json).contains("\"500000000\""));
     }
 

@@ -2,6 +2,7 @@
 
 mod access;
 mod audit;
+mod canary;
 mod cluster;
 mod deployment;
 mod ingress;
@@ -12,9 +13,12 @@ mod network;
 mod node_details;
 mod objects;
 mod rebalance;
+mod release;
 mod webhook;
 
+pub(crate) use canary::{canary_step, canary_summary, error_rates};
 pub(crate) use cluster::NodeRow;
 pub(crate) use deployment::{DeploymentView, status_word};
 pub(crate) use instance::InstanceRow;
 pub(crate) use node_details::NodeView;
+pub(crate) use release::release_title;

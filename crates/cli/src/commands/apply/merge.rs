@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ring_api::MAX_BODY;
 use ring_api::manifest::{ManifestError, ParsedDeployment, ParsedManifest};
-use ring_types::Violation;
+use ring_types::{ReleasePolicy, Violation};
 use serde_json::{Map, Value};
 
 use super::loaded::LoadedManifest;
@@ -90,6 +90,8 @@ pub(super) fn merge(mut files: Vec<LoadedFile>) -> Result<LoadedManifest, CliErr
 
 #[derive(Default)]
 struct Merged<'a> {
+    /// The release of all files, with the first file that names it.
+    release: Option<(&'a ReleasePolicy, &'a str)>,
     namespaces: Map<String, Value>,
     configs: Map<String, Value>,
     deployments: Map<String, Value>,
@@ -102,6 +104,9 @@ impl<'a> Merged<'a> {
         let LoadedManifest { manifest, json, .. } = &file.manifest;
         // A file can be a single deployment without `deployments` around it.
         let value = |section: &str, label: &str| json.get(section).map_or(Some(json), |entries| entries.get(label)).cloned();
+        if let Some(release) = &manifest.release {
+            self.claim_release(release, &file.name)?;
+        }
         for entry in &manifest.namespaces {
             // Each file can name the namespaces that it uses.
             self.namespaces.insert(entry.name.to_string(), Value::Null);
@@ -117,6 +122,20 @@ impl<'a> Merged<'a> {
         Ok(())
     }
 
+    fn claim_release(&mut self, release: &'a ReleasePolicy, file: &'a str) -> Result<(), CliError> {
+        let (first, other) = *self.release.get_or_insert((release, file));
+        if first == release {
+            return Ok(());
+        }
+        Err(CliError::Failed {
+            message: format!("the field release differs in {other} and in {file}"),
+            details: Vec::new(),
+            hint: Some(
+                "all files of a command are one release: keep one of the fields, or apply the files separately".to_owned(),
+            ),
+        })
+    }
+
     /// Rejects an object that another file also contains.
     fn claim(&mut self, kind: &'static str, name: String, file: &'a str) -> Result<(), CliError> {
         let Some(other) = self.sources.insert((kind, name.clone()), file) else { return Ok(()) };
@@ -129,6 +148,9 @@ impl<'a> Merged<'a> {
 
     fn into_json(self) -> Value {
         let mut json = Map::new();
+        if let Some((release, _)) = self.release {
+            json.insert("release".to_owned(), serde_json::json!({ "name": release.name, "on_failure": release.on_failure }));
+        }
         for (section, entries) in [("namespaces", self.namespaces), ("configs", self.configs)] {
             if !entries.is_empty() {
                 json.insert(section.to_owned(), entries.into());

@@ -7,6 +7,7 @@ pub(crate) mod load;
 mod loaded;
 mod local_files;
 mod merge;
+pub(crate) mod release;
 mod result;
 mod routes;
 mod unchanged;
@@ -14,24 +15,26 @@ mod unchanged;
 use std::collections::BTreeSet;
 
 use clap::Args;
-use ring_api::client::Client;
+use ring_api::client::{ApplyOptions, Client};
 use ring_api::manifest::ParsedManifest;
-use ring_api::model::{ApplyReply, Deployment, Outdated};
+use ring_api::model::{AppliedRelease, ApplyDetails, ApplyOutcome, ApplyReply, Deployment, Outdated};
 use ring_types::{Kind, Span};
 
 use files::ManifestArgs;
 use loaded::LoadedManifest;
+use release::ReleaseArgs;
 use result::{PrintLine, full_name, has_result, line_printer, print_result};
 use unchanged::DeploymentGroups;
 
 use super::plan::{PlanView, outcome_summary, warnings};
 use super::scheduled::next_run_line;
-use super::wait::{JobOutput, START_TIMEOUT, Until, Wait, WaitTarget, start_warnings, summary};
+use super::wait::{JobOutput, ReleaseEnd, ReleaseWait, START_TIMEOUT, Until, Wait, WaitTarget, start_warnings, summary};
 use crate::context::Context;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, ListFormat};
 use crate::output::{Reply, print_note, print_warning};
 use crate::resolve::Named;
+use crate::rows::release_title;
 use crate::time::parse_duration;
 
 /// `ring apply`
@@ -57,8 +60,16 @@ pub(crate) struct ApplyArgs {
     /// Run unchanged jobs again if they have finished
     #[arg(long, conflicts_with = "dry_run")]
     rerun: bool,
-    /// Wait until all jobs have completed and all replicas of all workers are ready. Exit code 1: a deployment has failed, and
-    /// ring does not retry it
+    #[command(flatten)]
+    release: ReleaseArgs,
+    /// Text for the history of the release, such as a commit
+    #[arg(long, value_name = "TEXT")]
+    note: Option<String>,
+    /// Fail with exit code 5 unless the newest release has this number; 0 stands for none
+    #[arg(long, value_name = "NUMBER")]
+    if_release: Option<u64>,
+    /// Wait until all jobs have completed and all replicas of all workers are ready. Exit code 1: a deployment has failed for
+    /// good, or the release has not succeeded. Exit code 7: a canary waits for its promotion
     #[arg(long, conflicts_with = "detach")]
     wait: bool,
     /// Print the output of the jobs while waiting; standard output and standard error stay separate
@@ -78,10 +89,13 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
         return Err(CliError::Usage("--logs and -o both write to standard output: omit one of them".to_owned()));
     }
     let missing = load::MissingVariables::error_if(args.manifests.strict_env || args.wait);
-    let loaded = load::load(context, &args.manifests, missing)?;
+    let mut loaded = load::load(context, &args.manifests, missing)?;
     for line in &loaded.warnings {
         print_warning(line);
     }
+    let mut options = ApplyOptions::default();
+    (options.force, options.note, options.if_release) = (args.force, args.note.clone(), args.if_release);
+    let options = args.release.prepare(&mut loaded, options)?;
     if args.verbose {
         print_note(&load::redacted_yaml(&loaded.json)?);
     }
@@ -90,16 +104,22 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     }
     let client = context.client()?;
     if args.dry_run {
-        return dry_run(&client, &loaded, args.force, format.unwrap_or_default()).await;
+        return dry_run(&client, &loaded, &options, format.unwrap_or_default()).await;
     }
-    let reply = client.apply_in_order(&loaded.json, &loaded.queue_order(), args.force).await?;
-    let print_line = line_printer(format);
-    print_applied(&loaded.manifest, &reply, print_line)?;
-    print_next_runs(&client, &loaded.manifest, &reply, print_line).await?;
+    let reruns_first = args.rerun && loaded.manifest.release.is_some();
+    let reruns = if reruns_first { release::rerun_jobs(&client, &loaded, &options).await? } else { Vec::new() };
+    let mut details = release::apply(&client, &loaded, &options).await?;
+    for applied in details.reply.deployments.iter_mut().filter(|applied| reruns.contains(&applied.id)) {
+        applied.outcome = ApplyOutcome::Replaced;
+    }
+    let (reply, print_line) = (&details.reply, line_printer(format));
+    print_applied(&loaded.manifest, reply, print_line)?;
+    details.release.iter().flat_map(release::applied_lines).try_for_each(|line| print_line(&line))?;
+    print_next_runs(&client, &loaded.manifest, reply, print_line).await?;
     routes::print_routes(&client, &loaded.manifest, print_line).await?;
-    let (ended, result) = wait(&client, &args, &loaded.manifest, &reply, print_line).await?;
-    image_volumes::warn(&client, &loaded, &reply, &ended).await;
-    print_result(format, &reply, &ended)?;
+    let (end, result) = wait(&client, &args, &loaded.manifest, &details, print_line).await?;
+    image_volumes::warn(&client, &loaded, reply, &end.deployments).await;
+    print_result(format, &details, &end)?;
     result
 }
 
@@ -111,25 +131,56 @@ async fn wait(
     client: &Client,
     args: &ApplyArgs,
     manifest: &ParsedManifest,
-    reply: &ApplyReply,
+    details: &ApplyDetails,
     print_line: PrintLine,
-) -> Result<WaitEnd, CliError> {
-    let groups = if args.detach && !args.rerun {
+) -> Result<(ReleaseEnd, Result<Reply, CliError>), CliError> {
+    // The jobs of a release already run again.
+    let (reply, rerun) = (&details.reply, args.rerun && details.release.is_none());
+    let groups = if args.detach && !rerun {
         DeploymentGroups::default()
     } else {
-        unchanged::group(client, &reply.deployments, args.rerun, print_line).await?
+        unchanged::group(client, &reply.deployments, rerun, print_line).await?
     };
     if let Some(note) = image_tags::note(manifest, &reply.deployments, args.rerun) {
         print_note(&note);
     }
-    match (args.wait, args.detach) {
+    let (deployments, result) = match (args.wait, args.detach) {
         (true, _) => {
             let output = if args.logs { JobOutput::follow(client, &jobs(manifest, &groups.active)) } else { JobOutput::none() };
-            wait_done(client, groups, output, args.timeout).await
+            if let Some(release) = &details.release {
+                return wait_for_release(client, release, groups, output, args.timeout).await;
+            }
+            wait_done(client, groups, output, args.timeout).await?
         }
-        (_, true) => Ok((Vec::new(), Ok(Reply::default()))),
-        _ => wait_started(client, groups, args.timeout).await,
+        (_, true) => (Vec::new(), Ok(Reply::default())),
+        _ => wait_started(client, groups, args.timeout).await?,
+    };
+    Ok((ReleaseEnd { deployments, ..ReleaseEnd::default() }, result))
+}
+
+async fn wait_for_release(
+    client: &Client,
+    applied: &AppliedRelease,
+    groups: DeploymentGroups,
+    output: JobOutput,
+    limit: Option<Span>,
+) -> Result<(ReleaseEnd, Result<Reply, CliError>), CliError> {
+    let wait = ReleaseWait::start(client, (&applied.namespace, &applied.name), applied.number, limit.map(Span::duration));
+    let mut end = wait.run(all_watched(&groups), output).await?;
+    end.deployments.extend(groups.finished);
+    let success = end.release.iter().fold(Reply::default(), |reply, one| reply.note(format!("{} succeeded", release_title(one))));
+    let result = end.failure.take().map_or(Ok(success), Err);
+    Ok((end, result))
+}
+
+/// The deployments that decide the result of `--wait`. Workers that ring does not restart get a warning.
+fn all_watched(groups: &DeploymentGroups) -> Vec<WaitTarget> {
+    if !groups.stopped.is_empty() {
+        let failure = unchanged::not_restarted_error(&groups.stopped).report();
+        print_warning(&format!("{}\nhint: {}", failure.message, failure.hint.unwrap_or_default()));
     }
+    let stopped = groups.stopped.iter().map(|deployment| (deployment.id, deployment.full_name()));
+    groups.active.iter().chain(&groups.failed_jobs).cloned().chain(stopped).collect()
 }
 
 /// The jobs among the active deployments. Scheduled jobs have no output of their own.
@@ -143,10 +194,10 @@ fn jobs(manifest: &ParsedManifest, active: &[WaitTarget]) -> Vec<WaitTarget> {
 }
 
 /// Shows the changes that the server would make.
-async fn dry_run(client: &Client, loaded: &LoadedManifest, force: bool, format: Format) -> Result<Reply, CliError> {
-    let plan = client.plan_in_order(&loaded.json, &loaded.queue_order(), force).await?;
-    let (warning_lines, counts) = (warnings(&plan), outcome_summary(&plan));
-    let reply = Reply::view(PlanView(plan), format).warn(warning_lines);
+async fn dry_run(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions, format: Format) -> Result<Reply, CliError> {
+    let details = release::plan(client, loaded, options).await?;
+    let (warning_lines, counts) = (warnings(&details.plan), outcome_summary(&details.plan));
+    let reply = Reply::view(PlanView(details), format).warn(warning_lines);
     Ok(reply.note(format!("{counts} (dry run: nothing was changed)")))
 }
 
@@ -256,12 +307,7 @@ async fn wait_done(
     limit: Option<Span>,
 ) -> Result<WaitEnd, CliError> {
     let wait = Wait { client, until: Until::Done, timeout: limit.map(Span::duration) };
-    let stopped = groups.stopped.iter().map(|deployment| (deployment.id, deployment.full_name()));
-    if !groups.stopped.is_empty() {
-        let failure = unchanged::not_restarted_error(&groups.stopped).report();
-        print_warning(&format!("{}\nhint: {}", failure.message, failure.hint.unwrap_or_default()));
-    }
-    let watched: Vec<_> = groups.active.into_iter().chain(groups.failed_jobs).chain(stopped).collect();
+    let watched = all_watched(&groups);
     let several = watched.len() > 1;
     let (mut done, failure) = wait.observe(watched, output).await?;
     let result = match (failure, done.as_slice()) {

@@ -1,8 +1,10 @@
 //! The result of `ring apply` for programs.
 
-use ring_api::model::{Applied, ApplyReply, Deployment, Outdated};
+use ring_api::model::{Applied, AppliedRelease, ApplyDetails, Deployment, Outdated, Release};
+use ring_types::ReleaseStatus;
 use serde::Serialize;
 
+use crate::commands::wait::ReleaseEnd;
 use crate::error::CliError;
 use crate::format::Format;
 use crate::output::{Cell, ListView, ObjectView, Row, View, print_data, print_note, stdout_info};
@@ -30,6 +32,19 @@ struct ApplyResult<'a> {
     deployments: Vec<AppliedDeployment<'a>>,
     outdated: &'a [Outdated],
     revision: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    release: Option<ReleaseResult<'a>>,
+}
+
+#[derive(Serialize)]
+struct ReleaseResult<'a> {
+    #[serde(flatten)]
+    applied: &'a AppliedRelease,
+    /// The last known status. `None` without `--wait`.
+    status: Option<ReleaseStatus>,
+    message: Option<&'a str>,
+    /// The last known state of the automatic rollback.
+    rollback: Option<&'a Release>,
 }
 
 #[derive(Serialize)]
@@ -49,8 +64,9 @@ impl Row for AppliedDeployment<'_> {
 }
 
 /// Prints the result in a format for programs. People have already seen it.
-pub(super) fn print_result(format: Option<Format>, reply: &ApplyReply, ended: &[Deployment]) -> Result<(), CliError> {
+pub(super) fn print_result(format: Option<Format>, details: &ApplyDetails, end: &ReleaseEnd) -> Result<(), CliError> {
     let Some(format) = format.filter(|format| has_result(Some(*format))) else { return Ok(()) };
+    let (reply, ended) = (&details.reply, &end.deployments);
     // A job that runs again has a new id.
     let state = |applied: &Applied| ended.iter().find(|one| one.namespace == applied.namespace && one.name == applied.name);
     let deployments: Vec<_> =
@@ -58,7 +74,10 @@ pub(super) fn print_result(format: Option<Format>, reply: &ApplyReply, ended: &[
     let text = if format == Format::Name {
         ListView(deployments).render(format, stdout_info())?
     } else {
-        let result = ApplyResult { deployments, outdated: &reply.outdated, revision: reply.revision };
+        let (status, message) = end.release.as_ref().map(|release| (release.status, release.message.as_str())).unzip();
+        let with_end = |applied| ReleaseResult { applied, status, message, rollback: end.rollback.as_ref() };
+        let release = details.release.as_ref().map(with_end);
+        let result = ApplyResult { deployments, outdated: &reply.outdated, revision: reply.revision, release };
         ObjectView(result).render(format, stdout_info())?
     };
     if text.is_empty() { Ok(()) } else { print_data(&text) }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use ring_api::client::Client;
-use ring_api::model::Deployment;
+use ring_api::model::{Deployment, DeploymentDetails};
 use ring_api::query::DeploymentQuery;
 use ring_types::DeploymentId;
 
@@ -27,6 +27,11 @@ impl DeploymentArg {
     pub(crate) async fn find(&self, client: &Client) -> Result<Deployment, CliError> {
         find_in(client, self.scope.as_deref(), &self.id).await
     }
+
+    /// Finds the deployment, with its complete specification.
+    pub(super) async fn find_details(&self, client: &Client) -> Result<DeploymentDetails, CliError> {
+        find_details(client, self.scope.as_deref(), &self.id).await
+    }
 }
 
 /// Finds a deployment in all namespaces.
@@ -39,16 +44,34 @@ pub(crate) async fn find_in(client: &Client, namespace: Option<&str>, reference:
     find_for(client, namespace, reference, Purpose::Use).await
 }
 
-/// Finds a deployment: an id directly, a full name in its namespace, and anything else among the deployments of one or all
-/// namespaces.
+/// Like [`find_in`], with the complete specification.
+pub(crate) async fn find_details(
+    client: &Client,
+    namespace: Option<&str>,
+    reference: &str,
+) -> Result<DeploymentDetails, CliError> {
+    look_up(client, namespace, reference, Purpose::Use).await
+}
+
+/// Finds a deployment for any command.
 pub(crate) async fn find_for(
     client: &Client,
     namespace: Option<&str>,
     reference: &str,
     purpose: Purpose,
 ) -> Result<Deployment, CliError> {
+    Ok(look_up(client, namespace, reference, purpose).await?.deployment)
+}
+
+/// Finds an id directly, a full name in its namespace, and anything else among the deployments of one or all namespaces.
+async fn look_up(
+    client: &Client,
+    namespace: Option<&str>,
+    reference: &str,
+    purpose: Purpose,
+) -> Result<DeploymentDetails, CliError> {
     if let Ok(id) = reference.parse::<DeploymentId>() {
-        return match client.deployment(id).await {
+        return match client.deployment_details(id).await {
             Err(error) if error.status() == Some(404) => {
                 Err(CliError::NotFound { kind: "deployment", wanted: reference.to_owned(), near: None })
             }
@@ -73,5 +96,5 @@ pub(crate) async fn find_for(
         }
         Err(error) => return Err(error),
     };
-    Ok(client.deployment(id).await?)
+    Ok(client.deployment_details(id).await?)
 }

@@ -5,11 +5,13 @@ mod events;
 pub(crate) mod exec;
 mod health_checks;
 mod indexes;
+pub(crate) mod inspect;
 mod line_prefix;
 mod list;
 pub(crate) mod logs;
 pub(crate) mod lookup;
 mod metrics;
+mod promote;
 pub(crate) mod ps;
 mod replacement;
 pub(crate) mod rerun;
@@ -27,7 +29,6 @@ use crate::context::Context;
 use crate::error::CliError;
 use crate::format::OutputArgs;
 use crate::output::Reply;
-use crate::rows::DeploymentView;
 
 /// `ring deployment`
 #[derive(Debug, Subcommand)]
@@ -59,8 +60,10 @@ pub(crate) enum DeploymentCommand {
     Restart(replacement::ReplacementArgs),
     /// Run a finished job again, with the same specification
     Rerun(rerun::Rerun),
-    /// Cancel a running update, or return to the previous version
+    /// Cancel a running update or canary, or return to the previous version
     Rollback(replacement::ReplacementArgs),
+    /// Promote the canary of a worker, so that its update continues
+    Promote(replacement::ReplacementArgs),
     /// Wait until a job has completed, or all replicas of a worker are ready
     Wait(wait_for::WaitFor),
 }
@@ -78,8 +81,8 @@ pub(crate) async fn run(context: &Context, command: DeploymentCommand) -> Result
     match command {
         DeploymentCommand::List(args) => list::run(&client, args).await,
         DeploymentCommand::Inspect(args) => {
-            let found = args.deployment.find(&client).await?;
-            Ok(Reply::view(DeploymentView(found), args.output.format))
+            let found = args.deployment.find_details(&client).await?;
+            inspect::show(&client, found, args.output.format).await
         }
         DeploymentCommand::Delete(args) => delete::run(&client, args).await,
         DeploymentCommand::Logs(args) => logs::run(&client, args).await,
@@ -93,6 +96,7 @@ pub(crate) async fn run(context: &Context, command: DeploymentCommand) -> Result
         DeploymentCommand::Restart(args) => restart::run(&client, args).await,
         DeploymentCommand::Rerun(args) => rerun::run(&client, args).await,
         DeploymentCommand::Rollback(args) => rollback::run(&client, args).await,
+        DeploymentCommand::Promote(args) => promote::run(&client, args).await,
         DeploymentCommand::Wait(args) => wait_for::run(&client, args).await,
     }
 }

@@ -1,4 +1,4 @@
-//! Shared code of restart and rollback, which replace a deployment with another version.
+//! Shared code of restart, rollback and promote, which replace a deployment with another version.
 
 use clap::Args;
 use ring_api::client::Client;
@@ -6,7 +6,7 @@ use ring_api::model::ApplyReply;
 use ring_types::Span;
 
 use super::lookup::DeploymentArg;
-use crate::commands::wait::{Until, Wait, summary};
+use crate::commands::wait::{Until, Wait, WaitTarget, summary};
 use crate::error::CliError;
 use crate::output::{Reply, print_data, print_warning};
 use crate::time::parse_duration;
@@ -38,6 +38,14 @@ pub(crate) async fn report_replacement(
         watched.push((applied.id, name));
     }
     details.iter().try_for_each(|line| print_data(line))?;
+    wait_on_request(client, args, watched).await
+}
+
+pub(super) async fn wait_on_request(
+    client: &Client,
+    args: &ReplacementArgs,
+    watched: Vec<WaitTarget>,
+) -> Result<Reply, CliError> {
     if !args.wait {
         return Ok(Reply::default());
     }

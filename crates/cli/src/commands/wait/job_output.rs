@@ -109,8 +109,8 @@ impl JobOutput {
 
     /// Prints the remaining output. The last lines can arrive after the final status of a job.
     pub(super) async fn finish(&mut self, display: &ProgressDisplay) -> Result<(), CliError> {
-        while let Ok(Some((name, piece))) = timeout(FINAL_OUTPUT_TIMEOUT, self.pieces.recv()).await {
-            print(&(name, piece), display)?;
+        while let Ok(Some(item)) = timeout(FINAL_OUTPUT_TIMEOUT, self.next()).await {
+            print(&item, display)?;
         }
         Ok(())
     }

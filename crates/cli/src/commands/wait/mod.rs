@@ -1,11 +1,14 @@
 //! Waits until deployments reach a goal or fail, even if control nodes fail in the meantime.
 
+mod canaries;
 mod dependencies;
 mod goal;
 mod indexes;
 mod job_output;
 mod old_instances;
 mod progress;
+mod release;
+mod release_report;
 mod report;
 mod request;
 mod stall;
@@ -13,19 +16,22 @@ mod text;
 mod watcher;
 
 use std::collections::VecDeque;
+use std::future::pending;
 use std::mem::take;
 use std::time::Duration;
 
-use ring_api::client::Client;
-use ring_api::model::Deployment;
+use ring_api::client::{Client, ClientError};
+use ring_api::model::{Canary, Deployment};
 use ring_types::{DeploymentId, DeploymentStatus, Span};
 use tokio::time::{Instant, timeout};
 
 pub(crate) use goal::{Until, needs_new_command};
 pub(crate) use job_output::JobOutput;
+pub(crate) use release::{ReleaseEnd, ReleaseWait};
 pub(crate) use request::{Wait, WaitTarget};
 pub(crate) use text::{exit_summary, explain, start_warnings, summary};
 
+use canaries::{Canaries, CanaryWatcher};
 use goal::{GoalState, check_goal, has_start_problem};
 use old_instances::{OldByWorker, StopTimer};
 use progress::ProgressLog;
@@ -37,16 +43,20 @@ use super::poll::MAX_OUTAGE;
 use crate::error::CliError;
 use crate::output::{ProgressDisplay, Reply, print_note, print_warning};
 use crate::resolve::Named;
+use crate::rows::{canary_step, error_rates};
+use crate::time;
 
 /// Maximum waiting time for a start without `--timeout`.
 pub(super) const START_TIMEOUT: Duration = Duration::from_mins(5);
+/// Maximum time for the remaining output of jobs after a stop. Other jobs may still write.
+const STOP_OUTPUT_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Wait<'_> {
     /// Waits for all deployments and returns them. The results of several deployments are printed as they arrive. The caller
     /// prints the result of a single one.
     ///
     /// # Errors
-    /// [`CliError::WaitFailed`] with exit code 1 or 124, [`CliError::Interrupted`] after Ctrl-C, or an error of the API.
+    /// [`CliError::WaitFailed`] with exit code 1, 7 or 124, [`CliError::Interrupted`] after Ctrl-C, or an error of the API.
     pub(crate) async fn run(&self, watched: Vec<WaitTarget>) -> Result<Vec<Deployment>, CliError> {
         self.run_with(watched, JobOutput::none()).await
     }
@@ -84,23 +94,47 @@ impl Wait<'_> {
         watched: Vec<WaitTarget>,
         output: JobOutput,
     ) -> Result<(Vec<Deployment>, Option<CliError>), CliError> {
-        let mut state = WaitState::new(watched, output, self.until);
-        let limit = self.timeout.unwrap_or(Duration::MAX);
-        // After the limit, the open deployments remain in the state, and become the failure below.
-        timeout(limit, self.follow(&mut state)).await.unwrap_or(Ok(()))?;
-        let ended = state.into_result();
+        let ended = self.run_until(watched, output, pending()).await?;
         let failure = if ended.is_good() { None } else { Some(ended.failure(self).await) };
         Ok((ended.into_states(), failure))
     }
 
+    /// Waits until the goal, the time limit or `stop`. After the last two, the result has open deployments.
+    async fn run_until(
+        &self,
+        watched: Vec<WaitTarget>,
+        output: JobOutput,
+        stop: impl Future<Output = Result<(), ClientError>>,
+    ) -> Result<WaitResult, CliError> {
+        let mut state = WaitState::new(watched, output, self.until);
+        let following = timeout(self.timeout.unwrap_or(Duration::MAX), self.follow(&mut state));
+        let is_stopped = tokio::select! {
+            result = following => result.unwrap_or(Ok(())).map(|()| false)?,
+            result = stop => result.map(|()| true)?,
+        };
+        if !is_stopped {
+            return Ok(state.into_result());
+        }
+        timeout(STOP_OUTPUT_TIMEOUT, state.output.finish(&state.display)).await.unwrap_or(Ok(()))?;
+        let followed = state.output.jobs().iter().copied().filter(|job| !state.output.expects_more(*job)).collect();
+        Ok(WaitResult { followed, ..state.into_result() })
+    }
+
     async fn follow(&self, state: &mut WaitState) -> Result<(), CliError> {
         let mut watcher = DeploymentWatcher::start(self.client, &state.open, self.until == Until::Done);
-        let mut last_answer = Instant::now();
+        let (mut canaries, mut last_answer) = (CanaryWatcher::default(), Instant::now());
         loop {
             let found = tokio::select! {
                 Some(piece) = state.output.next() => {
                     job_output::print(&piece, &state.display)?;
                     state.print_due_results();
+                    continue;
+                }
+                Some(found) = canaries.next() => {
+                    state.record_canaries(found);
+                    if state.canaries.all_await_promotion(&state.last) {
+                        return state.finish_output().await;
+                    }
                     continue;
                 }
                 found = watcher.next(&state.open) => found,
@@ -112,6 +146,9 @@ impl Wait<'_> {
                     state.old.clone_from(watcher.old_instances());
                     self.apply_update(found, state).await?;
                     state.check_old_instances(last_answer);
+                    if self.until == Until::Done {
+                        canaries.start_if_needed(self.client, &state.last);
+                    }
                 }
                 Err(error) if error.retryable() && last_answer.elapsed() < MAX_OUTAGE => {
                     state.display.show_problem(&error.to_string());
@@ -189,6 +226,7 @@ struct WaitState {
     last: Vec<Deployment>,
     old: OldByWorker,
     stop_timer: StopTimer,
+    canaries: Canaries,
     ended: WaitResult,
     display: ProgressDisplay,
     stall: StallDetector,
@@ -216,6 +254,7 @@ impl WaitState {
             last: Vec::new(),
             old: OldByWorker::new(),
             stop_timer: StopTimer::default(),
+            canaries: Canaries::default(),
             ended: WaitResult::default(),
             display: ProgressDisplay::start(),
             stall: StallDetector::start(Instant::now()),
@@ -232,6 +271,22 @@ impl WaitState {
             print_warning(&format!("the output may be incomplete; show all with: ring logs {}", job.full_name()));
         }
         Ok(())
+    }
+
+    /// Shows the canaries. An observation counts as progress, so the default time limit does not end it.
+    fn record_canaries(&mut self, found: Vec<Canary>) {
+        self.canaries.record(found);
+        let now = Instant::now();
+        if self.last.iter().any(|one| self.canaries.lets_time_pass(one, time::now())) {
+            self.stall.reset(now);
+        }
+        if self.display.is_visible() {
+            self.redraw();
+        } else {
+            for line in self.canaries.lines(&self.last, now) {
+                print_note(&line);
+            }
+        }
     }
 
     /// Warns about old instances that do not stop.
@@ -252,7 +307,8 @@ impl WaitState {
 
     fn into_result(mut self) -> WaitResult {
         let (open, last, old) = (take(&mut self.open), take(&mut self.last), take(&mut self.old));
-        WaitResult { total: self.total, open, last, old, followed: self.output.jobs().clone(), ..take(&mut self.ended) }
+        let (canaries, followed) = (take(&mut self.canaries), self.output.jobs().clone());
+        WaitResult { total: self.total, open, last, old, canaries, followed, ..take(&mut self.ended) }
     }
 
     fn record_result(&mut self, deployment: &Deployment, well: bool, until: Until) {
@@ -302,20 +358,29 @@ impl WaitState {
 
     /// Shows the open deployments on a terminal. Elsewhere, prints the changes of their status.
     fn update_display(&mut self, found: Vec<Deployment>) {
-        let width = self.open.iter().map(|(_, name)| name.chars().count()).max().unwrap_or(0);
         self.last = found.into_iter().filter(|one| self.open.iter().any(|(id, _)| *id == one.id)).collect();
-        for deployment in &self.last {
-            if !self.output.is_attached() || deployment.status != DeploymentStatus::Running {
-                let old = self.old.get(&deployment.id).map_or(0, |left| left.count);
-                self.display.add_row(text::row(deployment, old, width));
-            }
-        }
-        self.display.redraw();
+        self.redraw();
         if !self.display.is_visible() && !self.is_rejected() {
             for line in self.log.status_lines(&self.last, &self.old) {
                 print_note(&line);
             }
         }
+    }
+
+    fn redraw(&mut self) {
+        let width = self.open.iter().map(|(_, name)| name.chars().count()).max().unwrap_or(0);
+        for deployment in &self.last {
+            if !self.output.is_attached() || deployment.status != DeploymentStatus::Running {
+                let old = self.old.get(&deployment.id).map_or(0, |left| left.count);
+                self.display.add_row(text::row(deployment, old, width));
+            }
+            if let Some(canary) = self.canaries.of(deployment) {
+                for text in [format!("canary {}", canary_step(canary))].into_iter().chain(error_rates(canary)) {
+                    self.display.add_row(format!("  {text}"));
+                }
+            }
+        }
+        self.display.redraw();
     }
 
     /// Whether no node can run the job of `ring run`. Its user expects an immediate start.

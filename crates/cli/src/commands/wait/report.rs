@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ring_api::model::Deployment;
 use ring_types::DeploymentId;
 
+use super::canaries::Canaries;
 use super::goal::{Until, is_crashing};
 use super::old_instances::{self, OldByWorker};
 use super::request::{Wait, WaitTarget};
@@ -12,6 +13,7 @@ use super::stall::STALL_TIMEOUT;
 use super::text::{Explanation, explain, failed_probes, last_lines, state_summary};
 use crate::error::{CliError, Exit};
 use crate::resolve::Named;
+use crate::rows::canary_summary;
 use crate::time::format_duration;
 
 #[derive(Default)]
@@ -27,6 +29,7 @@ pub(super) struct WaitResult {
     /// The last known state of the open deployments.
     pub(super) last: Vec<Deployment>,
     pub(super) old: OldByWorker,
+    pub(super) canaries: Canaries,
     /// Jobs whose output is already printed.
     pub(super) followed: BTreeSet<DeploymentId>,
 }
@@ -41,9 +44,29 @@ impl WaitResult {
         [self.reached, self.failed, self.last].concat()
     }
 
-    /// A failure has priority over a timeout.
-    fn exit(&self) -> Exit {
-        if self.failed.is_empty() && self.deleted.is_empty() { Exit::TimedOut } else { Exit::General }
+    /// The exit code of a wait that was not good. A failure has priority over a waiting canary and a timeout.
+    pub(super) fn exit(&self) -> Exit {
+        match (self.failed.is_empty() && self.deleted.is_empty(), self.is_paused()) {
+            (false, _) => Exit::General,
+            (true, true) => Exit::AwaitsPromotion,
+            (true, false) => Exit::TimedOut,
+        }
+    }
+
+    fn is_paused(&self) -> bool {
+        self.canaries.all_await_promotion(&self.last)
+    }
+
+    /// The error for canaries that wait for a user.
+    fn paused(&self) -> CliError {
+        let waiting: Vec<_> = self.last.iter().filter_map(|one| Some((one.full_name(), self.canaries.of(one)?))).collect();
+        let names: Vec<_> = waiting.iter().map(|(name, _)| name.as_str()).collect();
+        let message = format!("the update of {} needs a promotion", names.join(", "));
+        let details = waiting.iter().map(|(name, canary)| format!("{name}: canary {}", canary_summary(canary))).collect();
+        let name = if let [only] = names[..] { only } else { "NAME" };
+        let hint =
+            format!("continue with: ring deployment promote {name} --wait; or end it with: ring deployment rollback {name}");
+        CliError::WaitFailed { message, details, hint: Some(hint), exit: Exit::AwaitsPromotion }
     }
 
     async fn explain(&self, wait: &Wait<'_>, deployment: &Deployment) -> Explanation {
@@ -52,6 +75,9 @@ impl WaitResult {
 
     /// Creates the error, with the last output of the failed deployments.
     pub(super) async fn failure(&self, wait: &Wait<'_>) -> CliError {
+        if self.exit() == Exit::AwaitsPromotion {
+            return self.paused();
+        }
         if self.total == 1 {
             return match (self.failed.first(), self.deleted.first()) {
                 (Some(deployment), _) => self.explain(wait, deployment).await.into(),
@@ -80,7 +106,8 @@ impl WaitResult {
     fn summary(&self, wait: &Wait<'_>) -> String {
         let failed: Vec<_> = self.failed.iter().map(Deployment::full_name).chain(self.deleted.iter().cloned()).collect();
         let open: Vec<_> = self.open.iter().map(|(_, name)| name.clone()).collect();
-        let not_done = format!("not {} after {}", goal_text(wait), waited_time(wait));
+        let timed_out = || format!("not {} after {}", goal_text(wait), waited_time(wait));
+        let not_done = if self.is_paused() { "not promoted".to_owned() } else { timed_out() };
         let parts = [(failed, "failed"), (open, not_done.as_str())].into_iter().filter(|(names, _)| !names.is_empty());
         let parts =
             parts.map(|(names, what)| format!("{} of {} deployments {what}: {}", names.len(), self.total, names.join(", ")));
@@ -99,6 +126,7 @@ impl WaitResult {
         let mut lines = Vec::new();
         for deployment in &self.last {
             lines.push(format!("{} is {}", deployment.full_name(), state_summary(deployment)));
+            lines.extend(self.canaries.of(deployment).map(|canary| format!("  canary {}", canary_summary(canary))));
             lines.extend(old_instances::awaited(deployment, &self.old).map(|left| format!("  ring {}", left.wait_text())));
             lines.extend(failed_probes(wait.client, deployment).await.into_iter().map(|probe| format!("  {probe}")));
             // Restarts have no limit by default, so the wait for a crashing worker ends with a timeout.

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::goal::is_active;
 
-/// Maximum time without a running job, a queued job, a first start, an ended index or a newly ready replica.
+/// Maximum time without a running job, a queued job, a first start, an observed canary, an ended index or a newly ready replica.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The last progress of the deployments.

@@ -17,7 +17,7 @@ use crate::text::in_words;
 use crate::time::format_duration;
 
 /// Number of log lines that are shown for a failed deployment.
-const LAST_LINES: u32 = 20;
+pub(super) const LAST_LINES: u32 = 20;
 
 /// The reason for a problem, and the next step.
 pub(crate) struct Explanation {

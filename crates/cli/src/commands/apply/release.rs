@@ -1,0 +1,126 @@
+//! The options of `ring apply` and `ring diff` that concern a release.
+
+use clap::Args;
+use ring_api::client::{ApplyOptions, Client};
+use ring_api::manifest::{ManifestError, ParsedManifest};
+use ring_api::model::{AppliedRelease, ApplyDetails, ApplyOutcome, Deployment, PlanDetails, PlannedDeployment, ReleaseEffect};
+use ring_types::{DeploymentId, DeploymentStatus, Kind, Name, ReleasePolicy};
+use serde_json::json;
+
+use super::loaded::LoadedManifest;
+use crate::commands::deployment::rerun::rerun_job;
+use crate::commands::release_errors::{explain_old_server, unsupported};
+use crate::error::CliError;
+
+#[derive(Debug, Args)]
+pub(crate) struct ReleaseArgs {
+    /// Name of the release; replaces the name in the field `release` of the manifest
+    #[arg(long, value_name = "NAME")]
+    release: Option<Name>,
+    /// Delete the deployments that have left the manifest, when the release has succeeded; volumes stay
+    #[arg(long)]
+    prune: bool,
+}
+
+impl ReleaseArgs {
+    /// Writes `--release` into the manifest, and returns the options of the request.
+    pub(crate) fn prepare(&self, loaded: &mut LoadedManifest, mut options: ApplyOptions) -> Result<ApplyOptions, CliError> {
+        if let Some(name) = &self.release {
+            set_name(loaded, name)?;
+        }
+        options.prune = self.prune;
+        // Older control nodes ignore these parameters, and only the field `release` makes them reject the request.
+        let given =
+            [("--note", options.note.is_some()), ("--prune", options.prune), ("--if-release", options.if_release.is_some())];
+        if let Some((option, _)) = given.into_iter().find(|(_, is_given)| *is_given && loaded.manifest.release.is_none()) {
+            return Err(CliError::Usage(format!(
+                "{option} needs a release: add --release NAME, or the field release to the manifest"
+            )));
+        }
+        if options.note.as_ref().is_some_and(|note| note.len() > ReleasePolicy::MAX_NOTE) {
+            return Err(CliError::Usage(format!("--note has more than {} bytes: shorten it", ReleasePolicy::MAX_NOTE)));
+        }
+        Ok(options)
+    }
+}
+
+fn set_name(loaded: &mut LoadedManifest, name: &Name) -> Result<(), CliError> {
+    // A single deployment without `deployments` around it cannot have the field.
+    if let (None, [only]) = (loaded.json.get("deployments"), loaded.manifest.deployments.as_slice()) {
+        loaded.json = json!({ "deployments": { only.label.as_str(): loaded.json.take() } });
+    }
+    let on_failure = loaded.manifest.release.as_ref().map(|release| release.on_failure).unwrap_or_default();
+    loaded.json["release"] = json!({ "name": name, "on_failure": on_failure });
+    let file = format!("manifest with --release {name}");
+    let checked = ParsedManifest::from_json(loaded.json.to_string().as_bytes()).map_err(|error| match error {
+        ManifestError::Syntax { message } => CliError::Syntax { file, message },
+        ManifestError::Invalid(violations) => CliError::Invalid { file, violations },
+    })?;
+    // The rest of the checked manifest has lost the order of the files.
+    loaded.manifest.release = checked.release;
+    Ok(())
+}
+
+/// Runs the unchanged jobs of a release again, and returns their new ids. This precedes the apply, because the release would fail
+/// at once with the earlier result of a job. The plan has the checks of the apply, so a rejected manifest runs no job.
+pub(super) async fn rerun_jobs(
+    client: &Client,
+    loaded: &LoadedManifest,
+    options: &ApplyOptions,
+) -> Result<Vec<DeploymentId>, CliError> {
+    let planned = plan(client, loaded, options).await?.plan.deployments;
+    let is_unchanged = |one: &&PlannedDeployment| one.outcome == ApplyOutcome::Unchanged;
+    let mut finished = Vec::new();
+    for id in planned.iter().filter(is_unchanged).filter(|one| one.kind == Kind::Job).filter_map(|one| one.current_id) {
+        let job = client.deployment(id).await?;
+        if !matches!(job.status, DeploymentStatus::Completed | DeploymentStatus::Failed) {
+            continue;
+        }
+        let is_needed = |one: &&PlannedDeployment| job.depends_on.iter().any(|dependency| dependency.deployment == one.name);
+        if let Some(changed) = planned.iter().filter(is_needed).find(|one| one.kind == Kind::Job && !is_unchanged(one)) {
+            let name = format!("{}/{}", job.namespace, job.name);
+            return Err(CliError::Failed {
+                message: format!("--rerun would start job '{name}' before the new version of its dependency '{}'", changed.name),
+                details: Vec::new(),
+                hint: Some(format!("change this job too; or apply without --rerun, then run: ring deployment rerun {name}")),
+            });
+        }
+        finished.push(job);
+    }
+    let mut ids = Vec::new();
+    while !finished.is_empty() {
+        // A dependency goes first, or its dependent would start with the earlier result.
+        let waits = |job: &Deployment| job.depends_on.iter().any(|on| finished.iter().any(|other| other.name == on.deployment));
+        let job = finished.remove(finished.iter().position(|job| !waits(job)).unwrap_or(0));
+        ids.extend(rerun_job(client, &job).await?.deployments.iter().map(|again| again.id));
+    }
+    Ok(ids)
+}
+
+pub(super) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyDetails, CliError> {
+    let details = client.apply_with(&loaded.json, &loaded.queue_order(), options).await.map_err(explain_old_server)?;
+    if loaded.manifest.release.is_some() && details.release.is_none() {
+        return Err(unsupported("it has applied the manifest without a release"));
+    }
+    Ok(details)
+}
+
+pub(crate) async fn plan(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<PlanDetails, CliError> {
+    let details = client.plan_with(&loaded.json, &loaded.queue_order(), options).await.map_err(explain_old_server)?;
+    if loaded.manifest.release.is_some() && details.release.is_none() {
+        return Err(unsupported("its plan lacks the release"));
+    }
+    Ok(details)
+}
+
+/// The line about the release, and one for each object that has left the manifest.
+pub(super) fn applied_lines(release: &AppliedRelease) -> Vec<String> {
+    let AppliedRelease { namespace, name, number, .. } = release;
+    let outcome = if release.created { "created" } else { "unchanged" };
+    let left = release.left.iter().map(|one| {
+        let fate =
+            if one.effect == ReleaseEffect::Kept { "it stays without --prune" } else { "ring deletes it after the success" };
+        format!("{} {namespace}/{} has left the manifest; {fate}", one.object, one.name)
+    });
+    [format!("release {number} of {namespace}/{name} {outcome}")].into_iter().chain(left).collect()
+}

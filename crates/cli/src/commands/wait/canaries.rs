@@ -1,0 +1,162 @@
+//! The canaries of a wait. Their steps and counts are not a part of the deployments, so they need their own requests.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ring_api::client::Client;
+use ring_api::model::{Canary, CanaryPhase, Deployment, RolloutPhase};
+use ring_types::{DeploymentId, Timestamp};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::resolve::Named;
+use crate::rows::canary_summary;
+
+/// Pause between two requests.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Time between two lines about the same step. CI systems end jobs that print nothing for some minutes.
+const LINE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Requests the canaries from the first update on, so other waits send no additional request.
+#[derive(Default)]
+pub(super) struct CanaryWatcher {
+    answers: Option<mpsc::Receiver<Vec<Canary>>>,
+    /// The reader stops when this set is dropped.
+    reader: JoinSet<()>,
+}
+
+impl CanaryWatcher {
+    pub(super) fn start_if_needed(&mut self, client: &Client, open: &[Deployment]) {
+        let is_updated = |one: &Deployment| one.rollout == Some(RolloutPhase::Progressing);
+        if self.answers.is_some() || !open.iter().any(is_updated) {
+            return;
+        }
+        let only = open.first().map(|one| one.namespace.clone()).filter(|first| open.iter().all(|one| one.namespace == *first));
+        let (sender, answers) = mpsc::channel(1);
+        self.reader.spawn(read(client.clone(), only, sender));
+        self.answers = Some(answers);
+    }
+
+    /// The next list. `None` if no list will arrive at present.
+    pub(super) async fn next(&mut self) -> Option<Vec<Canary>> {
+        self.answers.as_mut()?.recv().await
+    }
+}
+
+/// Errors are not reported, because the requests for the deployments have the same ones.
+async fn read(client: Client, namespace: Option<String>, to: mpsc::Sender<Vec<Canary>>) {
+    loop {
+        let is_last = match client.canaries(namespace.as_deref()).await {
+            Ok(found) => to.send(found).await.is_err(),
+            // A cluster with a control node that lacks the route has no canaries.
+            Err(error) => error.status() == Some(404),
+        };
+        if is_last {
+            return;
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// The last known canaries, by the id of their new version.
+#[derive(Default)]
+pub(super) struct Canaries {
+    known: BTreeMap<DeploymentId, Canary>,
+    /// The step of the last line of each canary, and its time.
+    printed: BTreeMap<DeploymentId, (CanaryPhase, Instant)>,
+}
+
+impl Canaries {
+    pub(super) fn record(&mut self, found: Vec<Canary>) {
+        self.known = found.into_iter().map(|one| (one.canary.id, one)).collect();
+    }
+
+    pub(super) fn of(&self, deployment: &Deployment) -> Option<&Canary> {
+        self.known.get(&deployment.id)
+    }
+
+    /// Whether ring lets time pass on purpose: for an observation, or for `keep_previous`. Both can take hours.
+    pub(super) fn lets_time_pass(&self, deployment: &Deployment, now: Timestamp) -> bool {
+        self.of(deployment).is_some_and(|canary| match canary.phase {
+            CanaryPhase::Observing => true,
+            CanaryPhase::Promoted => canary.until.is_some_and(|until| until > now),
+            _ => false,
+        })
+    }
+
+    /// Whether only a promotion can advance the open deployments. No dependent waits for a canary, because the old version runs.
+    pub(super) fn all_await_promotion(&self, open: &[Deployment]) -> bool {
+        let awaits = |one: &Deployment| self.of(one).is_some_and(|canary| canary.phase == CanaryPhase::AwaitingPromotion);
+        !open.is_empty() && open.iter().all(awaits)
+    }
+
+    /// A line for each new step, and regular lines with the error rates.
+    pub(super) fn lines(&mut self, open: &[Deployment], now: Instant) -> Vec<String> {
+        let mut lines = Vec::new();
+        for deployment in open {
+            let Some(canary) = self.known.get(&deployment.id) else { continue };
+            let is_due = self.printed.get(&deployment.id).is_none_or(|(phase, at)| {
+                *phase != canary.phase || (*phase != CanaryPhase::Starting && now.duration_since(*at) >= LINE_INTERVAL)
+            });
+            if is_due {
+                self.printed.insert(deployment.id, (canary.phase, now));
+                lines.push(format!("{}: canary {}", deployment.full_name(), canary_summary(canary)));
+            }
+        }
+        lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::fixtures::{canary, job, worker};
+
+    fn with(canary: Canary) -> Canaries {
+        let mut canaries = Canaries::default();
+        canaries.record(vec![canary]);
+        canaries
+    }
+
+    #[test]
+    fn an_observation_and_kept_instances_are_no_stall() {
+        for (phase, until, expected) in [
+            (CanaryPhase::Starting, None, false),
+            (CanaryPhase::Observing, None, true),
+            (CanaryPhase::AwaitingPromotion, None, false),
+            (CanaryPhase::Promoted, Some(2000), true),
+            (CanaryPhase::Promoted, Some(1000), false),
+            (CanaryPhase::Promoted, None, false),
+        ] {
+            let mut canary = canary(phase);
+            canary.until = until.map(Timestamp);
+            assert_eq!(with(canary).lets_time_pass(&worker(), Timestamp(1000)), expected, "{phase} {until:?}");
+        }
+    }
+
+    #[test]
+    fn a_wait_pauses_only_if_nothing_else_can_advance() {
+        let canaries = with(canary(CanaryPhase::AwaitingPromotion));
+        assert!(canaries.all_await_promotion(&[worker()]));
+        assert!(!canaries.all_await_promotion(&[job(), worker()]));
+        assert!(!canaries.all_await_promotion(&[]));
+        assert!(!with(canary(CanaryPhase::Observing)).all_await_promotion(&[worker()]));
+    }
+
+    #[test]
+    fn a_step_has_a_line_at_its_start_and_then_regular_ones() {
+        let (mut canaries, start) = (Canaries::default(), Instant::now());
+        for (seconds, phase, expected) in [
+            (0, CanaryPhase::Starting, 1),
+            (40, CanaryPhase::Starting, 0),
+            (41, CanaryPhase::Observing, 1),
+            (70, CanaryPhase::Observing, 0),
+            (71, CanaryPhase::Observing, 1),
+            (72, CanaryPhase::Promoted, 1),
+        ] {
+            canaries.record(vec![canary(phase)]);
+            assert_eq!(canaries.lines(&[worker(), job()], start + Duration::from_secs(seconds)).len(), expected, "{seconds}");
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The errors of a wait for a release.
+
+use std::time::Duration;
+
+use ring_api::client::Client;
+use ring_api::model::{Deployment, Release, ReleaseMember, RolloutPhase};
+use ring_api::query::LogSearchQuery;
+use ring_types::{DeploymentId, DeploymentStatus, Name, OnReleaseFailure, ReleaseStatus};
+use tokio::time::timeout;
+
+use super::goal::needs_new_command;
+use super::report::WaitResult;
+use super::text::{LAST_LINES, explain, failed_probes};
+use crate::error::{CliError, Exit};
+use crate::resolve::Named;
+use crate::rows::release_title;
+
+/// Maximum number of members whose output is shown.
+const MAX_CAUSES: usize = 3;
+/// Maximum time for the search of one version. A search waits for nodes that do not answer.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+
+fn failure(message: String, details: Vec<String>, hint: String, exit: Exit) -> CliError {
+    CliError::WaitFailed { message, details, hint: Some(hint), exit }
+}
+
+fn history_hint(name: &str) -> String {
+    format!("show the history with: ring release list {name}")
+}
+
+/// The error for a release whose history was deleted, or has grown too much.
+pub(super) fn forgotten(name: &str, number: u64) -> CliError {
+    let message = format!("the history of {name} no longer has release {number}, so its result is unknown");
+    failure(message, Vec::new(), history_hint(name), Exit::General)
+}
+
+/// The error for a running release whose watched members are done.
+pub(super) fn unfinished(release: &Release) -> CliError {
+    let message = with_reason(format!("{} has not ended", release_title(release)), release);
+    let hint = format!("the release continues; show it with: ring release inspect {}", release.full_name());
+    failure(message, Vec::new(), hint, Exit::TimedOut)
+}
+
+fn with_reason(text: String, release: &Release) -> String {
+    if release.message.is_empty() { text } else { format!("{text}: {}", release.message) }
+}
+
+/// Replaces the commands for single deployments with those for the release.
+pub(super) fn with_next_step(mut error: CliError, release: &Release) -> CliError {
+    let name = release.full_name();
+    // The number prevents a later command from promoting a release that no user has tested.
+    let selected = format!("{name} --if-release {}", release.number);
+    if let CliError::WaitFailed { hint, exit, .. } = &mut error {
+        if *exit == Exit::AwaitsPromotion {
+            *hint = Some(format!(
+                "continue with: ring release promote {selected} --wait; or end it with: ring release abort {selected}"
+            ));
+        } else if *exit == Exit::TimedOut && release.status == ReleaseStatus::Progressing {
+            *hint = Some(format!("release {} continues; show it with: ring release inspect {name}", release.number));
+        }
+    }
+    error
+}
+
+/// The error for a failed, aborted or superseded release.
+pub(super) async fn bad_end(client: &Client, release: &Release, history: &[Release], members: &WaitResult) -> CliError {
+    let (title, name) = (release_title(release), release.full_name());
+    if release.status != ReleaseStatus::Failed {
+        let newest = history.iter().filter(|one| one.number > release.number).max_by_key(|one| one.number);
+        let details = newest.map(|one| format!("the newest release is {}, with the status {}", one.number, one.status));
+        let message = with_reason(format!("{title} was {}", release.status), release);
+        return failure(message, details.into_iter().collect(), history_hint(&name), Exit::General);
+    }
+    let mut details = Vec::new();
+    let causes = release.members.iter().filter(|member| is_cause(member, release, members));
+    for (member, id) in causes.filter_map(|member| Some((member, member.id?))).take(MAX_CAUSES) {
+        details.extend(cause_lines(client, (&release.namespace, &member.name), id, members).await);
+    }
+    let has_success = history.iter().any(|one| one.number < release.number && one.status == ReleaseStatus::Succeeded);
+    let hint = match release.on_failure {
+        _ if release.rollback_to.is_some() => history_hint(&name),
+        OnReleaseFailure::Keep if has_success => {
+            format!(
+                "correct the cause and apply the manifest again; or undo its finished parts with: ring release rollback {name}"
+            )
+        }
+        _ => "correct the cause, then apply the manifest again".to_owned(),
+    };
+    failure(with_reason(format!("{title} failed"), release), details, hint, Exit::General)
+}
+
+/// An automatic rollback can delete the failed version before the client has seen its failure. The message still names it.
+fn is_cause(member: &ReleaseMember, release: &Release, members: &WaitResult) -> bool {
+    let is_named = release.message.contains(&format!("'{}'", member.name));
+    is_named || members.failed.iter().any(|one| member.id == Some(one.id) && has_failed_itself(one))
+}
+
+fn has_failed_itself(deployment: &Deployment) -> bool {
+    deployment.rollout == Some(RolloutPhase::Failed)
+        || (needs_new_command(deployment) && deployment.status != DeploymentStatus::Deleted)
+}
+
+/// The failure of a member, its failed health checks and its last output.
+async fn cause_lines(client: &Client, (namespace, name): (&str, &str), id: DeploymentId, members: &WaitResult) -> Vec<String> {
+    let (mut lines, mut output) = (Vec::new(), Vec::new());
+    let needs_output = !members.followed.contains(&id);
+    if let Ok(deployment) = client.deployment(id).await {
+        let explanation = explain(client, &deployment, needs_output).await;
+        lines.extend((deployment.status != DeploymentStatus::Deleted).then_some(explanation.message));
+        lines.extend(explanation.failed_indexes.map(|ranges| format!("  failed indexes: {ranges}")));
+        lines.extend(failed_probes(client, &deployment).await.into_iter().map(|probe| format!("  {probe}")));
+        output = explanation.lines;
+    }
+    if needs_output && output.is_empty() {
+        output = timeout(SEARCH_TIMEOUT, archived_lines(client, namespace, id)).await.unwrap_or_default();
+    }
+    lines.extend((!output.is_empty()).then(|| format!("last output of {namespace}/{name}:")));
+    lines.extend(output.iter().map(|line| format!("  {line}")));
+    lines
+}
+
+/// The last lines of a version whose instances are removed, from the instance that wrote last. Errors are ignored, because the
+/// lines only add details to another error.
+async fn archived_lines(client: &Client, namespace: &str, id: DeploymentId) -> Vec<String> {
+    let Ok(namespace) = Name::new(namespace) else { return Vec::new() };
+    let mut query = LogSearchQuery::default();
+    (query.deployments, query.all, query.tail) = (vec![id.to_string()], true, Some(LAST_LINES));
+    let (mut events, mut lines) = (client.search_logs(&namespace, &query), Vec::new());
+    while let Ok(Some(event)) = events.next().await {
+        lines.extend(event.line);
+        if event.end.is_some() {
+            break;
+        }
+    }
+    let last = lines.last().map(|line| line.instance);
+    lines.into_iter().filter(|line| Some(line.instance) == last).map(|line| line.line).collect()
+}
+
+/// Whether the leader has created this release because of the failed one.
+pub(super) fn is_automatic_rollback(release: &Release, failed: &Release) -> bool {
+    release.number == failed.number + 1 && release.rollback_to.is_some() && release.author.is_empty()
+}
+
+/// The end of an automatic rollback, as details of the error that has caused it.
+pub(super) fn rollback_lines(rollback: &Release, failure: Option<&CliError>) -> Vec<String> {
+    let subject = format!("the automatic rollback to release {}", rollback.rollback_to.unwrap_or_default());
+    let Some(error) = failure else { return vec![format!("{subject} succeeded as release {}", rollback.number)] };
+    let end = if error.exit() == Exit::TimedOut { "continues" } else { "did not succeed" };
+    let details = error.details().into_iter().map(|line| format!("  {line}"));
+    [format!("{subject} {end}: {error}")].into_iter().chain(details).collect()
+}
