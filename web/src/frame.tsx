@@ -12,6 +12,8 @@ import { Jobs } from "./screens/jobs";
 import { NodePage } from "./screens/node";
 import { Nodes } from "./screens/nodes";
 import { Now } from "./screens/now";
+import { Releases } from "./screens/release/list";
+import { ReleasePage } from "./screens/release/page";
 import { Traffic } from "./screens/traffic";
 import { live, outage, startLive } from "./state/live";
 import { route } from "./state/route";
@@ -22,7 +24,7 @@ import { Icon } from "./ui/icon";
 import { Empty, Loading, Needs, Notice, Page } from "./ui/layout";
 import { Status } from "./ui/values";
 
-const SECTIONS = ["now", "deployments", "logs", "jobs", "nodes", "traffic", "access"] as const;
+const SECTIONS = ["now", "deployments", "releases", "logs", "jobs", "nodes", "traffic", "access"] as const;
 
 function Screen({ path }: { path: string }) {
   const [section, first = "", second = "", tab = ""] = path.split("/");
@@ -40,7 +42,8 @@ function Screen({ path }: { path: string }) {
   const screen = new Map([
     ["now", () => <Now />],
     ["deployments", () => (second ? <Deployment namespace={first} name={second} tab={tab} /> : <Deployments />)],
-    ["logs", () => <LogSources />],
+    ["releases", () => (second ? <ReleasePage namespace={first} name={second} /> : <Releases />)],
+    ["logs", () => <LogSources tab={first} />],
     ["jobs", () => <Jobs />],
     ["traffic", () => <Traffic tab={first} />],
   ]).get(section || "now");

@@ -29,11 +29,17 @@ test("the page follows a worker through scale, update, rollback and restart", as
   await apply(cluster, { cart: { labels: { release: "two" } } });
   await shows(page, "release=two");
   await settled(cluster, "cart", { ready_replicas: 1 });
-  await confirm(page, "Roll back", "shop/cart");
+  await button(page, "Roll back shop/cart").click();
+  await expect(page.locator("dialog")).toContainText(/From.*current version.*To.*previous version.*labels\.release.*two.*one/);
+  await review(page, "rollback");
+  await button(page, "Roll back").click();
   await shows(page, "release=one");
   await settled(cluster, "cart", { rollout: "completed" });
   await confirm(page, "Restart", "shop/cart");
   await shows(page, "Restart requested");
+  const events = page.getByRole("region", { name: "Events" });
+  await expect(events).toContainText("the place of the previous version");
+  await expect(events).not.toContainText(/[\da-f]{8}-[\da-f]{4}/);
 });
 
 test("a failed update is a problem until a later one replaces it", async ({ page }) => {
@@ -43,6 +49,13 @@ test("a failed update is a problem until a later one replaces it", async ({ page
   await apply(cluster, { mail: { ...CHECKED, ...script("echo wrong setting; exit 1"), restart: { max: 0 } } });
   await shows(page, "The last update failed");
   await review(page, "failed-update", false);
+  await button(page, "Roll back shop/mail").click();
+  await expect(page.locator("dialog")).toContainText(/Nothing needs undoing.*sleep 900/);
+  await expect(button(page, "Roll back")).toHaveCount(0);
+  await review(page, "nothing-to-undo", false);
+  await go(page, "deployments?q=mail");
+  await expect(page.locator("tbody tr")).toHaveText([/Running.*Update failed.*1\/1/]);
+  await review(page, "failed-update-row", false);
   await go(page, "now");
   const problem = page.locator(".problem", { hasText: "shop/mail" });
   await problem.click();
@@ -51,6 +64,97 @@ test("a failed update is a problem until a later one replaces it", async ({ page
   await expect(problem).toHaveCount(1);
   await apply(cluster, { mail: {} });
   await expect(problem).toHaveCount(0);
+});
+
+test("a running update is one row, and its rollback names both versions", async ({ page }) => {
+  const first = await apply(cluster, { feed: CHECKED });
+  await settled(cluster, "feed", { ready_replicas: 1 });
+  await apply(cluster, {
+    feed: { command: ["sleep", "901"], health_checks: [{ ...CHECKED.health_checks[0], min_healthy_time: "5m" }] },
+  });
+  await open(page, cluster, "deployments?q=feed");
+  await expect(page.locator("tbody tr")).toHaveText([/Updating.*1\/1/]);
+  await go(page, "deployments/shop/feed");
+  await button(page, "Roll back shop/feed").click();
+  await expect(page.locator("dialog")).toContainText(/From.*running update: sleep 901.*To.*before it: sleep 900/);
+  await review(page, "cancel-update");
+  await button(page, "Roll back").click();
+  await settled(cluster, "feed", { id: first });
+});
+
+test("the specification is complete, also as YAML", async ({ page }) => {
+  await apply(cluster, {
+    wiki: {
+      replicas: 0,
+      environment: { MODE: "$fast", KEY: { secretRef: "shop-tls" } },
+      volumes: [{ type: "volume", source: "pages", destination: "/pages" }],
+      depends_on: [{ deployment: "storefront", condition: "running" }],
+      routes: [{ host: "wiki.example.com", port: 8082, tls: false }],
+      update: { deadline: "7m" },
+    },
+  });
+  await open(page, cluster, "deployments/shop/wiki");
+  const card = page.getByRole("region", { name: "Specification" });
+  for (const text of [
+    "http://wiki.example.com",
+    "MODE=$fast",
+    "from the secret shop-tls",
+    "volume pages",
+    "storefront must be running",
+    "deadline: 7m",
+  ])
+    await expect(card).toContainText(text);
+  await card.scrollIntoViewIfNeeded();
+  await review(page, "specification");
+  await button(page, "Show YAML").click();
+  await review(page, "yaml");
+  const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Download").click()]);
+  expect(cluster.command(["apply", await file.path()])).toContain("unchanged");
+  expect(readFileSync(await file.path(), "utf8")).toMatch(/^deployments:\n {2}wiki:\n.*MODE: "\$\$fast"/s);
+});
+
+test("real use appears beside the reservations", async ({ page }) => {
+  await open(page, cluster);
+  await expect(page.locator(".stats")).toContainText(/CPU in use\d+%.* reserved.*Memory in use\d+%.* reserved/);
+  await review(page, "use", false);
+  await go(page, "nodes");
+  await expect(page.getByRole("region", { name: "node-1" })).toContainText(/CPU \d+% in use.* reserved/);
+  await review(page, "node-use", false);
+});
+
+test("a search finds the output of earlier versions, and says when its result is incomplete", async ({ page }) => {
+  for (const version of [1, 2]) {
+    await apply(cluster, { orders: script(`echo "Order (${version}) paid"; echo other; exec sleep 900`) });
+    await settled(cluster, "orders", { ready_replicas: 1 });
+  }
+  await open(page, cluster, "deployments/shop/orders/logs");
+  await shows(page, "Order (2)");
+  await page.getByRole("link", { name: "Search old output" }).click();
+  const search = async (text: string) => {
+    await page.getByRole("searchbox").fill(text);
+    await button(page, "Search").click();
+  };
+  await search("order (");
+  await expect(page.locator(".line")).toHaveText([/orders.*Order \(1\) paid/, /orders.*Order \(2\) paid/]);
+  await expect(page.locator(".card-foot")).toContainText("Complete");
+  await review(page, "search");
+  await page.reload();
+  await expect(page.locator("mark")).toHaveCount(2);
+  await page.getByLabel("Regular expression").check();
+  await search("order (");
+  await expect(page.getByRole("alert")).toContainText("grep");
+  await search("^absent$");
+  await shows(page, "No line matches");
+  await apply(cluster, { noisy: { kind: "job", ...script("seq 20001") } });
+  await settled(cluster, "noisy", { status: "completed" });
+  await page.getByLabel("Deployments", { exact: true }).fill("noisy");
+  await page.getByLabel("Period").selectOption("1 hour");
+  await search("");
+  await shows(page, /stopped after the oldest 20,000 lines.*Incomplete/);
+  await expect(page.getByLabel("Period")).toHaveValue("1");
+  await page.route("**/logs?*", (route) => route.fulfill({ body: "" }));
+  await search("1");
+  await shows(page, /The search was interrupted.*Incomplete/);
 });
 
 test("a later run supersedes a failed run", async ({ page }) => {

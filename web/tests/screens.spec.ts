@@ -10,6 +10,8 @@ const SCREENS: [name: string, path: string, ...texts: string[]][] = [
   ["now", "now", "No current problems", "shop/migrate failed with exit code 3.", "100 deployments wait for a suitable node."],
   ["deployments", "deployments", "No deployments yet", "5 deployments in 1 namespace", "1–25 of 5,000"],
   ["deployment", "deployments/shop/storefront", "Deployment not found", "Rollout timeline"],
+  ["releases", "releases", "No releases yet"],
+  ["search", "logs/search", "Search current and old output"],
   ["sources", "logs", "No deployments yet", "shop/migrate"],
   ["logs", "deployments/shop/storefront/logs", "Deployment not found", "GET /products/"],
   ["jobs", "jobs", "No schedules yet", "Last runs", "1–8 of 100"],

@@ -114,6 +114,10 @@ test("the page moves to another control node when its own is killed", async ({ p
   await review(page, "node-down", false);
   await go(page, "nodes/node-1");
   await shows(page, "The usage is not available");
+  await go(page, "logs/search?namespace=shop&q=bold");
+  await shows(page, "The result is incomplete: it lacks output of node-1");
+  await expect(page.locator(".card-foot")).toContainText("Incomplete");
+  await review(page, "search-incomplete");
 });
 
 test("ring dashboard hides the token, survives a killed node, and marks stale data", async ({ page, context }) => {

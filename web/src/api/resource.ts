@@ -54,3 +54,32 @@ export function useResource<T>(path: string | false, { watch, pauseMs = 500, eve
   }, [path, pauseMs, everyMs, reloads]);
   return state.path === path ? state : {};
 }
+
+/** Loads several paths, one after the other, because all tabs share six connections. A path whose request has failed is absent. */
+export function useResources<T>(paths: string[], everyMs: number): Map<string, T> {
+  const [replies, setReplies] = useState(new Map<string, T>());
+  const key = paths.join(" ");
+  useEffect(() => {
+    const cancel = new AbortController();
+    let timer = 0;
+    const load = async () => {
+      for (const path of key && !document.hidden ? key.split(" ") : []) {
+        const reply = await request<T>("GET", path, undefined, cancel.signal).catch(() => undefined);
+        if (cancel.signal.aborted) return;
+        setReplies((old) => {
+          const next = new Map(old);
+          if (reply) next.set(path, reply);
+          else next.delete(path);
+          return next;
+        });
+      }
+      timer = window.setTimeout(load, everyMs);
+    };
+    void load();
+    return () => {
+      cancel.abort();
+      clearTimeout(timer);
+    };
+  }, [key, everyMs]);
+  return replies;
+}

@@ -3,6 +3,10 @@ export type paths = Record<string, never>;
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        AbortRelease: {
+            dry_run?: boolean;
+            if_release?: number | null;
+        };
         Applied: {
             id: components["schemas"]["Id"];
             label: string;
@@ -56,6 +60,28 @@ export interface components {
             max: number;
             min: number;
             target_cpu: number;
+        };
+        Canary: {
+            canary: components["schemas"]["CanaryVersion"];
+            max_error_rate: string;
+            name: string;
+            namespace: string;
+            observed_since?: components["schemas"]["Timestamp"] | null;
+            phase: components["schemas"]["CanaryPhase"];
+            previous: components["schemas"]["CanaryVersion"];
+            release?: string | null;
+            silent_nodes?: string[];
+            until?: components["schemas"]["Timestamp"] | null;
+            weight: number;
+        };
+        CanaryPhase: "starting" | "observing" | "awaiting_promotion" | "promoted";
+        CanaryVersion: {
+            errors: number;
+            id: components["schemas"]["Id"];
+            image: string;
+            ready: number;
+            replicas: number;
+            requests: number;
         };
         Certificate: {
             error?: string | null;
@@ -284,6 +310,8 @@ export interface components {
         };
         DeploymentDetails: components["schemas"]["Deployment"] & {
             manifest?: components["schemas"]["ManifestDeployment"] | null;
+            previous?: components["schemas"]["PreviousVersion"] | null;
+            release?: string | null;
         };
         DeploymentEvent: {
             deployment_id: components["schemas"]["Id"];
@@ -944,6 +972,7 @@ export interface components {
         };
         OnChange: "ignore" | "rollout";
         OnNodeLoss: "reschedule" | "wait" | "fail";
+        OnReleaseFailure: "keep" | "rollback";
         Outdated: {
             configs: string[];
             deployment: string;
@@ -1033,6 +1062,10 @@ export interface components {
             published: number;
             target: number;
         };
+        PreviousVersion: {
+            image_digest?: string | null;
+            manifest: components["schemas"]["ManifestDeployment"];
+        };
         Problem: {
             code?: string;
             detail?: string;
@@ -1042,6 +1075,9 @@ export interface components {
             title?: string;
             type?: string;
             violations?: components["schemas"]["Violation"][];
+        };
+        PromoteRelease: {
+            if_release?: number | null;
         };
         Protocol: "tcp" | "udp";
         Prune: {
@@ -1103,6 +1139,51 @@ export interface components {
             redelivered: number;
             revision: number;
         };
+        Release: {
+            author?: string;
+            configs?: string[];
+            created_at: components["schemas"]["Timestamp"];
+            ended_at?: components["schemas"]["Timestamp"] | null;
+            members?: components["schemas"]["ReleaseMember"][];
+            message?: string;
+            name: string;
+            namespace: string;
+            note?: string;
+            number: number;
+            on_failure?: components["schemas"]["OnReleaseFailure"];
+            rollback_to?: number | null;
+            status: components["schemas"]["ReleaseStatus"];
+        };
+        ReleaseChange: {
+            effect: components["schemas"]["ReleaseEffect"];
+            fields?: components["schemas"]["FieldChange"][];
+            name: string;
+            object: components["schemas"]["ReleaseObject"];
+            warnings?: string[];
+        };
+        ReleaseDiff: {
+            changes: components["schemas"]["ReleaseChange"][];
+            from: number;
+            to: number;
+        };
+        ReleaseEffect: "added" | "changed" | "removed" | "kept" | "skipped";
+        ReleaseMember: {
+            id?: components["schemas"]["Id"] | null;
+            image?: string;
+            image_digest?: string | null;
+            kind: components["schemas"]["Kind"];
+            name: string;
+        };
+        ReleaseObject: "deployment" | "config";
+        ReleaseReply: {
+            changes?: components["schemas"]["ReleaseChange"][];
+            deployments?: components["schemas"]["Applied"][];
+            from: number;
+            release?: components["schemas"]["Release"] | null;
+            revision: number;
+            to?: number | null;
+        };
+        ReleaseStatus: "progressing" | "succeeded" | "failed" | "superseded" | "aborted";
         ResourceAmounts: {
             cpu?: components["schemas"]["Cpu"] | null;
             memory?: components["schemas"]["Memory"] | null;
@@ -1120,6 +1201,13 @@ export interface components {
             revision: number;
         };
         Role: "viewer" | "operator" | "admin";
+        RollbackRelease: {
+            dry_run?: boolean;
+            if_release?: number | null;
+            note?: string;
+            prune?: boolean;
+            to?: number | null;
+        };
         RolloutPhase: "progressing" | "completed" | "failed";
         RouteProtocol: "http" | "h2c" | "tcp";
         RouteSpec: {
@@ -1135,6 +1223,17 @@ export interface components {
             strip_path?: boolean | null;
             timeout?: components["schemas"]["Duration"] | null;
             tls?: boolean | null;
+        };
+        RouteTraffic: {
+            deployment: string;
+            errors_per_second: number;
+            host?: string;
+            listen?: number | null;
+            namespace: string;
+            p50_ms?: number | null;
+            p99_ms?: number | null;
+            path?: string;
+            requests_per_second: number;
         };
         RunOrigin: {
             manual: boolean;
@@ -1240,6 +1339,11 @@ export interface components {
             token?: string | null;
             user?: string;
             version?: number;
+        };
+        Traffic: {
+            routes: components["schemas"]["RouteTraffic"][];
+            seconds: number;
+            silent_nodes?: string[];
         };
         TransferLeader: {
             to?: number | null;

@@ -32,6 +32,25 @@ async function* readEvents(response: Response, onData: () => void) {
   }
 }
 
+/** Yields the data of the unnamed events of one connection. It ends the connection after `silenceMs` without data. */
+export async function* readOnce(path: string, silenceMs: number, cancel: AbortSignal) {
+  const connection = new AbortController();
+  let timer = 0;
+  const extend = () => {
+    clearTimeout(timer);
+    timer = window.setTimeout(() => connection.abort(new Error("The control node does not answer.")), silenceMs);
+  };
+  try {
+    extend();
+    const signal = AbortSignal.any([cancel, connection.signal]);
+    const response = await send(path, { signal, headers: { Accept: "text/event-stream" } });
+    for await (const { event, data } of readEvents(response, extend)) if (!event) yield data;
+  } finally {
+    clearTimeout(timer);
+    connection.abort();
+  }
+}
+
 /**
  * Reads server-sent events and reconnects, until the returned function is called.
  * Hidden tabs disconnect, because all tabs share six HTTP/1.1 connections.

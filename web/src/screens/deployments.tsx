@@ -1,27 +1,35 @@
 import { useMemo } from "preact/hooks";
 import type { Row } from "../api/types";
 import { capital, count } from "../format";
-import { isProblem, rowHealth } from "../state/health";
+import { type Application, needsAttention } from "../state/applications";
+import { rowHealth } from "../state/health";
 import { compare, fullName, linkTo, live } from "../state/live";
 import { route } from "../state/route";
 import { can } from "../state/session";
 import { useStore } from "../state/store";
 import { Search, Select } from "../ui/filters";
-import { Card, Empty, Page } from "../ui/layout";
+import { Card, Empty, Page, Tabs } from "../ui/layout";
 import { NoMatch, Table } from "../ui/table";
 import { Bar, Status, Time } from "../ui/values";
+import { LogSearch } from "./log-search";
 
 const PRIORITY = { bad: 0, warn: 1, busy: 2, good: 3, idle: 4 };
 
 export const kindOf = (row: Row) => (row.is_schedule ? "schedule" : row.schedule_id ? "run" : row.kind);
-export const rowText = (row: Row) => `${fullName(row)} ${row.image} ${row.status} ${rowHealth(row).label}`;
+const healthOf = (row: Row & Partial<Application>) => row.health ?? rowHealth(row);
+export const rowText = (row: Row) => `${fullName(row)} ${row.image} ${row.status} ${healthOf(row).label}`;
 export const nameCell = (row: Row) => (
   <a class="name" href={linkTo(row)}>
     <span>{row.namespace}/</span>
     {row.name}
   </a>
 );
-export const statusCell = (row: Row) => <Status {...rowHealth(row)} />;
+export const statusCell = (row: Row & Partial<Application>) => (
+  <span class="tags">
+    <Status {...healthOf(row)} />
+    {row.failedUpdate && <Status tone="warn" label="Update failed" />}
+  </span>
+);
 export const readyCell = (row: Row) =>
   row.kind === "job" ? (
     "–"
@@ -48,16 +56,16 @@ export const NoDeployments = () => (
   </Empty>
 );
 
-function byPriority(rows: Row[]): Row[] {
+function byPriority(rows: Application[]): Application[] {
   return rows
-    .map((row) => ({ row, rank: PRIORITY[rowHealth(row).tone] }))
+    .map((row) => ({ row, rank: Math.min(PRIORITY[row.health.tone], row.failedUpdate ? PRIORITY.warn : PRIORITY.idle) }))
     .sort((a, b) => a.rank - b.rank)
     .map(({ row }) => row);
 }
 
-function select(rows: Row[], query: URLSearchParams): Row[] {
+function select(rows: Application[], query: URLSearchParams): Application[] {
   const { namespace, kind, status, sort } = Object.fromEntries(query);
-  const hasStatus = (row: Row) => (status === "Problems" ? isProblem(rowHealth(row)) : rowHealth(row).label === status);
+  const hasStatus = (row: Application) => (status === "Problems" ? needsAttention(row) : row.health.label === status);
   const found = rows.filter(
     (row) => (!namespace || row.namespace === namespace) && (!kind || kindOf(row) === kind) && (!status || hasStatus(row)),
   );
@@ -66,10 +74,10 @@ function select(rows: Row[], query: URLSearchParams): Row[] {
 }
 
 export function Deployments() {
-  const { rows } = useStore(live);
+  const rows = useStore(live).applications;
   const { query } = useStore(route);
   const namespaces = useMemo(() => [...new Set(rows.map((row) => row.namespace))], [rows]);
-  const statuses = useMemo(() => [...new Set(rows.map((row) => rowHealth(row).label))].sort(), [rows]);
+  const statuses = useMemo(() => [...new Set(rows.map((row) => row.health.label))].sort(), [rows]);
   return (
     <Page title="Deployments" about={`${count(rows.length, "deployment")} in ${count(namespaces.length, "namespace")}`}>
       <Card
@@ -111,38 +119,43 @@ export function Deployments() {
   );
 }
 
-export function LogSources() {
-  const { rows } = useStore(live);
+export function LogSources({ tab }: { tab: string }) {
+  const rows = useStore(live).applications;
   return (
-    <Page title="Logs and shell" about="Select a deployment to read the output of all its instances, or to open a terminal.">
-      <Card tools={<Search label="Search deployments" />}>
-        <Table
-          rows={byPriority(rows.filter((row) => !row.is_schedule))}
-          id={(row) => row.id}
-          text={rowText}
-          empty={<NoDeployments />}
-          columns={{
-            Name: (row) => (
-              <a class="name" href={linkTo(row, "logs")}>
-                <span>{row.namespace}/</span>
-                {row.name}
-              </a>
-            ),
-            Status: statusCell,
-            Ready: readyCell,
-            Actions: (row) => (
-              <div class="inline end">
-                {row.status === "running" && row.desired > 0 && can("deployments:write") && (
-                  <a href={linkTo(row, "shell")} aria-label={`Shell of ${fullName(row)}`}>
-                    Shell
-                  </a>
-                )}
-                {outputLink(row)}
-              </div>
-            ),
-          }}
-        />
-      </Card>
+    <Page title="Logs and shell" about="Read or search the output of instances, or open a terminal.">
+      <Tabs current={`#/logs/${tab}`} links={{ "Live output": "#/logs/", "Search old output": "#/logs/search" }} />
+      {tab === "search" ? (
+        <LogSearch />
+      ) : (
+        <Card tools={<Search label="Search deployments" />}>
+          <Table
+            rows={byPriority(rows.filter((row) => !row.is_schedule))}
+            id={(row) => row.id}
+            text={rowText}
+            empty={<NoDeployments />}
+            columns={{
+              Name: (row) => (
+                <a class="name" href={linkTo(row, "logs")}>
+                  <span>{row.namespace}/</span>
+                  {row.name}
+                </a>
+              ),
+              Status: statusCell,
+              Ready: readyCell,
+              Actions: (row) => (
+                <div class="inline end">
+                  {row.status === "running" && row.desired > 0 && can("deployments:write") && (
+                    <a href={linkTo(row, "shell")} aria-label={`Shell of ${fullName(row)}`}>
+                      Shell
+                    </a>
+                  )}
+                  {outputLink(row)}
+                </div>
+              ),
+            }}
+          />
+        </Card>
+      )}
     </Page>
   );
 }

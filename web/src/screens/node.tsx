@@ -10,7 +10,8 @@ import { lazy } from "../ui/lazy";
 import { Table } from "../ui/table";
 import { Facts, Labels, Status, Tags, Time } from "../ui/values";
 import { nameCell, statusCell } from "./deployments";
-import { DiskSpace, NodeActions, Reserved, rowsOn } from "./nodes";
+import { DiskSpace, NodeActions, rowsOn } from "./nodes";
+import { Meter, newestUse } from "./usage";
 
 const Chart = lazy(() => import("../ui/chart"));
 const percent = (value: number) => `${number(value)}%`;
@@ -99,8 +100,8 @@ export function NodePage({ name }: { name: string }) {
         </Card>
         <Card title="Host">
           <div class="stack">
-            <Reserved node={node} kind="cpu" />
-            <Reserved node={node} kind="memory" />
+            <Meter node={node} use={newestUse(usage.data)} kind="cpu" />
+            <Meter node={node} use={newestUse(usage.data)} kind="memory" />
             {disks.data?.map((disk) => (
               <DiskSpace key={disk.path} disk={disk} label={`Disk of ${disk.path}`} />
             ))}

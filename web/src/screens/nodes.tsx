@@ -1,7 +1,7 @@
 import { request } from "../api/client";
 import { useResource } from "../api/resource";
 import type { Api, Disk, Node, Row } from "../api/types";
-import { bytes, capital, cores, count, number, quantity, search } from "../format";
+import { bytes, capital, count, number, search } from "../format";
 import { nodeHealth, rowHealth, statusHealth } from "../state/health";
 import { fullName, linkTo, live } from "../state/live";
 import { useParameter } from "../state/route";
@@ -13,6 +13,7 @@ import { Icon } from "../ui/icon";
 import { Card, Empty, Loaded, Page } from "../ui/layout";
 import { NoMatch, Paged, Table } from "../ui/table";
 import { Bar, Status } from "../ui/values";
+import { Meter, type Use, useUse } from "./usage";
 
 const MAX_CHIPS = 8;
 
@@ -62,17 +63,6 @@ export function NodeActions({ node }: { node: Node }) {
   );
 }
 
-export function Reserved({ node, kind }: { node: Node; kind: "cpu" | "memory" }) {
-  const [value, total] = [quantity(node.reserved[kind]), quantity(node.capacity[kind])];
-  return (
-    <div class="meter">
-      <span class="muted">{kind === "cpu" ? "CPU" : "Memory"} reserved</span>
-      {kind === "cpu" ? `${Number(value.toFixed(2))} of ${cores(total)}` : `${bytes(value)} of ${bytes(total)}`}
-      <Bar value={value} total={total} />
-    </div>
-  );
-}
-
 export function DiskSpace({ disk, label = "Disk" }: { disk: Disk; label?: string }) {
   return (
     <div class="meter">
@@ -83,7 +73,7 @@ export function DiskSpace({ disk, label = "Disk" }: { disk: Disk; label?: string
   );
 }
 
-function Host({ node, rows, disks }: { node: Node; rows: Row[]; disks: Disk[] }) {
+function Host({ node, use, rows, disks }: { node: Node; use?: Use; rows: Row[]; disks: Disk[] }) {
   const [fullest] = disks.toSorted((a, b) => Number(b.pressure) - Number(a.pressure) || a.free_bytes - b.free_bytes);
   return (
     <section class="card host" aria-label={node.name}>
@@ -96,8 +86,8 @@ function Host({ node, rows, disks }: { node: Node; rows: Row[]; disks: Disk[] })
         <Status {...nodeHealth(node)} />
       </header>
       <div class="stack">
-        <Reserved node={node} kind="cpu" />
-        <Reserved node={node} kind="memory" />
+        <Meter node={node} use={use} kind="cpu" />
+        <Meter node={node} use={use} kind="memory" />
         {fullest && <DiskSpace disk={fullest} />}
         {node.problems.map(({ summary }) => (
           <strong key={summary}>The node {summary}.</strong>
@@ -132,6 +122,25 @@ function Host({ node, rows, disks }: { node: Node; rows: Row[]; disks: Disk[] })
   );
 }
 
+function Hosts({ nodes }: { nodes: Node[] }) {
+  const { rows } = useStore(live);
+  const disks = useResource<Disk[]>("/nodes/disks", { everyMs: 30_000 }).data ?? [];
+  const uses = useUse(nodes);
+  return (
+    <div class="hosts">
+      {nodes.map((node) => (
+        <Host
+          key={node.id}
+          node={node}
+          use={uses.get(node.id)}
+          rows={rowsOn(node, rows)}
+          disks={disks.filter((disk) => disk.node === node.name)}
+        />
+      ))}
+    </div>
+  );
+}
+
 function ControlNodes() {
   const cluster = useResource<Api["Member"][]>("/cluster/members", { everyMs: 5000 });
   return (
@@ -162,8 +171,7 @@ function ControlNodes() {
 }
 
 export function Nodes() {
-  const { nodes, rows } = useStore(live);
-  const disks = useResource<Disk[]>("/nodes/disks", { everyMs: 30_000 }).data ?? [];
+  const { nodes } = useStore(live);
   const found = search(
     nodes,
     useParameter("q"),
@@ -179,18 +187,7 @@ export function Nodes() {
       {found.length ? (
         <section>
           <Paged items={found} size={12}>
-            {(page) => (
-              <div class="hosts">
-                {page.map((node) => (
-                  <Host
-                    key={node.id}
-                    node={node}
-                    rows={rowsOn(node, rows)}
-                    disks={disks.filter((disk) => disk.node === node.name)}
-                  />
-                ))}
-              </div>
-            )}
+            {(page) => <Hosts nodes={page} />}
           </Paged>
         </section>
       ) : (

@@ -1,8 +1,8 @@
 import { useMemo } from "preact/hooks";
 import { useResource } from "../api/resource";
 import type { Api } from "../api/types";
-import { bytes, cores, count, number, quantity, sum } from "../format";
-import { nodeHealth, rowHealth } from "../state/health";
+import { count, number, sum } from "../format";
+import { nodeHealth } from "../state/health";
 import { compare, fullName, linkTo, live } from "../state/live";
 import * as find from "../state/problems";
 import { can } from "../state/session";
@@ -13,6 +13,7 @@ import { Paged } from "../ui/table";
 import { Bar, Message, Stat, Status, Time, tick } from "../ui/values";
 import { NoDeployments } from "./deployments";
 import { NoNodes } from "./nodes";
+import { NAMES, reservedText, shareInUse, useUse } from "./usage";
 
 const MAX_UNGROUPED = 3;
 const SUMMARY_ROWS = 5;
@@ -25,11 +26,16 @@ function useProblems() {
   const webhooks = useResource<Api["Webhook"][]>(can("webhooks:read") && "/webhooks", { everyMs: 30_000 });
   const certificates = useResource<Api["Certificate"][]>("/certificates", { everyMs: 60_000 });
   const routes = useResource<Api["ListedRoute"][]>("/routes", { watch: state, pauseMs: 10_000 });
+  const releases = useResource<Api["Release"][]>("/releases", { watch: state.rows, pauseMs: 5000, everyMs: 30_000 });
+  const isUpdating = state.applications.some((row) => row.replaces);
+  const canaries = useResource<Api["Canary"][]>(isUpdating && "/canaries", { everyMs: 5000 });
   const deployments = useMemo(() => find.deploymentProblems(state, now), [state, now]);
   const problems = [
     cluster.data ? find.clusterProblems(cluster.data) : [],
     state.nodes.flatMap(find.nodeProblems),
     deployments,
+    find.releaseProblems(releases.data ?? [], now),
+    canaries.data?.flatMap(find.canaryProblems) ?? [],
     ingress.data?.nodes.flatMap(find.ingressProblems) ?? [],
     certificates.data?.flatMap(find.certificateProblems) ?? [],
     routes.data?.flatMap(find.routeProblems) ?? [],
@@ -37,7 +43,7 @@ function useProblems() {
   ]
     .flat()
     .sort((a, b) => compare(a.tone, b.tone));
-  const error = [cluster, ingress, webhooks, certificates, routes].find((source) => source.error)?.error;
+  const error = [cluster, ingress, webhooks, certificates, routes, releases, canaries].find((source) => source.error)?.error;
   return { problems, error, checked: routes.data && certificates.data && (cluster.data || !can("cluster:read")) };
 }
 
@@ -90,19 +96,26 @@ function Group({ problems }: { problems: find.Problem[] }) {
 }
 
 function Totals() {
-  const { latest, nodes } = useStore(live);
-  const workers = [...latest.values()].filter((row) => row.kind !== "job" && row.status !== "deleted");
+  const { applications, nodes } = useStore(live);
+  const workers = applications.filter((row) => row.kind !== "job" && row.status !== "deleted");
   const ready = nodes.filter((node) => node.status === "ready");
   const usable = ready.filter((node) => node.schedulable);
-  const share = (label: string, value: number, total: number, format = number) => (
-    <Stat label={label} value={format(value)}>
-      of {format(total)}
+  const share = (label: string, value: number, total: number) => (
+    <Stat label={label} value={number(value)}>
+      of {number(total)}
       <Bar value={value} total={total} />
     </Stat>
   );
-  const free = (label: string, kind: "cpu" | "memory", format: (value: number) => string) => {
-    const total = sum(usable, (node) => quantity(node.capacity[kind]));
-    return share(label, Math.max(0, total - sum(usable, (node) => quantity(node.reserved[kind]))), total, format);
+  const uses = [...useUse(nodes).values()];
+  const use = (kind: "cpu" | "memory") => {
+    const share = shareInUse(uses, kind);
+    return (
+      <Stat label={`${NAMES[kind]} in use`} value={share === undefined ? "–" : `${Math.round(100 * share)}%`}>
+        {uses.length < ready.length && `measured on ${uses.length} of ${count(ready.length, "node")}`}
+        <Bar value={share ?? 0} total={1} />
+        <Message text={reservedText(usable, kind)} />
+      </Stat>
+    );
   };
   return (
     <div class="card stats">
@@ -114,8 +127,8 @@ function Totals() {
       {can("nodes:read") && (
         <>
           {share("Nodes ready", ready.length, nodes.length)}
-          {free("Unreserved CPU", "cpu", cores)}
-          {free("Unreserved memory", "memory", bytes)}
+          {use("cpu")}
+          {use("memory")}
         </>
       )}
     </div>
@@ -123,12 +136,12 @@ function Totals() {
 }
 
 export function Now() {
-  const { rows, nodes } = useStore(live);
+  const { applications: rows, nodes } = useStore(live);
   const { problems, error, checked } = useProblems();
   const recent = useMemo(() => rows.toSorted((a, b) => compare(b.updated_at, a.updated_at)).slice(0, SUMMARY_ROWS), [rows]);
   const groups = [...new Set(problems.map((problem) => problem.group))];
   return (
-    <Page title="Now" about="Current problems and free capacity of the cluster.">
+    <Page title="Now" about="Current problems and load of the cluster.">
       <Card title={problems.length ? count(problems.length, "problem") : undefined}>
         {error && <Notice tone="warn" title="Some checks are not available" text={error} />}
         {groups.map((group) => (
@@ -152,7 +165,7 @@ export function Now() {
             <a key={row.id} class="entry" href={linkTo(row)}>
               <strong>{fullName(row)}</strong>
               <Time value={row.updated_at} />
-              <Status {...rowHealth(row)} />
+              <Status {...row.health} />
             </a>
           ))}
         </Card>

@@ -1,7 +1,8 @@
+import type { ComponentChildren } from "preact";
 import { request } from "../api/client";
 import { useResource } from "../api/resource";
 import type { Api, Row } from "../api/types";
-import { bytes, number } from "../format";
+import { bytes, duration, number, percent } from "../format";
 import { statusHealth } from "../state/health";
 import { fullName, linkTo, live } from "../state/live";
 import { useParameter } from "../state/route";
@@ -24,10 +25,41 @@ const condition = (problem: string | null | undefined, label: string) =>
     <Status tone="good" label={label} />
   );
 
+const milliseconds = (ms: number) => (ms < 10 ? `${number(ms)} ms` : duration(ms));
+
+function rateColumns(traffic?: Api["Traffic"]) {
+  const key = ({ namespace, deployment, host, path, listen }: Api["RouteTraffic"] | Api["ListedRoute"]) =>
+    `${namespace}/${deployment} ${listen ?? `${host}${(path ?? "").replace(/\/$/, "")}`}`;
+  const rates = new Map(traffic?.routes.map((rate) => [key(rate), rate]));
+  const cell = (show: (rate: Api["RouteTraffic"]) => ComponentChildren) => (route: Api["ListedRoute"]) => {
+    const rate = rates.get(key(route));
+    return (rate && show(rate)) || "–";
+  };
+  return {
+    Requests: cell(({ requests_per_second: rate }) => `${rate > 0 && rate < 0.1 ? "< 0.1" : number(rate)}/s`),
+    Errors: cell(({ requests_per_second: all, errors_per_second: failed }) =>
+      failed ? <Status tone="warn" label={percent(failed / all)} /> : all > 0 && "0%",
+    ),
+    Latency: cell(
+      ({ p50_ms, p99_ms }) =>
+        typeof p50_ms === "number" && (
+          <>
+            median {milliseconds(p50_ms)}
+            <Message text={`99% within ${milliseconds(p99_ms ?? p50_ms)}`} />
+          </>
+        ),
+    ),
+  };
+}
+
 function Routes() {
+  const traffic = useResource<Api["Traffic"]>("/ingress/traffic", { everyMs: 5000 });
+  const silent = traffic.data?.silent_nodes ?? [];
   const routes = useResource<Api["ListedRoute"][]>("/routes", { watch: useStore(live), pauseMs: 5000 });
   return (
     <Card title="Routes" tools={<Search label="Search routes" />}>
+      {traffic.error && <Notice tone="warn" title="The rates are not available" text={traffic.error} />}
+      {silent.length > 0 && <Notice tone="warn" title={`The rates lack the requests of ${silent.join(", ")}`} />}
       <Loaded from={routes}>
         {(rows) => (
           <Table
@@ -51,12 +83,19 @@ function Routes() {
                   {namespace}/{deployment}
                 </a>
               ),
+              ...rateColumns(traffic.error ? undefined : traffic.data),
               Target: (row) => row.redirect ?? (row.port ? `${row.protocol}, port ${row.port}` : "–"),
               TLS: ({ tls }) => tls ?? "–",
             }}
           />
         )}
       </Loaded>
+      {!!traffic.data?.seconds && !!routes.data?.length && (
+        <p class="card-foot">
+          Rates of the last {traffic.data.seconds} seconds. Errors are responses with a status of 500 or more, and failed
+          connections.
+        </p>
+      )}
     </Card>
   );
 }
@@ -148,7 +187,7 @@ function Addresses({ row }: { row: Row }) {
 }
 
 function Services() {
-  const workers = [...useStore(live).latest.values()].filter((row) => row.kind !== "job" && row.status !== "deleted");
+  const workers = useStore(live).applications.filter((row) => row.kind !== "job" && row.status !== "deleted");
   return (
     <Card title="Services" tools={<Search label="Search services" />}>
       <Table

@@ -3,6 +3,7 @@ import { failOver } from "../api/login";
 import { reloadResources } from "../api/resource";
 import { follow } from "../api/stream";
 import type { Node, Row, Update } from "../api/types";
+import { type Application, applications } from "./applications";
 import { isFailedUpdate } from "./health";
 import { Store } from "./store";
 
@@ -16,10 +17,12 @@ export interface Live {
   rows: Row[];
   /** The current version of each name. */
   latest: Map<string, Row>;
+  /** One entry for each name, in the order of `rows`. */
+  applications: Application[];
   nodes: Node[];
 }
 
-const EMPTY: Live = { loaded: false, rows: [], latest: new Map(), nodes: [] };
+const EMPTY: Live = { loaded: false, rows: [], latest: new Map(), applications: [], nodes: [] };
 export const live = new Store(EMPTY);
 /** Null while the stream works. */
 export const outage = new Store<{ since: number; message: string; forbidden: boolean } | null>(null);
@@ -37,7 +40,8 @@ function merge(old: Live, update: Update): Live {
   const outdated = new Set([...update.removed, ...update.deployments.map((row) => row.id)]);
   const rows = (update.complete ? [] : old.rows.filter((row) => !outdated.has(row.id))).concat(update.deployments);
   rows.sort((a, b) => compare(a.namespace, b.namespace) || compare(a.name, b.name) || rank(a) - rank(b));
-  return { loaded: true, rows, nodes, latest: new Map(rows.map((row) => [fullName(row), row])) };
+  const latest = new Map(rows.map((row) => [fullName(row), row]));
+  return { loaded: true, rows, nodes, latest, applications: applications(rows, latest.values()) };
 }
 
 /** Follows the overview stream until the returned function is called. */

@@ -2,6 +2,7 @@ import type { Api, Node, Row } from "../api/types";
 import { count, duration } from "../format";
 import { isFailedJob, isFailedUpdate, isProblem, rowHealth, type Tone } from "./health";
 import { fullName, type Live, linkTo } from "./live";
+import { newestReleases, type Release, releaseLink } from "./releases";
 
 const DAY_MS = 86_400_000;
 const EXPIRY_WARNING_MS = 14 * DAY_MS;
@@ -49,17 +50,56 @@ export function deploymentProblems({ rows, latest }: Live, now: number): Problem
     .map((row) => {
       const [text, group] = summary(row);
       const output = isFailedJob(row) || [row.status, row.reason].includes("crash_loop_back_off");
+      const current = latest.get(fullName(row));
+      // The old version still answers, so this is no outage.
+      const isServed = isFailedUpdate(row) && current !== row && !!current?.ready;
       return {
-        tone: rowHealth(row).tone,
+        tone: isServed ? "warn" : rowHealth(row).tone,
         group,
         subject: fullName(row),
-        text,
+        text: isServed ? "could not be updated, and runs its previous version" : text,
         detail: row.message === `exited with code ${row.exit_code}` ? null : row.message,
         link: linkTo(row, output ? "logs" : ""),
         action: output ? "View output" : "View cause",
         since: row.updated_at,
       };
     });
+}
+
+/** A failed release counts for one day, or until a user creates a newer one. Its automatic rollback must not hide it. */
+export function releaseProblems(releases: Release[], now: number): Problem[] {
+  const byUsers = releases.filter(({ author, rollback_to }) => author || !rollback_to);
+  const newest = new Map(newestReleases(releases).map((release) => [fullName(release), release]));
+  return newestReleases(byUsers)
+    .filter(({ status, ended_at, created_at }) => status === "failed" && now - Date.parse(ended_at ?? created_at) < DAY_MS)
+    .map((release) => {
+      const last = newest.get(fullName(release));
+      const restored = last !== release && last?.status === "succeeded" && last.rollback_to;
+      return {
+        tone: restored ? "warn" : "bad",
+        group: "releases failed",
+        subject: `Release ${release.number} of ${fullName(release)}`,
+        text: restored ? `failed, and ring has restored release ${restored}` : "failed",
+        detail: release.message,
+        link: `${releaseLink(release)}?to=${release.number}`,
+        action: "View release",
+        since: release.ended_at,
+      };
+    });
+}
+
+export function canaryProblems({ namespace, name, phase }: Api["Canary"]): Problem[] {
+  if (phase !== "awaiting_promotion") return [];
+  return [
+    {
+      tone: "warn",
+      group: "canaries wait for promotion",
+      subject: fullName({ namespace, name }),
+      text: "has a canary that waits for promotion",
+      link: linkTo({ namespace, name }),
+      action: "View canary",
+    },
+  ];
 }
 
 export function nodeProblems(node: Node): Problem[] {

@@ -4,7 +4,7 @@ import { Store } from "./store";
 /** Undefined until the first reply, and null without a login. */
 export const session = new Store<Session | null | undefined>(undefined);
 
-type Resource = "deployments" | "secrets" | "tokens" | "webhooks" | "nodes" | "cluster";
+type Resource = "deployments" | "namespaces" | "secrets" | "tokens" | "webhooks" | "nodes" | "cluster";
 export type Permission = `${Resource}:${"read" | "write"}`;
 
 /** Selects the visible controls. The REST API makes the real decision. */

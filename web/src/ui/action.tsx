@@ -6,9 +6,15 @@ import { outage } from "../state/live";
 import { route } from "../state/route";
 import { can, type Permission } from "../state/session";
 import { Store, useStore } from "../state/store";
-import { Notice } from "./layout";
+import { Loading, Notice } from "./layout";
 
 const TOAST_MS = 5000;
+
+/** What an action would do. Without `run`, there is nothing to confirm. */
+export interface Preview {
+  view: ComponentChildren;
+  run?(): Promise<unknown>;
+}
 
 interface Props {
   label: string;
@@ -17,7 +23,9 @@ interface Props {
   effect: string;
   done: string;
   danger?: boolean;
-  run(form: FormData): Promise<unknown>;
+  run?(form: FormData): Promise<unknown>;
+  /** Takes the place of `run`. The dialog loads it when it opens, and after each change of a field. */
+  preview?(form: FormData): Promise<Preview>;
   /** Form fields. */
   children?: ComponentChildren;
 }
@@ -50,9 +58,31 @@ export function useSubmit(run: (form: FormData) => Promise<unknown>) {
   return { ...state, submit };
 }
 
+/** Only the preview of the current field values counts, so the action does what the dialog shows. */
+function usePreview({ preview }: Props) {
+  const [shown, setShown] = useState<Preview>();
+  const newest = useRef<Promise<Preview>>();
+  async function load(form?: HTMLFormElement | null) {
+    if (!preview || !form) return;
+    setShown(undefined);
+    const loading = preview(new FormData(form)).catch((error) => ({
+      view: <Notice tone="warn" title="This action is not possible now" text={messageOf(error)} />,
+    }));
+    newest.current = loading;
+    const loaded = await loading;
+    if (newest.current === loading) setShown(loaded);
+  }
+  return { shown, load };
+}
+
 function Confirmation({ action }: { action: Props }) {
   const dialog = useRef<HTMLDialogElement>(null);
-  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const { shown, load } = usePreview(action);
+  const run = action.run ?? shown?.run;
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    void load(dialog.current?.querySelector("form"));
+  }, []);
   const close = () => {
     if (!dialog.current) return;
     dialog.current.close();
@@ -60,7 +90,8 @@ function Confirmation({ action }: { action: Props }) {
     if (!document.activeElement?.closest("main")) document.querySelector("main")?.focus();
   };
   const { busy, error, submit } = useSubmit(async (form) => {
-    await action.run(form).catch((failure) => {
+    if (!run) return;
+    await run(form).catch((failure) => {
       if (!dialog.current) toast.set(`${action.label} failed: ${messageOf(failure)}`);
       throw failure;
     });
@@ -69,8 +100,14 @@ function Confirmation({ action }: { action: Props }) {
     reloadResources();
   });
   return (
-    <dialog ref={dialog} aria-labelledby="question" aria-describedby="effect" onCancel={close}>
-      <form onSubmit={submit}>
+    <dialog
+      ref={dialog}
+      class={action.preview ? "wide" : ""}
+      aria-labelledby="question"
+      aria-describedby="effect"
+      onCancel={close}
+    >
+      <form onSubmit={submit} onChange={(event) => load(event.currentTarget)}>
         <h2 id="question">
           {action.label}: {action.subject}
         </h2>
@@ -78,14 +115,17 @@ function Confirmation({ action }: { action: Props }) {
           {action.effect}
         </p>
         {action.children}
+        {action.preview && (shown ? shown.view : <Loading />)}
         {error && <Notice tone="bad" title="The action failed" text={error} />}
         <div class="inline end">
           <button type="button" onClick={close}>
-            {busy ? "Close" : "Cancel"}
+            {busy || (shown && !run) ? "Close" : "Cancel"}
           </button>
-          <button type="submit" class={action.danger ? "danger" : "primary"} aria-disabled={busy}>
-            {action.label}
-          </button>
+          {run && (
+            <button type="submit" class={action.danger ? "danger" : "primary"} aria-disabled={busy}>
+              {action.label}
+            </button>
+          )}
         </div>
       </form>
     </dialog>

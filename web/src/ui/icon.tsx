@@ -8,6 +8,7 @@ const PATHS = {
   info: `${CIRCLE}M10 9.5v4m0-7v.1`,
   now: "M2 10h3.5L8 4l4 12 2.5-6H18",
   deployments: "M10 2l7 4v8l-7 4-7-4V6zM3 6l7 4 7-4m-7 4v8",
+  releases: "M3.5 10a6.5 6.5 0 1 0 2-4.7L3 7.5m0-4v4h4m3-1V10l2.5 1.5",
   logs: "M2.5 3.5h15v13h-15zM6 8l2 2-2 2m5 .5h3",
   jobs: "M3 4.5h14V17H3zM3 8.5h14M7 2.5V6m6-3.5V6",
   nodes: "M3 3h14v5.5H3zM3 11.5h14V17H3zM6 5.8h1m-1 8.4h1",

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { randomInt, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { closeSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -40,6 +40,12 @@ export class Cluster {
     });
     if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${await response.text()}`);
     return response.json();
+  }
+
+  /** Runs a command of the program, and fails unless its exit code is 0. */
+  command(args: string[]): string {
+    const env = { HOME: this.directory, RING_CONFIG_DIR: this.directory, RING_HOST: this.url(), RING_TOKEN: this.token };
+    return execFileSync(PROGRAM, args, { env, encoding: "utf8", stdio: "pipe" });
   }
 
   private run(name: string, args: string[], variables: object = {}) {

@@ -11,8 +11,8 @@ export const BLOCKED = { placement: { constraints: ["disk==nvme"] } };
 /** The next time is months away, so only the tests start runs. */
 export const SCHEDULED = { kind: "job", schedule: `30 2 1 ${((new Date().getMonth() + 3) % 12) + 1} *` };
 
-/** Applies process deployments, and returns the id of the first. */
-export async function apply(cluster: Cluster, specs: Record<string, object>): Promise<string> {
+/** Applies process deployments, and returns the id of the first. `manifest` has further fields of the manifest. */
+export async function apply(cluster: Cluster, specs: Record<string, object>, manifest: object = {}, query = ""): Promise<string> {
   const defaults = {
     namespace: "shop",
     runtime: "process",
@@ -21,7 +21,9 @@ export async function apply(cluster: Cluster, specs: Record<string, object>): Pr
     environment: { TEST_CLUSTER: cluster.directory },
   };
   const deployments = Object.fromEntries(Object.entries(specs).map(([name, spec]) => [name, { name, ...defaults, ...spec }]));
-  return (await cluster.api<Api["ApplyReply"]>("POST", "/deployments", { deployments })).deployments[0]?.id ?? "";
+  return (
+    (await cluster.api<Api["ApplyReply"]>("POST", `/deployments?${query}`, { ...manifest, deployments })).deployments[0]?.id ?? ""
+  );
 }
 
 /** Waits until the name has one version, with these fields. */

@@ -4,13 +4,16 @@ import { follow } from "../../api/stream";
 import type { Api } from "../../api/types";
 
 export const MAX_LINES = 20_000;
-const MAX_CHARACTERS = 16_000_000;
-const SILENCE_MS = 30_000;
-const RENDER_MS = 100;
+export const MAX_CHARACTERS = 16_000_000;
+export const SILENCE_MS = 30_000;
+export const RENDER_MS = 100;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: terminal sequences start with ESC
 const TERMINAL_SEQUENCES = /\x1b\[[0-?]*[ -/]*[@-~]|\r/g;
 
-export type Line = Api["LogLine"] & { number: number };
+export const plainText = (line: string) => line.replace(TERMINAL_SEQUENCES, "");
+
+/** Only the lines of a search have `deployment`. */
+export type Line = Api["LogLine"] & { number: number; deployment?: string | null };
 interface Output {
   lines: Line[];
   state: "Connecting" | "Streaming" | "Interrupted" | "Ended";
@@ -59,7 +62,7 @@ export function useOutput(path: string): Output {
           const line: Api["LogLine"] = JSON.parse(data);
           gaps.delete(line.instance);
           if (line.gap) gaps.set("", "Older output is no longer available.");
-          lines.push({ ...line, line: line.line.replace(TERMINAL_SEQUENCES, ""), number: number++ });
+          lines.push({ ...line, line: plainText(line.line), number: number++ });
         }
         show(name === "end" ? "Ended" : "Streaming");
       },

@@ -4,14 +4,13 @@ import { bytes, number, shortId, words } from "../../format";
 import { type Health, statusHealth } from "../../state/health";
 import { linkTo } from "../../state/live";
 import { can } from "../../state/session";
-import { Icon } from "../../ui/icon";
 import { Card, Empty, Loaded } from "../../ui/layout";
-import { Paged, Table } from "../../ui/table";
-import { Facts, Labels, Message, Status, Time } from "../../ui/values";
+import { Table } from "../../ui/table";
+import { Message, Status, Time } from "../../ui/values";
 import { Schedule } from "../jobs";
+import { Events } from "./events";
+import { Specification } from "./specification";
 import { Timeline } from "./timeline";
-
-const EVENT_TONES = { info: "idle", warning: "warn", error: "bad" } as const;
 
 function instanceHealth({ status, ready, failing_checks, exit_status: exit, stop_cause }: Api["Instance"]): Health {
   if (failing_checks?.length) return { tone: "warn", label: "Unhealthy" };
@@ -81,39 +80,11 @@ function Instances({ row, instances }: { row: Row; instances: Api["Instance"][] 
   );
 }
 
-function Events({ events }: { events: Api["DeploymentEvent"][] }) {
-  return (
-    <Paged items={events.toReversed()} size={8}>
-      {(page) =>
-        page.map(({ id, level = "info", kind, message, timestamp, instance, node }) => (
-          <div key={id} class="entry">
-            <span class={`mark ${EVENT_TONES[level]}`} role="img" aria-label={level}>
-              <Icon name={level === "info" ? "info" : EVENT_TONES[level]} />
-            </span>
-            <div>
-              {words(kind)}{" "}
-              {instance && (
-                <small>
-                  <code>{shortId(instance)}</code>
-                  {node && ` on ${node}`}
-                </small>
-              )}
-              {!kind.endsWith(message) && <Message text={message} />}
-            </div>
-            <Time value={timestamp} />
-          </div>
-        ))
-      }
-    </Paged>
-  );
-}
-
-export function Overview({ row, details, versions }: { row: Row; details: Api["Deployment"]; versions: Row[] }) {
+export function Overview({ row, details, versions }: { row: Row; details: Api["DeploymentDetails"]; versions: Row[] }) {
   const events = useResource<Api["DeploymentEvent"][]>(`/deployments/${row.id}/events?limit=200`, {
     watch: row,
     everyMs: 30_000,
   });
-  const code = (text?: string | null) => text && <code>{text}</code>;
   return (
     <>
       {row.is_schedule ? (
@@ -128,30 +99,9 @@ export function Overview({ row, details, versions }: { row: Row; details: Api["D
       )}
       <div class="columns">
         <Card title="Events">
-          <Loaded from={events}>{(list) => <Events events={list} />}</Loaded>
+          <Loaded from={events}>{(list) => <Events events={list} details={details} />}</Loaded>
         </Card>
-        <Card title="Specification">
-          <Facts
-            values={{
-              Runtime: details.runtime,
-              Image: code(details.image),
-              Digest: code(details.image_digest),
-              Command: code(details.command?.join(" ")),
-              Indexes: Object.entries(details.indexes ?? {})
-                .map(([state, total]) => `${number(total)} ${state}`)
-                .join(", "),
-              Scaling: details.autoscale && "Automatic",
-              Ports: details.ports?.map((port) => `${port.published} → ${port.target}`).join(", "),
-              "Virtual IP": code(details.virtual_ip),
-              "Health checks": details.health_checks?.map((check) => check.type).join(", "),
-              Conditions: details.conditions?.map(words).join(", "),
-              Restarts: String(row.restarts),
-              Labels: <Labels labels={details.labels} />,
-              Created: <Time value={details.created_at} />,
-              Id: code(details.id),
-            }}
-          />
-        </Card>
+        <Specification row={row} details={details} />
       </div>
     </>
   );

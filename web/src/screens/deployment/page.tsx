@@ -1,36 +1,31 @@
 import { request } from "../../api/client";
 import { useResource } from "../../api/resource";
-import type { Api, Row } from "../../api/types";
+import type { Api } from "../../api/types";
 import { capital } from "../../format";
+import type { Application } from "../../state/applications";
 import { isFailedJob, isFailedUpdate, rowHealth, statusHealth } from "../../state/health";
 import { fullName, linkTo, live } from "../../state/live";
+import { releaseLink } from "../../state/releases";
 import { useParameter } from "../../state/route";
 import { useStore } from "../../state/store";
 import { Action } from "../../ui/action";
 import { Card, Empty, Loaded, Needs, Notice, Page, ReadOnly, Tabs } from "../../ui/layout";
 import { Status } from "../../ui/values";
+import { CanaryActions, CanaryCard, useCanaries } from "../canary";
 import { kindOf } from "../deployments";
 import { Logs } from "./logs";
 import { Overview } from "./overview";
+import { Rollback } from "./rollback";
 import { Shell } from "./shell";
 
-function Actions({ row, details }: { row: Row; details?: Api["Deployment"] }) {
+function Actions({ row, details }: { row: Application; details?: Api["Deployment"] }) {
   const common = { subject: fullName(row), needs: "deployments:write" } as const;
   const post = (action: string, body?: object) => request("POST", `/deployments/${row.id}/${action}`, body);
   const worker = row.kind !== "job";
   return (
     <>
       <ReadOnly without={common.needs} />
-      {(details?.has_previous || details?.rollout === "progressing") && (
-        <Action
-          {...common}
-          label="Roll back"
-          danger
-          effect="ring returns to the previous specification, or cancels a rolling update in progress."
-          done="Rollback started"
-          run={() => post("rollback")}
-        />
-      )}
+      {(details?.has_previous || row.replaces || row.failedUpdate) && <Rollback application={row} />}
       {isFailedJob(row) && details?.indexes && (
         <Action
           {...common}
@@ -55,7 +50,7 @@ function Actions({ row, details }: { row: Row; details?: Api["Deployment"] }) {
           label="Restart"
           effect={
             details?.health_checks?.length
-              ? "ring replaces all instances. If a rolling update is possible, it replaces one at a time."
+              ? "ring replaces all instances. If a rolling update is possible, the service stays available."
               : "Without health checks, ring replaces all instances at once. This interrupts the service."
           }
           done="Restart started"
@@ -80,12 +75,26 @@ function Actions({ row, details }: { row: Row; details?: Api["Deployment"] }) {
   );
 }
 
+function RunningCanary({ namespace, name }: { namespace: string; name: string }) {
+  const { data, error } = useCanaries(namespace);
+  const canary = data?.find((candidate) => candidate.name === name);
+  if (!canary) return null;
+  return (
+    <>
+      {error && <Notice tone="warn" title="The counts of the canary may be outdated" text={error} />}
+      <CanaryCard canary={canary} title="Canary">
+        <CanaryActions canary={canary} />
+      </CanaryCard>
+    </>
+  );
+}
+
 export function Deployment({ namespace, name, tab }: { namespace: string; name: string; tab: string }) {
-  const { rows, latest } = useStore(live);
+  const { rows, latest, applications } = useStore(live);
   const id = useParameter("id");
   const versions = rows.filter((row) => row.name === name && row.namespace === namespace);
   const row = versions.find((version) => version.id === id) ?? latest.get(fullName({ namespace, name }));
-  const details = useResource<Api["Deployment"]>(!!row && `/deployments/${row.id}`, { watch: row });
+  const details = useResource<Api["DeploymentDetails"]>(!!row && `/deployments/${row.id}`, { watch: row });
   if (!row)
     return (
       <Page title={name}>
@@ -97,7 +106,9 @@ export function Deployment({ namespace, name, tab }: { namespace: string; name: 
       </Page>
     );
   const failedUpdate = versions.find((version) => version.parent_id === row.id && isFailedUpdate(version));
-  const health = rowHealth(row);
+  const application = applications.find((candidate) => candidate.id === row.id);
+  const health = application?.health ?? rowHealth(row);
+  const { ready, desired } = application ?? row;
   const instances = details.data?.instances ?? [];
   return (
     <Page
@@ -106,10 +117,16 @@ export function Deployment({ namespace, name, tab }: { namespace: string; name: 
       about={
         <>
           {capital(kindOf(row))} in <a href={`#/deployments?namespace=${namespace}`}>{namespace}</a>
-          {row.kind !== "job" && ` · ${row.ready} of ${row.desired} ready`}
+          {row.kind !== "job" && ` · ${ready} of ${desired} ready`}
+          {details.data?.release && (
+            <>
+              {" · release "}
+              <a href={releaseLink({ namespace, name: details.data.release })}>{details.data.release}</a>
+            </>
+          )}
         </>
       }
-      actions={row.status !== "deleted" && latest.get(fullName(row)) === row && <Actions row={row} details={details.data} />}
+      actions={row.status !== "deleted" && application && <Actions row={application} details={details.data} />}
     >
       {!row.is_schedule && (
         <Tabs
@@ -118,7 +135,7 @@ export function Deployment({ namespace, name, tab }: { namespace: string; name: 
         />
       )}
       {failedUpdate && (
-        <Notice tone="bad" title="The last update failed, so this version remains" text={failedUpdate.message}>
+        <Notice tone="warn" title="The last update failed, so this version remains" text={failedUpdate.message}>
           <a href={linkTo(failedUpdate, "logs")}>View output</a>
         </Notice>
       )}
@@ -137,6 +154,7 @@ export function Deployment({ namespace, name, tab }: { namespace: string; name: 
           {isFailedJob(row) && tab !== "logs" && <a href={linkTo(row, "logs")}>View output</a>}
         </Notice>
       )}
+      {!tab && versions.length > 1 && <RunningCanary namespace={namespace} name={name} />}
       {tab === "logs" ? (
         <Logs row={row} instances={instances} />
       ) : (

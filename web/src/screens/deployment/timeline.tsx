@@ -1,6 +1,6 @@
 import type { Api, Row } from "../../api/types";
 import { clock, duration, shortId } from "../../format";
-import { rowHealth, statusHealth } from "../../state/health";
+import { isFailedUpdate, rowHealth, statusHealth } from "../../state/health";
 import { linkTo } from "../../state/live";
 import { useStore } from "../../state/store";
 import { Card } from "../../ui/layout";
@@ -25,6 +25,12 @@ function phases(instance: Api["Instance"], { details, events }: Props) {
   const ready = time(events.find((event) => event.instance === instance.id && event.kind === "instance_ready")?.timestamp);
   const done = details.kind === "job" ? ended : (ready ?? (instance.ready || ended ? started : undefined));
   return { instance, placed, started, done: Math.max(started, done ?? Date.now()) };
+}
+
+function versionName(row: Row, { id, created_at }: Api["Deployment"]): string {
+  if (row.id === id) return "This version";
+  if (isFailedUpdate(row)) return "Failed update";
+  return Date.parse(row.created_at) < Date.parse(created_at) ? "Earlier version" : "Newer version";
 }
 
 /** Shows where the instances spend their time, on a common axis. */
@@ -62,7 +68,7 @@ export function Timeline(props: Props) {
         versions.map((row) => (
           <a key={row.id} class="entry" href={linkTo(row)}>
             <strong>
-              {row.id === details.id ? "This version" : "Other version"} <code>{row.image || shortId(row.id)}</code>
+              {versionName(row, details)} <code>{row.image || shortId(row.id)}</code>
             </strong>
             <small>
               {row.ready} of {row.desired} ready
