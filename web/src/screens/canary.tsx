@@ -18,6 +18,8 @@ const PHASES: Record<Canary["phase"], Health> = {
   promoted: { tone: "good", label: "Promoted" },
 };
 
+export const canPromote = ({ phase }: Canary) => phase === "observing" || phase === "awaiting_promotion";
+
 /** The counts are not part of the state, so the overview stream does not announce their changes. */
 export const useCanaries = (namespace: string | false) =>
   useResource<Canary[]>(namespace && `/canaries?namespace=${encodeURIComponent(namespace)}`, { everyMs: 2000 });
@@ -89,7 +91,7 @@ export function CanaryActions({ canary }: { canary: Canary }) {
         done="Canary aborted"
         run={() => post("rollback")}
       />
-      {canary.phase !== "promoted" && (
+      {canPromote(canary) && (
         <Action
           {...common}
           label="Promote"

@@ -122,7 +122,7 @@ function Form({ query, onSearch }: { query: URLSearchParams; onSearch(): void })
       </label>
       <label>
         Deployments
-        <input name="deployment" placeholder="All, also deleted ones" defaultValue={value("deployment")} />
+        <input name="deployment" placeholder="All, also deleted" defaultValue={value("deployment")} />
       </label>
       <label>
         Period

@@ -10,7 +10,7 @@ import { Select } from "../../ui/filters";
 import { Card, Empty, Loaded, Notice, Page, ReadOnly } from "../../ui/layout";
 import { Table } from "../../ui/table";
 import { Message, Status } from "../../ui/values";
-import { CanaryCard, useCanaries } from "../canary";
+import { CanaryCard, canPromote, useCanaries } from "../canary";
 import { statusCell } from "../deployments";
 import { AbortAction, PromoteAction, RollbackAction } from "./actions";
 import { ReleaseChanges } from "./changes";
@@ -122,7 +122,9 @@ function Content({ newest, history, error }: { newest: Release; history: Release
         <>
           <ReadOnly without="deployments:write" />
           {isRunning && <AbortAction newest={newest} history={history} />}
-          {isRunning && undecided.length > 0 && <PromoteAction newest={newest} canaries={undecided} />}
+          {isRunning && undecided.length > 0 && undecided.every(canPromote) && (
+            <PromoteAction newest={newest} canaries={undecided} />
+          )}
           {!isRunning && history.length > 1 && <RollbackAction newest={newest} history={history} />}
         </>
       }
