@@ -7,6 +7,7 @@
 //! * [`model`]: a sequential model of the deployment API, to check concurrent requests.
 //! * [`network`]: a lab cluster with the cluster network.
 //! * [`ingress`], [`authority`]: ingress nodes in such a cluster, and certificates for them.
+//! * [`traffic`]: requests from many client addresses, with the version that has answered each one.
 //! * [`postgres`]: a database image, and a client that records each acknowledged transaction.
 //! * [`sim`]: a simulation of a complete cluster in one thread, from a seed.
 //! * [`cluster`]: control nodes and agents as `ring` processes, on loopback or in a lab.
@@ -35,6 +36,7 @@ pub mod process;
 pub mod report;
 pub mod sim;
 pub mod terminal;
+pub mod traffic;
 pub mod wait;
 pub mod work;
 
