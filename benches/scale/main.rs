@@ -11,7 +11,7 @@ use ring_benches::fleet::{self, FleetOptions};
 use ring_benches::load::LoadDurations;
 use ring_benches::machine::Machine;
 use ring_benches::table::Table;
-use ring_benches::{etcd::Etcd, failover, ingress, jobs, memory, network, out, start, swarm};
+use ring_benches::{etcd::Etcd, failover, ingress, jobs, memory, network, out, search, services, start, swarm};
 use tokio::runtime::Runtime;
 
 /// The agents of the fleet run in this process, so it uses the allocator of `ring`.
@@ -41,6 +41,12 @@ enum Figure {
     Network,
     /// The ingress, compared with nginx, HAProxy and Caddy (needs root)
     Ingress,
+    /// A rolling update under load, compared with Docker Swarm (needs root and HAProxy)
+    Update,
+    /// Costs of canary weights, and the time until a bad version loses its traffic, compared with Docker Swarm (needs the same)
+    Canary,
+    /// A search in the output on three nodes, compared with `docker service logs | grep` (needs root)
+    Search,
 }
 
 /// Measure clusters of `ring` processes on this machine
@@ -91,6 +97,24 @@ struct Arguments {
     /// Kinds of traffic through the proxies
     #[arg(long, value_delimiter = ',', value_parser = ingress::TRAFFIC, default_values = ingress::TRAFFIC)]
     traffic: Vec<String>,
+    /// Number of replicas in the rolling update
+    #[arg(long, default_value_t = 20)]
+    replicas: usize,
+    /// Number of replicas that the rolling update replaces at the same time
+    #[arg(long, default_value_t = 5)]
+    parallelism: usize,
+    /// Requests per second during the rolling update and the bad canary
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
+    rate: u32,
+    /// Number of short measurements of each route for the costs of canary weights
+    #[arg(long, default_value_t = 40)]
+    slices: usize,
+    /// Megabytes of output for the search
+    #[arg(long, default_value_t = 500)]
+    megabytes: usize,
+    /// Run as an instance of the measured service
+    #[arg(long, hide = true)]
+    serve: bool,
     /// An argument that `cargo bench` adds for every benchmark
     #[arg(long, hide = true)]
     bench: bool,
@@ -98,6 +122,9 @@ struct Arguments {
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
+    if arguments.serve {
+        return services::server::run();
+    }
     let machine = Machine::inspect()?;
     let binary = ring_testkit::cli::binary().context("the release build is missing: run `cargo build --release` first")?;
     let runtime = Runtime::new()?;
@@ -135,7 +162,15 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Ingress => ingress::measure(&arguments.proxies, &arguments.traffic, arguments.rounds)?.into_iter().collect(),
         Figure::Fleet => vec![fleet::measure(runtime, &fleet_options(arguments))?],
         Figure::Indexes => fleet::indexes::measure(runtime)?,
+        Figure::Update => services::update::measure(&service_options(arguments))?.into_iter().collect(),
+        Figure::Canary => services::canary::measure(&service_options(arguments), arguments.slices)?,
+        Figure::Search => search::measure(arguments.megabytes, arguments.rounds)?.into_iter().collect(),
     })
+}
+
+fn service_options(arguments: &Arguments) -> services::Options {
+    let &Arguments { replicas, parallelism, rate, rounds, .. } = arguments;
+    services::Options { replicas, parallelism, rate, rounds }
 }
 
 fn fleet_options(arguments: &Arguments) -> FleetOptions {

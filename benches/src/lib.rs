@@ -18,6 +18,8 @@ pub mod memory;
 pub mod network;
 pub mod out;
 pub mod ring;
+pub mod search;
+pub mod services;
 pub mod start;
 pub mod stats;
 pub mod swarm;
