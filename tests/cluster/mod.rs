@@ -30,6 +30,7 @@ mod outdated_copy;
 mod parallel_jobs;
 mod plan_and_output;
 mod rebalance;
+mod releases;
 mod removal;
 mod restart;
 mod rollouts;

@@ -1,5 +1,7 @@
 //! Tests private registries: all sources of credentials, wrong credentials, changed tags, and registries that do not respond.
 
+mod releases;
+
 use std::path::Path;
 
 use ring_testkit::cluster::Options;

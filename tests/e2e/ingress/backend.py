@@ -1,10 +1,19 @@
 """An HTTP and WebSocket server. After SIGTERM, it closes idle connections and finishes its requests."""
-import asyncio, base64, hashlib, json, os, pathlib, signal
+import asyncio, base64, hashlib, itertools, json, os, pathlib, signal
 
 PAGE = pathlib.Path(__file__).with_name("page.html").read_bytes()
 IDENTITY = {"name": os.environ["NAME"], "version": os.environ["VERSION"]}
 stopping = asyncio.Event()
 idle, handlers = set(), set()
+forwarded = itertools.count(1)
+
+
+def fails(headers):
+    """Only requests through the ingress fail, so the instance stays ready. The file FAULTS contains their share in percent."""
+    if "FAULTS" not in os.environ or "x-forwarded-for" not in headers:
+        return False
+    percent = int(pathlib.Path(os.environ["FAULTS"]).read_text())
+    return next(forwarded) * percent % 100 < percent
 
 
 async def websocket(reader, writer, key):
@@ -38,7 +47,9 @@ async def serve_requests(reader, writer):
         reply = json.dumps({**IDENTITY, "path": path, "headers": headers, "body": body.decode()}).encode()
         kind, reply = (b"text/html", PAGE) if path == "/page" else (b"application/json", reply)
         close = b"Connection: close\r\n" if stopping.is_set() else b""
-        writer.write(b"HTTP/1.1 200 OK\r\nContent-Type: %s\r\nContent-Length: %d\r\n%s\r\n%s" % (kind, len(reply), close, reply))
+        status = b"500 Internal Server Error" if fails(headers) else b"200 OK"
+        head = b"HTTP/1.1 %s\r\nVersion: %s\r\n" % (status, IDENTITY["version"].encode())
+        writer.write(b"%sContent-Type: %s\r\nContent-Length: %d\r\n%s\r\n%s" % (head, kind, len(reply), close, reply))
 
 
 async def serve(reader, writer):

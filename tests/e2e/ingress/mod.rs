@@ -2,6 +2,7 @@
 
 mod availability;
 mod browser;
+mod canaries;
 mod certificates;
 mod load;
 mod pebble;
