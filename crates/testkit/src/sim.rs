@@ -11,6 +11,7 @@
 //! * failing health checks, and processor loads that change the number of instances
 //! * clients that apply, scale, update, roll back and delete deployments with dependencies
 //! * schedules, parallel jobs and concurrency groups, in separate histories with long outages and clock jumps
+//! * releases with canaries, in separate histories with an election at each step
 //! * databases on hosts with broken engines and disks, and hosts that are cloned, wiped, restored or pruned, in separate histories
 //!
 //! Each step compares the invariants with the real executions on the simulated hosts. At the end there are no more faults, and
@@ -32,6 +33,7 @@ mod mutate;
 mod network;
 mod readiness;
 mod recovery;
+mod releases;
 mod rng;
 mod rollouts;
 mod run;
@@ -40,4 +42,5 @@ mod secrets;
 
 pub use broken::{HostHistory, run_broken_hosts};
 pub use jobs::{Delivery, JobHistory, Scenario, run_jobs};
+pub use releases::{Course, ReleaseHistory, ReleaseScenario, run_releases};
 pub use run::{Mutation, Options, Summary, Violation, run};

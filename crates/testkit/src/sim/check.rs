@@ -120,6 +120,7 @@ impl Sim {
     /// Checks the changes of one log entry.
     pub(crate) fn check_commit(&mut self, before: &State, after: &State, keys: &[RowKey], planned: bool) -> Checked {
         self.check_rollouts(before, after, keys, planned)?;
+        self.check_releases(before, after, keys)?;
         self.check_dependencies(before, after, keys)?;
         self.check_scales(before, after, keys)?;
         self.check_schedules(before, after, keys)?;
@@ -249,7 +250,9 @@ impl Sim {
         let deployments = || state.deployments().find_map(|deployment| self.find_problem(state, deployment));
         let remains = || (0..self.agents.len()).find_map(|node| self.orphans(state, node));
         let moving = || state.migrating_instances().next().map(|instance| format!("a migration has not ended: {instance:?}"));
-        busy.or_else(nodes).or_else(moving).or_else(deployments).or_else(remains)
+        let releases =
+            || state.releases().find(|one| one.is_progressing()).map(|one| format!("release {} has not ended", one.number));
+        busy.or_else(nodes).or_else(moving).or_else(deployments).or_else(releases).or_else(remains)
     }
 
     /// Describes a deployment and its instances, for error messages.

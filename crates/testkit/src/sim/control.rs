@@ -83,7 +83,7 @@ pub(crate) struct Control {
     next_session: u64,
 }
 
-struct Ids<'r>(&'r mut Rng);
+pub(super) struct Ids<'r>(pub(super) &'r mut Rng);
 
 impl IdSource for Ids<'_> {
     fn instance(&mut self) -> InstanceId {
@@ -113,6 +113,12 @@ impl Control {
     /// Returns the state after the last committed entry.
     pub(crate) fn tip(&self) -> &State {
         &self.states[self.states.len() - 1]
+    }
+
+    /// Returns the times of the leader at this time of the simulation, if there is a leader.
+    pub(crate) fn plan_time(&self, now: i64) -> Option<PlanTime> {
+        let now = Timestamp(now + self.skew).max(self.tip().clock());
+        self.leader.map(|_| PlanTime { now, leading_since: self.leading_since })
     }
 
     pub(crate) fn new_session(&mut self, node: usize, member: usize) -> u64 {

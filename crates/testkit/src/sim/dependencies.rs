@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Deployment, RowKey, State};
-use ring_types::{DependencyCondition, DeploymentId, DeploymentStatus, Goal, InstanceState, Name, Revision};
+use ring_types::{Dependency, DependencyCondition, DeploymentId, DeploymentStatus, Goal, InstanceState, Name, Revision};
 
 use super::run::Sim;
 
@@ -37,12 +37,17 @@ fn key(name: &Name, condition: DependencyCondition) -> (Name, &'static str) {
     (name.clone(), condition.as_str())
 }
 
+/// Returns the dependencies without those on jobs that a rollback does not run.
+fn required(deployment: &Deployment) -> impl Iterator<Item = &Dependency> {
+    deployment.spec.depends_on.iter().filter(|one| !deployment.membership.skipped_dependencies.contains(&one.deployment))
+}
+
 /// Returns true if a deployment has never started and has an unfulfilled dependency.
 pub(crate) fn waits(state: &State, deployment: &Deployment) -> bool {
     let spec = &deployment.spec;
     let missing =
         |name: &str, condition| Name::new(name).is_ok_and(|name| !is_fulfilled(state, &spec.namespace, &name, condition));
-    !deployment.released && spec.depends_on.iter().any(|one| missing(&one.deployment, one.condition))
+    !deployment.released && required(deployment).any(|one| missing(&one.deployment, one.condition))
 }
 
 impl Sim {
@@ -86,7 +91,7 @@ impl Sim {
         if before.deployment(deployment.id).is_some_and(|was| was.released) {
             return Ok(());
         }
-        for one in &deployment.spec.depends_on {
+        for one in required(deployment) {
             let Ok(name) = Name::new(&one.deployment) else { continue };
             let since = there.made.get(&deployment.id);
             let was = there.last.get(&key(&name, one.condition)).is_some_and(|last| Some(last) >= since);

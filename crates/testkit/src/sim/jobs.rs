@@ -84,11 +84,11 @@ pub fn run_jobs(options: Options, scenario: Scenario) -> Result<JobHistory, Box<
     simulate(options, |sim| sim.run_scenario(scenario)).map(|sim| JobHistory { summary: sim.summary, ..sim.jobs.history })
 }
 
-fn name(text: &str) -> Result<Name, String> {
+pub(super) fn name(text: &str) -> Result<Name, String> {
     Name::new(text).map_err(|error| error.to_string())
 }
 
-fn job_spec(text: &str) -> Result<Specification, String> {
+pub(super) fn job_spec(text: &str) -> Result<Specification, String> {
     let mut spec = Specification::new(name("ns")?, name(text)?, Kind::Job, RuntimeKind::Docker, "image");
     spec.restart = RestartPolicy { max: RestartPolicy::UNLIMITED, backoff: Span(200), max_backoff: Span(5000) };
     Ok(spec)
@@ -109,7 +109,7 @@ impl Sim {
                 self.add_schedule(5, Overlap::Allow, Span::ZERO)?;
                 // The clock of the leader can be one second ahead.
                 self.advance(1_003_900)?;
-                self.elect_at_step(step, delivery)?;
+                self.elect_before(|state| state.deployments().any(|job| job.is_finished_job()), 9000, step, delivery)?;
                 self.advance(1_013_000)?;
             }
             Scenario::Outage { duration, jump, catch_up } => {
@@ -138,7 +138,7 @@ impl Sim {
     }
 
     /// Repeats a request of a client. Adds long outages and clock jumps to the usual faults.
-    fn with_faults(&mut self, request: fn(&mut Self) -> Checked) -> Checked {
+    pub(super) fn with_faults(&mut self, request: fn(&mut Self) -> Checked) -> Checked {
         let end = self.now + self.options.chaos.0 as i64;
         while self.now < end {
             request(self)?;

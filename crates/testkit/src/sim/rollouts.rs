@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ring_state::{Deployment, Instance, RolloutPhase, RowKey, State};
 use ring_types::{Goal, InstanceState, Name, StopCause, UpdateParallelism};
 
+use super::releases::{is_side_by_side, is_withdrawn};
 use super::run::Sim;
 
 type Checked = Result<(), String>;
@@ -105,7 +106,8 @@ fn parallelism(deployment: &Deployment) -> u32 {
 fn check_instance_count(before: &State, state: &State, name: &(Name, Name)) -> Checked {
     check_exclusive(state, name)?;
     let one_by_one = |d: &Deployment| d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
-    if !all(state, name).any(one_by_one) {
+    // The checks of releases limit the instances of a canary.
+    if !all(state, name).any(one_by_one) || all(before, name).chain(all(state, name)).any(is_side_by_side) {
         return Ok(());
     }
     let wanted =
@@ -158,7 +160,7 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
     let told = old.goal == Goal::Run && new.goal > Goal::Run && new.stop_cause == Some(StopCause::Superseded);
     let Some(was) = before.deployment(deployment.id) else { return Ok(()) };
     let going = deployment.deleting && !failed(deployment);
-    if !told || !before.serves(old, was) || going || deployment.is_replaced_run() {
+    if !told || !before.serves(old, was) || going || deployment.is_replaced_run() || is_withdrawn(deployment) {
         return Ok(());
     }
     let name = named(deployment);

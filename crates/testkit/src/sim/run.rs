@@ -14,6 +14,7 @@ use super::data::UserData;
 use super::host::Hosts;
 use super::jobs::Jobs;
 use super::network::{ToAgent, ToControl};
+use super::releases::Releases;
 use super::rng::Rng;
 
 /// The number of nodes.
@@ -68,6 +69,8 @@ pub enum Mutation {
     CompleteEarly,
     /// The leader never ends a rolling update.
     NeverEndRollout,
+    /// The leader never ends a release.
+    NeverEndRelease,
     /// The leader ignores dependencies.
     IgnoreDependencies,
     /// Autoscaling exceeds its limits, and the state machine accepts this.
@@ -179,6 +182,7 @@ pub(crate) enum Event {
     CatchUp { member: usize, revision: usize },
     Lead { term: u64 },
     Timers,
+    Releases,
     Leases { term: u64 },
     Scale { term: u64 },
 }
@@ -200,6 +204,7 @@ pub(crate) struct Sim {
     pub(crate) checks: Checks,
     pub(crate) summary: Summary,
     pub(crate) jobs: Jobs,
+    pub(crate) releases: Releases,
     pub(crate) broken: Broken,
     pub(crate) data: UserData,
     pub(crate) queue: BTreeMap<(i64, u64), Box<Event>>,
@@ -249,6 +254,7 @@ impl Sim {
             checks: Checks::default(),
             summary: Summary::default(),
             jobs: Jobs::default(),
+            releases: Releases::default(),
             broken: Broken::default(),
             data: UserData::default(),
             queue: BTreeMap::new(),
@@ -330,6 +336,7 @@ impl Sim {
             Event::CatchUp { member, revision } => self.catch_up(member, revision),
             Event::Lead { term } => self.plan_and_check(term)?,
             Event::Timers => self.check_timers()?,
+            Event::Releases => self.continue_releases()?,
             Event::Leases { term } => self.check_leases(term),
             Event::Scale { term } => self.scale(term),
         }

@@ -1,4 +1,6 @@
-//! Replaces the leader at a chosen step of a run.
+//! Replaces the leader at a chosen step of a run or a release.
+
+use ring_state::State;
 
 use crate::sim::check::{Checked, ensure};
 use crate::sim::network::{ToAgent, ToControl};
@@ -27,6 +29,7 @@ fn is_step(event: &Event) -> bool {
     !matches!(
         event,
         Event::Timers
+            | Event::Releases
             | Event::Leases { .. }
             | Event::Scale { .. }
             | Event::AgentTurn(_)
@@ -45,11 +48,11 @@ impl Sim {
         self.after(delay, Event::Elect);
     }
 
-    /// Crashes the leader after a number of steps. The leader stays if the first run finishes earlier.
-    pub(super) fn elect_at_step(&mut self, step: usize, delivery: Delivery) -> Checked {
-        let (mut steps, deadline) = (0, self.now + 9000);
-        while !self.control.tip().deployments().any(|job| job.is_finished_job()) {
-            ensure(self.now < deadline, || "the first run has not ended".to_owned())?;
+    /// Crashes the leader after a number of steps. The leader stays if `end` is true earlier, which may take `limit` milliseconds.
+    pub(crate) fn elect_before(&mut self, end: impl Fn(&State) -> bool, limit: i64, step: usize, delivery: Delivery) -> Checked {
+        let (mut steps, deadline) = (0, self.now + limit);
+        while !end(self.control.tip()) {
+            ensure(self.now < deadline, || format!("the scenario has not ended: {:?}", self.find_unrecovered()))?;
             let Some(entry) = self.queue.first_entry() else { break };
             self.now = entry.key().0;
             steps += usize::from(is_step(entry.get()));
