@@ -9,7 +9,7 @@ use ring_types::{ErrorRate, NodeId, Timestamp};
 
 use crate::messages::canary as messages;
 
-/// A canary with fewer requests never fails because of its errors.
+/// A canary with fewer requests fails only in the last check, because more requests can still change its share of errors.
 pub const MIN_REQUESTS: u64 = 100;
 
 /// A canary with fewer errors never fails because of them.
@@ -36,8 +36,9 @@ pub fn judge(state: &State, child: &Deployment, observation: &Observation, now: 
 
     // An old version without a ready instance has no errors only because it has no requests.
     let can_compare = state.serving_count(parent) > 0;
-    let checks = [(observation.recent, MARGIN), (observation.total, if is_last_check { FINAL_MARGIN } else { MARGIN })];
-    let failed = checks.into_iter().find(|(compared, margin)| can_compare && is_worse(*compared, policy.max_error_rate, *margin));
+    let during = [observation.recent, observation.total].into_iter().filter(|compared| compared.canary.requests >= MIN_REQUESTS);
+    let mut checks = during.map(|compared| (compared, MARGIN)).chain(is_last_check.then_some((observation.total, FINAL_MARGIN)));
+    let failed = checks.find(|(compared, margin)| can_compare && is_worse(*compared, policy.max_error_rate, *margin));
     if let Some((compared, _)) = failed {
         return decide(CanaryStep::FailErrors, messages::too_many_errors(compared, policy.max_error_rate));
     }
@@ -59,5 +60,5 @@ fn is_worse(Comparison { canary, previous }: Comparison, limit: ErrorRate, margi
     let rate = |counts: Counts| counts.error_rate().unwrap_or(0.0).min(1.0);
     let variance = |counts: Counts| rate(counts) * (1.0 - rate(counts)) / counts.requests.max(1) as f64;
     let lower_bound = rate(canary) - rate(previous) - margin * (variance(canary) + variance(previous)).sqrt();
-    canary.requests >= MIN_REQUESTS && canary.errors >= MIN_ERRORS && lower_bound > limit.fraction()
+    canary.errors >= MIN_ERRORS && lower_bound > limit.fraction()
 }
