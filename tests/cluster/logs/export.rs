@@ -42,9 +42,9 @@ fn each_line_reaches_a_collector_after_an_outage_and_restarts_of_the_agent() {
         cluster.wait_status(&cluster.apply_one(deployment).unwrap(), "completed").unwrap();
         cluster.cli().ok(["deployment", "delete", &format!("test/{name}")]).unwrap();
     }
-    let deployments = || cluster.get_any("/deployments").ok().and_then(|list| list.as_array().map(Vec::len));
-    wait::until(IN_TIME, "the removal of the jobs", || deployments() == Some(1)).unwrap();
-    assert_eq!(fs::read_dir(agent.data_dir().join("agent/log-archive")).unwrap().count(), 1, "only one job allows the archive");
+    let entries = |folder: &str| fs::read_dir(agent.data_dir().join(folder)).map_or(0, Iterator::count);
+    wait::until(IN_TIME, "the removal of the jobs", || entries("agent/process") == 1).unwrap();
+    assert_eq!(entries("agent/log-archive"), 1, "only one job allows the archive");
     agent.wait_log("cannot export", IN_TIME).unwrap();
     agent.kill9().unwrap();
 

@@ -82,9 +82,12 @@ async fn a_canary_with_errors_fails_while_it_waits_for_a_person() {
 async fn a_promotion_waits_for_the_report_of_a_silent_node() {
     let trial = Trial::start(Some(Span(1))).await;
     assert_eq!(trial.observe(|_| true).await.silent, [trial.node]);
-    assert!(trial.fake.state().deployment(trial.canary).unwrap().is_canary());
+    let canary = |state: &ring_state::State| state.deployment(trial.canary)?.canary();
+    // An earlier report would be outdated when the instance becomes ready.
+    trial.fake.wait_until(|state| canary(state).is_some_and(|canary| canary.ready_at.is_some())).await;
+    let promoted_at = |state: &ring_state::State| canary(state)?.promoted_at;
+    assert_eq!(promoted_at(&trial.fake.state()), None);
     trial.report(0, 0);
-    let promoted_at = |state: &ring_state::State| state.deployment(trial.canary)?.canary()?.promoted_at;
     trial.fake.wait_until(|state| promoted_at(state).is_some()).await;
     trial.controllers.shutdown().await;
 }
