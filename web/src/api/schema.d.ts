@@ -15,7 +15,17 @@ export interface components {
             outcome: components["schemas"]["ApplyOutcome"];
             warnings?: string[];
         };
-        ApplyAnswer: components["schemas"]["ApplyReply"] | components["schemas"]["PlanReply"];
+        AppliedRelease: {
+            created: boolean;
+            left?: components["schemas"]["ReleaseChange"][];
+            name: string;
+            namespace: string;
+            number: number;
+        };
+        ApplyAnswer: components["schemas"]["ApplyDetails"] | components["schemas"]["PlanDetails"];
+        ApplyDetails: components["schemas"]["ApplyReply"] & {
+            release?: components["schemas"]["AppliedRelease"] | null;
+        };
         ApplyOutcome: "created" | "updated" | "replaced" | "restored" | "unchanged";
         ApplyReply: {
             deployments: components["schemas"]["Applied"][];
@@ -601,6 +611,7 @@ export interface components {
             namespaces?: {
                 [key: string]: components["schemas"]["ManifestNamespace"] | null;
             };
+            release?: components["schemas"]["ManifestRelease"] | (string | number);
         };
         ManifestAmounts: {
             cpu?: string | number;
@@ -610,6 +621,13 @@ export interface components {
             max: number;
             min: number;
             target_cpu: number;
+        };
+        ManifestCanary: {
+            duration?: string;
+            keep_previous?: string;
+            max_error_rate?: string;
+            replicas?: number | string;
+            weight?: number;
         };
         ManifestConcurrency: {
             group: string | number;
@@ -663,6 +681,7 @@ export interface components {
             } | (string | {
                 [key: string]: string | number | boolean | null;
             })[];
+            logs?: components["schemas"]["ManifestLogs"];
             max_failed?: number;
             name?: string | number;
             namespace?: string | number;
@@ -727,6 +746,10 @@ export interface components {
             user?: components["schemas"]["ManifestUser"];
             username?: string | number | boolean;
         };
+        ManifestLogs: {
+            archive?: boolean;
+            export?: boolean;
+        };
         ManifestMount: {
             destination: string;
             driver?: "local" | "nfs";
@@ -755,6 +778,10 @@ export interface components {
             protocol?: "tcp" | "udp";
             published: number;
             target: number;
+        };
+        ManifestRelease: {
+            name: string | number;
+            on_failure?: "keep" | "rollback";
         };
         ManifestResources: {
             limits?: components["schemas"]["ManifestAmounts"];
@@ -794,6 +821,7 @@ export interface components {
             soft: number;
         };
         ManifestUpdate: {
+            canary?: components["schemas"]["ManifestCanary"];
             deadline?: string;
             order?: "start_first" | "stop_first";
             parallelism?: number | string;
@@ -1022,6 +1050,9 @@ export interface components {
             nodes: string[];
             spread: components["schemas"]["Spread"];
         };
+        PlanDetails: components["schemas"]["PlanReply"] & {
+            release?: components["schemas"]["AppliedRelease"] | null;
+        };
         PlanReply: {
             configs?: components["schemas"]["PlannedConfig"][];
             deployments: components["schemas"]["PlannedDeployment"][];
@@ -1160,6 +1191,9 @@ export interface components {
             name: string;
             object: components["schemas"]["ReleaseObject"];
             warnings?: string[];
+        };
+        ReleaseDetails: components["schemas"]["Release"] & {
+            manifest?: Record<string, unknown>;
         };
         ReleaseDiff: {
             changes: components["schemas"]["ReleaseChange"][];
