@@ -28,7 +28,7 @@ test("the page follows a worker through scale, update, rollback and restart", as
   await settled(cluster, "cart", { id: first });
   await apply(cluster, { cart: { labels: { release: "two" } } });
   await shows(page, "release=two");
-  await settled(cluster, "cart", { ready_replicas: 1 });
+  await settled(cluster, "cart", { ready_replicas: 1, rollout: "completed" });
   await button(page, "Roll back shop/cart").click();
   await expect(page.locator("dialog")).toContainText(/From.*current version.*To.*previous version.*labels\.release.*two.*one/);
   await review(page, "rollback");

@@ -45,9 +45,11 @@ async function preview({ id, replaces, failedUpdate }: Application): Promise<Pre
       </>
     ),
   });
-  if (failedUpdate) return nothing("The last update failed, and ring has kept the version before it.");
+  // The list of the page can be older than the end of the update.
+  if (failedUpdate || current.rollout === "failed")
+    return nothing("The last update failed, and ring has kept the version before it.");
   const run = () => request("POST", `/deployments/${id}/rollback`);
-  if (replaces)
+  if (replaces && current.rollout === "progressing")
     return { run, view: comparison(["The running update", "The version before it"], current, await read(replaces.id)) };
   if (!current.has_previous && !current.previous) return nothing("The deployment has no earlier version.");
   if (!current.previous) throw new Error("This control node does not name the previous version. Use `ring deployment rollback`.");
