@@ -18,6 +18,14 @@ fn counted(count: impl std::fmt::Display, noun: &str) -> String {
     format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
 }
 
+/// A deployment waits for the replaced job of an earlier release.
+pub(crate) fn waits_for_job(job: &Deployment) -> String {
+    let id = job.id;
+    format!(
+        "waits for the end of the job that an earlier release has started; to interrupt it, run `ring deployment delete {id}`"
+    )
+}
+
 /// Rounds up, because the memory of a host is an odd number of KiB, and so is each difference to it.
 fn whole_mebibytes(bytes: u64) -> Memory {
     Memory(bytes.checked_next_multiple_of(1 << 20).unwrap_or(bytes))

@@ -1,7 +1,8 @@
 //! Predicts where the next instances of a deployment would run, without a change of the state.
 //!
 //! The prediction covers several plans. It assumes that all dependencies are fulfilled and that replaced instances have ended. In
-//! a rolling update, one instance ends at a time. Later changes of the cluster can lead to another placement.
+//! a rolling update, one instance ends at a time. A canary shows only its own instances, beside all old ones. Later changes
+//! of the cluster can lead to another placement.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +58,7 @@ fn stopping_instances<'a>(state: &'a State, deployment: &Deployment) -> Vec<&'a 
 
 /// Returns the instances that a rolling update replaces. The last one in the list ends first.
 fn replaced_instances<'a>(state: &'a State, deployment: &Deployment) -> Vec<&'a Instance> {
-    let Some(parent) = state.parent_of(deployment) else { return Vec::new() };
+    let Some(parent) = state.parent_of(deployment).filter(|_| !deployment.keeps_parent()) else { return Vec::new() };
     let mut instances: Vec<&Instance> = state.instances_of(parent.id).map(AsRef::as_ref).filter(|i| may_run(i)).collect();
     instances.sort_by_key(|instance| std::cmp::Reverse((instance.slot, instance.id)));
     instances
@@ -66,6 +67,7 @@ fn replaced_instances<'a>(state: &'a State, deployment: &Deployment) -> Vec<&'a 
 fn preview_deployment<'a>(state: &'a State, placer: &mut Placer<'a>, deployment: &'a Deployment) -> Preview {
     let unmet = dependencies::find_unmet(state, deployment).map(|unmet| unmet.reason_and_message().1.to_owned());
     let waits_for = unmet
+        .or_else(|| state.finishing_job(deployment).map(|job| messages::waits_for_job(job)))
         .or_else(|| queue::waiting_message(state, deployment))
         .or_else(|| references::find_missing(state, deployment).map(|missing| missing.to_string()));
     let views = view::instances(state, deployment.id);
@@ -73,7 +75,7 @@ fn preview_deployment<'a>(state: &'a State, placer: &mut Placer<'a>, deployment:
     let running = || views.iter().filter(|view| view.may_run()).map(|view| view.slot);
     let used: BTreeSet<u32> = running().collect();
     let mut replaced = replaced_instances(state, deployment);
-    let missing = deployment.desired_replicas().saturating_sub(u32::try_from(running().count()).unwrap_or(u32::MAX)) as usize;
+    let missing = deployment.phase_replicas().saturating_sub(u32::try_from(running().count()).unwrap_or(u32::MAX)) as usize;
     let free = (0..deployment.desired_replicas()).filter(|slot| !used.contains(slot)).take(missing);
     let instances = free.map(|slot| {
         placer.for_slot(deployment, slot, |placer| {

@@ -109,6 +109,7 @@ fn overdue_message(state: &State, release: &Release, deployment: &Deployment, wh
         Some(release.progress_at),
         deployment.rollout.map(|rollout| rollout.progress_at),
         delayed,
+        state.delayed_by_job(deployment, when.now),
         last_run(state, deployment, when.now),
     ];
     let start = starts.into_iter().flatten().max()?;

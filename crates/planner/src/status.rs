@@ -29,9 +29,10 @@ impl DerivedStatus {
         Self { reason: reason.to_owned(), message, ..Self::without_reason(status) }
     }
 
-    /// The status of a deployment whose predecessor is still stopping.
-    pub(crate) fn waits_for_predecessor() -> Self {
-        let message = "waits until the deployment it replaces has stopped".to_owned();
+    /// The status of a deployment whose predecessor is still stopping, or runs to its end.
+    pub(crate) fn waits_for_predecessor(state: &State, deployment: &Deployment) -> Self {
+        let for_job = state.finishing_job(deployment).map(|job| messages::waits_for_job(job));
+        let message = for_job.unwrap_or_else(|| "waits until the deployment it replaces has stopped".to_owned());
         Self::with_reason(DeploymentStatus::Pending, "replacing", message)
     }
 

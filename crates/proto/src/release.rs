@@ -12,9 +12,9 @@ message! {
         namespace, name, number, status, message, author, note, on_failure, rollback_to, prune, members, configs, deadline,
         created_at, progress_at, ended_at, version,
     }
-    ReleaseMember => ReleaseMember { spec, registry_password, deployment, image_digest, finished }
+    ReleaseMember => ReleaseMember { spec, registry_password, deployment, image_digest, finished, replicas_before }
     ConfigVersion => ConfigVersion { number, config }
-    Membership => Membership { release, configs, skipped_dependencies }
+    Membership => Membership { release, configs, skipped_dependencies, runs_to_end, waited_until }
     ReleaseTarget => ReleaseTarget { namespace, name, if_release }
     ApplyRelease => ApplyRelease {
         target, on_failure, author, note, prune, namespaces, configs, deployments, force, rollout_deadline,

@@ -6,6 +6,8 @@
 mod command;
 mod configs;
 mod history;
+mod jobs;
+mod progress;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -94,6 +96,8 @@ pub struct ReleaseMember {
     pub image_digest: Option<String>,
     /// The release no longer waits for the member.
     pub finished: bool,
+    /// The replicas to which a worker returns if the release is undone before its success. None after `ring scale`.
+    pub replicas_before: Option<u32>,
 }
 
 impl ReleaseMember {
@@ -113,4 +117,8 @@ pub struct Membership {
     /// The entries of `depends_on` that do not count, because a rollback runs no jobs. The specification keeps them, so that it
     /// stays equal to the manifest.
     pub skipped_dependencies: Vec<String>,
+    /// The job was replaced or pruned, but its started attempts continue. A user can interrupt them.
+    pub runs_to_end: bool,
+    /// The end of the wait for such a job of the same name. No deadline counts the time before it.
+    pub waited_until: Option<Timestamp>,
 }

@@ -74,7 +74,7 @@ pub(crate) fn delayed_until(state: &State, deployment: &Deployment, now: Timesta
                 Kind::Job if waits && has_started() => Some(now),
                 Kind::Job => Some(found.created_at),
             };
-            latest = until.max(latest);
+            latest = until.max(latest).max(state.delayed_by_job(found, now).filter(|_| waits));
         }
     }
     latest

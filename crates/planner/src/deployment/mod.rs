@@ -114,7 +114,12 @@ impl DeploymentPlanner<'_, '_> {
         let (namespace, name) = (&self.deployment.spec.namespace, &self.deployment.spec.name);
         let followed = self.state.deployment_named(namespace, name).is_some();
         self.make_room();
-        let held = self.retained_instances();
+        let mut held = self.retained_instances();
+        if self.deployment.membership.runs_to_end {
+            job::stop_overdue(self);
+            let wanted = self.views.iter().filter(|view| view.goal == Goal::Run).filter_map(|view| view.record);
+            held.extend(wanted.filter(|record| self.state.runs_to_end(record)).map(|record| record.id));
+        }
         let cause = if followed && !self.retention_expired() { StopCause::Superseded } else { StopCause::Deleted };
         for view in &mut self.views {
             if view.is_live() && view.is_given_up(self.state) {

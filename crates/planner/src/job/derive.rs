@@ -43,7 +43,9 @@ pub(super) fn status_before_start(
     noted: Option<&PlacementFailure>,
 ) -> DerivedStatus {
     blocked_status(planner, stop, noted).or_else(|| start_failure(&planner.views)).unwrap_or_else(|| match (stop, noted) {
-        (Some(NotCreated::Blocked(Blocker::Predecessor)), _) => DerivedStatus::waits_for_predecessor(),
+        (Some(NotCreated::Blocked(Blocker::Predecessor)), _) => {
+            DerivedStatus::waits_for_predecessor(planner.state, planner.deployment)
+        }
         (_, Some(failure)) => {
             DerivedStatus::with_reason(DeploymentStatus::Pending, "not_placed", messages::not_placed(failure, planner.deployment))
         }

@@ -26,8 +26,7 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     if let Some(cancellation) = cancelled::find(planner) {
         return cancelled::plan(planner, cancellation);
     }
-    stop_timed_out(planner);
-    drain::stop_overdue(planner, Goal::Stop);
+    stop_overdue(planner);
     let (stop, missing) = if let Some(progress) = planner.state.index_progress(job.id) {
         parallel::create_instances(planner, progress)
     } else {
@@ -54,6 +53,12 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
         derived.explain_outage(planner.state, job, &planner.views);
     }
     derived.record(planner.deployment, planner.out);
+}
+
+/// Stops the attempts of a job that exceed its timeout or the deadline of a drain.
+pub(crate) fn stop_overdue(planner: &mut DeploymentPlanner<'_, '_>) {
+    stop_timed_out(planner);
+    drain::stop_overdue(planner, Goal::Stop);
 }
 
 fn has_unreachable_attempt(planner: &DeploymentPlanner<'_, '_>) -> bool {

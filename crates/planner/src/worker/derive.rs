@@ -148,7 +148,7 @@ fn progress_status(
         return DerivedStatus::with_reason(status, crash.reason(), message);
     }
     match (&findings.blocker, noted) {
-        (Some(Blocker::Predecessor), _) => DerivedStatus::waits_for_predecessor(),
+        (Some(Blocker::Predecessor), _) => DerivedStatus::waits_for_predecessor(planner.state, planner.deployment),
         (Some(Blocker::Dependency(unmet)), _) => DerivedStatus::waits_for(unmet),
         (_, Some(failure)) => DerivedStatus::with_reason(status, "not_placed", messages::not_placed(failure, planner.deployment)),
         _ if planner.deployment.desired_replicas() == 0 => {

@@ -1,5 +1,7 @@
 //! Tests that each release ends, and succeeds only when its members work.
 
+mod overlaps;
+
 use std::sync::Arc;
 
 use ring_planner::{IdSource, PlanTime, outdated_workers, plan_releases};

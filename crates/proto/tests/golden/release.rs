@@ -84,6 +84,7 @@ pub(crate) fn rows() -> Vec<Row> {
         deployment: Some(DEPLOYMENT),
         image_digest: Some("sha256:01".to_owned()),
         finished: true,
+        replicas_before: Some(3),
     };
     let release = Release {
         namespace: name("shop"),
@@ -110,8 +111,13 @@ pub(crate) fn rows() -> Vec<Row> {
 }
 
 pub(crate) fn member() -> Row {
-    let membership =
-        Membership { release: Some(name("store")), configs: pinned(2), skipped_dependencies: vec!["migrate".to_owned()] };
+    let membership = Membership {
+        release: Some(name("store")),
+        configs: pinned(2),
+        skipped_dependencies: vec!["migrate".to_owned()],
+        runs_to_end: true,
+        waited_until: Some(LATER),
+    };
     let spec = Arc::new(spec::plain());
     let previous = PreviousVersion { spec, registry_password: None, volume_origin: None, image_digest: None, configs: pinned(1) };
     Row::Deployment(Arc::new(Deployment { membership, previous: Some(Arc::new(previous)), ..object::deployment() }))

@@ -40,6 +40,24 @@ fn discarded_volumes(before: &State, new: &Deployment) -> Option<String> {
     Some(format!("{path} is an anonymous volume, so each update discards its data; {}", advice(spec, path)))
 }
 
+/// Warns that a restored worker does not get the anonymous volumes back that it had in its release.
+pub(super) fn starts_empty(before: &State, new: &Deployment) -> Option<String> {
+    let spec = &new.spec;
+    if spec.kind != Kind::Worker || new.volume_origin.is_some() {
+        return None;
+    }
+    let versions = before.deployments_named(&spec.namespace, &spec.name);
+    empty_volume(spec, versions.flat_map(|version| version.anonymous_volumes.iter().cloned()).collect())
+}
+
+/// `paths` are the anonymous volumes of other versions, because only an instance can report those of an image.
+fn empty_volume(spec: &Specification, mut paths: Vec<String>) -> Option<String> {
+    let declared = spec.volumes.iter().filter(|mount| mount.kind == VolumeKind::Volume && mount.source.is_empty());
+    paths.extend(declared.map(|mount| mount.destination.clone()));
+    let path = unmounted(spec, &paths)?;
+    Some(format!("the restored version starts with a new, empty anonymous volume {path}, without its earlier data"))
+}
+
 /// The first of these paths that has no named volume or host folder in `spec`.
 fn unmounted<'a>(spec: &Specification, paths: &'a [String]) -> Option<&'a String> {
     paths.iter().find(|path| !spec.volumes.iter().any(|mount| mount.destination == **path && !mount.source.is_empty()))
@@ -64,4 +82,19 @@ pub(super) fn ties(spec: &Specification) -> Option<String> {
     }
     let port = spec.ports.first().filter(|_| spec.has_host_address())?.published;
     Some(format!("its only replica stays on the node that publishes port {port}, so an update stops the old instance first"))
+}
+
+#[cfg(test)]
+mod tests {
+    use ring_types::{Kind, Name, RuntimeKind, Specification};
+
+    use super::empty_volume;
+
+    #[test]
+    fn only_a_known_anonymous_volume_causes_the_warning_of_a_rollback() {
+        let spec =
+            Specification::new(Name::new("ns").unwrap(), Name::new("db").unwrap(), Kind::Worker, RuntimeKind::Docker, "db");
+        assert_eq!(empty_volume(&spec, Vec::new()), None);
+        assert!(empty_volume(&spec, vec!["/data".to_owned()]).unwrap().contains("new, empty anonymous volume /data"));
+    }
 }

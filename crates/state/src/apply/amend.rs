@@ -29,6 +29,7 @@ impl Tx<'_> {
         if spec.autoscale.is_some() {
             return Err(reason!(ScaleAutoscaled, deployment));
         }
+        self.confirm_replicas(&current);
         let scaled = Specification { replicas, ..Specification::clone(&spec) };
         Ok(Reply::Deployments(vec![self.amend(&current, &scaled)]))
     }

@@ -122,6 +122,9 @@ impl Tx<'_> {
         let spec = &request.spec;
         self.ensure_namespace(&spec.namespace);
         self.ensure_volumes(request);
+        if options.force {
+            self.interrupt_jobs(&spec.namespace, &spec.name);
+        }
         let Some(current) = self.state.deployment_named(&spec.namespace, &spec.name).cloned() else {
             let waits_for = self.deleting_predecessor(&spec.namespace, &spec.name);
             self.clear_failed_updates(spec);
@@ -213,6 +216,9 @@ impl Tx<'_> {
             self.create(request, &Predecessor::Replaced(&source));
             let reason = format!("replaced by {}", request.id);
             self.mark_deleting(current, &reason);
+            if pace != Pace::Together {
+                self.let_job_finish(current);
+            }
             if current.schedule.is_some() && request.spec.schedule.is_none() {
                 self.delete_runs(current);
             }
@@ -401,10 +407,11 @@ impl Tx<'_> {
         let mut found = Vec::with_capacity(ids.len());
         for id in ids {
             let deployment = self.state.deployment(*id).ok_or_else(|| RefusalReason::not_found(Table::Deployment, id))?;
-            found.push(deployment.id);
+            found.push(deployment.clone());
         }
-        for id in found {
-            self.delete_deployment(id, "deletion requested");
+        for deployment in &found {
+            self.interrupt_jobs(&deployment.spec.namespace, &deployment.spec.name);
+            self.delete_deployment(deployment.id, "deletion requested");
         }
         Ok(Reply::Deleted(ids.to_vec()))
     }
@@ -429,6 +436,9 @@ impl Tx<'_> {
             return Err(RefusalReason::not_found(Table::Namespace, namespace));
         }
         let prunable: Vec<_> = self.state.prunable(namespace, all).map(|d| d.id).collect();
+        for id in self.state.deployments_in(namespace).filter(|_| all).map(|d| d.id).collect::<Vec<_>>() {
+            self.interrupt_job(id);
+        }
         for id in &prunable {
             self.delete_deployment(*id, "pruned");
         }

@@ -277,6 +277,8 @@ impl Tx<'_> {
         let outdated = |i: &Instance| cause == Some(StopCause::TimedOut) && i.state >= InstanceState::Exited;
         let Some(instance) = self.state.instance(id).filter(|i| i.goal < goal && !outdated(i)).cloned() else { return false };
         let may = match cause {
+            // The plan can be older than the claim.
+            Some(StopCause::Superseded | StopCause::Deleted) if self.state.runs_to_end(&instance) => false,
             Some(StopCause::Superseded) => self.may_stop_superseded(&instance),
             Some(StopCause::MakesRoom) => self.may_stop_for_room(&instance),
             Some(StopCause::Drained) => self.may_stop_for_drain(&instance),

@@ -27,7 +27,7 @@ impl Deployment {
     pub(super) fn inherited_membership(&self, request: &ApplyDeployment) -> Membership {
         let is_restart = !self.membership.configs.is_empty() && differs_only_in_place(self, request, true);
         let configs = if is_restart { self.membership.configs.clone() } else { PinnedConfigs::new() };
-        Membership { release: self.membership.release.clone(), configs, skipped_dependencies: Vec::new() }
+        Membership { release: self.membership.release.clone(), configs, ..Membership::default() }
     }
 }
 

@@ -2,21 +2,22 @@
 
 mod configs;
 mod history;
+mod jobs;
 mod members;
 mod rollback;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Name, ReleaseStatus};
+use ring_types::{DeploymentId, Kind, Name, ReleaseStatus};
 
 use self::members::WantedMember;
 use super::deployments::ApplyOptions;
 use super::{CommandResult, Tx};
 use crate::refusal::{full_name, reason};
 use crate::{
-    ApplyRelease, Config, EndRelease, HistoryKey, RefusalReason, Release, ReleaseCommand, ReleaseMember, ReleaseOutcome,
-    ReleaseTarget, Reply, Table,
+    ApplyDeployment, ApplyRelease, Config, EndRelease, HistoryKey, RefusalReason, Release, ReleaseCommand, ReleaseMember,
+    ReleaseOutcome, ReleaseTarget, Reply, Table,
 };
 
 /// Names that the message of a prune lists. It counts the others.
@@ -45,7 +46,10 @@ impl Tx<'_> {
         let options = ApplyOptions::new(request.force, request.rollout_deadline);
         let store = |config| self.store_config_version(config);
         let configs = request.configs.iter().map(Config::requested).map(store).collect();
-        let wanted: Vec<_> = request.deployments.iter().cloned().map(WantedMember::of_manifest).collect();
+        // The new members replace the versions that show this, so it comes first.
+        let reached = newest.as_ref().filter(|newest| self.state.has_reached_goal(newest)).map(|newest| newest.key());
+        let wanted: Vec<_> =
+            request.deployments.iter().map(|one| self.member_of_manifest(name, one, reached.is_some())).collect();
         let mut release = Release {
             author: request.author.clone(),
             note: request.note.clone(),
@@ -62,7 +66,27 @@ impl Tx<'_> {
             self.delete_unused_config_versions(namespace);
             return Ok(ReleaseOutcome { number: newest.number, created: false, deployments: applied.outcomes });
         }
+        if let Some(reached) = reached.and_then(|key| self.progressing_release(&key)) {
+            self.succeed_early(&reached, release.number);
+        }
         Ok(self.add_release(release, applied.outcomes))
+    }
+
+    /// `follows_success`: the newest release counts as succeeded, although its status does not show that yet.
+    fn member_of_manifest(&self, release: &Name, request: &ApplyDeployment, follows_success: bool) -> WantedMember {
+        let current = self.state.deployment_named(&request.spec.namespace, &request.spec.name);
+        let replicas_before = current
+            .filter(|current| current.spec.kind == Kind::Worker)
+            .map(|worker| if follows_success { worker.spec.replicas } else { self.state.confirmed_replicas(release, worker) });
+        WantedMember { request: request.clone(), image_digest: None, skipped_dependencies: Vec::new(), replicas_before }
+    }
+
+    /// Records the success of a release at the arrival of the next one. It prunes nothing, because the next one decides which
+    /// deployments have left.
+    fn succeed_early(&mut self, release: &Release, next: u64) {
+        let members = release.members.iter().map(|member| ReleaseMember { finished: true, ..member.clone() }).collect();
+        let message = if release.prune { format!("release {next} arrived before the prune") } else { String::new() };
+        self.end_release(&Release { members, ..release.clone() }, ReleaseStatus::Succeeded, message);
     }
 
     /// Whether a manifest that has changed no object adds nothing to the newest release.
@@ -118,9 +142,10 @@ impl Tx<'_> {
         let cause = format!("pruned by release {} of '{}'", release.number, release.name);
         for name in &names {
             // Without its update, the old version would stay.
-            let versions: Vec<_> = self.state.deployments_named(&release.namespace, name).map(|d| d.id).collect();
-            for id in versions {
-                self.delete_deployment(id, &cause);
+            let versions: Vec<_> = self.state.deployments_named(&release.namespace, name).cloned().collect();
+            for version in &versions {
+                self.delete_deployment(version.id, &cause);
+                self.let_job_finish(version);
             }
         }
         let listed = names.iter().take(LISTED_NAMES).map(Name::as_str).collect::<Vec<_>>().join(", ");

@@ -30,6 +30,7 @@ impl Tx<'_> {
             return Ok(outcome(id, DeploymentChange::Unchanged));
         }
         self.edit_deployment(&current, |d| d.stopped = true);
+        self.interrupt_jobs(&current.spec.namespace, &current.spec.name);
         self.event(id, EventLevel::Info, EventKind::Scaled, EventSubject::NONE, "stop requested".to_owned());
         Ok(outcome(id, DeploymentChange::Scaled))
     }

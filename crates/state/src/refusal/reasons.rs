@@ -267,16 +267,20 @@ reasons! {
     1005 MemberOfOtherRelease { deployment, release } Conflict
         "deployment '{deployment}' belongs to release '{release}'; apply that release without it first, or delete the deployment";
     1006 NoRollbackTarget { release } Invalid
-        "release '{release}' has nothing to undo, because no earlier release has succeeded; choose a number from \
-         `ring release list {release}`, or apply a manifest";
+        "release '{release}' has nothing to undo, because no earlier release has succeeded; apply the manifest of the \
+         version that you need";
     1007 ReleaseRunsAlready { release, number } Invalid
-        "release '{release}' has nothing to undo, because its workers and configs equal those of number {number}; to go back \
-         further, choose a number from `ring release list {release}`";
+        "release '{release}' has nothing to undo, because its workers and configs equal those of number {number}; for \
+         another version, apply its manifest, or look for its number in `ring release list {release}`";
     1008 RollbackLacksObject { deployment, number, kind, name } Conflict
         "deployment '{deployment}' of release {number} needs {kind} '{name}', which no longer exists; create it, or choose \
          another release";
     1009 ReleaseHasEnded { release, number, status } Invalid
-        "release '{release}': number {number} has ended as {status}; undo it with `ring release rollback {release}`";
+        "release '{release}': number {number} has ended as {status}, so there is nothing to abort; see \
+         `ring release list {release}`";
     1010 ReleaseWithoutCanary { release, number } Invalid
         "release '{release}': number {number} has no canary that waits for its promotion; see `ring release list {release}`";
+    1011 NoTargetBeforeRollback { release, number } Invalid
+        "release '{release}' has nothing to undo, because number {number} is a rollback, and the history has no success before \
+         the version that it restores; choose a number from `ring release list {release}`, or apply a manifest";
 }

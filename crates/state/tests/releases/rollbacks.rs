@@ -87,7 +87,38 @@ fn repeated_rollbacks_never_return_to_an_undone_release() {
     world.succeeded(&[version("web", "5")]);
     assert_eq!(step_back(&mut world), "2");
     assert_eq!(step_back(&mut world), "1");
+    assert!(world.rollback(None).unwrap_err().contains("is a rollback, and the history has no success before"));
+}
+
+#[test]
+fn refusals_after_an_abort_are_true_and_suggest_no_refused_command() {
+    let mut world = World::new();
+    world.succeeded(&[version("web", "1")]);
     assert!(world.rollback(None).unwrap_err().contains("no earlier release has succeeded"));
+    world.release(&[version("web", "2")]);
+    world.abort().unwrap();
+    world.succeed();
+    assert!(!world.abort().unwrap_err().contains("ring release rollback"));
+    assert!(world.rollback(None).unwrap_err().contains("number 3 is a rollback"));
+}
+
+#[test]
+fn an_undone_release_loses_its_replicas_unless_a_user_has_scaled() {
+    for build in [version, rolling] {
+        for (scaled, expected) in [(None, 4), (Some(1), 1), (Some(7), 7)] {
+            let mut world = World::new();
+            world.succeeded(&[Specification { replicas: 3, ..build("web", "1") }]);
+            world.run(Command::ScaleDeployment { id: world.current("web").id, replicas: 4 });
+            world.release(&[build("web", "2")]);
+            release_or_roll_back(&mut world, &[build("web", "3")]);
+            if let Some(replicas) = scaled {
+                world.run(Command::ScaleDeployment { id: world.current("web").id, replicas });
+            }
+            world.fail_release(3);
+            let web = world.current("web");
+            assert_eq!((web.spec.command[0].as_str(), web.spec.replicas), ("1", expected));
+        }
+    }
 }
 
 #[test]

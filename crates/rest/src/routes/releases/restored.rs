@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::model::{ReleaseChange, ReleaseEffect, ReleaseObject};
+use ring_api::model::{FieldChange, ReleaseChange, ReleaseEffect, ReleaseObject};
 use ring_state::{DeploymentChange, DeploymentOutcome, Release, ReleaseMember, ReleasePreview, State};
 
 use crate::auth::Caller;
@@ -41,8 +41,15 @@ fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<
     }
     if matches!(outcome.outcome, DeploymentChange::Restored(_)) {
         change.warnings.push("the running update is cancelled, and the version before it stays".to_owned());
+        // The fields compare with the cancelled version, which hides a change of the one that stays.
+        let (from, to) = (before.deployment(new.id).map_or(new.spec.replicas, |kept| kept.spec.replicas), new.spec.replicas);
+        if from != to {
+            change.fields.retain(|field| field.path != "replicas");
+            change.fields.push(FieldChange { path: "replicas".to_owned(), from: from.into(), to: to.into() });
+        }
     } else if before.deployment(new.id).is_none() {
         change.warnings.extend(data_warnings::discarded(before, new).into_iter().chain(unknown_digest(after, new.id)));
+        change.warnings.extend(data_warnings::starts_empty(before, new));
     }
     Some(change)
 }

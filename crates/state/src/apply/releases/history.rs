@@ -100,6 +100,7 @@ impl Tx<'_> {
 
     /// Deletes what only a forgotten deployment has kept: the history of its release, and versions of configs.
     pub(in crate::apply) fn forget_membership(&mut self, forgotten: &Deployment) {
+        self.end_wait_for(forgotten);
         let namespace = &forgotten.spec.namespace;
         if let Some(name) = &forgotten.membership.release {
             self.end_unused_history(namespace, name);

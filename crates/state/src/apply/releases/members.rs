@@ -19,13 +19,11 @@ pub(super) struct WantedMember {
     /// None accepts any digest.
     pub(super) image_digest: Option<String>,
     pub(super) skipped_dependencies: Vec<String>,
+    /// See [`ReleaseMember::replicas_before`].
+    pub(super) replicas_before: Option<u32>,
 }
 
 impl WantedMember {
-    pub(super) const fn of_manifest(request: ApplyDeployment) -> Self {
-        Self { request, image_digest: None, skipped_dependencies: Vec::new() }
-    }
-
     /// Whether an existing version has the wanted image and files. The specification does not show them.
     pub(super) fn has_contents_of(&self, state: &State, version: &Deployment, configs: &PinnedConfigs) -> bool {
         (self.image_digest.is_none() || self.image_digest == version.image_digest) && state.has_files(version, configs)
@@ -123,6 +121,17 @@ impl Tx<'_> {
             deployment: Some(id),
             image_digest: self.state.deployment(id).and_then(|version| version.image_digest.clone()),
             finished: false,
+            replicas_before: wanted.replicas_before,
+        }
+    }
+
+    /// Records that a user has chosen the replicas of a worker. A rollback keeps them, also if the release has the same.
+    pub(in crate::apply) fn confirm_replicas(&mut self, worker: &Deployment) {
+        let found = worker.membership.release.as_ref().and_then(|name| self.state.unconfirmed_release(name, worker));
+        let Some(mut release) = found.map(|release| Release::clone(release)) else { return };
+        let member = release.members.iter_mut().find(|member| member.spec.name == worker.spec.name);
+        if member.and_then(|member| member.replicas_before.take()).is_some() {
+            self.put_release(release);
         }
     }
 

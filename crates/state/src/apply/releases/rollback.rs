@@ -26,7 +26,13 @@ impl Tx<'_> {
             Some(number) => {
                 self.state.release(namespace, name, number).ok_or_else(|| reason!(ReleaseNumberNotFound, release, number))
             }
-            None => self.state.default_rollback_target(namespace, name).ok_or_else(|| reason!(NoRollbackTarget, release)),
+            None => self.state.default_rollback_target(namespace, name).ok_or_else(|| {
+                if newest.rollback_to.is_some() {
+                    reason!(NoTargetBeforeRollback, release, number = newest.number)
+                } else {
+                    reason!(NoRollbackTarget, release)
+                }
+            }),
         };
         let target = target?.clone();
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
@@ -111,7 +117,12 @@ impl Tx<'_> {
             let one = self.wanted_member(target, member, derived_id(seed, index));
             let stopped = self.stopped_version(target, &one);
             if member.runs_once() || stopped.is_some() {
-                release.members.push(ReleaseMember { deployment: stopped, finished: true, ..member.clone() });
+                release.members.push(ReleaseMember {
+                    deployment: stopped,
+                    finished: true,
+                    replicas_before: None,
+                    ..member.clone()
+                });
             } else {
                 wanted.push(one);
             }
@@ -128,14 +139,16 @@ impl Tx<'_> {
 
     fn wanted_member(&self, target: &Release, member: &ReleaseMember, id: DeploymentId) -> WantedMember {
         let current = self.state.deployment_named(&target.namespace, &member.spec.name);
-        let spec = match current.filter(|current| current.spec.kind == Kind::Worker && member.spec.kind == Kind::Worker) {
-            Some(current) => with_replicas(&member.spec, current.spec.replicas, self.state.cluster_version()),
+        let worker = current.filter(|current| current.spec.kind == Kind::Worker && member.spec.kind == Kind::Worker);
+        let replicas_before = worker.map(|worker| self.state.confirmed_replicas(&target.name, worker));
+        let spec = match replicas_before {
+            Some(replicas) => with_replicas(&member.spec, replicas, self.state.cluster_version()),
             None => member.spec.clone(),
         };
         let is_job = |name: &String| Name::new(name).is_ok_and(|name| target.member(&name).is_some_and(ReleaseMember::runs_once));
         let skipped_dependencies = spec.depends_on.iter().map(|one| one.deployment.clone()).filter(is_job).collect();
         let request = ApplyDeployment { registry_password: member.registry_password.clone(), ..ApplyDeployment::new(id, spec) };
-        WantedMember { request, image_digest: member.image_digest.clone(), skipped_dependencies }
+        WantedMember { request, image_digest: member.image_digest.clone(), skipped_dependencies, replicas_before }
     }
 
     /// The wanted version, if a user has stopped it. A rollback keeps the number of instances, so it does not start this worker.

@@ -54,11 +54,16 @@ fn check_release(before: &State, after: &State, release: &Release) -> Checked {
         return Ok(());
     }
     ensure(old == ReleaseStatus::Progressing, || format!("release {number} changes from {old:?} to {:?}", release.status))?;
+    let has_switched = |member: &Deployment| is_side_by_side(member) && promoted_at(member).is_some();
     let is_done = |member: &Deployment| match member.spec.kind {
         Kind::Job => member.status == DeploymentStatus::Completed,
-        Kind::Worker => phase(member).is_none_or(|phase| phase == RolloutPhase::Completed),
+        Kind::Worker => {
+            phase(member).is_none_or(|phase| phase == RolloutPhase::Completed) || (!is_newest && has_switched(member))
+        }
     };
-    let open = release.members.iter().filter_map(|member| after.deployment(member.deployment?)).find(|member| !is_done(member));
+    // The entry of a newer release also replaces the members.
+    let state = if is_newest { after } else { before };
+    let open = release.members.iter().filter_map(|member| state.deployment(member.deployment?)).find(|member| !is_done(member));
     ensure(release.status != ReleaseStatus::Succeeded || open.is_none(), || format!("release {number} succeeds before {open:?}"))
 }
 
