@@ -128,4 +128,9 @@ fn a_failed_release_rolls_back_all_members_without_a_client() {
     assert!(history[1]["message"].as_str().unwrap().contains("web"), "{}", history[1]);
     assert_eq!(seen(dir, "api"), ["one config-one", "two config-two", "one config-one"]);
     assert_eq!(seen(dir, "web"), ["one config-one"], "the old instance must keep running");
+    for line in [&["release", "wait", "test/shop", "2"][..], &["release", "wait", "test/shop"]] {
+        let late = cluster.cli().run(line).unwrap();
+        assert!(late.code == Some(1) && late.stderr.contains("release 2 of test/shop failed"), "{}", late.stderr);
+    }
+    cluster.cli().ok(["release", "wait", "test/shop", "3"]).unwrap();
 }

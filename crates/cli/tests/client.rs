@@ -156,11 +156,13 @@ fn timeout_has_a_code_of_its_own() {
     let home = Home::new();
     let file = home.file("job.yaml", JOB);
     let ran = home.run(&stub.address, &["apply", "-f", &file, "--wait", "--timeout", "300ms"]);
-    let expected = "error: deployment 'production/migrate' is not done after 300ms\n  production/migrate is running\n\
-                    hint: the deployment continues; keep waiting with: ring deployment wait production/migrate\n";
-    assert_eq!((ran.code, ran.err.as_str()), (124, expected));
+    let expected = format!(
+        "error: deployment 'production/migrate' is not done after 300ms\n  production/migrate is running\n\
+         hint: the deployment continues; keep waiting with: ring deployment wait {ID}\n"
+    );
+    assert_eq!((ran.code, ran.err), (124, expected));
     let ran = home.run(&stub.address, &["deployment", "wait", ID, "--for", "completed", "--timeout", "200ms"]);
-    assert_eq!(ran.code, 124);
+    assert!(ran.code == 124 && ran.err.ends_with(&format!("ring deployment wait {ID} --for completed\n")), "{ran:?}");
 }
 
 #[test]

@@ -118,7 +118,12 @@ fn wait_covers_all_deployments_and_returns_the_worst_result() {
     let ran = apply(&stub, &manifest(&["lint", "test"]), &["--wait", "--timeout", "300ms"]);
     assert_eq!(ran.code, 124, "{}", ran.err);
     assert!(ran.err.contains("error: 1 of 2 deployments not done after 300ms: ci/test\n"), "{}", ran.err);
-    assert!(ran.err.ends_with("keep waiting with: ring deployment wait ci/test\n"), "{}", ran.err);
+    assert!(ran.err.ends_with(&format!("keep waiting with: ring deployment wait {SECOND}\n")), "{}", ran.err);
+
+    let script = Script::new("created", vec![(FIRST, "lint", vec![json!({})]), (SECOND, "test", vec![json!({})])]);
+    let stub = Stub::start(move |request| script.answer(request));
+    let ran = apply(&stub, &manifest(&["lint", "test"]), &["--wait", "--timeout", "300ms"]);
+    assert!(ran.err.ends_with(&format!("ring deployment wait {FIRST} && ring deployment wait {SECOND}\n")), "{ran:?}");
 }
 
 #[test]
@@ -141,7 +146,7 @@ fn a_timeout_names_the_probe_that_fails() {
         "ci/web is running, 0 of 1 ready",
         "http check 0 fails: HTTP 302 Found",
         "the deployment continues",
-        "ring deployment wait ci/web",
+        format!("ring deployment wait {FIRST}").as_str(),
     ] {
         assert!(ran.err.contains(part), "{part}: {}", ran.err);
     }
@@ -325,7 +330,11 @@ fn a_taken_port_is_reported_at_once() {
     let stub = Stub::start(move |request| script.answer(request));
     let ran = apply(&stub, &manifest(&["web"]).replace("job", "worker"), &[]);
     assert_eq!(ran.code, 0, "{}", ran.err);
-    assert!(ran.err.contains("port 8080 in use on 1 node") && ran.err.contains("ring deployment wait ci/web"), "{}", ran.err);
+    assert!(
+        ran.err.contains("port 8080 in use on 1 node") && ran.err.contains(&format!("ring deployment wait {FIRST}")),
+        "{}",
+        ran.err
+    );
 }
 
 #[test]

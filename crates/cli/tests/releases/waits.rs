@@ -4,7 +4,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::{Value, json};
 
-use super::{Cluster, MANIFEST, NEW, OLD, PLAIN, TIME, applied, canary, document, problem, release, run, updating, web, with};
+use super::{
+    Cluster, MANIFEST, NEW, OLD, PLAIN, TIME, applied, canary, changes, document, ok, problem, release, run, updating, web, with,
+};
 use crate::support::{Answer, Cut};
 
 const WAIT: &str = "apply shop.yaml --wait --timeout 60s";
@@ -30,7 +32,7 @@ fn ready_members_are_no_success_without_the_status_of_the_release() {
     }
     let stub = cluster(web(NEW), vec![release(2, "progressing", NEW)]).start();
     let ran = run(&stub, MANIFEST, "apply shop.yaml --wait --timeout 300ms");
-    assert!(ran.code == 124 && ran.err.contains("hint: ") && ran.err.contains("ring release inspect ci/shop"), "{ran:?}");
+    assert!(ran.code == 124 && ran.err.ends_with("keep waiting with: ring release wait ci/shop 2\n"), "{ran:?}");
 }
 
 #[test]
@@ -133,4 +135,80 @@ fn a_failure_stays_a_failure_after_an_automatic_rollback() {
 fn a_first_release_has_no_rollback() {
     let ran = run(&cluster(web(OLD), vec![failed()]).start(), MANIFEST, WAIT);
     assert!(ran.code == 1 && ran.err.contains("ring has started no rollback"), "{ran:?}");
+}
+
+fn failed_update() -> Value {
+    with(
+        web(NEW),
+        json!({ "status": "failed", "rollout": "failed", "parent_id": OLD, "replicas": 0, "message": "not ready in 10s" }),
+    )
+}
+
+#[test]
+fn a_late_wait_by_name_reports_the_failed_update() {
+    let output = json!([{ "instance": NEW, "node": "host-1", "stream": "stderr", "line": "no such column" }]);
+    let stub = Cluster { deployments: vec![web(OLD), failed_update()], ..Cluster::default() }
+        .start_with(move |_, request| request.path.starts_with(&format!("/deployments/{NEW}/logs")).then(|| ok(&output)));
+    for target in ["web", "ci/web", "web -n ci", "web --for running", NEW] {
+        let ran = run(&stub, "", &format!("deployment wait {target} --timeout 60s"));
+        assert!(ran.code == 1 && ran.err.contains("failed: not ready in 10s\n  no such column\n"), "{ran:?}");
+    }
+    assert_eq!(run(&stub, "", &format!("deployment wait {OLD}")).code, 0, "an id selects its own version");
+    assert_eq!(run(&stub, "", "deployment wait web --for deleted --timeout 300ms").code, 124);
+
+    let deleted = with(failed_update(), json!({ "status": "deleted" }));
+    let stub = Cluster { deployments: vec![web(OLD), deleted], ..Cluster::default() }.start();
+    assert_eq!(run(&stub, "", "deployment wait web --timeout 60s").code, 0);
+}
+
+fn automatic_rollback() -> Value {
+    with(release(3, "succeeded", OLD), json!({ "author": "", "rollback_to": 1 }))
+}
+
+#[test]
+fn a_late_wait_for_a_release_reports_its_own_result() {
+    let stub = cluster(web(OLD), vec![automatic_rollback(), failed(), release(1, "succeeded", OLD)]).start();
+    for (target, code, expected) in [
+        ("ci/shop 2", 1, "error: release 2 of ci/shop failed: worker 'web' failed"),
+        ("shop", 1, "the automatic rollback to release 1 succeeded as release 3\n"),
+        ("shop 3", 0, "release 3 of ci/shop succeeded\n"),
+        ("shop 1", 0, "the newest release is 3, with the status succeeded\n"),
+        ("shop 4", 4, "not found"),
+    ] {
+        let ran = run(&stub, "", &format!("release wait {target} --timeout 60s"));
+        assert!(ran.code == code && (ran.err.contains(expected) || ran.out.contains(expected)), "{ran:?}");
+    }
+    let stub = cluster(updating(), vec![release(2, "progressing", NEW)]).start();
+    let ran = run(&stub, "", "release wait shop --timeout 300ms");
+    assert!(ran.code == 124 && ran.err.ends_with("keep waiting with: ring release wait ci/shop 2\n"), "{ran:?}");
+}
+
+#[test]
+fn an_automatic_rollback_names_the_workers_that_it_leaves() {
+    const EXTRA: &str = "1a2b0000-0000-7000-8000-000000000003";
+    let mut added = failed();
+    added["members"].as_array_mut().unwrap().push(json!({ "name": "extra", "kind": "worker", "id": EXTRA }));
+    let line = "the rollback does not stop ci/extra, which release 2 has added; remove with: ring deployment delete ci/extra\n";
+    for (exists, has_later_release, expected) in [(true, false, true), (false, false, false), (true, true, false)] {
+        let later = has_later_release.then(|| release(4, "succeeded", OLD));
+        let mut state = cluster(web(OLD), later.into_iter().chain([automatic_rollback(), added.clone()]).collect());
+        state.deployments.extend(exists.then(|| with(web(EXTRA), json!({ "name": "extra" }))));
+        let ran = run(&state.start(), MANIFEST, WAIT);
+        assert_eq!((ran.code, ran.err.contains(line)), (1, expected), "{ran:?}");
+    }
+}
+
+#[test]
+fn a_failed_release_suggests_only_a_rollback_with_changes() {
+    let change = json!({ "object": "config", "name": "settings", "effect": "changed" });
+    for has_changes in [true, false] {
+        let reply = json!({ "from": 2, "to": 1, "changes": [change], "revision": 9 });
+        let answer = move || if has_changes { ok(&reply) } else { problem(409, "object.state", json!({})) };
+        let stub = cluster(failed_update(), vec![release(2, "failed", NEW), release(1, "succeeded", OLD)])
+            .start_with(move |_, request| request.path.ends_with("/rollback").then(&answer));
+        let ran = run(&stub, MANIFEST, WAIT);
+        assert_eq!((ran.code, ran.err.contains("ring release rollback ci/shop")), (1, has_changes), "{ran:?}");
+        let (_, body) = changes(&stub).pop().unwrap();
+        assert_eq!((&body["dry_run"], &body["if_release"]), (&json!(true), &json!(2)));
+    }
 }

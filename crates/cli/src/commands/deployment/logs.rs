@@ -62,7 +62,7 @@ pub(crate) struct Logs {
     /// Only this index of a parallel job, with all its attempts
     #[arg(long, value_name = "N", conflicts_with = "container")]
     index: Option<u32>,
-    /// Write the exact bytes even to a terminal, without the name of the instance before each line
+    /// Write the bytes that the runtime has stored even to a terminal, without the name of the instance before each line
     #[arg(long)]
     raw: bool,
     /// Delete the archived output instead of printing it; the output of existing instances stays

@@ -2,15 +2,15 @@
 
 use clap::Args;
 use ring_api::client::Client;
-use ring_api::model::{Deployment, DeploymentDetails};
+use ring_api::model::{Deployment, DeploymentDetails, RolloutPhase};
 use ring_api::query::DeploymentQuery;
-use ring_types::DeploymentId;
+use ring_types::{DeploymentId, DeploymentStatus, Kind};
 
 use crate::commands::namespaced::NamespaceArg;
 use crate::commands::resource::{Purpose, resolve_name};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
-use crate::resolve::suggest_name;
+use crate::resolve::{Named, suggest_name};
 
 /// A deployment on the command line.
 #[derive(Clone, Debug, Args)]
@@ -26,6 +26,23 @@ impl DeploymentArg {
     /// Finds the deployment.
     pub(crate) async fn find(&self, client: &Client) -> Result<Deployment, CliError> {
         find_in(client, self.scope.as_deref(), &self.id).await
+    }
+
+    /// Like [`Self::find`], but the name of a worker selects its failed update instead of the old version that has stayed.
+    pub(super) async fn find_newest(&self, client: &Client) -> Result<Deployment, CliError> {
+        let current = self.find(client).await?;
+        let is_name = self.id == current.name || self.id == current.full_name();
+        if !is_name || current.kind != Kind::Worker || current.is_stopped() {
+            return Ok(current);
+        }
+        let (namespaces, name) = (vec![current.namespace.clone()], Some(current.name.clone()));
+        let versions = client.deployments(&DeploymentQuery { namespaces, name, ..DeploymentQuery::default() }).await?;
+        let failed = versions.into_iter().find(|one| {
+            one.parent_id == Some(current.id)
+                && one.rollout == Some(RolloutPhase::Failed)
+                && one.status != DeploymentStatus::Deleted
+        });
+        Ok(failed.unwrap_or(current))
     }
 
     /// Finds the deployment, with its complete specification.

@@ -26,7 +26,11 @@ pub(crate) struct WaitFor {
 }
 
 pub(crate) async fn run(client: &Client, args: WaitFor) -> Result<Reply, CliError> {
-    let deployment = args.deployment.find(client).await?;
+    // The other statuses, such as `deleted`, are not the result of an update.
+    let deployment = match args.status {
+        None | Some(DeploymentStatus::Running | DeploymentStatus::Failed) => args.deployment.find_newest(client).await?,
+        Some(_) => args.deployment.find(client).await?,
+    };
     let until = args.status.map_or(Until::Done, Until::Status);
     let wait = Wait { client, until, timeout: args.timeout.map(Span::duration) };
     let name = deployment.full_name();

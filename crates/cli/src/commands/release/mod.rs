@@ -3,6 +3,7 @@
 mod change;
 mod lookup;
 mod show;
+mod wait_for;
 
 use clap::Subcommand;
 use ring_api::client::Client;
@@ -20,6 +21,8 @@ pub(crate) enum ReleaseCommand {
     Inspect(show::Inspect),
     /// Show the differences between two releases
     Diff(show::Diff),
+    /// Wait until a release has ended, with the exit codes of `ring apply --wait`
+    Wait(wait_for::WaitFor),
     /// Return to the images and configs of an earlier release, without running jobs
     Rollback(change::Rollback),
     /// Promote all canaries of the running release
@@ -33,6 +36,7 @@ pub(crate) async fn run(client: &Client, command: ReleaseCommand) -> Result<Repl
         ReleaseCommand::List(args) => show::list(client, args).await,
         ReleaseCommand::Inspect(args) => show::inspect(client, args).await,
         ReleaseCommand::Diff(args) => show::diff(client, args).await,
+        ReleaseCommand::Wait(args) => wait_for::run(client, args).await,
         ReleaseCommand::Rollback(args) => change::rollback(client, args).await,
         ReleaseCommand::Promote(args) => change::promote(client, args).await,
         ReleaseCommand::Abort(args) => change::abort(client, args).await,

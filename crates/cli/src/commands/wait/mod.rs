@@ -28,6 +28,7 @@ use tokio::time::{Instant, timeout};
 pub(crate) use goal::{Until, needs_new_command};
 pub(crate) use job_output::JobOutput;
 pub(crate) use release::{ReleaseEnd, ReleaseWait};
+pub(crate) use release_report::is_automatic_rollback;
 pub(crate) use request::{Wait, WaitTarget};
 pub(crate) use text::{exit_summary, explain, start_warnings, summary};
 

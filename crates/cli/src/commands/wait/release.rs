@@ -135,20 +135,43 @@ impl<'a> ReleaseWait<'a> {
         print_note(&format!("{} failed, so release {} returns to release {target}", release_title(failed), rollback.number));
         let wait = Self { number: rollback.number, ..self.clone() };
         let end = wait.judge(wait.open_members(rollback).await?, JobOutput::none()).await?;
-        let lines = release_report::rollback_lines(rollback, end.failure.as_ref());
+        let mut lines = release_report::rollback_lines(rollback, end.failure.as_ref());
         *last = end.release.or(last.take());
+        let kept = self.kept_members(failed, rollback).await;
+        lines.extend(kept.map_or_else(
+            |error| Some(format!("deployments that release {} has added may still run: {error}", failed.number)),
+            |names| release_report::kept_line(failed, &names),
+        ));
         Ok(lines)
+    }
+
+    /// The workers and scheduled jobs that only the failed release has. A rollback deletes none of them.
+    async fn kept_members(&self, failed: &Release, rollback: &Release) -> Result<Vec<String>, ClientError> {
+        let added = failed.members.iter().filter(|member| rollback.members.iter().all(|other| other.name != member.name));
+        let added: Vec<_> = added.filter_map(|member| member.id).collect();
+        // A later release may need these deployments.
+        if added.is_empty() || self.read().await?.iter().any(|one| one.number > rollback.number) {
+            return Ok(Vec::new());
+        }
+        let is_kept =
+            |one: &&Deployment| added.contains(&one.id) && one.stands() && (one.kind == Kind::Worker || one.is_scheduled());
+        Ok(self.deployments().await?.iter().filter(is_kept).map(Deployment::full_name).collect())
+    }
+
+    async fn deployments(&self) -> Result<Vec<Deployment>, ClientError> {
+        self.client.deployments(&DeploymentQuery { namespaces: vec![self.namespace.clone()], ..DeploymentQuery::default() }).await
     }
 
     /// Omits stopped workers and finished jobs. The status of the release tells whether they are a failure.
     async fn open_members(&self, release: &Release) -> Result<Vec<WaitTarget>, ClientError> {
-        let query = DeploymentQuery { namespaces: vec![self.namespace.clone()], ..DeploymentQuery::default() };
         let is_open = |one: &&Deployment| {
             let has_finished =
                 one.kind == Kind::Job && matches!(one.status, DeploymentStatus::Completed | DeploymentStatus::Failed);
-            release.members.iter().any(|member| member.id == Some(one.id)) && !has_finished && !one.is_stopped()
+            // The replacement of a member after the success is no failure of this release.
+            let is_replaced = release.status == ReleaseStatus::Succeeded && !one.stands();
+            release.members.iter().any(|member| member.id == Some(one.id)) && !has_finished && !is_replaced && !one.is_stopped()
         };
-        Ok(self.client.deployments(&query).await?.iter().filter(is_open).map(|one| (one.id, one.full_name())).collect())
+        Ok(self.deployments().await?.iter().filter(is_open).map(|one| (one.id, one.full_name())).collect())
     }
 
     /// Reads the history at least once, and returns its last state. Outages are tolerated.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ring_api::client::Client;
-use ring_api::model::{Deployment, Release, ReleaseMember, RolloutPhase};
+use ring_api::model::{Deployment, Release, ReleaseMember, RollbackRelease, RolloutPhase};
 use ring_api::query::LogSearchQuery;
 use ring_types::{DeploymentId, DeploymentStatus, Name, OnReleaseFailure, ReleaseStatus};
 use tokio::time::timeout;
@@ -19,6 +19,8 @@ use crate::rows::release_title;
 const MAX_CAUSES: usize = 3;
 /// Maximum time for the search of one version. A search waits for nodes that do not answer.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time for the dry run of a rollback, which only selects a hint.
+const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn failure(message: String, details: Vec<String>, hint: String, exit: Exit) -> CliError {
     CliError::WaitFailed { message, details, hint: Some(hint), exit }
@@ -26,6 +28,11 @@ fn failure(message: String, details: Vec<String>, hint: String, exit: Exit) -> C
 
 fn history_hint(name: &str) -> String {
     format!("show the history with: ring release list {name}")
+}
+
+/// The command has the number, because an automatic rollback or another apply can become the newest release.
+fn continue_hint(release: &Release) -> String {
+    format!("the release continues; keep waiting with: ring release wait {} {}", release.full_name(), release.number)
 }
 
 /// The error for a release whose history was deleted, or has grown too much.
@@ -37,8 +44,7 @@ pub(super) fn forgotten(name: &str, number: u64) -> CliError {
 /// The error for a running release whose watched members are done.
 pub(super) fn unfinished(release: &Release) -> CliError {
     let message = with_reason(format!("{} has not ended", release_title(release)), release);
-    let hint = format!("the release continues; show it with: ring release inspect {}", release.full_name());
-    failure(message, Vec::new(), hint, Exit::TimedOut)
+    failure(message, Vec::new(), continue_hint(release), Exit::TimedOut)
 }
 
 fn with_reason(text: String, release: &Release) -> String {
@@ -56,7 +62,7 @@ pub(super) fn with_next_step(mut error: CliError, release: &Release) -> CliError
                 "continue with: ring release promote {selected} --wait; or end it with: ring release abort {selected}"
             ));
         } else if *exit == Exit::TimedOut && release.status == ReleaseStatus::Progressing {
-            *hint = Some(format!("release {} continues; show it with: ring release inspect {name}", release.number));
+            *hint = Some(continue_hint(release));
         }
     }
     error
@@ -77,16 +83,22 @@ pub(super) async fn bad_end(client: &Client, release: &Release, history: &[Relea
         details.extend(cause_lines(client, (&release.namespace, &member.name), id, members).await);
     }
     let has_success = history.iter().any(|one| one.number < release.number && one.status == ReleaseStatus::Succeeded);
-    let hint = match release.on_failure {
-        _ if release.rollback_to.is_some() => history_hint(&name),
-        OnReleaseFailure::Keep if has_success => {
-            format!(
-                "correct the cause and apply the manifest again; or undo its finished parts with: ring release rollback {name}"
-            )
-        }
-        _ => "correct the cause, then apply the manifest again".to_owned(),
+    let hint = if release.rollback_to.is_some() {
+        history_hint(&name)
+    } else if release.on_failure == OnReleaseFailure::Keep && has_success && can_undo(client, release).await {
+        format!("correct the cause and apply the manifest again; or undo its finished parts with: ring release rollback {name}")
+    } else {
+        "correct the cause, then apply the manifest again".to_owned()
     };
     failure(with_reason(format!("{title} failed"), release), details, hint, Exit::General)
+}
+
+/// Whether a rollback of this release would change something. A failed update has already returned its own worker.
+async fn can_undo(client: &Client, release: &Release) -> bool {
+    let mut body = RollbackRelease::default();
+    (body.if_release, body.dry_run) = (Some(release.number), true);
+    let dry_run = timeout(DRY_RUN_TIMEOUT, client.rollback_release(&release.namespace, &release.name, &body)).await;
+    matches!(dry_run, Ok(Ok(reply)) if !reply.changes.is_empty())
 }
 
 /// An automatic rollback can delete the failed version before the client has seen its failure. The message still names it.
@@ -137,7 +149,7 @@ async fn archived_lines(client: &Client, namespace: &str, id: DeploymentId) -> V
 }
 
 /// Whether the leader has created this release because of the failed one.
-pub(super) fn is_automatic_rollback(release: &Release, failed: &Release) -> bool {
+pub(crate) fn is_automatic_rollback(release: &Release, failed: &Release) -> bool {
     release.number == failed.number + 1 && release.rollback_to.is_some() && release.author.is_empty()
 }
 
@@ -148,4 +160,10 @@ pub(super) fn rollback_lines(rollback: &Release, failure: Option<&CliError>) -> 
     let end = if error.exit() == Exit::TimedOut { "continues" } else { "did not succeed" };
     let details = error.details().into_iter().map(|line| format!("  {line}"));
     [format!("{subject} {end}: {error}")].into_iter().chain(details).collect()
+}
+
+/// Names the deployments that an automatic rollback has left. `None` without any.
+pub(super) fn kept_line(failed: &Release, names: &[String]) -> Option<String> {
+    let subject = format!("the rollback does not stop {}, which release {} has added", names.join(", "), failed.number);
+    (!names.is_empty()).then(|| format!("{subject}; remove with: ring deployment delete {}", names.join(" ")))
 }

@@ -99,7 +99,12 @@ impl WaitResult {
             hint.get_or_insert(explanation.hint);
         }
         details.extend(self.open_lines(wait).await);
-        CliError::WaitFailed { message: self.summary(wait), details, hint: self.continue_hint().or(hint), exit: self.exit() }
+        CliError::WaitFailed {
+            message: self.summary(wait),
+            details,
+            hint: self.continue_hint(wait.until).or(hint),
+            exit: self.exit(),
+        }
     }
 
     /// `1 of 3 deployments failed: ci/test; 1 of 3 deployments not done after 5m: ci/lint`
@@ -118,7 +123,12 @@ impl WaitResult {
     async fn unfinished(&self, wait: &Wait<'_>) -> CliError {
         let names: Vec<_> = self.open.iter().map(|(_, name)| format!("'{name}'")).collect();
         let message = format!("deployment {} is not {} after {}", names.join(", "), goal_text(wait), waited_time(wait));
-        CliError::WaitFailed { message, details: self.open_lines(wait).await, hint: self.continue_hint(), exit: Exit::TimedOut }
+        CliError::WaitFailed {
+            message,
+            details: self.open_lines(wait).await,
+            hint: self.continue_hint(wait.until),
+            exit: Exit::TimedOut,
+        }
     }
 
     /// The state of each open deployment, with its failed health checks and the output of its last crash.
@@ -137,10 +147,12 @@ impl WaitResult {
         lines
     }
 
-    fn continue_hint(&self) -> Option<String> {
-        let commands: Vec<_> = self.open.iter().map(|(_, name)| format!("ring deployment wait {name}")).collect();
+    /// The commands have ids, because a name can select another version later. With `&&`, no success hides an earlier failure.
+    fn continue_hint(&self, until: Until) -> Option<String> {
+        let option = if let Until::Status(status) = until { format!(" --for {status}") } else { String::new() };
+        let commands: Vec<_> = self.open.iter().map(|(id, _)| format!("ring deployment wait {id}{option}")).collect();
         let subject = if commands.len() == 1 { "the deployment continues" } else { "the deployments continue" };
-        (!commands.is_empty()).then(|| format!("{subject}; keep waiting with: {}", commands.join("; ")))
+        (!commands.is_empty()).then(|| format!("{subject}; keep waiting with: {}", commands.join(" && ")))
     }
 }
 

@@ -4,28 +4,33 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ring_api::model::{Deployment, IndexCounts};
-use ring_types::DeploymentId;
+use ring_types::{DeploymentId, Kind};
 use tokio::time::Instant;
 
 use super::goal::is_active;
 
 /// Maximum time without a running job, a queued job, a first start, an observed canary, an ended index or a newly ready replica.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(10);
+/// Additional time for workers. The default deadline of an update equals [`STALL_TIMEOUT`], and only its failure has the cause.
+const FAILURE_GRACE: Duration = Duration::from_mins(1);
 
 /// The last progress of the deployments.
 pub(super) struct StallDetector {
     last: Instant,
     /// The highest number of ready replicas or ended indexes of each deployment.
     ready: BTreeMap<DeploymentId, u32>,
+    /// The time after [`STALL_TIMEOUT`] in which the leader can still report a missed default deadline.
+    grace: Duration,
 }
 
 impl StallDetector {
     pub(super) fn start(now: Instant) -> Self {
-        Self { last: now, ready: BTreeMap::new() }
+        Self { last: now, ready: BTreeMap::new(), grace: Duration::ZERO }
     }
 
     /// Compares the open deployments with their previous state.
     pub(super) fn record(&mut self, found: &[Deployment], now: Instant) {
+        self.grace = found.iter().filter(|one| one.kind == Kind::Worker).map(grace_of).max().unwrap_or_default();
         for deployment in found {
             let limit = self.ready.entry(deployment.id).or_default();
             let ready = deployment.ready_replicas.unwrap_or(deployment.replicas);
@@ -43,8 +48,13 @@ impl StallDetector {
     }
 
     pub(super) fn has_stalled(&self, now: Instant) -> bool {
-        now.duration_since(self.last) >= STALL_TIMEOUT
+        now.duration_since(self.last) >= STALL_TIMEOUT + self.grace
     }
+}
+
+/// The leader adds the longest `start_period` to the deadline.
+fn grace_of(worker: &Deployment) -> Duration {
+    FAILURE_GRACE + worker.health_checks.iter().map(|check| check.start_period.duration()).max().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -74,7 +84,7 @@ mod tests {
     fn each_replica_that_gets_ready_counts_once() {
         let ready = |ready| Deployment { ready_replicas: Some(ready), ..worker() };
         let start = Instant::now();
-        let later = start + STALL_TIMEOUT;
+        let later = start + STALL_TIMEOUT + grace_of(&worker());
         let mut progress = StallDetector::start(start);
         progress.record(&[ready(1)], start);
         progress.record(&[ready(0)], later);
@@ -82,6 +92,20 @@ mod tests {
         assert!(progress.has_stalled(later), "it was ready before");
         progress.record(&[ready(2)], later);
         assert!(!progress.has_stalled(later));
+    }
+
+    #[test]
+    fn a_worker_misses_its_default_deadline_before_the_wait_ends() {
+        let check = serde_json::json!({ "type": "http", "url": "http://localhost/", "interval": "1s", "timeout": "1s",
+            "threshold": 3, "on_failure": "alert", "readiness": true, "min_healthy_time": "1s", "start_period": "5m" });
+        for (health_checks, minutes) in [(Vec::new(), 10), (vec![serde_json::from_value(check).unwrap()], 15)] {
+            let start = Instant::now();
+            let mut progress = StallDetector::start(start);
+            progress.record(&[Deployment { ready_replicas: Some(0), health_checks, ..worker() }], start);
+            let deadline = start + Duration::from_mins(minutes);
+            assert!(!progress.has_stalled(deadline + Duration::from_secs(30)));
+            assert!(progress.has_stalled(deadline + FAILURE_GRACE));
+        }
     }
 
     #[test]

@@ -222,7 +222,7 @@ fn hint(deployment: &Deployment) -> String {
             format!("run it again with: ring deployment rerun {name}")
         }
         DeploymentStatus::Pending if deployment.reason.as_deref() == Some("dependency_waiting") => {
-            format!("it starts automatically after its dependencies; wait for it with: ring deployment wait {name}")
+            format!("it starts automatically after its dependencies; wait for it with: ring deployment wait {}", deployment.id)
         }
         DeploymentStatus::ConfigError if deployment.options.schedule.is_some() => {
             "change the field schedule, then run: ring apply FILE".to_owned()
@@ -233,7 +233,10 @@ fn hint(deployment: &Deployment) -> String {
             format!("repeat the failed indexes with: ring deployment rerun {name} --failed")
         }
         DeploymentStatus::Pending if deployment.placement_blocked => {
-            format!("it starts automatically when a suitable node is available; wait for it with: ring deployment wait {name}")
+            format!(
+                "it starts automatically when a suitable node is available; wait for it with: ring deployment wait {}",
+                deployment.id
+            )
         }
         DeploymentStatus::Pending if needs_user_action(deployment) => {
             "it starts automatically when its dependency is applied again and succeeds".to_owned()
