@@ -75,6 +75,21 @@ fn a_rollback_after_a_failed_update_has_nothing_to_undo() {
 }
 
 #[test]
+fn the_old_manifest_deletes_a_failed_update() {
+    for version in [ClusterVersion(4), ring_state::SUPPORTED_VERSION] {
+        let mut world = World::of_release(version);
+        world.node("n0", 4000, 8000, &[]);
+        let old = world.create(gated("w", 1, "v1"));
+        world.run_for(5);
+        let failed = world.create(gated("w", 1, "broken"));
+        world.run_for(125);
+        let reverted = world.change(gated("w", 1, "v1"), false);
+        assert_eq!((reverted.id, reverted.outcome), (old, Done::Unchanged));
+        assert_eq!(world.state.deployment(failed).is_some_and(|d| !d.deleting), version == ClusterVersion(4));
+    }
+}
+
+#[test]
 fn a_rollback_cancels_a_running_update() {
     for of_child in [true, false] {
         let mut world = World::with_nodes(1);

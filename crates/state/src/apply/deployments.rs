@@ -79,7 +79,9 @@ impl Tx<'_> {
             self.apply_config(config);
         }
         let applied = self.apply_deployments(deployments, options)?;
-        self.restart_for_configs(deployments, applied, options.deadline)
+        let reply = self.restart_for_configs(deployments, applied, options.deadline)?;
+        self.clear_reverted_updates(deployments);
+        Ok(reply)
     }
 
     fn apply_deployments(&mut self, requests: &[ApplyDeployment], options: ApplyOptions) -> CommandResult {

@@ -59,6 +59,7 @@ impl Tx<'_> {
             ..self.next_release(namespace, name, options.deadline)
         };
         let applied = self.apply_members(&mut release, &wanted, options)?;
+        self.clear_reverted_updates(&request.deployments);
         if !options.force {
             self.start_canaries(&applied.outcomes)?;
         }

@@ -147,6 +147,16 @@ impl Tx<'_> {
         }
     }
 
+    /// Deletes the failed updates of workers whose manifest has returned to the version that runs. A wait for the name would
+    /// otherwise report their failure.
+    pub(super) fn clear_reverted_updates(&mut self, requests: &[ApplyDeployment]) {
+        if self.state.has(Feature::NothingToUndo) {
+            for request in requests {
+                self.clear_failed_updates(&request.spec);
+            }
+        }
+    }
+
     pub(super) fn set_phase(&mut self, deployment: &Arc<Deployment>, phase: RolloutPhase) {
         self.edit_deployment(deployment, |d| {
             if let Some(rollout) = &mut d.rollout {

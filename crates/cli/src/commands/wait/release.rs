@@ -106,6 +106,12 @@ impl<'a> ReleaseWait<'a> {
             Some(release) if has_ended_badly(Some(release.status)) => {
                 Some(release_report::bad_end(self.client, release, &history, &result).await)
             }
+            // A newer release can replace the members in the entry that records this success.
+            Some(release)
+                if release.status == ReleaseStatus::Succeeded && history.iter().any(|one| one.number > release.number) =>
+            {
+                None
+            }
             Some(release) if !result.is_good() => Some(release_report::with_next_step(result.failure(&wait).await, release)),
             Some(release) if release.status == ReleaseStatus::Progressing => Some(release_report::unfinished(release)),
             Some(_) => None,
