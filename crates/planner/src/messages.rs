@@ -185,6 +185,11 @@ pub(crate) fn rolling_out(ready: u32, of: u32) -> String {
     format!("{ready} of {of} ready; the old version runs until all are ready")
 }
 
+/// The progress of a new version that stops the old instance of each slot first.
+pub(crate) fn rolling_out_by_slot(ready: u32, of: u32) -> String {
+    format!("{ready} of {of} ready; each old instance stops before its replacement starts")
+}
+
 /// The progress of a new version that replaces all old instances at once.
 pub(crate) fn preparing(prepared: u32, of: u32) -> String {
     format!("{prepared} of {of} prepared; the old version runs until all are prepared")

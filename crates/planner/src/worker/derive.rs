@@ -65,6 +65,9 @@ pub(super) fn with_rollout(
         RolloutRole::Child if planner.creates_on_hold() && deployment.replaces_at_once() => {
             messages::preparing(planner.state.prepared_count(deployment), deployment.desired_replicas())
         }
+        RolloutRole::Child if deployment.replaces_by_slot() => {
+            messages::rolling_out_by_slot(progress.ready, deployment.desired_replicas())
+        }
         RolloutRole::Child => messages::rolling_out(progress.ready, deployment.desired_replicas()),
     };
     derived.conditions.push(Condition::RollingOut);
