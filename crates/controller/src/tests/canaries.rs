@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ring_planner::LeaseOptions;
 use ring_state::{Command, IngressCommand};
 use ring_types::ingress::{CanaryCounts, Outcomes, Route, RouteTls, TrafficReport};
 use ring_types::traffic::Observation;
@@ -26,7 +27,10 @@ impl Trial {
         let (fake, heartbeats) = (FakeCluster::bootstrapped(1), Heartbeats::new());
         let node = fake.state().nodes().next().unwrap().id;
         fake.apply(Command::Ingress(IngressCommand::SetRole { node, enabled: true }));
-        let options = ControllerOptions { hold_version: true, ..ControllerOptions::default() };
+        // The node sends no heartbeats, and an instance on an unreachable node is not ready.
+        let leases =
+            LeaseOptions { unreachable_after: Span::seconds(600), lost_after: Span::seconds(1200), max_lost_percent: 50 };
+        let options = ControllerOptions { leases, hold_version: true, ..ControllerOptions::default() };
         let controllers = Controllers::start_without_webhooks(fake.clone(), heartbeats.clone(), Arc::new(FakeRekeyer), options);
         fake.set_leader(true);
         let routes = vec![Route { host: "a.test".to_owned(), port: 80, tls: RouteTls::Off, ..Route::default() }];
