@@ -44,15 +44,16 @@ pub fn measure(megabytes: usize, rounds: usize) -> Result<Option<Table>> {
     let file = lab.dir().join("lines");
     write_lines(&file, bytes / instances)?;
     let [live, archived] = in_ring(&lab, &file, instances, rounds)?;
-    let swarm = in_swarm(&lab, &file, instances, rounds)?;
+    let [engines, swarm] = in_swarm(&lab, &file, instances, rounds)?;
     let title = format!("search in {megabytes} MB of {instances} instances");
-    let mut table = Table::new(&[&title, "time", "faster than Swarm", "found lines", "rounds"]);
-    for (name, search) in [("ring, running containers", &live), ("ring, archive", &archived), ("Swarm and grep", &swarm)] {
+    let mut table = Table::new(&[&title, "time", "faster than docker logs", "found lines", "rounds"]);
+    let names = ["ring, running containers", "ring, archive", "docker logs and grep", "docker service logs and grep"];
+    for (name, search) in names.into_iter().zip([&live, &archived, &engines, &swarm]) {
         let time = search.times.median();
         table.row([
             name.to_owned(),
             ms(time),
-            format!("{:.1} times", swarm.times.median().div_duration_f64(time)),
+            format!("{:.1} times", engines.times.median().div_duration_f64(time)),
             format!("{} of {instances}", search.found),
             search.times.count().to_string(),
         ]);
@@ -95,7 +96,8 @@ fn in_ring(lab: &Lab, file: &Path, instances: usize, rounds: usize) -> Result<[S
     Ok([live, repeat("ring, archive", rounds, search)?])
 }
 
-fn in_swarm(lab: &Lab, file: &Path, instances: usize, rounds: usize) -> Result<Search> {
+/// `docker service logs` can stall. So the first result reads the same containers directly, which Swarm cannot do faster.
+fn in_swarm(lab: &Lab, file: &Path, instances: usize, rounds: usize) -> Result<[Search; 2]> {
     let (manager, address) = (lab.docker(HOSTS[0]), lab.host(HOSTS[0]).ip().to_string());
     manager.ok(["swarm", "init", "--advertise-addr", &address])?;
     let token = manager.ok(["swarm", "join-token", "--quiet", "worker"])?;
@@ -116,13 +118,23 @@ fn in_swarm(lab: &Lab, file: &Path, instances: usize, rounds: usize) -> Result<S
     let mount = format!("--mount=type=bind,source={},target=/lines,readonly", file.display());
     manager.ok(flags.split(' ').chain([mount.as_str(), &image_id, "sh", "-c", SCRIPT]))?;
     wait_written(lab, "label=com.docker.swarm.service.name=writer", instances)?;
+    let engines = repeat("docker logs", rounds, || {
+        let script = "for host; do for id in $(DOCKER_HOST=$host docker ps --quiet); do \
+                      DOCKER_HOST=$host docker logs $id | grep \"$0\"; done & done; wait";
+        let mut shell = command("sh", ["-c", script, NEEDLE]);
+        for docker in HOSTS.map(|host| lab.docker(host).command(["version"])) {
+            shell.args(docker.get_envs().find(|(name, _)| *name == "DOCKER_HOST").and_then(|(_, value)| value));
+        }
+        shell
+    })?;
     let docker = manager.command(["version"]);
-    repeat("Swarm", rounds, || {
+    let swarm = repeat("Swarm", rounds, || {
         // `--raw` is the fastest form, because the client looks up no names. `timeout` ends a stream that Swarm leaves open.
-        let mut shell = command("sh", ["-c", &format!("timeout 240 docker service logs --raw writer | grep {NEEDLE}")]);
+        let mut shell = command("sh", ["-c", &format!("timeout 90 docker service logs --raw writer | grep {NEEDLE}")]);
         shell.envs(docker.get_envs().filter_map(|(name, value)| Some((name, value?))));
         shell
-    })
+    })?;
+    Ok([engines, swarm])
 }
 
 /// Waits until the engines have stored the last line of each container.

@@ -25,7 +25,9 @@ const SWARM_HOST: &str = "s1";
 const DEADLINE: Duration = Duration::from_mins(3);
 /// Swarm can only run a command as a check, so ring runs the same command.
 const CHECK: &str = "test -e /tmp/ready";
-/// Both systems probe first after one interval of a second, so both find the file of the check with their second probe.
+/// A shorter interval would measure the checks: 25 commands per second occupy two cores.
+const CHECK_INTERVAL: &str = "3s";
+/// The instance is ready before the first interval has passed.
 const READY_AFTER_MS: &str = "1500";
 
 /// The size of a measurement.
@@ -108,7 +110,7 @@ impl Ring {
         web["replicas"] = options.replicas.into();
         web["update"] = json!({ "parallelism": options.parallelism, "order": "start_first" });
         web["health_checks"] = json!([{
-            "type": "command", "command": CHECK, "interval": "1s", "timeout": "30s", "start_period": "1m",
+            "type": "command", "command": CHECK, "interval": CHECK_INTERVAL, "timeout": "30s", "start_period": "1m",
             "readiness": true, "min_healthy_time": "0s",
         }]);
         web

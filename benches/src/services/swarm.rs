@@ -8,7 +8,7 @@ use ring_testkit::place::Place;
 use ring_testkit::traffic::Target;
 use ring_testkit::{Docker, Lab, Process, wait};
 
-use super::{CHECK, DEADLINE, OLD, Options, READY_AFTER_MS, SWARM_HOST, System, Version, mounts};
+use super::{CHECK, CHECK_INTERVAL, DEADLINE, OLD, Options, READY_AFTER_MS, SWARM_HOST, System, Version, mounts};
 
 const OVERLAY: &str = "figures-overlay";
 const TASKS: &str = "label=com.docker.swarm.service.name=web";
@@ -71,7 +71,7 @@ impl System for Swarm<'_> {
         let flags = format!(
             "service create --detach --no-resolve-image --name=web --network={OVERLAY} --endpoint-mode=dnsrr --replicas={} \
              --update-parallelism={} --update-order=start-first --update-failure-action=rollback \
-             --health-interval=1s --health-timeout=30s --health-start-period=1m \
+             --health-interval={CHECK_INTERVAL} --health-timeout=30s --health-start-period=1m \
              --env=VERSION={} --env=FAILING_PERCENT=0 --env=READY_AFTER_MS={READY_AFTER_MS}",
             options.replicas, options.parallelism, OLD.name
         );
