@@ -74,8 +74,12 @@ fn check_beside(before: &State, after: &State, canary: &Deployment) -> Checked {
         Some(UpdateParallelism::Percent(percent)) => (percent * canary.spec.replicas).div_ceil(100),
         None => 0,
     };
-    let count = after.instances_of(canary.id).filter(|i| i.goal == Goal::Run && i.state.is_live()).count();
-    ensure(count <= allowed as usize, || format!("canary {} has {count} instances, {allowed} expected", canary.id))?;
+    let count_in = |state: &State| state.instances_of(canary.id).filter(|i| i.goal == Goal::Run && i.state.is_live()).count();
+    // An apply can lower `canary.replicas` in place. The surplus instances then exist until the next plan.
+    let (count, existing) = (count_in(after), count_in(before));
+    ensure(count <= existing.max(allowed as usize), || {
+        format!("canary {} has {count} instances, {allowed} expected", canary.id)
+    })?;
     let Some(parent) = canary.parent.and_then(|id| before.deployment(id)) else { return Ok(()) };
     let mut replaced = after.instances_of(parent.id).filter(|i| i.stop_cause == Some(StopCause::Superseded));
     let stopped = replaced.find(|i| before.instance(i.id).is_some_and(|old| old.goal == Goal::Run && before.serves(old, parent)));
