@@ -38,6 +38,8 @@ pub struct Options {
     /// Requests per second.
     pub rate: u32,
     pub rounds: usize,
+    /// The `update.stop_delay` of ring. Swarm always waits two seconds.
+    pub stop_delay: &'static str,
 }
 
 /// A version of the service.
@@ -108,7 +110,7 @@ impl Ring {
         web["volumes"] = mounts(&self.program).map(bind).collect();
         web["environment"]["READY_AFTER_MS"] = READY_AFTER_MS.into();
         web["replicas"] = options.replicas.into();
-        web["update"] = json!({ "parallelism": options.parallelism, "order": "start_first" });
+        web["update"] = json!({ "parallelism": options.parallelism, "order": "start_first", "stop_delay": options.stop_delay });
         web["health_checks"] = json!([{
             "type": "command", "command": CHECK, "interval": CHECK_INTERVAL, "timeout": "30s", "start_period": "1m",
             "readiness": true, "min_healthy_time": "0s",

@@ -24,23 +24,29 @@ struct Sample {
 pub fn measure(options: &Options) -> Result<Option<Table>> {
     let Some(ring) = Ring::start("update-figures")? else { return Ok(None) };
     let swarm = ring.start_swarm(options)?;
-    let mut systems: [(&dyn System, Vec<Sample>); 2] = [(&ring, Vec::new()), (&swarm, Vec::new())];
+    let for_routes = Options { stop_delay: "250ms", ..*options };
+    let of_ring = |options: &Options| format!("ring, stop_delay {}", options.stop_delay);
+    let mut systems: [(String, &dyn System, &Options, Vec<Sample>); 3] = [
+        (of_ring(&for_routes), &ring, &for_routes, Vec::new()),
+        (of_ring(options), &ring, options, Vec::new()),
+        (swarm.name().to_owned(), &swarm, options, Vec::new()),
+    ];
     for round in 1..=options.rounds {
-        for (system, samples) in &mut systems {
-            let sample = run(*system, options).with_context(|| format!("{}\n{}", system.name(), ring.net.cluster.log_tails()))?;
+        for (name, system, options, samples) in &mut systems {
+            let sample = run(*system, options).with_context(|| format!("{name}\n{}", ring.net.cluster.log_tails()))?;
             let (time, failed) = (ms(sample.last_old_container), sample.failed);
-            out::progress(&format!("round {round}, {}: {time}, {failed} failed requests", system.name()));
+            out::progress(&format!("round {round}, {name}: {time}, {failed} failed requests"));
             samples.push(sample);
         }
     }
     let title = format!("{} replicas, {} at a time, {} requests/s", options.replicas, options.parallelism, options.rate);
     let mut table =
         Table::new(&[&title, "last old reply", "end of the last old container", "most containers", "failed requests"]);
-    for (system, samples) in systems {
+    for (name, _, _, samples) in systems {
         let median = |time: fn(&Sample) -> Duration| ms(Times::new(samples.iter().map(time).collect()).median());
         let sum = |count: fn(&Sample) -> usize| samples.iter().map(count).sum::<usize>();
         table.row([
-            system.name().to_owned(),
+            name,
             median(|one| one.last_old_reply),
             median(|one| one.last_old_container),
             samples.iter().map(|one| one.most_containers).max().unwrap_or_default().to_string(),

@@ -197,6 +197,7 @@ const ROWS: &[Row] = &[
     ("Update", "parallelism", "update: {parallelism: 25%}", |d| d.spec.update.unwrap().parallelism == UpdateParallelism::Percent(25)),
     ("Update", "order", "update: {order: stop_first}", |d| d.spec.update.unwrap().order == UpdateOrder::StopFirst),
     ("Update", "deadline", "update: {deadline: 2m}", |d| d.spec.update.unwrap().deadline == Some(Span::seconds(120))),
+    ("Update", "stop_delay", "update: {stop_delay: 250ms}", |d| d.spec.update.unwrap().stop_delay == Some(Span(250))),
     ("Update", "canary", "update: {canary: {}}", |d| canary(d) == ring_types::CanaryPolicy::default()),
     ("Canary", "replicas", "update: {canary: {replicas: 25%}}", |d| canary(d).instances(9) == 3),
     ("Canary", "weight", "update: {canary: {weight: 0}}", |d| canary(d).weight == 0),

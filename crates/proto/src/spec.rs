@@ -15,7 +15,7 @@ message! {
         stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data, update
         ; logs
     }
-    UpdatePolicy => UpdatePolicy { parallelism, order, deadline, canary }
+    UpdatePolicy => UpdatePolicy { parallelism, order, deadline, canary, stop_delay }
     CanaryPolicy => CanaryPolicy { replicas, weight, duration, max_error_rate, keep_previous }
     LogPolicy => LogPolicy { archive, export }
     Schedule => Schedule { cron, timezone, overlap, catch_up, keep }

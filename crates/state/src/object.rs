@@ -230,12 +230,10 @@ impl Instance {
         let leaves_route = (moves || self.stop_cause == Some(StopCause::Deleted)) && !routed_ports(spec).is_empty();
         let leaves_proxy = leaves_route || (moves && !spec.health_checks.is_empty());
         let has_delay = self.goal > Goal::Run && (leaves_dns || leaves_proxy) && self.is_ready(spec);
-        if has_delay { SHUTDOWN_DELAY } else { Span::ZERO }
+        let delay = spec.update.and_then(|update| update.stop_delay).unwrap_or(ring_types::UpdatePolicy::STOP_DELAY);
+        if has_delay { delay } else { Span::ZERO }
     }
 }
-
-/// Time between the stop request and SIGTERM. A proxy that polls once a second needs half of it.
-const SHUTDOWN_DELAY: Span = Span::seconds(2);
 
 /// The drain of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

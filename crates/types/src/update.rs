@@ -17,6 +17,15 @@ pub struct UpdatePolicy {
     /// Longest time between two ready instances. `None`: the setting of the control node that accepted the update.
     pub deadline: Option<Span>,
     pub canary: Option<CanaryPolicy>,
+    /// Time in which a stopping instance still serves clients that have not seen its removal. `None`: [`Self::STOP_DELAY`].
+    pub stop_delay: Option<Span>,
+}
+
+impl UpdatePolicy {
+    /// A proxy that polls once a second needs half of this time.
+    pub const STOP_DELAY: Span = Span::seconds(2);
+    /// The delay counts for the deadline of an update, so its limit is well below the default deadline.
+    pub const MAX_STOP_DELAY: Span = Span::seconds(300);
 }
 
 /// A number of slots.

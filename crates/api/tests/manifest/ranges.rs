@@ -94,6 +94,7 @@ fn each_rule_of_an_update_has_its_code() {
     for (written, code) in [
         ("kind: job, update: {}", "update.job"),
         ("update: {deadline: 0s}", "update.deadline.zero"),
+        ("update: {stop_delay: 6m}", "update.stop_delay.range"),
         ("update: {canary: {duration: 0s}}", "update.canary.duration.zero"),
         ("update: {canary: {keep_previous: 1m}}", "update.canary.keep_previous.mismatch"),
         ("update: {order: stop_first, canary: {}}", "update.canary.ambiguous"),

@@ -38,7 +38,13 @@ fn published_ports_of_the_ingress_avoid_its_nodes() {
 
 #[test]
 fn a_replaced_instance_with_routes_has_a_shutdown_delay() {
-    for spec in [worker("db", 1), gated("db", 1, "old")].map(routed) {
+    let with_delay = |delay| {
+        let update = ring_types::UpdatePolicy { stop_delay: Some(delay), ..Default::default() };
+        (Specification { update: Some(update), ..gated("db", 1, "old") }, delay)
+    };
+    let defaults = [worker("db", 1), gated("db", 1, "old")].map(|spec| (spec, Span::seconds(2)));
+    for (spec, expected) in defaults.into_iter().chain([Span::ZERO, Span::seconds(30)].map(with_delay)) {
+        let spec = routed(spec);
         let (mut world, mut delays) = (World::with_agents(2, SUPPORTED_VERSION), Vec::new());
         for image in ["old", "new"] {
             world.create(Specification { image: image.into(), ..spec.clone() });
@@ -51,6 +57,6 @@ fn a_replaced_instance_with_routes_has_a_shutdown_delay() {
                 world.advance(Span::seconds(3));
             }
         }
-        assert_eq!(delays.first(), Some(&Span::seconds(2)));
+        assert_eq!(delays.first(), Some(&expected));
     }
 }

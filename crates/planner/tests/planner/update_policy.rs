@@ -110,7 +110,7 @@ fn a_change_of_the_policy_replaces_no_instance_and_applies_to_a_running_update()
     let new = world.create(gated("w", 4, "v2"));
     world.settle();
     assert_eq!(wanted(&world, new), 1);
-    let update = Some(UpdatePolicy { parallelism: Count(3), order: StartFirst, deadline: Some(Span::seconds(5)), canary: None });
+    let update = Some(UpdatePolicy { parallelism: Count(3), deadline: Some(Span::seconds(5)), ..UpdatePolicy::default() });
     assert_eq!(world.create(Specification { update, ..gated("w", 4, "v2") }), new);
     world.settle();
     assert_eq!(wanted(&world, new), 3);

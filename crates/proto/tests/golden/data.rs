@@ -73,7 +73,8 @@ fn promoted() -> Deployment {
 
 fn restarted() -> Deployment {
     let spec = |parallelism, order, deadline| {
-        Arc::new(Specification { update: Some(UpdatePolicy { parallelism, order, deadline, canary: None }), ..spec::plain() })
+        let update = UpdatePolicy { parallelism, order, deadline, canary: None, stop_delay: deadline };
+        Arc::new(Specification { update: Some(update), ..spec::plain() })
     };
     let previous = PreviousVersion {
         spec: spec(UpdateParallelism::Count(3), UpdateOrder::StartFirst, None),

@@ -200,7 +200,7 @@ impl Sim {
         };
         let order = if self.rng.chance(35) { UpdateOrder::StopFirst } else { UpdateOrder::StartFirst };
         let deadline = self.rng.chance(30).then(|| Span(self.rng.range(12_000, 18_000)));
-        Some(UpdatePolicy { parallelism, order, deadline, canary: None })
+        Some(UpdatePolicy { parallelism, order, deadline, ..UpdatePolicy::default() })
     }
 
     /// Returns dependencies for a few deployments. Cycles are possible, and the state machine rejects them.

@@ -26,7 +26,7 @@ impl FromNode for RestartPolicy {
 }
 
 table! {
-    UPDATE: UpdatePolicy = UpdatePolicy { parallelism, order, deadline, canary },
+    UPDATE: UpdatePolicy = UpdatePolicy { parallelism, order, deadline, canary, stop_delay },
     "Update",
     "The pace of [rolling updates](../how-to/workers.md#pace-of-an-update). A change of these fields replaces no instance.";
     "parallelism": Either(&[integer(1, MAX_REPLICAS), PERCENTAGE]), "1",
@@ -35,6 +35,8 @@ table! {
         "With `stop_first`, the old instance of a slot ends before the new one starts. Slots with data always stop first.", order;
     "deadline": DURATION, "the setting of the control node, `10m`",
         "The update fails if no further instance becomes ready within this time plus `start_period`.", deadline;
+    "stop_delay": DURATION, "`2s`",
+        "Time between the removal of an instance from routes and names, and its SIGTERM. At most `5m`.", stop_delay;
     "canary": CANARY.shape(), "none", "The update continues only after a trial of the new version.", canary, since Canaries;
 }
 

@@ -1,7 +1,7 @@
 //! Rules for the pace and the canary of rolling updates.
 
 use crate::spec_limits::MAX_REPLICAS;
-use crate::{Kind, Rule, Span, Specification, UpdateOrder, UpdateParallelism, Violation};
+use crate::{Kind, Rule, Span, Specification, UpdateOrder, UpdateParallelism, UpdatePolicy, Violation};
 
 pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     let Some(update) = spec.update else { return };
@@ -23,6 +23,10 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     }
     if update.deadline == Some(Span::ZERO) {
         fail("update.deadline", Rule::Zero, "deadline must be above zero: remove it for the default");
+    }
+    if let Some(delay) = update.stop_delay.filter(|delay| *delay > UpdatePolicy::MAX_STOP_DELAY) {
+        let message = format!("stop_delay is {delay}: write at most {}", UpdatePolicy::MAX_STOP_DELAY);
+        fail("update.stop_delay", Rule::Range, &message);
     }
     let Some(canary) = update.canary else { return };
     if canary.weight > 100 {
