@@ -4,10 +4,8 @@ use ring_state::{Deployment, EndRelease, Release, ReleaseCommand, ReleaseMember,
 use ring_types::{DeploymentId, DeploymentStatus, InstanceState, Kind, ReleaseStatus, Span, Timestamp};
 
 use crate::deployment::dependencies;
-use crate::{IdSource, PlanTime, rollout};
-
-/// After an election, no deadline expires for this time, because the leader first needs the reports of the agents.
-const NEW_LEADER_WAIT: Span = Span::seconds(5);
+use crate::rollout::{self, NEW_LEADER_WAIT};
+use crate::{IdSource, PlanTime};
 
 /// The progress of one member.
 enum Progress {

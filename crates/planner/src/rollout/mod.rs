@@ -30,9 +30,9 @@ const READY_AFTER: Span = Span::seconds(10);
 /// one exits.
 const READY_AFTER_REPLACE: Span = Span::seconds(3);
 
-/// After an election, the leader stops no instance of the old version for this time. It first needs the reports of the agents and
-/// the status of the nodes.
-const NEW_LEADER_WAIT: Span = Span::seconds(5);
+/// After an election, the leader stops no instance of an old version for this time, and no deadline of an update or a release
+/// expires. The leader first needs the reports of the agents and the status of the nodes.
+pub(crate) const NEW_LEADER_WAIT: Span = Span::seconds(5);
 
 /// The role of a deployment among the versions with the same name.
 #[derive(Clone, Copy)]
