@@ -1,7 +1,8 @@
 //! Decides a canary from the requests that the ingress nodes have counted.
 //!
 //! A canary fails if its share of errors exceeds that of the old version by more than `max_error_rate`, and chance is no likely
-//! explanation. An outage of both versions raises both shares, so it fails no canary. Design record 51 gives the reasons.
+//! explanation. An outage of both versions raises both shares, so it fails no canary. A canary with few requests gets no
+//! margin for chance in the last check if at least half of them have failed. Design record 51 gives the reasons.
 
 use ring_state::{Action, CanaryStep, Deployment, State};
 use ring_types::traffic::{Comparison, Counts, Observation};
@@ -12,7 +13,7 @@ use crate::messages::canary as messages;
 /// A canary with fewer requests fails only in the last check, because more requests can still change its share of errors.
 pub const MIN_REQUESTS: u64 = 100;
 
-/// A canary with fewer errors never fails because of them.
+/// A canary with fewer errors fails because of them only in the last check, and only if they are at least half of its requests.
 pub const MIN_ERRORS: u64 = 5;
 
 /// The margin for chance during the observation, in standard errors. It is wide, because each of the many checks is another
@@ -38,8 +39,10 @@ pub fn judge(state: &State, child: &Deployment, observation: &Observation, now: 
     let can_compare = state.serving_count(parent) > 0;
     let during = [observation.recent, observation.total].into_iter().filter(|compared| compared.canary.requests >= MIN_REQUESTS);
     let mut checks = during.map(|compared| (compared, MARGIN)).chain(is_last_check.then_some((observation.total, FINAL_MARGIN)));
-    let failed = checks.find(|(compared, margin)| can_compare && is_worse(*compared, policy.max_error_rate, *margin));
-    if let Some((compared, _)) = failed {
+    let worse = checks.find(|(compared, margin)| is_worse(*compared, policy.max_error_rate, *margin));
+    let fails_on_few = is_last_check && fails_half_of_few(observation.total, policy.max_error_rate);
+    let failed = worse.map(|(compared, _)| compared).or(fails_on_few.then_some(observation.total));
+    if let Some(compared) = failed.filter(|_| can_compare) {
         return decide(CanaryStep::FailErrors, messages::too_many_errors(compared, policy.max_error_rate));
     }
     let (end, duration) = end.zip(policy.duration)?;
@@ -55,10 +58,20 @@ pub fn judge(state: &State, child: &Deployment, observation: &Observation, now: 
 }
 
 /// Returns true if the lower bound of the difference between both shares of errors is above the limit. The bound is that of the
-/// Wald interval for two proportions. An old version without requests counts as one without errors.
+/// Wald interval for two proportions.
 fn is_worse(Comparison { canary, previous }: Comparison, limit: ErrorRate, margin: f64) -> bool {
-    let rate = |counts: Counts| counts.error_rate().unwrap_or(0.0).min(1.0);
     let variance = |counts: Counts| rate(counts) * (1.0 - rate(counts)) / counts.requests.max(1) as f64;
     let lower_bound = rate(canary) - rate(previous) - margin * (variance(canary) + variance(previous)).sqrt();
     canary.errors >= MIN_ERRORS && lower_bound > limit.fraction()
+}
+
+/// Returns true if at least half of the few requests of a canary have failed, and its share of errors exceeds that of the old
+/// version by more than the limit. Few requests cannot rule out chance, but a wrong promotion costs more than a wrong failure.
+fn fails_half_of_few(Comparison { canary, previous }: Comparison, limit: ErrorRate) -> bool {
+    canary.requests < MIN_REQUESTS && rate(canary) >= 0.5 && rate(canary) - rate(previous) > limit.fraction()
+}
+
+/// Returns the share of errors. A version without requests counts as one without errors.
+fn rate(counts: Counts) -> f64 {
+    counts.error_rate().unwrap_or(0.0).min(1.0)
 }

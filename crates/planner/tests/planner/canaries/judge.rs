@@ -48,7 +48,7 @@ fn only_errors_that_chance_does_not_explain_fail_a_canary() {
         ("below the limit", (190, 10_000), (0, 90_000), None, Promote),
         ("no requests", (0, 0), (0, 0), None, Promote),
         ("few requests, and all fail", (99, 99), (0, 900), None, FailErrors),
-        ("too few errors", (4, 4), (0, 900), None, Promote),
+        ("too few errors", (4, 9), (0, 900), None, Promote),
         ("a complete outage", (1000, 1000), (9000, 9000), None, Promote),
         ("a partial outage", (58, 100), (450, 900), None, Promote),
         ("an outage with few requests to the old version", (700, 1000), (2, 4), None, Promote),
@@ -62,6 +62,33 @@ fn only_errors_that_chance_does_not_explain_fail_a_canary() {
     for (name, canary, previous, _, last) in cases {
         assert_eq!(step(&world, new, &seen(canary, previous)), Some(last), "{name}");
     }
+}
+
+#[test]
+fn a_canary_that_fails_half_of_its_few_requests_is_not_promoted() {
+    let cases = [
+        ("the only request fails", (1, 1), (0, 900), FailErrors),
+        ("all requests fail", (4, 4), (0, 900), FailErrors),
+        ("only the canary has requests", (4, 4), (0, 0), FailErrors),
+        ("half of the requests fail", (2, 4), (0, 900), FailErrors),
+        ("worse than a faulty old version", (6, 10), (360, 900), FailErrors),
+        ("less than half of the requests fail", (1, 3), (0, 900), Promote),
+        ("one stray error", (1, 50), (0, 900), Promote),
+        ("a complete outage", (4, 4), (900, 900), Promote),
+        ("within the limit of the old version", (2, 4), (441, 900), Promote),
+    ];
+    let (mut world, old, new) = update(gated("db", 4, "v1"), timed());
+    for (name, canary, previous, _) in cases {
+        assert_eq!(step(&world, new, &seen(canary, previous)), None, "{name}");
+    }
+    world.advance(DURATION);
+    for (name, canary, previous, last) in cases {
+        assert_eq!(step(&world, new, &seen(canary, previous)), Some(last), "{name}");
+    }
+    let message = decide(&mut world, new, &seen((4, 4), (0, 900)));
+    assert!(message.starts_with("4 of 4 requests to the canary failed"), "{message}");
+    world.settle();
+    assert_eq!(world.sizes([old, new]), [4, 0]);
 }
 
 #[test]
