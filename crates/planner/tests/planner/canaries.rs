@@ -4,6 +4,7 @@ mod blue_green;
 mod judge;
 mod late_plans;
 mod properties;
+mod resize;
 
 use std::collections::BTreeMap;
 
