@@ -145,6 +145,39 @@ fn failed_update() -> Value {
 }
 
 #[test]
+fn a_release_prints_each_cause_once() {
+    const API: &str = "1a2b0000-0000-7000-8000-000000000003";
+    let manifest = format!("{MANIFEST}  api: {{namespace: ci, image: 'app:2'}}\n");
+    let message = "worker 'web' failed: not ready in 10s";
+    for (status, message, expected) in [
+        ("failed", message, "failed: worker 'web' failed: not ready in 10s\n  last output of ci/web:\n    no such column\n"),
+        ("aborted", "", "was aborted\n  deployment 'ci/web' failed: not ready in 10s\n"),
+        ("succeeded", "", "failed: ci/web\n  deployment 'ci/web' failed: not ready in 10s\n  last output of ci/web:\n"),
+    ] {
+        let mut state = cluster(failed_update(), vec![release(2, "progressing", NEW)]);
+        let api = json!({ "label": "api", "id": API, "namespace": "ci", "name": "api", "outcome": "updated" });
+        state.reply["deployments"].as_array_mut().unwrap().push(api);
+        state.releases[0]["members"].as_array_mut().unwrap().push(json!({ "name": "api", "kind": "worker", "id": API }));
+        state.deployments.push(with(web(API), json!({ "name": "api" })));
+        let output = json!([{ "instance": NEW, "node": "host-1", "stream": "stderr", "line": "no such column" }]);
+        let looks = AtomicUsize::new(0);
+        let stub = state.start_with(move |cluster, request| {
+            looks.fetch_add(usize::from(request.path.starts_with("/releases")), Ordering::SeqCst);
+            // The client lists the whole namespace after it has printed the results of both members.
+            let lists_all = request.path.starts_with("/deployments?") && !request.path.contains("name=");
+            if lists_all && looks.load(Ordering::SeqCst) > 0 {
+                cluster.releases[0]["status"] = json!(status);
+                cluster.releases[0]["message"] = json!(message);
+            }
+            request.path.starts_with(&format!("/deployments/{NEW}/logs")).then(|| ok(&output))
+        });
+        let ran = run(&stub, &manifest, WAIT);
+        assert!(ran.code == 1 && ran.err.contains("deployment ci/web failed\n") && ran.err.contains(expected), "{ran:?}");
+        assert_eq!(ran.err.matches("not ready in 10s").count(), 1, "{ran:?}");
+    }
+}
+
+#[test]
 fn a_late_wait_by_name_reports_the_failed_update() {
     let output = json!([{ "instance": NEW, "node": "host-1", "stream": "stderr", "line": "no such column" }]);
     let stub = Cluster { deployments: vec![web(OLD), failed_update()], ..Cluster::default() }

@@ -54,6 +54,11 @@ pub(crate) fn needs_new_command(deployment: &Deployment) -> bool {
     }
 }
 
+/// Returns whether the deployment has a failure with its own cause. A stop, a deletion and a failed dependency have none.
+pub(super) fn has_own_cause(deployment: &Deployment) -> bool {
+    needs_new_command(deployment) && !deployment.is_stopped() && deployment.status != DeploymentStatus::Deleted
+}
+
 pub(super) fn check_goal(until: Until, deployment: &Deployment) -> GoalState {
     use DeploymentStatus::{Completed, Creating, Deleted, Pending};
     let status = deployment.status;

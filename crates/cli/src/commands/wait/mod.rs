@@ -33,10 +33,10 @@ pub(crate) use request::{Wait, WaitTarget};
 pub(crate) use text::{exit_summary, explain, start_warnings, summary};
 
 use canaries::{Canaries, CanaryWatcher};
-use goal::{GoalState, check_goal, has_start_problem};
+use goal::{GoalState, check_goal, has_own_cause, has_start_problem};
 use old_instances::{OldByWorker, StopTimer};
 use progress::ProgressLog;
-use report::WaitResult;
+use report::{Causes, WaitResult};
 use stall::StallDetector;
 use watcher::DeploymentWatcher;
 
@@ -95,7 +95,7 @@ impl Wait<'_> {
         watched: Vec<WaitTarget>,
         output: JobOutput,
     ) -> Result<(Vec<Deployment>, Option<CliError>), CliError> {
-        let ended = self.run_until(watched, output, pending()).await?;
+        let ended = self.run_until(watched, output, Causes::InResultLines, pending()).await?;
         let failure = if ended.is_good() { None } else { Some(ended.failure(self).await) };
         Ok((ended.into_states(), failure))
     }
@@ -105,9 +105,11 @@ impl Wait<'_> {
         &self,
         watched: Vec<WaitTarget>,
         output: JobOutput,
+        causes: Causes,
         stop: impl Future<Output = Result<(), ClientError>>,
     ) -> Result<WaitResult, CliError> {
         let mut state = WaitState::new(watched, output, self.until);
+        state.ended.causes = causes;
         let following = timeout(self.timeout.unwrap_or(Duration::MAX), self.follow(&mut state));
         let is_stopped = tokio::select! {
             result = following => result.unwrap_or(Ok(())).map(|()| false)?,
@@ -320,7 +322,9 @@ impl WaitState {
         if should_print {
             // The output of a job that still waits for its start has no end.
             let has_ended = matches!(deployment.status, DeploymentStatus::Completed | DeploymentStatus::Failed);
-            let text = format!("deployment {} {}", deployment.full_name(), summary(deployment));
+            let omits_cause = self.ended.causes == Causes::InError && has_own_cause(deployment);
+            let result = if omits_cause { deployment.status.to_string() } else { summary(deployment) };
+            let text = format!("deployment {} {result}", deployment.full_name());
             self.unprinted.push_back(ResultLine { after_output_of: has_ended.then_some(deployment.id), text, is_success: well });
         }
         let list = if well { &mut self.ended.reached } else { &mut self.ended.failed };

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::goal::Until;
 use super::job_output::JobOutput;
 use super::release_report::{self, is_automatic_rollback};
-use super::report::WaitResult;
+use super::report::{Causes, WaitResult};
 use super::request::{Wait, WaitTarget};
 use super::stall::STALL_TIMEOUT;
 use crate::commands::poll::{MAX_OUTAGE, MAX_PAUSE, PAUSE};
@@ -78,7 +78,7 @@ impl<'a> ReleaseWait<'a> {
             let members = Wait { client: self.client, until: Until::Done, timeout: self.remaining() };
             let bad_end =
                 async { self.read_until(Duration::MAX, |history| has_ended_badly(self.status(history))).await.map(drop) };
-            let result = members.run_until(watched.clone(), output, bad_end).await?;
+            let result = members.run_until(watched.clone(), output, Causes::InError, bad_end).await?;
             if result.exit() != Exit::General {
                 return Ok(result);
             }

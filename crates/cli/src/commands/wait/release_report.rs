@@ -8,9 +8,9 @@ use ring_api::query::LogSearchQuery;
 use ring_types::{DeploymentId, DeploymentStatus, Name, OnReleaseFailure, ReleaseStatus};
 use tokio::time::timeout;
 
-use super::goal::needs_new_command;
+use super::goal::{has_own_cause, needs_new_command};
 use super::report::WaitResult;
-use super::text::{LAST_LINES, explain, failed_probes};
+use super::text::{LAST_LINES, explain, failed_probes, summary};
 use crate::error::{CliError, Exit};
 use crate::resolve::Named;
 use crate::rows::release_title;
@@ -75,13 +75,16 @@ pub(super) async fn bad_end(client: &Client, release: &Release, history: &[Relea
         let newest = history.iter().filter(|one| one.number > release.number).max_by_key(|one| one.number);
         let details = newest.map(|one| format!("the newest release is {}, with the status {}", one.number, one.status));
         let message = with_reason(format!("{title} was {}", release.status), release);
-        return failure(message, details.into_iter().collect(), history_hint(&name), Exit::General);
+        let details = other_causes(members, &[]).into_iter().chain(details).collect();
+        return failure(message, details, history_hint(&name), Exit::General);
     }
-    let mut details = Vec::new();
+    let (mut details, mut explained) = (Vec::new(), Vec::new());
     let causes = release.members.iter().filter(|member| is_cause(member, release, members));
     for (member, id) in causes.filter_map(|member| Some((member, member.id?))).take(MAX_CAUSES) {
-        details.extend(cause_lines(client, (&release.namespace, &member.name), id, members).await);
+        details.extend(cause_lines(client, release, member, id, members).await);
+        explained.push(id);
     }
+    details.extend(other_causes(members, &explained));
     let has_success = history.iter().any(|one| one.number < release.number && one.status == ReleaseStatus::Succeeded);
     let hint = if release.rollback_to.is_some() {
         history_hint(&name)
@@ -103,8 +106,17 @@ async fn can_undo(client: &Client, release: &Release) -> bool {
 
 /// An automatic rollback can delete the failed version before the client has seen its failure. The message still names it.
 fn is_cause(member: &ReleaseMember, release: &Release, members: &WaitResult) -> bool {
-    let is_named = release.message.contains(&format!("'{}'", member.name));
-    is_named || members.failed.iter().any(|one| member.id == Some(one.id) && has_failed_itself(one))
+    is_named(member, release) || members.failed.iter().any(|one| member.id == Some(one.id) && has_failed_itself(one))
+}
+
+fn is_named(member: &ReleaseMember, release: &Release) -> bool {
+    release.message.contains(&format!("'{}'", member.name))
+}
+
+/// One line for each failed member that is not explained yet, because its result line has no cause.
+fn other_causes(members: &WaitResult, explained: &[DeploymentId]) -> Vec<String> {
+    let others = members.failed.iter().filter(|one| has_own_cause(one) && !explained.contains(&one.id));
+    others.map(|one| format!("deployment '{}' {}", one.full_name(), summary(one))).collect()
 }
 
 fn has_failed_itself(deployment: &Deployment) -> bool {
@@ -112,13 +124,22 @@ fn has_failed_itself(deployment: &Deployment) -> bool {
         || (needs_new_command(deployment) && deployment.status != DeploymentStatus::Deleted)
 }
 
-/// The failure of a member, its failed health checks and its last output.
-async fn cause_lines(client: &Client, (namespace, name): (&str, &str), id: DeploymentId, members: &WaitResult) -> Vec<String> {
+/// The failed health checks and the last output of a member, and its failure unless the message of the release contains it.
+async fn cause_lines(
+    client: &Client,
+    release: &Release,
+    member: &ReleaseMember,
+    id: DeploymentId,
+    members: &WaitResult,
+) -> Vec<String> {
+    let (namespace, name) = (release.namespace.as_str(), member.name.as_str());
     let (mut lines, mut output) = (Vec::new(), Vec::new());
     let needs_output = !members.followed.contains(&id);
     if let Ok(deployment) = client.deployment(id).await {
         let explanation = explain(client, &deployment, needs_output).await;
-        lines.extend((deployment.status != DeploymentStatus::Deleted).then_some(explanation.message));
+        let is_repeated =
+            is_named(member, release) && deployment.message.as_deref().is_some_and(|cause| release.message.contains(cause));
+        lines.extend((deployment.status != DeploymentStatus::Deleted && !is_repeated).then_some(explanation.message));
         lines.extend(explanation.failed_indexes.map(|ranges| format!("  failed indexes: {ranges}")));
         lines.extend(failed_probes(client, &deployment).await.into_iter().map(|probe| format!("  {probe}")));
         output = explanation.lines;

@@ -6,7 +6,7 @@ use ring_api::model::Deployment;
 use ring_types::DeploymentId;
 
 use super::canaries::Canaries;
-use super::goal::{Until, is_crashing};
+use super::goal::{Until, has_own_cause, is_crashing};
 use super::old_instances::{self, OldByWorker};
 use super::request::{Wait, WaitTarget};
 use super::stall::STALL_TIMEOUT;
@@ -16,8 +16,18 @@ use crate::resolve::Named;
 use crate::rows::canary_summary;
 use crate::time::format_duration;
 
+/// The place where a wait for several deployments prints the causes of their failures.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Causes {
+    #[default]
+    InResultLines,
+    /// The message of a failed release contains the cause, so a result line would repeat it.
+    InError,
+}
+
 #[derive(Default)]
 pub(super) struct WaitResult {
+    pub(super) causes: Causes,
     pub(super) total: usize,
     pub(super) reached: Vec<Deployment>,
     /// Deployments that need a new command.
@@ -88,10 +98,12 @@ impl WaitResult {
                 (None, None) => self.unfinished(wait).await,
             };
         }
-        // The reasons for the failures are already printed.
         let (mut details, mut hint) = (Vec::new(), None);
         for deployment in &self.failed {
             let explanation = self.explain(wait, deployment).await;
+            if self.causes == Causes::InError && has_own_cause(deployment) {
+                details.push(explanation.message);
+            }
             details.extend(
                 explanation.failed_indexes.iter().map(|ranges| format!("failed indexes of {}: {ranges}", deployment.full_name())),
             );
