@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ring_api::model::Deployment;
+use ring_api::model::{Deployment, RolloutPhase};
 use ring_types::{Condition, DeploymentId, Kind, Span};
 use tokio::time::Instant;
 
@@ -20,7 +20,10 @@ pub(super) type OldByWorker = BTreeMap<DeploymentId, OldInstances>;
 /// The live instances of the replaced, cancelled and failed versions of one worker.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OldInstances {
+    /// The instances of the version that the worker replaces. Only these are steps of its update.
     pub(super) count: u32,
+    /// The instances of failed, cancelled and superseded updates, such as an earlier canary.
+    pub(super) abandoned: u32,
     pub(super) nodes: BTreeSet<String>,
     /// The longest `stop_grace` of their versions.
     pub(super) stop_grace: Duration,
@@ -31,8 +34,12 @@ pub(super) struct OldInstances {
 impl OldInstances {
     /// `waits for the stop of 2 old instances on host-1, host-2`
     pub(super) fn wait_text(&self) -> String {
-        let noun = if self.count == 1 { "instance" } else { "instances" };
-        format!("waits for the stop of {} old {noun} on {}", self.count, first_names(self.nodes.iter().map(String::as_str)))
+        let noun = |count: u32| if count == 1 { "instance" } else { "instances" };
+        let old = (self.count > 0).then(|| format!("{} old {}", self.count, noun(self.count)));
+        let abandoned =
+            (self.abandoned > 0).then(|| format!("{} {} of an abandoned update", self.abandoned, noun(self.abandoned)));
+        let parts: Vec<_> = old.into_iter().chain(abandoned).collect();
+        format!("waits for the stop of {} on {}", parts.join(" and "), first_names(self.nodes.iter().map(String::as_str)))
     }
 }
 
@@ -42,7 +49,12 @@ pub(super) fn find(all: &[Deployment]) -> OldByWorker {
     for version in all.iter().filter(|one| !one.stands()) {
         for instance in version.instances.iter().filter(|instance| instance.status.is_live()) {
             let old = by_name.entry(version.full_name()).or_default();
-            old.count += 1;
+            // A cancelled or superseded update has this phase too.
+            if version.rollout == Some(RolloutPhase::Failed) {
+                old.abandoned += 1;
+            } else {
+                old.count += 1;
+            }
             old.nodes.insert(instance.node.clone().unwrap_or_else(|| "a removed node".to_owned()));
             old.stop_grace = old.stop_grace.max(version.stop_grace.map_or(Duration::ZERO, Span::duration));
             old.has_unreachable_node |= version.conditions.contains(&Condition::NodeUnreachable);
@@ -98,7 +110,6 @@ impl StopTimer {
 
 #[cfg(test)]
 mod tests {
-    use ring_api::model::RolloutPhase;
     use ring_types::{DeploymentStatus, InstanceState};
 
     use super::*;
@@ -119,12 +130,25 @@ mod tests {
         failed.instances[0].status = InstanceState::Exited;
         let elsewhere = Deployment { namespace: "other".into(), ..replaced() };
         let old = find(&[replaced(), failed, elsewhere, ready()]);
-        assert_eq!(old[&ready().id].wait_text(), "waits for the stop of 3 old instances on host-1, host-2");
+        let expected = "waits for the stop of 2 old instances and 1 instance of an abandoned update on host-1, host-2";
+        assert_eq!(old[&ready().id].wait_text(), expected);
 
         let mut ended = replaced();
         ended.instances[0].status = InstanceState::Exited;
         ended.instances[1].status = InstanceState::Lost;
         assert!(find(&[ended, ready()]).is_empty());
+    }
+
+    #[test]
+    fn a_superseded_canary_is_awaited_but_is_no_old_instance() {
+        let canary = Deployment { rollout: Some(RolloutPhase::Failed), ..replaced() };
+        let previous = Deployment { rollout: Some(RolloutPhase::Completed), ..replaced() };
+        assert_eq!(find(&[canary.clone(), previous, ready()])[&ready().id].count, 2);
+
+        let old = find(&[canary, ready()]);
+        let left = awaited(&ready(), &old).unwrap();
+        assert_eq!(left.count, 0);
+        assert_eq!(left.wait_text(), "waits for the stop of 2 instances of an abandoned update on host-1, host-2");
     }
 
     #[test]
