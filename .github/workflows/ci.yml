@@ -41,8 +41,7 @@ jobs:
         with:
           path: |
             ~/.cache/ccache
-            target/previous/ring-*
-            target/check-api/bin
+            ~/.cache/ring-tests
           key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/previous-release', 'scripts/check-api') }}
           restore-keys: native-
       - run: scripts/lib/prepare-cgroups
