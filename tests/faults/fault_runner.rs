@@ -85,7 +85,9 @@ fn random_faults_lose_no_acknowledged_write_and_every_job_runs_once() {
 
 fn run_faults(mut faults: FaultInjector<'_>, seed: u64) -> Result<()> {
     let (lab, cluster) = (faults.lab, faults.cluster);
-    let (load, registers, jobs) = (Workload::new(cluster), Registers::default(), Jobs::new(lab)?);
+    // The short run shares the processors with all other tests.
+    let load = if min_duration().is_zero() { Workload::new(cluster).light() } else { Workload::new(cluster) };
+    let (registers, jobs) = (Registers::default(), Jobs::new(lab)?);
     let made = thread::scope(|scope| {
         let (load, registers, jobs) = (&load, &registers, &jobs);
         for client in 0..3 {

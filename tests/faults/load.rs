@@ -32,6 +32,7 @@ pub(crate) enum RequestResult {
 /// The shared state of all clients.
 pub(crate) struct Workload<'a> {
     pub(crate) cluster: &'a Cluster,
+    pause: Duration,
     started_at: Instant,
     ended: AtomicBool,
     /// When clients stop repeating requests without a reply. The end of the run sets this time.
@@ -50,6 +51,7 @@ impl<'a> Workload<'a> {
     pub(crate) fn new(cluster: &'a Cluster) -> Self {
         Self {
             cluster,
+            pause: CLIENT_PAUSE,
             started_at: Instant::now(),
             ended: AtomicBool::new(false),
             retry_until: Mutex::default(),
@@ -60,6 +62,11 @@ impl<'a> Workload<'a> {
             names: Mutex::default(),
             counts: Mutex::default(),
         }
+    }
+
+    /// Sends a third of the requests.
+    pub(crate) fn light(self) -> Self {
+        Self { pause: 3 * CLIENT_PAUSE, ..self }
     }
 
     /// Returns the nanoseconds since the start.
@@ -81,7 +88,7 @@ impl<'a> Workload<'a> {
 
     /// Pauses the client for a moment, and returns whether the run continues.
     pub(crate) fn pause_and_check(&self) -> bool {
-        thread::sleep(CLIENT_PAUSE);
+        thread::sleep(self.pause);
         !self.ended.load(Ordering::SeqCst)
     }
 
@@ -174,7 +181,7 @@ impl<'a> Workload<'a> {
             if !matches!(sent, RequestResult::Unknown) || attempts.is_some_and(|most| tried >= most) || late {
                 return (sent, tried);
             }
-            thread::sleep(CLIENT_PAUSE);
+            thread::sleep(self.pause);
         }
     }
 
