@@ -170,7 +170,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
 
 fn service_options(arguments: &Arguments) -> services::Options {
     let &Arguments { replicas, parallelism, rate, rounds, .. } = arguments;
-    services::Options { replicas, parallelism, rate, rounds, stop_delay: "2s" }
+    services::Options { replicas, parallelism, rate, rounds, stop_delay: "2s", has_http_check: false }
 }
 
 fn fleet_options(arguments: &Arguments) -> FleetOptions {

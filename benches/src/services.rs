@@ -23,10 +23,12 @@ use swarm::Swarm;
 const RING_HOST: &str = "a1";
 const SWARM_HOST: &str = "s1";
 const DEADLINE: Duration = Duration::from_mins(3);
-/// Swarm can only run a command as a check, so ring runs the same command.
+/// Swarm can only run a command as a check.
 const CHECK: &str = "test -e /tmp/ready";
 /// A shorter interval would measure the checks: 25 commands per second occupy two cores.
 const CHECK_INTERVAL: &str = "3s";
+/// The agent sends its first probe after one second, so its second one is at the time of the first command.
+const HTTP_CHECK_INTERVAL: &str = "2s";
 /// The instance is ready before the first interval has passed.
 const READY_AFTER_MS: &str = "1500";
 
@@ -40,6 +42,8 @@ pub struct Options {
     pub rounds: usize,
     /// The `update.stop_delay` of ring. Swarm always waits two seconds.
     pub stop_delay: &'static str,
+    /// ring checks with a request instead of the command of Swarm.
+    pub has_http_check: bool,
 }
 
 /// A version of the service.
@@ -111,10 +115,16 @@ impl Ring {
         web["environment"]["READY_AFTER_MS"] = READY_AFTER_MS.into();
         web["replicas"] = options.replicas.into();
         web["update"] = json!({ "parallelism": options.parallelism, "order": "start_first", "stop_delay": options.stop_delay });
-        web["health_checks"] = json!([{
-            "type": "command", "command": CHECK, "interval": CHECK_INTERVAL, "timeout": "30s", "start_period": "1m",
-            "readiness": true, "min_healthy_time": "0s",
-        }]);
+        let mut check = if options.has_http_check {
+            json!({ "type": "http", "url": "http://localhost:8080/", "interval": HTTP_CHECK_INTERVAL })
+        } else {
+            json!({ "type": "command", "command": CHECK, "interval": CHECK_INTERVAL })
+        };
+        for (field, value) in [("timeout", "30s"), ("start_period", "1m"), ("min_healthy_time", "0s")] {
+            check[field] = value.into();
+        }
+        check["readiness"] = true.into();
+        web["health_checks"] = json!([check]);
         web
     }
 

@@ -24,12 +24,13 @@ struct Sample {
 pub fn measure(options: &Options) -> Result<Option<Table>> {
     let Some(ring) = Ring::start("update-figures")? else { return Ok(None) };
     let swarm = ring.start_swarm(options)?;
-    let for_routes = Options { stop_delay: "250ms", ..*options };
-    let of_ring = |options: &Options| format!("ring, stop_delay {}", options.stop_delay);
-    let mut systems: [(String, &dyn System, &Options, Vec<Sample>); 3] = [
-        (of_ring(&for_routes), &ring, &for_routes, Vec::new()),
-        (of_ring(options), &ring, options, Vec::new()),
-        (swarm.name().to_owned(), &swarm, options, Vec::new()),
+    let with_http = Options { has_http_check: true, ..*options };
+    let for_routes = Options { stop_delay: "250ms", ..with_http };
+    let mut systems: [(&str, &dyn System, &Options, Vec<Sample>); 4] = [
+        ("ring, HTTP check, stop_delay 250ms", &ring, &for_routes, Vec::new()),
+        ("ring, HTTP check", &ring, &with_http, Vec::new()),
+        ("ring, command check", &ring, options, Vec::new()),
+        (swarm.name(), &swarm, options, Vec::new()),
     ];
     for round in 1..=options.rounds {
         for (name, system, options, samples) in &mut systems {
@@ -46,7 +47,7 @@ pub fn measure(options: &Options) -> Result<Option<Table>> {
         let median = |time: fn(&Sample) -> Duration| ms(Times::new(samples.iter().map(time).collect()).median());
         let sum = |count: fn(&Sample) -> usize| samples.iter().map(count).sum::<usize>();
         table.row([
-            name,
+            name.to_owned(),
             median(|one| one.last_old_reply),
             median(|one| one.last_old_container),
             samples.iter().map(|one| one.most_containers).max().unwrap_or_default().to_string(),
