@@ -825,6 +825,7 @@ export interface components {
             deadline?: string;
             order?: "start_first" | "stop_first";
             parallelism?: number | string;
+            stop_delay?: string;
         };
         ManifestUser: {
             group?: number;
