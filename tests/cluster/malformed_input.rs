@@ -13,8 +13,10 @@ use ring_testkit::{Cluster, RingCli};
 
 /// The address space of one command, in bytes. The program itself needs a large part of it.
 const MEMORY: u64 = 768 << 20;
-/// The time limit for one command of a debug build, on a busy machine.
-const DEADLINE: Duration = Duration::from_secs(20);
+/// The processor time for one command of a debug build. Unlike the elapsed time, it does not depend on other tests.
+const CPU_SECONDS: u64 = 20;
+/// Ends a command that waits forever.
+const DEADLINE: Duration = Duration::from_mins(5);
 /// The maximum length of an error message, for any length of the input.
 const MAX_MESSAGE: usize = 64 << 10;
 
@@ -26,7 +28,7 @@ fn dry_run(file: &Path) -> Outcome {
     let ring = ring.env("RING_CONFIG_DIR", file.parent().unwrap().display().to_string());
     let wanted = ring.command(["apply", "--dry-run", "--offline", "-f", file.to_str().unwrap()]);
     let mut limited = Command::new("prlimit");
-    limited.arg(format!("--as={MEMORY}")).arg(wanted.get_program()).args(wanted.get_args());
+    limited.args([format!("--as={MEMORY}"), format!("--cpu={CPU_SECONDS}")]).arg(wanted.get_program()).args(wanted.get_args());
     for (name, value) in wanted.get_envs() {
         match value {
             Some(value) => limited.env(name, value),
