@@ -44,8 +44,8 @@ fn a_command_that_cannot_be_executed_is_reported_with_its_reason() {
 
 #[test]
 fn a_machine_that_cannot_execute_a_program_is_no_fault_of_the_command() {
-    // This user already has a process and may not create another one.
-    let limited = "setpriv --reuid 1000 --clear-groups sleep 1000 & prlimit --nproc=0:0 --pid $$";
+    // This user already has a process and may not create another one. With `&`, that process could still belong to root.
+    let limited = "setpriv --reuid 1000 --clear-groups setsid --fork sleep 1000 && prlimit --nproc=0:0 --pid $$";
     let Some(guest) = Guest::start_after(limited, &[]) else { return };
     let mut host = guest.launch(WorkloadSpec { user: "ann".to_owned(), ..start(&["true"]) });
     let failed = host.failed();
