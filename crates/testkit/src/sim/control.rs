@@ -161,6 +161,14 @@ impl Sim {
         self.propose(Origin::Nobody, RequestId::NONE, Command::RaiseLevel { level: SUPPORTED_VERSION });
     }
 
+    /// A real control node rejects newer commands until the cluster version has risen, which an early election delays.
+    pub(crate) fn wait_for_level(&mut self) -> Result<(), String> {
+        while self.control.tip().cluster_version() < SUPPORTED_VERSION {
+            self.advance(self.now + 200)?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn enrol(&mut self, node: usize) {
         let agent = &self.agents[node];
         let Ok(name) = Name::new(&agent.name) else { return };
@@ -198,7 +206,8 @@ impl Sim {
     /// Adds a command to the log if there is a leader.
     pub(crate) fn commit(&mut self, proposal: Proposal) -> Result<(), String> {
         let Some(leader) = self.control.leader else {
-            let gives_up = self.chaos && self.rng.chance(10);
+            // Each real leader proposes the cluster version again.
+            let gives_up = self.chaos && self.rng.chance(10) && !matches!(proposal.command, Command::RaiseLevel { .. });
             let event = if gives_up { Event::NoAnswer(proposal) } else { Event::Commit(proposal) };
             self.after(100, event);
             return Ok(());

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
+use ring_state::Command;
 use ring_types::{InstanceId, Span};
 
 use super::agent::Agent;
@@ -278,7 +279,9 @@ impl Sim {
         self.advance(begun + self.options.chaos.0 as i64)?;
         self.end_chaos();
         self.wait_recovered()?;
-        // Without faults, all migrations must succeed.
+        // Without faults, all migrations must succeed. A delayed drain would cordon its node again afterwards.
+        let is_drain = |command: &Command| matches!(command, Command::UpdateNode(update) if update.drain.is_some());
+        self.queue.retain(|_, event| !matches!(&**event, Event::Commit(late) | Event::NoAnswer(late) if is_drain(&late.command)));
         self.end_drains();
         self.wait_recovered()?;
         self.request_rebalance();
