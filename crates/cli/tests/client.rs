@@ -108,7 +108,8 @@ fn a_list_is_a_json_array_that_scripts_read() {
 
 #[test]
 fn apply_returns_once_the_job_is_created() {
-    let stub = Stub::start(job_with_states(&[("pending", None), ("creating", None), ("running", None), ("completed", Some(0))]));
+    // The job never ends, so a return shows that the command has not waited for its result.
+    let stub = Stub::start(job_with_states(&[("pending", None), ("creating", None), ("running", None)]));
     let home = Home::new();
     let file = home.file("job.yaml", JOB);
     let ran = home.run(&stub.address, &["apply", "-f", &file]);
@@ -117,7 +118,8 @@ fn apply_returns_once_the_job_is_created() {
         (0, &*format!("deployment production/migrate created (id {ID})\n"), "")
     );
     let seen = stub.seen();
-    assert_eq!(seen.iter().filter(|r| r.method == "GET").count(), 3, "the last request returns running");
+    // The watcher reads ahead, so a fourth request can be on its way.
+    assert!(seen.iter().filter(|r| r.method == "GET").count() >= 3, "the third request returns running");
     assert!(seen[0].body.contains(r#""image":"myapp:v1.2.3""#));
 }
 
