@@ -34,7 +34,9 @@ pub(crate) fn keeps_previous(until: Timestamp) -> String {
 /// The old version beside a new one.
 pub(crate) fn beside(child: &Deployment) -> String {
     match child.keeps_parent_until() {
-        Some(until) => format!("the new version {} has all requests; this one stays until {until} for a rollback", child.id),
+        Some(until) => {
+            format!("stays until {until} for a rollback, and has requests only while the new version {} is down", child.id)
+        }
         None => format!("the new version {} runs as a canary beside this one", child.id),
     }
 }
