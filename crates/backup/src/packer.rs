@@ -1,0 +1,157 @@
+//! Collects new blobs, and uploads them as packs with index files.
+
+use std::collections::HashSet;
+use std::mem::take;
+
+use bytes::Bytes;
+use rustic_core::repofile::{BlobType, IndexFile, IndexPack, Node, Tree};
+use rustic_core::{DataId, FileType, Id, TreeId};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use crate::chunker::{Chunker, MAX_CHUNK};
+use crate::control::Jobs;
+use crate::error::{Error, Result};
+use crate::index::Index;
+use crate::key::Unlocked;
+use crate::storage::MAX_OBJECT;
+
+/// In bytes before compression.
+pub(crate) const PACK_SIZE: usize = 16 << 20;
+/// rustic counts the blobs of a pack in 16 bits.
+const PACK_BLOBS: usize = 10_000;
+/// An index file follows after this many packs or blobs, so that the next backup can use the data of a failed one.
+const INDEX_PACKS: usize = 64;
+const INDEX_BLOBS: usize = 20_000;
+
+#[derive(Default)]
+struct Batch {
+    blobs: Vec<([u8; 32], Vec<u8>)>,
+    bytes: usize,
+}
+
+pub(crate) struct Packer {
+    pub(crate) index: Index,
+    /// The size of the uploaded packs.
+    pub(crate) added: u64,
+    chunker: Chunker,
+    buffer: Vec<u8>,
+    /// One for each blob type, because a pack must not mix them.
+    batches: [Batch; 2],
+    pending: HashSet<(BlobType, Id)>,
+    uploads: Jobs<IndexPack>,
+    unlisted: Vec<IndexPack>,
+}
+
+impl Packer {
+    pub(crate) fn new(index: Index) -> Self {
+        let (chunker, uploads) = (Chunker::new(&index.store.master.encrypt), Jobs::new(&index.store.objects.progress));
+        let (buffer, batches, pending, unlisted) = Default::default();
+        Self { index, added: 0, chunker, buffer, batches, pending, uploads, unlisted }
+    }
+
+    /// `read` appends to its argument, and returns 0 at the end. The node gets the size that was really read.
+    pub(crate) fn add_content(&mut self, node: &mut Node, mut read: impl FnMut(&mut Vec<u8>) -> Result<usize>) -> Result<()> {
+        let (mut buffer, mut content, mut ended) = (take(&mut self.buffer), Vec::new(), false);
+        node.meta.size = 0;
+        while !ended {
+            let count = read(&mut buffer)?;
+            ended = count == 0;
+            node.meta.size += count as u64;
+            self.index.store.objects.progress.advance(count as u64)?;
+            // Several chunks are cut at once, so that the rest moves less often.
+            if ended || buffer.len() >= 3 * MAX_CHUNK {
+                let mut rest = &buffer[..];
+                while rest.len() >= if ended { 1 } else { MAX_CHUNK } {
+                    let (chunk, after) = rest.split_at(self.chunker.cut(rest));
+                    content.push(DataId::from(self.add(BlobType::Data, chunk)?));
+                    rest = after;
+                }
+                buffer.drain(..buffer.len() - rest.len());
+            }
+        }
+        (self.buffer, node.content) = (buffer, Some(content));
+        Ok(())
+    }
+
+    pub(crate) fn add_tree(&mut self, nodes: Vec<Node>) -> Result<TreeId> {
+        let mut json = serde_json::to_vec(&Tree { nodes }).map_err(Error::internal)?;
+        json.push(b'\n');
+        // A restore could not read the pack.
+        if json.len() as u64 > MAX_OBJECT / 2 {
+            return Err(Error::new("a folder has too many entries: distribute them over several folders"));
+        }
+        self.add(BlobType::Tree, &json).map(TreeId::from)
+    }
+
+    fn add(&mut self, kind: BlobType, data: &[u8]) -> Result<Id> {
+        let digest = Sha256::digest(data).into();
+        let id = Id::new(digest);
+        if !self.index.can_reuse(kind, id) && self.pending.insert((kind, id)) {
+            let batch = &mut self.batches[kind as usize];
+            batch.blobs.push((digest, data.to_vec()));
+            batch.bytes += data.len();
+            if batch.bytes >= PACK_SIZE || batch.blobs.len() >= PACK_BLOBS {
+                self.start_upload(kind)?;
+            }
+        }
+        Ok(id)
+    }
+
+    fn start_upload(&mut self, kind: BlobType) -> Result<()> {
+        let (batch, store) = (take(&mut self.batches[kind as usize]), self.index.store.clone());
+        if batch.blobs.is_empty() {
+            return Ok(());
+        }
+        self.uploads.push(move || upload(&store, kind, batch))?.map_or(Ok(()), |pack| self.record(pack))
+    }
+
+    fn record(&mut self, pack: IndexPack) -> Result<()> {
+        self.index.add(&pack);
+        for blob in &pack.blobs {
+            self.pending.remove(&(blob.tpe, *blob.id));
+        }
+        self.added += u64::from(pack.pack_size());
+        self.unlisted.push(pack);
+        let blobs: usize = self.unlisted.iter().map(|pack| pack.blobs.len()).sum();
+        if self.unlisted.len() >= INDEX_PACKS || blobs >= INDEX_BLOBS { self.save_index() } else { Ok(()) }
+    }
+
+    fn save_index(&mut self) -> Result<()> {
+        let file = IndexFile { packs: take(&mut self.unlisted), ..IndexFile::default() };
+        if file.packs.is_empty() { Ok(()) } else { self.index.store.save(&file).map(drop) }
+    }
+
+    pub(crate) fn flush(&mut self) -> Result<()> {
+        self.start_upload(BlobType::Data)?;
+        self.start_upload(BlobType::Tree)?;
+        while let Some(pack) = self.uploads.pop()? {
+            self.record(pack)?;
+        }
+        self.save_index()
+    }
+}
+
+/// A pack consists of its blobs, a header that lists them, and the length of the header.
+fn upload(store: &Unlocked, kind: BlobType, batch: Batch) -> Result<IndexPack> {
+    let mut zstd = zstd::bulk::Compressor::new(zstd::DEFAULT_COMPRESSION_LEVEL).map_err(Error::internal)?;
+    let (mut data, mut header, mut blobs) = (Vec::with_capacity(batch.bytes + (1 << 20)), Vec::new(), Vec::new());
+    for (digest, plain) in batch.blobs {
+        let (id, offset, size) = (Id::new(digest), data.len(), plain.len() as u32);
+        let length = store.cipher.seal(&zstd.compress(&plain).map_err(Error::internal)?, &mut data)?;
+        // The format numbers compressed data as 2, and compressed trees as 3.
+        header.push(if kind == BlobType::Data { 2 } else { 3 });
+        header.extend([&length.to_le_bytes()[..], &size.to_le_bytes(), &digest].concat());
+        // rustic exports no constructor for an index entry.
+        let entry = json!({"id": id, "type": kind, "offset": offset, "length": length, "uncompressed_length": size});
+        blobs.push(serde_json::from_value(entry).map_err(Error::internal)?);
+    }
+    let length = store.cipher.seal(&header, &mut data)?;
+    data.extend(length.to_le_bytes());
+    let data = Bytes::from(data.into_boxed_slice());
+    let id = store.objects.write(FileType::Pack, data.clone())?;
+    if kind == BlobType::Tree {
+        store.objects.cache_trees(id, data);
+    }
+    Ok(IndexPack { id: id.into(), blobs, time: None, size: None })
+}

@@ -1,0 +1,55 @@
+//! Selects the backups that stay.
+
+use std::collections::BTreeSet;
+
+use rustic_core::jiff::Timestamp;
+
+/// Each period keeps its newest backup, and periods without a backup do not count. Periods use UTC, and weeks start on Monday.
+/// All zero keeps everything.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Keep {
+    pub last: u32,
+    pub hourly: u32,
+    pub daily: u32,
+    pub weekly: u32,
+    pub monthly: u32,
+}
+
+impl Keep {
+    /// Returns positions in `times`, which starts with the oldest backup.
+    pub(crate) fn select(self, times: &[Timestamp]) -> BTreeSet<usize> {
+        let periods = [(self.hourly, "%F %H"), (self.daily, "%F"), (self.weekly, "%G %V"), (self.monthly, "%Y %m")];
+        let newest_first = (0..times.len()).rev();
+        if self.last == 0 && periods.iter().all(|period| period.0 == 0) {
+            return newest_first.collect();
+        }
+        let mut kept: BTreeSet<_> = newest_first.clone().take(self.last as usize).collect();
+        for (count, format) in periods {
+            let mut seen = BTreeSet::new();
+            kept.extend(
+                newest_first.clone().filter(|at| seen.insert(times[*at].strftime(format).to_string())).take(count as usize),
+            );
+        }
+        kept
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_period_keeps_its_newest_backup() {
+        let times = ["2025-12-28T23:00Z", "2025-12-31T10:00Z", "2026-01-01T09:00Z", "2026-01-01T10:00Z", "2026-01-01T10:30Z"];
+        let (times, none) = (times.map(|time| time.parse().unwrap()), Keep::default());
+        for (keep, expected) in [
+            (none, &[0, 1, 2, 3, 4][..]),
+            (Keep { hourly: 2, ..none }, &[2, 4]),
+            (Keep { daily: 9, ..none }, &[0, 1, 4]),
+            (Keep { weekly: 2, ..none }, &[0, 4]),
+            (Keep { last: 2, monthly: 9, ..none }, &[1, 3, 4]),
+        ] {
+            assert_eq!(Vec::from_iter(keep.select(&times)), expected, "{keep:?}");
+        }
+    }
+}

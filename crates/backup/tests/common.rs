@@ -1,0 +1,108 @@
+//! A repository in a temporary folder, and comparisons of folders.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+
+use ring_backup::{Backup, Error, Progress, Repository, Target};
+use sha2::{Digest, Sha256};
+
+pub(crate) const PASSWORD: &str = "0f3a9c";
+pub(crate) const PATH: &str = "volumes/shop/db";
+
+pub(crate) struct Fixture {
+    pub(crate) dir: tempfile::TempDir,
+    pub(crate) volume: PathBuf,
+    pub(crate) stored: PathBuf,
+    pub(crate) target: Target,
+    pub(crate) progress: Arc<Progress>,
+    pub(crate) repository: Repository,
+}
+
+impl Fixture {
+    pub(crate) fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let (volume, stored) = (dir.path().join("volume"), dir.path().join(PATH));
+        fs::create_dir(&volume).unwrap();
+        let (target, progress) = (Target::Folder(dir.path().into()), Arc::<Progress>::default());
+        let repository = Repository::open_or_create(&target, PATH, PASSWORD, progress.clone()).unwrap();
+        Self { dir, volume, stored, target, progress, repository }
+    }
+
+    pub(crate) fn write(&self, name: impl AsRef<Path>, data: impl AsRef<[u8]>) {
+        fs::write(self.volume.join(name), data).unwrap();
+    }
+
+    pub(crate) fn empty_folder(&self) -> PathBuf {
+        tempfile::tempdir_in(&self.dir).unwrap().keep()
+    }
+
+    pub(crate) fn back_up(&mut self) -> Backup {
+        let draft = self.repository.store_folder(&self.volume, None).unwrap();
+        self.repository.commit(draft, &[]).unwrap()
+    }
+
+    pub(crate) fn assert_restores(&self, backup: &Backup) -> PathBuf {
+        let restored = self.empty_folder();
+        self.repository.restore(&backup.id, &restored).unwrap();
+        assert_eq!(describe(&restored), describe(&self.volume));
+        restored
+    }
+
+    pub(crate) fn restic(&self, arguments: &[&str]) -> Option<String> {
+        let mut command = Command::new("restic");
+        command.env("RESTIC_PASSWORD", PASSWORD).args(["--no-cache", "--no-lock", "-r"]).arg(&self.stored).args(arguments);
+        let output = command.output().inspect_err(|_| skip("restic is not installed")).ok()?;
+        assert!(output.status.success(), "{output:?}");
+        Some(String::from_utf8_lossy(&output.stdout).into())
+    }
+}
+
+pub(crate) fn skip(reason: &str) {
+    // The test harness hides the normal output of successful tests.
+    let _ = std::io::stderr().write_all(format!("\nSKIPPED: backups: {reason}\n").as_bytes());
+}
+
+pub(crate) fn require_root() -> bool {
+    let root = rustix::process::geteuid().is_root();
+    if !root {
+        skip("the test needs root to change owners");
+    }
+    root
+}
+
+pub(crate) fn noise(length: u32) -> Vec<u8> {
+    let mut data = vec![0; length as usize];
+    rand::fill(&mut data[..]);
+    data
+}
+
+#[track_caller]
+pub(crate) fn assert_fails<T>(result: Result<T, Error>, cause: &str) {
+    let text = result.map(drop).unwrap_err().to_string();
+    assert!(text.contains(cause) && !text.contains('\n') && !text.to_lowercase().contains("x-amz"), "{text}");
+}
+
+pub(crate) fn describe(root: &Path) -> BTreeMap<PathBuf, String> {
+    let (mut pending, mut entries) = (vec![root.to_owned()], BTreeMap::new());
+    while let Some(path) = pending.pop() {
+        let meta = fs::symlink_metadata(&path).unwrap();
+        if meta.is_dir() {
+            pending.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+        }
+        let content = meta.is_file().then(|| Sha256::digest(fs::read(&path).unwrap()));
+        let names = ["user.note", "trusted.note", "security.capability", "system.posix_acl_access", "system.posix_acl_default"];
+        let attributes = names.map(|name| {
+            let mut value = [0_u8; 100];
+            rustix::fs::lgetxattr(&path, name, &mut value).ok().map(|length| value[..length].to_vec())
+        });
+        let inode = (meta.mode(), meta.uid(), meta.gid(), meta.nlink(), meta.mtime(), meta.mtime_nsec());
+        let text = format!("{:?}", (inode, content, fs::read_link(&path).ok(), attributes));
+        entries.insert(path.strip_prefix(root).unwrap().to_owned(), text);
+    }
+    entries
+}
