@@ -35,7 +35,8 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Messages with secrets. `src/redact.rs` implements their `Debug`, so that no log line contains a secret.
-const SECRET: [&str; 6] = [
+const SECRET: [&str; 7] = [
+    "ring.agent.v1.BackupRepository",
     "ring.agent.v1.ClaimResult",
     "ring.agent.v1.MountedFile",
     "ring.agent.v1.RegistryLogin",

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use ring_state::{AuditedCommand, Command, Migration, Registration, ReleaseCommand};
+use ring_state::{AuditedCommand, BackupCommand, Command, Migration, Registration, ReleaseCommand, TransferCommand};
 use ring_types::ingress::{IpNet, PortSet};
 use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
-    ClusterIncarnation, ClusterVersion, ContainerOptions, Cpu, Epoch, EventFilter, ExitStatus, Generation, Health, KeyId,
-    MemberId, Memory, Name, Revision, Span, Timestamp,
+    BackupPolicy, ClusterIncarnation, ClusterVersion, ContainerOptions, Cpu, Epoch, EventFilter, ExitStatus, Generation, Health,
+    KeyId, MemberId, Memory, Name, Revision, Span, Timestamp,
 };
 
 use crate::state::v1::Labels;
@@ -202,7 +202,7 @@ macro_rules! boxed {
     )*};
 }
 
-boxed! { ContainerOptions ExitStatus Health Migration NodeNetwork Registration ReleaseCommand }
+boxed! { BackupCommand BackupPolicy ContainerOptions ExitStatus Health Migration NodeNetwork Registration ReleaseCommand TransferCommand }
 
 /// Types that are one number, text or byte string: `Type as Form: |value| to form, |form, at| from form`.
 macro_rules! scalars {

@@ -20,6 +20,7 @@ mod release;
 mod reply;
 pub mod rows;
 mod spec;
+mod transfer;
 mod webhook;
 mod wire;
 

@@ -53,7 +53,7 @@ message! {
     Secret => Secret { id, namespace, name, sealed, key, created_at, updated_at, version }
     Config => Config { id, namespace, name, data, binary, labels, created_at, updated_at, version }
     Volume => VolumeObject {
-        id, namespace, name, driver, source, labels, node, stored_by_id, used, created_at, updated_at, version,
+        id, namespace, name, driver, source, labels, node, stored_by_id, used, backups, created_at, updated_at, version,
     }
     Account => Account { id, username, password_hash, role, created_at, updated_at, version }
     ApiToken => ApiToken { id, user, name, hash, scopes, namespaces, created_at, expires_at, last_used_at, version }

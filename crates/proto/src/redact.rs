@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::agent::v1::{ClaimResult, MountedFile, RegistryLogin};
+use crate::agent::v1::{BackupRepository, ClaimResult, MountedFile, RegistryLogin};
 use crate::cluster::v1::{JoinReply, JoinRequest};
 use crate::state::v1::ServedCertificate;
 
@@ -29,6 +29,12 @@ impl fmt::Debug for ClaimResult {
             .field("slot_volumes", &self.slot_volumes)
             .field("used_data", &self.used_data)
             .finish()
+    }
+}
+
+impl fmt::Debug for BackupRepository {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BackupRepository").field("location", &self.location).field("path", &self.path).finish_non_exhaustive()
     }
 }
 

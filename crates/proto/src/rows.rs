@@ -172,6 +172,7 @@ mod tests {
             node: node.map(|node| ring_types::NodeId(Uuid::from_u128(node))),
             stored_by_id: false,
             used: false,
+            backups: None,
             created_at: Timestamp(1),
             updated_at: Timestamp(1),
             version: Revision(1),

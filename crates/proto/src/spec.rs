@@ -27,7 +27,7 @@ message! {
     Device => Device { source, destination, permissions }
     Ulimit => Ulimit { soft, hard }
     Port => Port { published, target, host_ip, protocol }
-    MountSpec => Volume { kind, source, destination, key, driver, permission, rollout_on_change, shared }
+    MountSpec => Volume { kind, source, destination, key, driver, permission, rollout_on_change, shared, per_replica, backup }
     Resources => Resources { limits, requests }
     ResourceAmounts => ResourceAmounts { cpu, memory }
     HealthCheck => HealthCheck {

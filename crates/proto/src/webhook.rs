@@ -19,7 +19,7 @@ oneof! {
         values {}
         records {
             Deployment { id, namespace, name }, Node { id, name }, Cluster { id }, Webhook { id },
-            Release { namespace, name, number },
+            Release { namespace, name, number }, Volume { id, namespace, name },
         }
         tuples {}
     }
@@ -42,6 +42,6 @@ oneof! {
 enumeration! {
     HookKind => HookKind {
         StatusChanged, HealthCheckFailed, RollingUpdate, Scaled, Error, NodeStatusChanged, LeaderChanged, Test,
-        ReleaseStatusChanged,
+        ReleaseStatusChanged, BackupSucceeded, BackupProblem,
     }
 }

@@ -7,6 +7,7 @@ mod access;
 mod amend;
 mod audit;
 mod authority;
+mod backups;
 mod canaries;
 mod cluster;
 mod config_restarts;
@@ -18,6 +19,7 @@ mod ingress;
 mod instances;
 mod keys;
 mod migration;
+mod mount_rules;
 mod named_objects;
 mod network;
 mod outages;
@@ -30,6 +32,7 @@ mod rollouts;
 mod schedules;
 mod slot_homes;
 mod stop;
+mod transfers;
 mod volumes;
 mod webhook_events;
 mod webhooks;
@@ -152,6 +155,8 @@ impl<'a> Tx<'a> {
             Command::ActivateMember { id } => self.activate_member(*id),
             Command::RemoveMember { id } => self.remove_member(*id),
             Command::RegisterNode { node, boot, info } => self.register_unchecked(*node, *boot, info),
+            Command::Transfer(command) => self.apply_transfer_command(command),
+            Command::Backup(command) => self.apply_backup_command(command),
             Command::Host(command) => self.apply_host_command(command),
             Command::SetNodeStatus { changes } => self.set_node_status(changes),
             Command::LoseRuntime(request) => self.lose_runtime(request),

@@ -51,8 +51,11 @@ pub(crate) fn of_rekey(request: &Rekey) -> Option<Feature> {
 
 /// An older control node cannot read a filter that selects only the events of releases.
 pub(crate) fn of_event_filters(filters: &[EventFilter]) -> Option<Feature> {
-    let is_new = |filter: &EventFilter| *filter != EventFilter::All && filter.takes(HookKind::ReleaseStatusChanged);
-    filters.iter().any(is_new).then_some(Feature::Releases)
+    let names = |kind| filters.iter().any(|filter| *filter != EventFilter::All && filter.takes(kind));
+    Feature::newest(Feature::used([
+        (names(HookKind::ReleaseStatusChanged), Feature::Releases),
+        (names(HookKind::BackupSucceeded) || names(HookKind::BackupProblem), Feature::Backups),
+    ]))
 }
 
 pub(crate) fn of_user_update(update: &UserUpdate) -> Option<Feature> {

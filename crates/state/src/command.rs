@@ -10,10 +10,10 @@ use ring_types::{
 };
 
 use crate::{
-    Action, ApiToken, AuditRecord, AuditedCommand, CaConfirm, CaStep, CreateVolume, HookCommand, HostCommand, IngressCommand,
-    InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlainId, PlainObject,
-    Rebalance, RegistryPassword, Rekey, ReleaseCommand, ReplaceDeployment, Role, RunSchedule, TokenRotation, TokenUse,
-    UserUpdate,
+    Action, ApiToken, AuditRecord, AuditedCommand, BackupCommand, CaConfirm, CaStep, CreateVolume, HookCommand, HostCommand,
+    IngressCommand, InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlainId,
+    PlainObject, Rebalance, RegistryPassword, Rekey, ReleaseCommand, ReplaceDeployment, Role, RunSchedule, TokenRotation,
+    TokenUse, TransferCommand, UserUpdate,
 };
 
 /// A log entry: a command with the time of the leader.
@@ -242,6 +242,8 @@ pub enum Command {
     },
     /// Registers or replaces the host of a node. Requires cluster version 5.
     Host(HostCommand),
+    Transfer(Box<TransferCommand>),
+    Backup(Box<BackupCommand>),
     /// Records which nodes are reachable, as the leader observed them.
     SetNodeStatus {
         /// The changed nodes.
@@ -418,4 +420,16 @@ pub struct EnrolMember {
     pub address: String,
     /// Address of the REST API.
     pub api_address: String,
+}
+
+impl From<TransferCommand> for Command {
+    fn from(command: TransferCommand) -> Self {
+        Self::Transfer(Box::new(command))
+    }
+}
+
+impl From<BackupCommand> for Command {
+    fn from(command: BackupCommand) -> Self {
+        Self::Backup(Box::new(command))
+    }
 }

@@ -11,8 +11,8 @@ use self::Rejection::{Anytime, BeforeChange};
 use crate::cluster_version as version;
 use crate::webhook::origin;
 use crate::{
-    ApplyConfig, ApplyDeployment, Command, HookCommand, HostCommand, IngressCommand, MigrationRequest, PlainCommand, PlainId,
-    PlainObject, ReleaseCommand, RunSchedule,
+    ApplyConfig, ApplyDeployment, BackupCommand, Command, HookCommand, HostCommand, IngressCommand, MigrationRequest,
+    PlainCommand, PlainId, PlainObject, ReleaseCommand, RunSchedule, TransferCommand,
 };
 
 /// All releases can apply the command.
@@ -138,6 +138,8 @@ impl Command {
             Self::StepCa(_) | Self::ConfirmCa(_) | Self::SettleDataKey { .. } => (ANY, Unchanged, Anytime, Objects::None),
             Self::BeginGeneration(new) => (ANY, Unchanged, Anytime, Global("generation", "", &new.generation)),
             Self::Ingress(command) => return command.properties(),
+            Self::Transfer(command) => return command.properties(),
+            Self::Backup(command) => return command.properties(),
             Self::Host(command) => return command.properties(),
             Self::Hook(command) => return command.properties(),
             Self::Plain(command) => return command.properties(),
@@ -189,6 +191,27 @@ impl HookCommand {
         };
         let feature = if let Self::Create(new) = self { version::of_event_filters(&new.events) } else { ANY };
         Properties { feature, access: Unchanged, rejection, objects }
+    }
+}
+
+impl TransferCommand {
+    fn properties(&self) -> Properties<'_> {
+        let (rejection, objects) = match self {
+            Self::Start { id, namespace, name, .. } => (BeforeChange, Named("volume", namespace, name, id)),
+            Self::Advance { .. } => (Anytime, Objects::None),
+            Self::Fail { id, .. } => (BeforeChange, Global("transfer", "", id)),
+            Self::Report { .. } | Self::NoteStored { .. } | Self::NoteClean { .. } | Self::Forget { .. } => {
+                (BeforeChange, Objects::None)
+            }
+        };
+        Properties { feature: Some(Feature::Transfers), access: Unchanged, rejection, objects }
+    }
+}
+
+impl BackupCommand {
+    fn properties(&self) -> Properties<'_> {
+        let objects = Global("backup-target", self.target().as_str(), &"");
+        Properties { feature: Some(Feature::Backups), access: Unchanged, rejection: Anytime, objects }
     }
 }
 

@@ -12,6 +12,7 @@ mod apply;
 mod attempt_outcome;
 mod audit;
 mod authority;
+mod backup;
 mod canary;
 mod cluster_version;
 mod command;
@@ -51,7 +52,9 @@ mod slot_home;
 mod state;
 mod switchover;
 mod tables;
+mod transfer;
 mod volume;
+mod volume_users;
 mod webhook;
 mod writers;
 
@@ -61,6 +64,7 @@ pub use action::Action;
 pub use attempt_outcome::AttemptOutcome;
 pub use audit::{AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, AuditedCommand};
 pub use authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};
+pub use backup::{BackupCommand, BackupRecord, BackupTarget, SnapshotPlan};
 pub use canary::{Canary, CanaryStep, TrafficRole};
 pub use cluster_version::{ClusterVersionRow, SUPPORTED_VERSION};
 pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, PlainCommand};
@@ -100,7 +104,9 @@ pub use slot_home::{SlotHome, SlotKey};
 pub use state::{LoadError, State, Usage};
 pub use switchover::may_start;
 pub use tables::*;
+pub use transfer::{Transfer, TransferCommand, TransferProgress, TransferWork, VolumeCopy};
 pub use volume::{CreateVolume, RegistryPassword, Volume};
+pub use volume_users::VolumeUser;
 pub use webhook::{Backlog, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, Webhook};
 
 /// Limits of the stored objects.
@@ -136,6 +142,10 @@ pub mod limits {
     pub const REKEYED_VALUES_PER_ENTRY: usize = 100;
     /// Bytes of rekeyed values in one log entry, unless a single value is larger.
     pub const REKEYED_BYTES_PER_ENTRY: usize = 1 << 20;
+    /// Running and recent transfers of a namespace.
+    pub const TRANSFERS_PER_NAMESPACE: usize = 10_000;
+    /// Characters in the error of a transfer or a snapshot. The rest is cut off.
+    pub const TRANSFER_MESSAGE: usize = 1_000;
     /// Routes in the manifests of a cluster.
     pub const ROUTES: usize = 10_000;
     /// TCP routes of a cluster.

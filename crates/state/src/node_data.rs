@@ -50,11 +50,17 @@ impl fmt::Display for NodeData {
 impl State {
     /// The named volumes on a node, and the data of slots that an existing deployment can use again.
     pub fn data_on(&self, node: NodeId) -> Vec<NodeData> {
-        let volumes = self.volumes().filter(|volume| volume.node == Some(node)).map(|volume| {
-            let mut deployments: Vec<_> = self.deployments_mounting(volume).map(|d| d.spec.name.clone()).collect();
-            deployments.dedup();
-            NodeData::Volume { namespace: volume.namespace.clone(), name: volume.name.clone(), deployments }
-        });
+        // With a restore, a user has already accepted the loss of the former data.
+        let is_given_up = |volume| self.is_lost_or_removed(node) && self.is_replaced(volume);
+        let volumes = self
+            .volumes()
+            .map(AsRef::as_ref)
+            .filter(|volume: &&crate::Volume| volume.node == Some(node) && !is_given_up(*volume))
+            .map(|volume| {
+                let mut deployments: Vec<_> = self.deployments_mounting(volume).map(|d| d.spec.name.clone()).collect();
+                deployments.dedup();
+                NodeData::Volume { namespace: volume.namespace.clone(), name: volume.name.clone(), deployments }
+            });
         let slots = self.homes_on(node).filter(|home| self.is_needed(home)).map(|home| NodeData::Slot {
             namespace: home.namespace.clone(),
             deployment: home.name.clone(),

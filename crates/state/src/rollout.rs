@@ -86,7 +86,7 @@ pub fn parent_replicas(parent: u32, child: u32, ready: u32) -> u32 {
 fn writes_shared_volume(spec: &Specification, level: ClusterVersion) -> bool {
     spec.volumes.iter().any(|volume| {
         let shared = !level.has(Feature::PrivateUnnamedVolumes) || !volume.source.is_empty();
-        volume.kind == VolumeKind::Volume && volume.permission == Permission::ReadWrite && shared
+        volume.kind == VolumeKind::Volume && volume.permission == Permission::ReadWrite && shared && !volume.per_replica
     })
 }
 
@@ -141,7 +141,10 @@ impl State {
     /// Whether the new version can replace the old one in a rolling update.
     pub(crate) fn can_roll_out(&self, from: &Specification, to: &Specification) -> bool {
         let workers = from.kind == Kind::Worker && to.kind == Kind::Worker;
-        workers && !self.is_exclusive(from) && !self.is_exclusive(to)
+        // Members are replaced slot by slot, so their ports on a host never overlap.
+        let has_members =
+            |spec: &Specification| spec.has_replica_volumes() && !writes_shared_volume(spec, self.cluster_version());
+        workers && ((has_members(from) && has_members(to)) || (!self.is_exclusive(from) && !self.is_exclusive(to)))
     }
 
     /// The deployment that is currently replacing this one.

@@ -116,7 +116,7 @@ impl State {
 
     /// Each slot of the deployment has its own data, so no other slot can replace it.
     pub fn has_slot_data(&self, deployment: &Deployment) -> bool {
-        self.keeps_anonymous_volumes(deployment) || self.keeps_folders(deployment)
+        self.keeps_anonymous_volumes(deployment) || self.keeps_folders(deployment) || deployment.spec.has_replica_volumes()
     }
 
     /// The instances of the deployment can run only where their data is.
@@ -124,7 +124,7 @@ impl State {
         self.has_slot_data(deployment) || self.local_volumes(deployment).next().is_some()
     }
 
-    /// The existing local volumes that a deployment mounts.
+    /// The existing local volumes that all slots of a deployment mount.
     pub fn local_volumes<'a>(&'a self, deployment: &'a Deployment) -> impl Iterator<Item = &'a Arc<Volume>> {
         self.mounted_volumes(&deployment.spec).filter_map(|(_, volume)| volume).filter(|v| v.driver == VolumeDriver::Local)
     }
@@ -148,7 +148,7 @@ impl State {
 
     /// The node with any local data of a slot, named volumes included.
     pub fn data_node(&self, deployment: &Deployment, slot: u32) -> Option<NodeId> {
-        self.home_node(deployment, slot).or_else(|| self.local_volumes(deployment).find_map(|volume| volume.node))
+        self.home_node(deployment, slot).or_else(|| self.slot_volumes(deployment, slot).find_map(|volume| volume.node))
     }
 
     /// The node at which clients expect the published ports of a single replica. Unlike data, it is only a preference.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ring_types::{
     ConfigId, Cpu, DeploymentId, InstanceId, JoinTokenId, MemberId, Memory, Name, NodeId, RequestId, Revision, SecretId,
-    Specification, Timestamp, TokenId, UserId, VolumeId,
+    Timestamp, TokenId, UserId, VolumeId,
 };
 
 use crate::tables::Tables;
@@ -247,22 +247,6 @@ impl State {
     /// All volumes by id.
     pub fn volumes(&self) -> impl Iterator<Item = &Arc<Volume>> {
         self.volumes.values()
-    }
-
-    /// The named volumes of a specification with their mounts. A missing volume is None.
-    pub fn mounted_volumes<'a>(
-        &'a self,
-        spec: &'a Specification,
-    ) -> impl Iterator<Item = (&'a ring_types::MountSpec, Option<&'a Arc<Volume>>)> {
-        spec.named_volumes().map(|(mount, name)| (mount, self.volume_named(&spec.namespace, &name)))
-    }
-
-    /// Deployments that use a volume: those that are not being deleted, and those with live instances.
-    pub fn deployments_mounting<'a>(&'a self, volume: &'a Volume) -> impl Iterator<Item = &'a Arc<Deployment>> {
-        self.deployments_in(&volume.namespace).filter(move |deployment| {
-            let mounts = deployment.spec.named_volumes().any(|(_, name)| name == volume.name);
-            mounts && (!deployment.deleting || self.instances_of(deployment.id).any(|i| i.state.is_live()))
-        })
     }
 
     pub fn user(&self, id: UserId) -> Option<&Arc<Account>> {

@@ -35,7 +35,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use ring_types::{
     ClusterVersion, ConfigId, DeploymentId, Feature, InstanceId, JoinTokenId, KeyId, MemberId, Name, NodeId, RequestId, Revision,
-    SecretId, Timestamp, TokenId, UserId, VolumeId, WebhookId,
+    SecretId, Timestamp, TokenId, TransferId, UserId, VolumeId, WebhookId,
 };
 
 use self::declare::{key_part, named_object, storage_type, tables};
@@ -47,9 +47,9 @@ use crate::ingress::RouteIndex;
 use crate::network::NetworkIndex;
 use crate::row::{RowReader, RowWriter};
 use crate::{
-    Account, ApiToken, AuditEntry, Backlog, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow, ConfigVersion,
-    DataKey, Delivery, Deployment, Event, HistoryKey, IndexProgress, Instance, JoinToken, Leader, Member, Namespace, Node,
-    PastRequest, RefusalReason, Release, Secret, SlotHome, SlotKey, State, Usage, Volume, Webhook,
+    Account, ApiToken, AuditEntry, Backlog, BackupTarget, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow,
+    ConfigVersion, DataKey, Delivery, Deployment, Event, HistoryKey, IndexProgress, Instance, JoinToken, Leader, Member,
+    Namespace, Node, PastRequest, RefusalReason, Release, Secret, SlotHome, SlotKey, State, Transfer, Usage, Volume, Webhook,
 };
 
 tables! {
@@ -85,6 +85,8 @@ tables! {
             since Releases;
         26 ConfigVersion(key: Box<HistoryKey> = ConfigVersion::key) => Arc<ConfigVersion>,
             config_versions: [OrdMap<HistoryKey, Arc<ConfigVersion>>], since Releases;
+        27 Transfer(id: TransferId) => Arc<Transfer>, transfers: Map, since Transfers;
+        28 BackupTarget(name: Name) => Arc<BackupTarget>, backup_targets: Map, since Backups;
     }
 
     // These fields are not stored. `State::from_rows` builds them again.

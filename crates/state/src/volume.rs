@@ -22,6 +22,8 @@ pub struct Volume {
     pub stored_by_id: bool,
     /// An instance may have run with the volume, so its node must not create it again. Requires cluster version 5.
     pub used: bool,
+    /// Requires cluster version 5.
+    pub backups: Option<crate::BackupRecord>,
     /// Creation time.
     pub created_at: Timestamp,
     /// Time of the last change.

@@ -69,6 +69,12 @@ pub enum HookObject {
         name: Name,
         number: u64,
     },
+    /// Requires cluster version 5.
+    Volume {
+        id: ring_types::VolumeId,
+        namespace: Name,
+        name: Name,
+    },
     /// The webhook that a test event checks.
     Webhook {
         id: WebhookId,

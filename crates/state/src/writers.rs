@@ -23,7 +23,8 @@ impl State {
     /// Equal slots of the two versions use the same data. Different paths can be the same folder, so any two folders count.
     pub(crate) fn share_slot_data(&self, one: &Deployment, other: &Deployment) -> bool {
         let same_volumes = one.volume_owner() == other.volume_owner() && self.keeps_anonymous_volumes(one);
-        same_volumes || (self.keeps_folders(one) && self.keeps_folders(other))
+        let are_members = one.spec.has_replica_volumes() && other.spec.has_replica_volumes();
+        same_volumes || are_members || (self.keeps_folders(one) && self.keeps_folders(other))
     }
 
     /// The instances of other versions that have to end before a slot of this worker starts.

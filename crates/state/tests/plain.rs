@@ -65,6 +65,8 @@ fn only_force_deletes_an_object_in_use() {
         permission: Permission::ReadOnly,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }];
     world.apply(1, spec);
     assert_refused(world.run(delete(1, false)), RefusalCode::Conflict, "reader");

@@ -39,6 +39,8 @@ fn mounting(mut spec: Specification, kind: VolumeKind, source: &str) -> Specific
         permission: Permission::ReadOnly,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     });
     spec
 }

@@ -42,9 +42,10 @@ fn deliveries(state: &State, n: u128) -> Vec<Arc<Delivery>> {
 fn event_lines(state: &State, n: u128) -> Vec<String> {
     let word = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
     let name = |event: &HookEvent| match &event.object {
-        HookObject::Deployment { name, .. } | HookObject::Release { name, .. } | HookObject::Node { name, .. } => {
-            name.to_string()
-        }
+        HookObject::Deployment { name, .. }
+        | HookObject::Release { name, .. }
+        | HookObject::Volume { name, .. }
+        | HookObject::Node { name, .. } => name.to_string(),
         HookObject::Cluster { .. } => "cluster".to_owned(),
         HookObject::Webhook { .. } => "webhook".to_owned(),
     };

@@ -27,6 +27,8 @@ fn mount(source: &str, driver: VolumeDriver) -> ring_types::MountSpec {
         permission: Permission::ReadWrite,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 

@@ -28,6 +28,17 @@ impl Specification {
         self.volumes.iter().filter(|mount| mount.is_data_folder())
     }
 
+    /// Each slot has named volumes of its own, so the instances are members with an identity.
+    pub fn has_replica_volumes(&self) -> bool {
+        self.volumes.iter().any(|mount| mount.per_replica)
+    }
+
+    /// The host name `NAME-SLOT` of a member. A host name has one label of at most 63 bytes.
+    pub fn member_hostname(&self, slot: u32) -> Option<String> {
+        let name = || self.name.as_str().chars().take(56).collect::<String>().replace(['_', '.'], "-");
+        self.has_replica_volumes().then(|| format!("{}-{slot}", name()))
+    }
+
     /// Whether a slot stays on the node with its host folders and anonymous volumes. The indexes of a parallel job are meant for
     /// any node.
     pub fn stays_with_data(&self) -> bool {
@@ -58,6 +69,8 @@ mod tests {
             permission: Permission::ReadWrite,
             rollout_on_change: false,
             shared: false,
+            per_replica: false,
+            backup: None,
         }
     }
 

@@ -111,6 +111,9 @@ features! {
         Releases = "a release";
         Canaries = "a canary";
         LogPolicy = "the field logs";
+        ReplicaVolumes = "per_replica: true";
+        Transfers = "copying the data of a volume";
+        Backups = "a backup";
     }
 }
 
@@ -197,8 +200,24 @@ impl Specification {
 }
 
 fn mount_features(mount: &MountSpec) -> impl Iterator<Item = Feature> {
-    let MountSpec { kind: _, source: _, destination: _, key: _, driver: _, permission: _, rollout_on_change, shared } = mount;
-    Feature::used([(*rollout_on_change, Feature::RolloutOnChange), (*shared, Feature::SharedMounts)])
+    let MountSpec {
+        kind: _,
+        source: _,
+        destination: _,
+        key: _,
+        driver: _,
+        permission: _,
+        rollout_on_change,
+        shared,
+        per_replica,
+        backup,
+    } = mount;
+    Feature::used([
+        (*rollout_on_change, Feature::RolloutOnChange),
+        (*shared, Feature::SharedMounts),
+        (*per_replica, Feature::ReplicaVolumes),
+        (backup.is_some(), Feature::Backups),
+    ])
 }
 
 #[cfg(test)]

@@ -56,6 +56,8 @@ macro_rules! with_uuid_ids {
             ConfigId;
             /// A named volume.
             VolumeId;
+            /// A move, import, backup or restore of volumes.
+            TransferId;
             /// A webhook.
             WebhookId;
             /// One delivery to a webhook. All its attempts have the same id.

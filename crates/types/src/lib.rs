@@ -3,6 +3,7 @@
 //! The crate is pure: it has no clock, no randomness, no I/O and no hash-ordered iteration. The crates `proto` and `api` define
 //! how the types are encoded.
 
+mod backup;
 mod calendar;
 mod canary;
 mod cluster_version;
@@ -35,11 +36,13 @@ mod spec_parts;
 mod status;
 mod time;
 pub mod traffic;
+mod transfer;
 mod update;
 mod validate;
 mod violation;
 mod webhook;
 
+pub use backup::{BackupLocation, BackupMode, BackupPolicy, Retention, StoredBackup};
 pub use calendar::{Calendar, CalendarError};
 pub use canary::{CanaryPolicy, ErrorRate};
 pub use cluster_version::ClusterVersion;
@@ -68,6 +71,7 @@ pub use spec_parts::{
 };
 pub use status::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
 pub use time::{Span, SpanError, Timestamp};
+pub use transfer::{FINAL_PASS, LIVE_PASS, REPLACED_VOLUME_MARK, TransferKind, TransferPhase, VolumeNote};
 pub use update::{UpdateOrder, UpdateParallelism, UpdatePolicy};
 pub use validate::{check, validate};
 pub use violation::{Rule, Violation};

@@ -5,8 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Name;
 use crate::status::words;
+use crate::{BackupPolicy, Name};
 
 /// The source type of a mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -74,6 +74,11 @@ pub struct MountSpec {
     /// All nodes share this host folder, so it ties no slot to a node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
+    /// Slot N mounts the volume `SOURCE-N`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub per_replica: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Box<BackupPolicy>>,
 }
 
 /// The manifest values `ignore` and `rollout`.
@@ -104,10 +109,28 @@ impl MountSpec {
         direct.then_some(self.source.as_str())
     }
 
-    /// The name of the mounted volume. `None` for an anonymous volume, an NFS export and other mounts.
+    /// The name of the volume that all slots mount. `None` for an anonymous volume, an NFS export and other mounts.
     pub fn object(&self) -> Option<Name> {
-        let named = self.kind == VolumeKind::Volume && self.export().is_none();
+        let named = self.kind == VolumeKind::Volume && self.export().is_none() && !self.per_replica;
         named.then(|| Name::new(&self.source).ok()).flatten()
+    }
+
+    /// The name of the volume that one slot mounts: its own one, or [that of all slots](Self::object).
+    pub fn volume_of_slot(&self, slot: u32) -> Option<Name> {
+        if self.per_replica { Name::new(&format!("{}-{slot}", self.source)).ok() } else { self.object() }
+    }
+
+    /// The slot that has this volume for itself.
+    pub fn slot_of_volume(&self, volume: &Name) -> Option<u32> {
+        let number = volume.as_str().strip_prefix(&self.source).filter(|_| self.per_replica)?.strip_prefix('-')?;
+        // `data-01` is not the volume of slot 1.
+        number.parse().ok().filter(|slot: &u32| slot.to_string() == number)
+    }
+
+    /// Whether any slot would mount this volume.
+    pub fn names(&self, volume: &Name) -> bool {
+        (self.kind == VolumeKind::Volume && !self.per_replica && self.source == volume.as_str())
+            || self.slot_of_volume(volume).is_some()
     }
 }
 

@@ -182,7 +182,18 @@ impl From<MountSpec> for Volume {
 impl From<Volume> for MountSpec {
     fn from(mount: Volume) -> Self {
         let Volume { kind, source, destination, key, driver, permission, rollout_on_change } = mount;
-        Self { kind, source, destination, key, driver, permission, rollout_on_change, shared: false }
+        Self {
+            kind,
+            source,
+            destination,
+            key,
+            driver,
+            permission,
+            rollout_on_change,
+            shared: false,
+            per_replica: false,
+            backup: None,
+        }
     }
 }
 

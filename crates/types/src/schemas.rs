@@ -8,9 +8,9 @@ use utoipa::{PartialSchema, ToSchema};
 
 use crate::ingress::RouteProtocol;
 use crate::{
-    CheckAction, Condition, Constraint, Cpu, DependencyCondition, DeploymentStatus, EnvValue, IndexStatus, InstanceState, Kind,
-    Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy, RuntimeKind, SecurityLevel,
-    Span, Spread, StopCause, Timestamp, VolumeDriver, VolumeKind,
+    BackupMode, CheckAction, Condition, Constraint, Cpu, DependencyCondition, DeploymentStatus, EnvValue, IndexStatus,
+    InstanceState, Kind, Memory, Name, NetworkMode, NodeStatus, OnNodeLoss, Overlap, Permission, Protocol, PullPolicy,
+    RuntimeKind, SecurityLevel, Span, Spread, StopCause, Timestamp, TransferKind, TransferPhase, VolumeDriver, VolumeKind,
 };
 
 fn text(description: &str) -> ObjectBuilder {
@@ -99,6 +99,9 @@ word_schemas!(
     RuntimeKind,
     SecurityLevel,
     StopCause,
+    BackupMode,
+    TransferKind,
+    TransferPhase,
     VolumeDriver,
     VolumeKind
 );

@@ -144,9 +144,10 @@ fn volumes(spec: &Specification, found: &mut Vec<Violation>) {
             found.push(Violation::new(path("key"), "deployment.volumes.key", Rule::Required, message));
         }
         source(volume, &path("source"), found);
-        let named = volume.kind == VolumeKind::Volume && !volume.source.is_empty();
+        let named = volume.kind == VolumeKind::Volume && !volume.source.is_empty() && !volume.per_replica;
         if named && volume.permission == Permission::ReadWrite && spec.most() > 1 {
-            let message = "only one replica can write to a named volume: set permission to ro, or replicas to 1";
+            let message =
+                "only one replica can write to a named volume: set permission to ro, or replicas to 1, or per_replica to true";
             found.push(Violation::new(path("permission"), "deployment.volumes.rw", Rule::Replicas, message));
         }
     }

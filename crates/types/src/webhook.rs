@@ -20,6 +20,10 @@ pub enum HookKind {
     Error,
     /// A release started or ended. Requires cluster version 5.
     ReleaseStatusChanged,
+    /// A backup of a volume or a snapshot of the cluster was stored.
+    BackupSucceeded,
+    /// One of them has failed or is late.
+    BackupProblem,
     /// A node joined, was removed or changed its status.
     NodeStatusChanged,
     /// Another control node became the leader.
@@ -35,6 +39,8 @@ words!(HookKind {
     Scaled = "deployment.scaled",
     Error = "deployment.error",
     ReleaseStatusChanged = "release.status_changed",
+    BackupSucceeded = "backup.succeeded",
+    BackupProblem = "backup.problem",
     NodeStatusChanged = "node.status_changed",
     LeaderChanged = "cluster.leader_changed",
     Test = "webhook.test",

@@ -30,6 +30,7 @@ pub fn object(object: &ring_state::HookObject) -> HookObject {
     let (kind, id, namespace, name) = match object {
         Of::Deployment { id, namespace, name } => ("deployment", id.to_string(), Some(namespace), Some(name)),
         Of::Release { namespace, name, number } => ("release", number.to_string(), Some(namespace), Some(name)),
+        Of::Volume { id, namespace, name } => ("volume", id.to_string(), Some(namespace), Some(name)),
         Of::Node { id, name } => ("node", id.to_string(), None, Some(name)),
         Of::Cluster { id } => ("cluster", id.to_string(), None, None),
         Of::Webhook { id } => ("webhook", id.to_string(), None, None),

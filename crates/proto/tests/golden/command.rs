@@ -321,6 +321,8 @@ fn nodes() -> Vec<Command> {
         }),
         Command::RegisterNode { node: NODE, boot: REQUEST, info: info() },
         Command::Host(crate::host::registration()),
+        ring_state::TransferCommand::Forget { id: crate::transfer::ID }.into(),
+        ring_state::BackupCommand::ResumeTarget { name: name("offsite") }.into(),
         Command::SetNodeStatus { changes: changes.collect() },
         Command::UpdateNode(NodeUpdate {
             node: NODE,

@@ -19,6 +19,7 @@ mod refusal;
 mod release;
 mod reply;
 mod spec;
+mod transfer;
 mod webhook;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,6 +131,19 @@ fn ingress_data_keeps_its_bytes() {
     check_wire("reseal_ingress", &ingress::resealed());
     for (example, row) in ingress::rows() {
         check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
+    }
+}
+
+#[test]
+fn transfers_keep_their_bytes() {
+    for command in transfer::commands() {
+        check_wire(&names::transfer(&command), &command);
+    }
+    for work in transfer::works() {
+        check_wire(&names::work(&work), &work);
+    }
+    for command in transfer::backup_commands() {
+        check_wire(&names::backup(&command), &command);
     }
 }
 
@@ -313,6 +327,9 @@ fn names_of_variant_examples() -> Vec<String> {
         webhook::commands().iter().map(names::hook).collect(),
         host::commands().iter().map(names::host).collect(),
         ingress::commands().iter().map(names::ingress).collect(),
+        transfer::commands().iter().map(names::transfer).collect(),
+        transfer::works().iter().map(names::work).collect(),
+        transfer::backup_commands().iter().map(names::backup).collect(),
         plain::commands().iter().map(names::plain).collect(),
         release::commands().iter().map(names::release).collect(),
         reply::examples().iter().map(names::reply).collect(),

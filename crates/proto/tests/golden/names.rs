@@ -1,6 +1,9 @@
 //! Names of the examples. The matches are exhaustive: each new variant needs a name here, and each name needs an example.
 
-use ring_state::{Action, Command, HookCommand, HostCommand, IngressCommand, PlainCommand, ReleaseCommand, Reply, Table};
+use ring_state::{
+    Action, BackupCommand, Command, HookCommand, HostCommand, IngressCommand, PlainCommand, ReleaseCommand, Reply, Table,
+    TransferCommand, TransferWork,
+};
 
 macro_rules! names {
     ($($function:ident($type:ident) { $($variant:ident),* $(,)? })*) => {
@@ -23,12 +26,15 @@ names! {
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
         PromoteDeployment, RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
-        StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release,
+        StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release, Transfer, Backup,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
     host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume }
     ingress(IngressCommand) { SetRole, Configure, CreateAccount, PutCertificate, DeleteCertificate, RenewCertificate }
     release(ReleaseCommand) { Apply, Rollback, Abort, Promote, Advance, End }
+    transfer(TransferCommand) { Start, Advance, Report, NoteStored, Fail, NoteClean, Forget }
+    work(TransferWork) { Move, Import, Backup, Restore }
+    backup(BackupCommand) { PutTarget, DeleteTarget, ResumeTarget, RequestSnapshot, StopSnapshots, RecordSnapshot, NoteLate }
     plain(PlainCommand) { Put, Delete }
     action(Action) {
         CreateInstance, SetGoal, LoseInstance, ForgetInstance, SetStatus, NotePlacement, ForgiveRestarts, ForgetDeployment,
@@ -59,5 +65,5 @@ macro_rules! enums {
 enums! {
     CanaryStep CaPhase CheckAction Condition DependencyCondition DeploymentStatus EventKind EventLevel Goal HookKind InstanceState JoinRole Kind MemberState
     NetworkMode NodeStatus OnNodeLoss Permission Protocol PullPolicy RefusalCode Role RolloutPhase RuntimeKind SecurityLevel StartFailure StopCause UnknownExit
-    VolumeDriver VolumeKind Overlap RouteProtocol ReleaseStatus OnReleaseFailure
+    VolumeDriver VolumeKind Overlap RouteProtocol ReleaseStatus OnReleaseFailure BackupMode TransferPhase
 }

@@ -23,7 +23,7 @@ use crate::{
 const VERSION: Revision = Revision(300);
 
 pub(crate) fn examples() -> Vec<Row> {
-    [objects(), crate::webhook::rows(), vec![crate::data::home()], crate::release::rows()].concat()
+    [objects(), crate::webhook::rows(), vec![crate::data::home()], crate::release::rows(), crate::transfer::rows()].concat()
 }
 
 pub(crate) fn meta() -> ClusterMeta {
@@ -227,6 +227,7 @@ pub(crate) fn volumes() -> [Volume; 2] {
         node: Some(NODE),
         stored_by_id: false,
         used: false,
+        backups: None,
         created_at: AT,
         updated_at: LATER,
         version: VERSION,

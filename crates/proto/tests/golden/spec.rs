@@ -88,6 +88,8 @@ fn volumes() -> Vec<MountSpec> {
         permission,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     };
     vec![
         volume(VolumeKind::Bind, "/srv", None, VolumeDriver::Local, Permission::ReadOnly),

@@ -173,6 +173,7 @@ fn with_policies(spec: &Specification, requested: &Specification) -> Specificati
     };
     for (mount, requested) in amended.volumes.iter_mut().zip(&requested.volumes) {
         mount.shared = requested.shared;
+        mount.backup.clone_from(&requested.backup);
     }
     amended
 }

@@ -112,7 +112,7 @@ impl Tx<'_> {
         if !cycle.is_empty() {
             return Err(reason!(DependencyCycle, names = cycle.join(", ")));
         }
-        Ok(())
+        self.check_mounts(requests)
     }
 
     pub(super) fn apply_one(

@@ -33,6 +33,8 @@ impl Tx<'_> {
         self.reset_members(request);
         self.supersede_assignments();
         self.skip_restored_times();
+        self.abandon_transfers();
+        self.suspend_targets();
         Ok(Reply::Done)
     }
 

@@ -83,7 +83,7 @@ impl Tx<'_> {
             && self.state.home_node(deployment, planned.slot).is_none_or(|home| home == node.id)
             && (planned.hold || self.state.is_only_writer(deployment, planned.slot, node.id))
             && self.node_fits(&node, deployment, planned)
-            && self.volumes_allow(node.id, deployment);
+            && self.volumes_allow(node.id, deployment, planned.slot);
         let Some(gpus) = self.state.select_gpus(&node, deployment, planned.slot).filter(|_| fits) else { return false };
         let (restarts, start_failures) = self.slot_history(deployment, planned);
         let instance = Instance {
@@ -121,7 +121,8 @@ impl Tx<'_> {
         let place = EventSubject::instance(&instance);
         self.put_instance(instance);
         self.start_migration(deployment);
-        self.bind_volumes(node.id, deployment);
+        self.ensure_replica_volumes(deployment, planned.slot, planned.id);
+        self.bind_volumes(node.id, deployment, planned.slot);
         self.bind_slot(deployment, planned.slot, node.id);
         let retried = self.retry_message(deployment, planned);
         self.event(deployment.id, EventLevel::Info, EventKind::InstanceAssigned, place, message);
@@ -266,7 +267,7 @@ impl Tx<'_> {
         let capacity = node.info.capacity;
         let runtime = node.info.runtimes.iter().any(|r| r.kind == deployment.spec.runtime && r.problem.is_none());
         node.status == NodeStatus::Ready
-            && node.schedulable
+            && (node.schedulable || self.state.returns_after_transfer(deployment, slot, node))
             && runtime
             && used.cpu.0.saturating_add(cpu.0) <= capacity.cpu.0.max(used.cpu.0)
             && used.memory.0.saturating_add(memory.0) <= capacity.memory.0.max(used.memory.0)

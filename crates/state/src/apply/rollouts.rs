@@ -270,11 +270,7 @@ impl Tx<'_> {
     /// otherwise take more slots down than `update.parallelism` allows. A slot that is already down can always be prepared.
     pub(super) fn may_prepare_slot(&self, child: &Deployment, slot: u32) -> bool {
         let state = &*self.state;
-        let is_served = |slot: u32| {
-            let serves =
-                |d: &Deployment| state.instances_of_slot(d.id, slot).any(|i| state.serves(i, d) && state.is_reachable(i));
-            state.versions(child).any(|version| serves(version))
-        };
+        let is_served = |slot: u32| state.is_served(child, slot);
         if !child.replaces_by_slot() || !is_served(slot) {
             return true;
         }
@@ -300,7 +296,7 @@ impl Tx<'_> {
         let Some(parent) = self.state.parent_of(child).filter(|_| !child.keeps_parent()) else { return false };
         if child.replaces_by_slot() {
             let is_prepared = |i: &Arc<Instance>| i.hold && i.prepared && i.goal == Goal::Run && i.state.is_live();
-            return self.state.instances_of_slot(child.id, instance.slot).any(is_prepared);
+            return self.state.instances_of_slot(child.id, instance.slot).any(is_prepared) && self.state.spare_members(child) > 0;
         }
         // The instances on hold are the ones that need the room.
         let live = self.state.startable_count(child.id);

@@ -41,7 +41,7 @@ impl Tx<'_> {
             self.edit_deployment(&version, |d| d.anonymous_volumes = all.into_iter().collect());
         }
         if has_run {
-            self.mark_volumes_used(&deployment, after.node);
+            self.mark_volumes_used(&deployment, after.slot, after.node);
             self.record_homes(after.deployment, after);
         } else if has_ended {
             self.release_unused(&deployment, after);
@@ -150,7 +150,8 @@ impl Tx<'_> {
     fn normalise_slot(&mut self, deployment: &Deployment, instance: &Instance) -> u32 {
         let replicas = deployment.desired_replicas();
         let is_kept = deployment.spec.kind == Kind::Worker && instance.goal == Goal::Run && self.state.has_slot_data(deployment);
-        if instance.slot < replicas || !is_kept {
+        // The volumes of a member are named after its slot.
+        if instance.slot < replicas || !is_kept || deployment.spec.has_replica_volumes() {
             return instance.slot;
         }
         let is_free = |slot: &u32| {

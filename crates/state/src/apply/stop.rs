@@ -68,7 +68,7 @@ impl Tx<'_> {
                 None => reason!(NoSlotWaits, deployment),
             });
         }
-        self.forget_volume_data(deployment, waiting.iter().all(|slot| self.reports_missing_data(deployment, *slot)))?;
+        self.forget_volume_data(deployment, &waiting)?;
         for slot in waiting {
             self.forget_slot_data(deployment, slot);
             self.clear_slot(deployment, slot);
@@ -125,9 +125,16 @@ impl Tx<'_> {
         }
     }
 
-    /// Lets the named volumes be created again. With `on_same_node` they keep their node, which may still have some of them.
-    fn forget_volume_data(&mut self, deployment: &Deployment, on_same_node: bool) -> Result<(), RefusalReason> {
-        for volume in self.state.local_volumes(deployment).cloned().collect::<Vec<_>>() {
+    /// Lets the named volumes be created again. If a working node misses data, they stay there, because some can be intact.
+    fn forget_volume_data(&mut self, deployment: &Deployment, slots: &[u32]) -> Result<(), RefusalReason> {
+        let mut volumes = BTreeMap::new();
+        for slot in slots {
+            for volume in self.state.slot_volumes(deployment, *slot) {
+                volumes.entry(volume.id).or_insert((volume.clone(), true)).1 &= self.reports_missing_data(deployment, *slot);
+            }
+        }
+        for (volume, on_same_node) in volumes.into_values() {
+            self.state.check_no_transfer(&volume.namespace, &volume.name)?;
             let stays = on_same_node && volume.node.is_some_and(|node| !self.is_leaving(node, deployment));
             let runs = |d: &Deployment| self.state.instances_of(d.id).any(|i| may_run(i) && !self.state.is_lost(i));
             let others = self.state.deployments_mounting(&volume).filter(|d| d.spec.name != deployment.spec.name && runs(d));
@@ -143,7 +150,7 @@ impl Tx<'_> {
     }
 
     /// Removes the instances of a slot, so that the next one starts at once. Attempts of a job that ran keep their results.
-    fn clear_slot(&mut self, deployment: &Deployment, slot: u32) {
+    pub(super) fn clear_slot(&mut self, deployment: &Deployment, slot: u32) {
         let is_cleared = |i: &&Arc<Instance>| i.goal < Goal::Remove && (deployment.spec.kind == Kind::Worker || i.never_ran());
         for instance in self.state.instances_of_slot(deployment.id, slot).filter(is_cleared).cloned().collect::<Vec<_>>() {
             let (generation, stop_cause) = (instance.generation.next(), instance.stop_cause.or(Some(StopCause::Cleared)));

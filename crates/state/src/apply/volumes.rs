@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_types::{Feature, NodeId, VolumeDriver, VolumeId};
+use ring_types::{Feature, InstanceId, Name, NodeId, VolumeDriver, VolumeId};
 
 use super::{CommandResult, Tx};
 use crate::refusal::{full_name, reason};
@@ -48,6 +48,7 @@ impl Tx<'_> {
             node,
             stored_by_id,
             used: false,
+            backups: None,
             created_at,
             updated_at,
             version,
@@ -65,32 +66,46 @@ impl Tx<'_> {
             if self.state.volume(id).is_some() {
                 continue;
             }
-            let (namespace, driver) = (spec.namespace.clone(), VolumeDriver::Local);
-            let (source, labels, node) = (None, std::collections::BTreeMap::new(), None);
-            self.put_new_volume(CreateVolume { id, namespace, name, driver, source, labels, node });
+            self.put_local_volume(id, &spec.namespace, name);
         }
     }
 
-    /// All named volumes of the deployment exist, and their data is not on another node.
-    pub(super) fn volumes_allow(&self, node: NodeId, deployment: &Deployment) -> bool {
+    pub(super) fn put_local_volume(&mut self, id: VolumeId, namespace: &Name, name: Name) {
+        let (namespace, driver, labels) = (namespace.clone(), VolumeDriver::Local, std::collections::BTreeMap::new());
+        self.put_new_volume(CreateVolume { id, namespace, name, driver, source: None, labels, node: None });
+    }
+
+    /// Creates the own volumes of a slot together with its first instance, so that scaling needs no ids of a client.
+    pub(super) fn ensure_replica_volumes(&mut self, deployment: &Deployment, slot: u32, instance: InstanceId) {
+        let spec = &deployment.spec;
+        for name in spec.volumes.iter().filter(|mount| mount.per_replica).filter_map(|mount| mount.volume_of_slot(slot)) {
+            if self.state.volume_named(&spec.namespace, &name).is_none() {
+                self.put_local_volume(derive_id(instance.0, &name), &spec.namespace, name);
+            }
+        }
+    }
+
+    /// All named volumes of the deployment exist, and their data is neither on another node nor locked.
+    pub(super) fn volumes_allow(&self, node: NodeId, deployment: &Deployment, slot: u32) -> bool {
         let is_reachable = |volume: &Volume| volume.driver != VolumeDriver::Local || volume.node.is_none_or(|on| on == node);
-        self.state.mounted_volumes(&deployment.spec).all(|(_, volume)| volume.is_some_and(|volume| is_reachable(volume)))
+        self.state
+            .slot_mounts(&deployment.spec, slot)
+            .all(|(mount, volume)| volume.map_or(mount.per_replica, |v| is_reachable(v)))
+            && self.state.volume_lock(deployment, slot).is_none()
     }
 
     /// Binds the local volumes of an instance to its node. Their location on the node stays the same after an upgrade of the
     /// agent.
-    pub(super) fn bind_volumes(&mut self, node: NodeId, deployment: &Deployment) {
+    pub(super) fn bind_volumes(&mut self, node: NodeId, deployment: &Deployment, slot: u32) {
         let by_id = self.state.node(node).is_some_and(|node| node.stores_volumes_by_id());
-        let unbound = |volume: &&Arc<Volume>| volume.driver == VolumeDriver::Local && volume.node.is_none();
-        let found: Vec<_> =
-            self.state.mounted_volumes(&deployment.spec).filter_map(|(_, volume)| volume).filter(unbound).cloned().collect();
-        for volume in found {
+        let unbound = self.state.slot_volumes(deployment, slot).filter(|volume| volume.node.is_none());
+        for volume in unbound.cloned().collect::<Vec<_>>() {
             self.put_volume(Volume { node: Some(node), stored_by_id: volume.stored_by_id && by_id, ..Volume::clone(&volume) });
         }
     }
 
-    pub(super) fn mark_volumes_used(&mut self, deployment: &Deployment, node: NodeId) {
-        let unused = self.state.local_volumes(deployment).filter(|volume| !volume.used && volume.node == Some(node));
+    pub(super) fn mark_volumes_used(&mut self, deployment: &Deployment, slot: u32, node: NodeId) {
+        let unused = self.state.slot_volumes(deployment, slot).filter(|volume| !volume.used && volume.node == Some(node));
         for volume in unused.cloned().collect::<Vec<_>>() {
             self.put_volume(Volume { used: true, ..Volume::clone(&volume) });
         }
@@ -102,9 +117,13 @@ impl Tx<'_> {
         // A volume that is not stored by id can have been created for data that was already on the node.
         let is_empty = |volume: &&Arc<Volume>| !volume.used && volume.stored_by_id && was_bound(volume);
         let is_idle = |volume: &&Arc<Volume>| {
-            self.state.deployments_mounting(volume).all(|d| self.state.instances_of(d.id).all(|i| !i.state.is_live()))
+            self.state
+                .volume_users(&volume.namespace, &volume.name)
+                .all(|user| user.instances(self.state).all(|i| !i.state.is_live()))
         };
-        for volume in self.state.local_volumes(deployment).filter(is_empty).filter(is_idle).cloned().collect::<Vec<_>>() {
+        for volume in
+            self.state.slot_volumes(deployment, failed.slot).filter(is_empty).filter(is_idle).cloned().collect::<Vec<_>>()
+        {
             self.put_volume(Volume { node: None, ..Volume::clone(&volume) });
         }
     }
@@ -115,6 +134,7 @@ impl Tx<'_> {
 
     pub(super) fn delete_volume(&mut self, id: VolumeId, force: bool) -> CommandResult {
         let volume = self.state.volume(id).cloned().ok_or_else(|| RefusalReason::not_found(Table::Volume, id))?;
+        self.state.check_no_transfer(&volume.namespace, &volume.name)?;
         let user = self.state.deployments_mounting(&volume).next().map(|d| (d.spec.name.clone(), d.deleting));
         if let Some((user, is_deleting)) = user.filter(|_| !force) {
             let volume = full_name(&volume.namespace, &volume.name);
@@ -127,4 +147,9 @@ impl Tx<'_> {
         self.delete(RowKey::Volume(id));
         Ok(Reply::Done)
     }
+}
+
+/// An id for a new volume that all control nodes compute from the id in a log entry.
+pub(super) fn derive_id(from: uuid::Uuid, name: &Name) -> VolumeId {
+    VolumeId(uuid::Uuid::new_v5(&from, name.as_str().as_bytes()))
 }

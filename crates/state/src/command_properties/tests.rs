@@ -196,6 +196,8 @@ fn hosts() -> Vec<Case> {
     let replace = crate::ReplaceNode { token: None, node, name: name("n1"), key: [0; 32], member: None, labels: BTreeMap::new() };
     vec![
         (Command::Host(crate::HostCommand::Replace(replace)), 5, Revoked, Anytime, "node n1 admitted"),
+        (crate::TransferCommand::Forget { id: ring_types::TransferId(ID) }.into(), 5, Unchanged, BeforeChange, ""),
+        (crate::BackupCommand::ResumeTarget { name: name("nas") }.into(), 5, Unchanged, Anytime, "backup-target nas"),
         (enrol_node(), 1, Unchanged, Anytime, "node n1 admitted"),
         (Command::EnrolMember(enrol_member), 1, Unchanged, Anytime, ""),
         (Command::UpdateMember { id: MEMBER, address, api_address }, 1, Unchanged, Anytime, "member c1"),
@@ -313,6 +315,8 @@ variants!(
         StartDeployment,
         LoseRuntime,
         Host,
+        Transfer,
+        Backup,
         SuspendSchedule,
         ConfigureNetwork,
         SetNamespaceNetwork,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use ring_types::network::{Endpoint, Ipv4Net, NetworkEntry, NetworkKey, Peer, Service, Subnet, subnet_of};
-use ring_types::{Name, NodeId};
+use ring_types::{Goal, Kind, Name, NodeId};
 
 use crate::{Deployment, Instance, State};
 
@@ -149,6 +149,8 @@ impl State {
 /// None for an instance without an address, or one that has ended.
 fn endpoint(instance: &Instance, version: &Deployment, is_discoverable: bool) -> Option<Endpoint> {
     let spec = &version.spec;
+    // Any other instance is ready from its start, so other nodes need no earlier message about it.
+    let is_early = spec.kind == Kind::Worker && (spec.is_gated() || spec.has_replica_volumes());
     Some(Endpoint {
         address: instance.network_address.filter(|_| instance.uses_resources())?,
         namespace: spec.namespace.clone(),
@@ -156,6 +158,8 @@ fn endpoint(instance: &Instance, version: &Deployment, is_discoverable: bool) ->
         instance: instance.id,
         slot: instance.slot,
         ready: is_discoverable && instance.serves(spec),
+        wanted: is_early && is_discoverable && instance.goal == Goal::Run && crate::may_start(instance),
+        member: spec.has_replica_volumes() && crate::may_run(instance),
         routed_ports: crate::ingress::routed_ports(spec),
     })
 }

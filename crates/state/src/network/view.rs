@@ -43,7 +43,7 @@ impl Scope {
                 let is_local = self.local.is_some_and(|local| local.block.contains(&one.address));
                 // A client may connect just after an instance has left DNS. Between namespaces, the filter then needs the endpoint.
                 let is_imported = || self.imported.contains(&(one.namespace.clone(), one.service.clone()));
-                is_local || (one.ready && self.namespaces.contains(&one.namespace)) || is_imported()
+                is_local || ((one.ready || one.wanted || one.member) && self.namespaces.contains(&one.namespace)) || is_imported()
             }
         }
     }

@@ -283,4 +283,49 @@ reasons! {
     1011 NoTargetBeforeRollback { release, number } Invalid
         "release '{release}' has nothing to undo, because number {number} is a rollback, and the history has no success before \
          the version that it restores; choose a number from `ring release list {release}`, or apply a manifest";
+    1100 MountWithoutTarget { deployment, target } Invalid
+        "deployment '{deployment}': backup.target '{target}' does not exist; create it with `ring backup target create {target}`";
+    1101 MountOfRemoteVolume { deployment, volume } Invalid
+        "deployment '{deployment}': per_replica and backup need local volumes, but '{volume}' is on a file server; use another \
+         source";
+    1102 PerReplicaLeavesData { deployment, namespace, old, new } Conflict
+        "deployment '{deployment}': the change of per_replica would replace volume '{old}' by the empty '{new}'; stop the \
+         deployment and run `ring volume export {namespace}/{old} - | ring volume import {namespace}/{new} -`, or accept this \
+         with `ring volume create {new} -n {namespace}`";
+    1103 ReplicaVolumeTaken { deployment, volume, other } Conflict
+        "deployment '{deployment}': volume '{volume}' belongs to one replica, but '{other}' writes to it too; use another source";
+    1110 VolumeBusy { volume, kind } Conflict
+        "the {kind} of volume '{volume}' is in progress; wait for its end, or run `ring volume cancel {volume}`";
+    1111 VolumeNotLocal { volume } Invalid "volume '{volume}' is on a file server; use the tools of that server";
+    1112 VolumeIsThere { volume } Invalid "volume '{volume}' is already on this node; choose another one from `ring node list`";
+    1113 VolumeChanged { volume } Conflict "volume '{volume}' was replaced or moved in the meantime; try again";
+    1114 VolumeHasData { volume } Conflict
+        "volume '{volume}' already has data, which ring never overwrites; choose another name, or delete the volume first";
+    1115 TransferNodeLost { node } Invalid
+        "node '{node}' is lost or removed; bring it back, or get its volumes from backups with `ring volume restore --lost`";
+    1116 TransferAgentTooOld { node } Invalid "the agent of node '{node}' is too old to copy volumes; upgrade it";
+    1117 TooManyTransfers { namespace, limit } LimitReached
+        "namespace '{namespace}' has {limit} running or recent transfers, which is the limit; try again later";
+    1118 TransferPhaseDiffers { kind, phase } Invalid "the {kind} is in the phase {phase}; see `ring volume transfers`";
+    1119 FolderStays { deployment, folder } Invalid
+        "deployment '{deployment}' also has data in the host folder {folder}, which would stay on its node; replace the folder \
+         by a named volume, or set shared: true if its contents do not matter";
+    1120 AnonymousVolumeStays { deployment, path } Invalid
+        "deployment '{deployment}' also has an anonymous volume at {path}, which would stay on its node; mount a named volume \
+         there first";
+    1121 VolumeStays { deployment, volume } Invalid
+        "deployment '{deployment}' also mounts volume '{volume}', which is on another node; choose the node of that volume";
+    1122 WaitsForJob { deployment } Stale "waits until job '{deployment}' has ended; see `ring status {deployment}`";
+    1123 WaitsForUpdate { deployment } Stale
+        "waits until the update of '{deployment}' has ended; see `ring status {deployment}`";
+    1124 WaitsForMembers { deployment } Stale
+        "waits until the other replicas of '{deployment}' are ready; see `ring status {deployment}`";
+    1125 WaitsForStop { deployment } Stale "waits until '{deployment}' has stopped; this takes up to its stop_grace";
+    1130 TargetMissing { target } NotFound "backup target '{target}' does not exist; see `ring backup target list`";
+    1131 TargetSuspended { target } Invalid
+        "backup target '{target}' is suspended since the restore of the cluster; when the former cluster no longer runs, run \
+         `ring backup target resume {target}`";
+    1132 TargetExists { target } Conflict "backup target '{target}' already exists; to change it, add --replace";
+    1133 TargetInUse { target, deployment } Conflict
+        "deployment '{deployment}' stores backups in target '{target}'; change its manifest first, or add --force";
 }

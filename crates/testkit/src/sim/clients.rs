@@ -148,6 +148,8 @@ impl Sim {
                 permission,
                 rollout_on_change: false,
                 shared: false,
+                per_replica: false,
+                backup: None,
             }];
         }
         // This worker has `stop_on_disconnect`, so it never runs twice. Its replacement takes long, so it is rarely replaced.

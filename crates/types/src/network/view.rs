@@ -66,6 +66,12 @@ pub struct Endpoint {
     pub slot: u32,
     /// The instance is ready, and no stop was requested.
     pub ready: bool,
+    /// The instance of a worker is wanted, so `all.NAME` has it before it is ready.
+    #[serde(default)]
+    pub wanted: bool,
+    /// The slot has its own volumes, so its name leads to the instance from the placement to the end.
+    #[serde(default)]
+    pub member: bool,
     /// The TCP ports of its routes.
     #[serde(default)]
     pub routed_ports: Vec<u16>,

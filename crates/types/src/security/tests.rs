@@ -22,6 +22,8 @@ fn mount(kind: VolumeKind, driver: VolumeDriver, source: &str) -> MountSpec {
         permission: Permission::ReadWrite,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 

@@ -5,6 +5,7 @@ mod job;
 mod network;
 mod routes;
 mod update;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -23,6 +24,7 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     network::rules(spec, found);
     routes::rules(spec, found);
     update::rules(spec, found);
+    volumes::rules(spec, found);
 }
 
 fn image(spec: &Specification, found: &mut Vec<Violation>) {

@@ -33,6 +33,8 @@ impl Sim {
             permission: Permission::ReadWrite,
             rollout_on_change: false,
             shared: false,
+            per_replica: false,
+            backup: None,
         }));
         spec.update = self.some_update_policy();
         Some(spec)

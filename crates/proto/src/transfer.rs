@@ -1,0 +1,81 @@
+//! Conversion of backup targets and transfers.
+
+use ring_state::{
+    BackupCommand, BackupRecord, BackupTarget, SnapshotPlan, Transfer, TransferCommand, TransferProgress, TransferWork,
+    VolumeCopy,
+};
+use ring_types::{BackupLocation, BackupMode, BackupPolicy, Retention, TransferPhase};
+
+message! {
+    BackupPolicy => BackupPolicy { target, schedule, timezone, mode, command, max_pause, keep }
+    Retention => Retention { last, hourly, daily, weekly, monthly }
+    BackupTarget => BackupTarget {
+        name, location, sealed, suspended, snapshot_plan, snapshot_requested, snapshots, created_at, version,
+    }
+    SnapshotPlan => SnapshotPlan { schedule, keep }
+    BackupRecord => BackupRecord { target, success_at, attempt_at, error, checks, checked_at, is_late, is_damaged }
+    Transfer => Transfer {
+        id, namespace, work, volumes, node, phase, progress, stored, kept_as, has_leftovers, created_at, stopped_at, ended_at,
+        updated_at, version,
+    }
+    VolumeCopy => VolumeCopy { name, old, old_by_id, new }
+    TransferProgress => TransferProgress { bytes, total, message }
+}
+
+enumeration! {
+    BackupMode => BackupMode { Live, Pause, Dump }
+    TransferPhase => TransferPhase { Queued, Copying, Stopping, Final, Succeeded, Failed }
+}
+
+oneof! {
+    BackupLocation => BackupLocation in backup_location {
+        values {}
+        records { Folder { path }, Bucket { endpoint, bucket, prefix, region } }
+        tuples {}
+    }
+}
+
+oneof! {
+    TransferWork => TransferWork in transfer_work {
+        values {}
+        records {
+            Move { source, max_downtime },
+            Import {},
+            Backup { policy, deployment, check_part },
+            Restore { target, origin, backup, runtime },
+        }
+        tuples {}
+    }
+}
+
+oneof! {
+    TransferCommand => TransferCommand in transfer_command {
+        values {}
+        records {
+            Start { id, namespace, name, node, work },
+            Advance { id, phase },
+            Report { id, progress },
+            NoteStored { id, backup },
+            Fail { id, message },
+            NoteClean { id },
+            Forget { id },
+        }
+        tuples {}
+    }
+}
+
+oneof! {
+    BackupCommand => BackupCommand in backup_command {
+        values {}
+        records {
+            PutTarget { name, location, sealed, replace },
+            DeleteTarget { name, force },
+            ResumeTarget { name },
+            RequestSnapshot { name, plan },
+            StopSnapshots { name },
+            RecordSnapshot { name, request, error },
+            NoteLate { name, volume },
+        }
+        tuples {}
+    }
+}

@@ -1,0 +1,172 @@
+//! Stores backup targets and the results of backups, and tells webhooks about these results.
+
+use std::sync::Arc;
+
+use ring_types::{BackupLocation, HookKind, Name, TransferPhase, VolumeId};
+
+use super::webhook_events::WebhookEvent;
+use super::{CommandResult, Tx};
+use crate::refusal::{name_of, reason};
+use crate::{
+    BackupCommand, BackupRecord, BackupTarget, HookObject, RefusalReason, Reply, Row, RowKey, State, Transfer, TransferWork,
+    Volume, limits,
+};
+
+/// The errors of nodes are texts. This part marks those that another attempt does not remove.
+const DAMAGE_MARK: &str = "the repository is damaged";
+
+impl State {
+    /// # Errors
+    /// [`RefusalReason`] if the target is missing.
+    pub fn existing_target(&self, target: &str) -> Result<&Arc<BackupTarget>, RefusalReason> {
+        self.backup_target(target).ok_or_else(|| reason!(TargetMissing, target))
+    }
+
+    /// # Errors
+    /// [`RefusalReason`] if the target is missing or suspended.
+    pub fn writable_target(&self, target: &str) -> Result<&Arc<BackupTarget>, RefusalReason> {
+        Some(self.existing_target(target)?).filter(|found| !found.suspended).ok_or_else(|| reason!(TargetSuspended, target))
+    }
+}
+
+impl Tx<'_> {
+    pub(super) fn apply_backup_command(&mut self, command: &BackupCommand) -> CommandResult {
+        let name = command.target();
+        let found = self.state.existing_target(name.as_str()).map(|target| BackupTarget::clone(target));
+        match command {
+            BackupCommand::PutTarget { replace: false, .. } if found.is_ok() => return Err(reason!(TargetExists, target = name)),
+            BackupCommand::PutTarget { location, sealed, .. } => self.store_target(name, found.ok(), location, sealed),
+            BackupCommand::DeleteTarget { force, .. } => {
+                found?;
+                let specs = || self.state.deployments().filter(|d| !d.deleting && d.run.is_none()).map(|d| &d.spec);
+                let user =
+                    specs().find(|spec| spec.volumes.iter().flat_map(|mount| &mount.backup).any(|p| p.target == name.as_str()));
+                if let Some(user) = user.filter(|_| !force) {
+                    return Err(reason!(TargetInUse, target = name, deployment = name_of(user)));
+                }
+                self.delete(RowKey::BackupTarget(name.clone()));
+            }
+            BackupCommand::ResumeTarget { .. } => self.put_target(BackupTarget { suspended: false, ..found? }),
+            BackupCommand::RequestSnapshot { plan, .. } => {
+                let target = BackupTarget::clone(self.state.writable_target(name.as_str())?);
+                let snapshot_plan = plan.clone().or(target.snapshot_plan);
+                self.put_target(BackupTarget { snapshot_plan, snapshot_requested: Some(self.at), ..target });
+            }
+            BackupCommand::StopSnapshots { .. } => {
+                self.put_target(BackupTarget { snapshot_plan: None, snapshots: None, ..found? });
+            }
+            BackupCommand::RecordSnapshot { request, error, .. } => {
+                let target = found?;
+                // A later request needs a snapshot with the later state.
+                self.put_target(BackupTarget {
+                    snapshot_requested: target.snapshot_requested.filter(|at| Some(*at) != *request),
+                    ..target
+                });
+                let (at, error) = (self.at, error.chars().take(limits::TRANSFER_MESSAGE).collect::<String>());
+                self.edit_record(name.as_str(), None, |record| record.end(at, error.is_empty(), &error));
+            }
+            BackupCommand::NoteLate { volume, .. } => self.edit_record(name.as_str(), *volume, |record| {
+                record.is_late = true;
+                "late"
+            }),
+        }
+        Ok(Reply::Done)
+    }
+
+    fn store_target(&mut self, name: &Name, old: Option<BackupTarget>, location: &BackupLocation, sealed: &[u8]) {
+        let mut target = old.unwrap_or_else(|| BackupTarget {
+            name: name.clone(),
+            location: BackupLocation::Folder { path: String::new() },
+            sealed: Vec::new(),
+            suspended: false,
+            snapshot_plan: None,
+            snapshot_requested: None,
+            snapshots: None,
+            created_at: self.at,
+            version: self.revision,
+        });
+        // Earlier successes say nothing about another place, so all scheduled backups become due.
+        if target.location != *location {
+            let is_stored_there = |volume: &&Arc<Volume>| volume.backups.as_ref().is_some_and(|r| r.target == name.as_str());
+            for volume in self.state.volumes().filter(is_stored_there).cloned().collect::<Vec<_>>() {
+                self.put_volume(Volume { backups: None, ..Volume::clone(&volume) });
+            }
+            target.snapshots = None;
+        }
+        self.put_target(BackupTarget { location: location.clone(), sealed: sealed.to_vec(), ..target });
+    }
+
+    pub(super) fn suspend_targets(&mut self) {
+        for target in self.state.backup_targets().cloned().collect::<Vec<_>>() {
+            self.put_target(BackupTarget { suspended: true, snapshot_requested: None, ..BackupTarget::clone(&target) });
+        }
+    }
+
+    fn put_target(&mut self, target: BackupTarget) {
+        self.put(Row::BackupTarget(Arc::new(BackupTarget { version: self.revision, ..target })));
+    }
+
+    /// Records the result of an ended transfer, if it says something about the backups of its volume.
+    pub(super) fn record_backup(&mut self, transfer: &Transfer) {
+        let is_damaged = transfer.progress.message.contains(DAMAGE_MARK);
+        if let TransferWork::Restore { target, origin, .. } = &transfer.work
+            && let Some(volume) = self.state.volume_named(&transfer.namespace, origin).filter(|_| is_damaged)
+            && volume.backups.as_ref().is_none_or(|record| record.target == target.as_str())
+        {
+            self.edit_record(target.as_str(), Some(volume.id), |record| {
+                (record.is_damaged, record.error) = (true, transfer.progress.message.clone());
+                "failed"
+            });
+        }
+        let (TransferWork::Backup { policy, check_part, .. }, Some(copy)) = (&transfer.work, transfer.volumes.first()) else {
+            return;
+        };
+        // A backup with other options must not hide that those of the policy fail.
+        let own = self.state.backup_policy(&transfer.namespace, &copy.name);
+        if own.is_some_and(|(_, own)| (&own.target, own.mode) != (&policy.target, policy.mode)) {
+            return;
+        }
+        let at = self.at;
+        self.edit_record(&policy.target, copy.old, |record| {
+            if transfer.phase == TransferPhase::Succeeded && (*check_part > 0 || record.checked_at.is_none()) {
+                record.checks += u32::from(*check_part > 0);
+                record.checked_at = Some(at);
+                record.is_damaged &= *check_part != BackupRecord::ALL_PARTS;
+            }
+            record.is_damaged |= is_damaged;
+            record.end(at, transfer.stored.is_some(), &transfer.progress.message)
+        });
+    }
+
+    /// Changes the record of a volume, or that of the cluster snapshots. `edit` returns the status for webhooks.
+    fn edit_record(&mut self, target: &str, volume: Option<VolumeId>, edit: impl FnOnce(&mut BackupRecord) -> &'static str) {
+        let edited = |old: &Option<BackupRecord>| {
+            let new = || BackupRecord { target: target.to_owned(), ..BackupRecord::default() };
+            let mut record = old.clone().filter(|old| old.target == target).unwrap_or_else(new);
+            (edit(&mut record), record.error.clone(), Some(record))
+        };
+        let (object, status, message) = if let Some(id) = volume {
+            let Some(volume) = self.state.volume(id).cloned() else { return };
+            let (status, message, backups) = edited(&volume.backups);
+            self.put_volume(Volume { backups, ..Volume::clone(&volume) });
+            (HookObject::Volume { id, namespace: volume.namespace.clone(), name: volume.name.clone() }, status, message)
+        } else {
+            let (Some(found), Ok(meta)) = (self.state.backup_target(target).cloned(), self.meta()) else { return };
+            let (status, message, snapshots) = edited(&found.snapshots);
+            self.put_target(BackupTarget { snapshots, ..BackupTarget::clone(&found) });
+            (HookObject::Cluster { id: meta.cluster }, status, message)
+        };
+        let kind = if status == "succeeded" { HookKind::BackupSucceeded } else { HookKind::BackupProblem };
+        self.emit(WebhookEvent { after: Some(status.to_owned()), message, ..WebhookEvent::new(kind, object) });
+    }
+}
+
+impl BackupRecord {
+    fn end(&mut self, at: ring_types::Timestamp, is_stored: bool, error: &str) -> &'static str {
+        (self.attempt_at, self.error) = (Some(at), error.to_owned());
+        if is_stored {
+            (self.success_at, self.is_late) = (Some(at), false);
+        }
+        if is_stored && error.is_empty() { "succeeded" } else { "failed" }
+    }
+}
