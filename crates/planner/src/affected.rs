@@ -73,11 +73,13 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
                 }
             }
             RowKey::Volume(id) => {
-                let names = before.volume(*id).or_else(|| state.volume(*id));
-                if let Some(volume) = names {
-                    let uses = |d: &Deployment| d.spec.named_volumes().any(|(_, name)| name == volume.name);
-                    add_users(state, &volume.namespace, uses, &mut found);
+                for volume in before.volume(*id).into_iter().chain(state.volume(*id)) {
+                    found.extend(state.volume_mounts(&volume.namespace, &volume.name).map(|user| user.deployment.id));
                 }
+            }
+            RowKey::Transfer(id) => {
+                let advanced = state.transfer(*id).filter(|new| before.transfer(*id).is_none_or(|old| old.phase != new.phase));
+                found.extend(advanced.into_iter().flat_map(|one| state.transfer_users(one)).map(|user| user.deployment.id));
             }
             // A slot that no longer has a home can use any node.
             RowKey::SlotHome(key) if state.slot_home(key).is_none() => {

@@ -19,6 +19,7 @@
 
 mod affected;
 mod autoscale;
+pub mod backups;
 pub mod canary;
 mod deployment;
 mod job;
@@ -31,6 +32,7 @@ mod rebalance;
 mod release;
 mod rollout;
 mod status;
+pub mod transfers;
 mod worker;
 
 use std::collections::{BTreeMap, BTreeSet};

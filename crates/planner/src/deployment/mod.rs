@@ -167,7 +167,15 @@ impl DeploymentPlanner<'_, '_> {
         if let Some(message) = job::queue::waiting_message(self.state, self.deployment) {
             return Some(Blocker::Dependency(UnmetDependency::Queued(message)));
         }
-        references::find_missing(self.state, self.deployment).map(Blocker::Reference)
+        let lock = self.volume_lock(0).filter(|_| self.deployment.spec.kind == Kind::Job);
+        lock.or_else(|| references::find_missing(self.state, self.deployment).map(Blocker::Reference))
+    }
+
+    /// Returns the reason if a transfer keeps a slot from starting.
+    pub(crate) fn volume_lock(&self, slot: u32) -> Option<Blocker> {
+        let (transfer, volume) = self.state.volume_lock(self.deployment, slot)?;
+        let message = format!("waits for the {} of volume '{volume}'", transfer.kind());
+        Some(Blocker::Dependency(UnmetDependency::Queued(message)))
     }
 
     /// Returns true if new instances wait for their release.

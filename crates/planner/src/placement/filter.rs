@@ -33,13 +33,18 @@ impl Placer<'_> {
             .or_else(|| (self.on_hold && !node.supports_hold()).then_some(RejectionReason::AgentTooOld))
             .or_else(|| violated_rule(node, spec))
             .or_else(|| self.ingress_port(node, spec))
-            .or_else(|| self.volume_elsewhere(node.id, deployment))
-            .or_else(|| (!node.schedulable).then_some(RejectionReason::Cordoned))
+            .or_else(|| self.volume_elsewhere(node.id, deployment).filter(|_| !self.moves_data))
+            .or_else(|| self.cordoned(node, deployment))
             .or_else(|| self.disk_full(node, deployment))
             .or_else(|| self.other_writer(node.id, deployment))
             .or_else(|| insufficient_capacity(node, usage, spec))
             .or_else(|| self.limit_reached(node.id, deployment, counts))
             .or_else(|| self.port_taken(node.id, spec))
+    }
+
+    fn cordoned(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
+        (!node.schedulable && !self.state.returns_after_transfer(deployment, self.slot, node))
+            .then_some(RejectionReason::Cordoned)
     }
 
     /// Rejects a node with the highest number of instances of the deployment.
@@ -53,7 +58,8 @@ impl Placer<'_> {
     /// mount together with them decide.
     fn volume_elsewhere(&self, node: NodeId, deployment: &Deployment) -> Option<RejectionReason> {
         let holder = |volume: &Volume| volume.node.or_else(|| self.volumes.get(&volume.id).copied());
-        let mut own = self.state.local_volumes(deployment).filter_map(|volume| Some((volume, holder(volume)?))).peekable();
+        let mut own =
+            self.state.slot_volumes(deployment, self.slot).filter_map(|volume| Some((volume, holder(volume)?))).peekable();
         let (volume, holder) = if own.peek().is_some() {
             own.find(|(_, holder)| *holder != node)?
         } else {
@@ -110,7 +116,14 @@ fn runtime_missing(node: &Node, spec: &Specification) -> Option<RejectionReason>
 pub(super) fn required_agent(spec: &Specification) -> ClusterVersion {
     // Control nodes alone implement the other features. An ingress node reaches only the instances of agents that know routes.
     let needs_agent = |feature: &Feature| {
-        matches!(feature, Feature::ParallelJobs | Feature::ContainerOptions | Feature::Routes | Feature::StopOnDisconnect)
+        matches!(
+            feature,
+            Feature::ParallelJobs
+                | Feature::ContainerOptions
+                | Feature::Routes
+                | Feature::StopOnDisconnect
+                | Feature::ReplicaVolumes
+        )
     };
     ClusterVersion::required_for(spec.features().filter(needs_agent))
 }

@@ -19,11 +19,13 @@ pub(super) struct Home {
 impl<'a> Placer<'a> {
     /// Calls `query` with only the nodes on which this slot may start.
     pub(crate) fn for_slot<T>(&mut self, deployment: &Deployment, slot: u32, query: impl FnOnce(&mut Self) -> T) -> T {
-        let with_data = self.state.home_node(deployment, slot).map(|node| Home { node, data_of: Some(slot) });
+        let outer_slot = std::mem::replace(&mut self.slot, slot);
+        let own_volume = || self.state.data_node(deployment, slot).filter(|_| deployment.spec.has_replica_volumes());
+        let with_data = self.state.home_node(deployment, slot).or_else(own_volume).map(|node| Home { node, data_of: Some(slot) });
         let home = with_data.or_else(|| self.address_node(deployment).map(|node| Home { node, data_of: None }));
         let outer = std::mem::replace(&mut self.home, home);
         let answer = query(self);
-        self.home = outer;
+        (self.home, self.slot) = (outer, outer_slot);
         answer
     }
 

@@ -62,6 +62,10 @@ pub(crate) struct Placer<'a> {
     on_hold: bool,
     /// The only node for the current slot.
     home: Option<home::Home>,
+    /// The current slot. Outside of [`Self::for_slot`], it is one without volumes of its own.
+    slot: u32,
+    /// The data is about to follow the instance, so its current node does not count.
+    pub(crate) moves_data: bool,
     volume_groups: volume_groups::VolumeGroups,
 }
 
@@ -79,6 +83,8 @@ impl<'a> Placer<'a> {
             ignore_other_versions: false,
             on_hold: false,
             home: None,
+            slot: u32::MAX,
+            moves_data: false,
             volume_groups: volume_groups::VolumeGroups::default(),
         }
     }
@@ -253,7 +259,7 @@ impl<'a> Placer<'a> {
         if !deployment.spec.ports.is_empty() {
             self.ports.entry(node.id).or_default().push(&deployment.spec);
         }
-        for volume in self.state.local_volumes(deployment).filter(|volume| volume.node.is_none()) {
+        for volume in self.state.slot_volumes(deployment, self.slot).filter(|volume| volume.node.is_none()) {
             self.volumes.entry(volume.id).or_insert(node.id);
         }
         *self.created.entry((deployment.id, node.id)).or_default() += 1;
@@ -307,7 +313,11 @@ pub(crate) fn mix_bits(number: u64) -> u64 {
 /// Returns None if the filters depend on more than these properties.
 fn placement_class(deployment: &Deployment) -> Option<PlacementClass> {
     let spec = &deployment.spec;
-    if spec.named_volumes().next().is_some() || spec.data_folders().next().is_some() || !deployment.anonymous_volumes.is_empty() {
+    if spec.named_volumes().next().is_some()
+        || spec.has_replica_volumes()
+        || spec.data_folders().next().is_some()
+        || !deployment.anonymous_volumes.is_empty()
+    {
         return None;
     }
     if spec.placement.max_per_node.is_some() || spec.network == NetworkMode::Host || !spec.ports.is_empty() {

@@ -16,12 +16,6 @@ use ring_types::{Goal, InstanceId, InstanceState, StopCause};
 use super::pairs::{OtherVersions, SlotUse};
 use crate::deployment::{DeploymentPlanner, NewInstance, PlacementMode, view};
 
-/// Returns true if an instance of any version receives the requests of a slot, as far as ring can see.
-fn is_served(state: &State, worker: &Deployment, slot: u32) -> bool {
-    let mut versions = state.deployments_named(&worker.spec.namespace, &worker.spec.name);
-    versions.any(|version| state.instances_of_slot(version.id, slot).any(|i| state.serves(i, version) && state.is_reachable(i)))
-}
-
 /// Returns true if the new version has taken over a slot, or is about to.
 fn is_taken(state: &State, child: &Deployment, slot: u32) -> bool {
     let has_taken = |i: &Instance| i.goal < Goal::Remove && (!i.hold || (i.prepared && i.state.is_live()));
@@ -40,7 +34,7 @@ fn awaits_volumes(state: &State, worker: &Deployment, slot: u32) -> bool {
 
 impl DeploymentPlanner<'_, '_> {
     /// Removes the missing instances whose data another version uses. For the new version, it sorts them instead.
-    pub(crate) fn select_slots(&self, missing: &mut Vec<NewInstance>) {
+    pub(crate) fn select_slots(&mut self, missing: &mut Vec<NewInstance>) {
         let (state, worker) = (self.state, self.deployment);
         let has_data = worker.spec.data_folders().next().is_some() || state.has_slot_data(worker);
         let versions = || state.deployments_named(&worker.spec.namespace, &worker.spec.name);
@@ -50,8 +44,12 @@ impl DeploymentPlanner<'_, '_> {
             missing.clear();
         } else if worker.is_rolling_out() && worker.replaces_by_slot() {
             // Slots that are down come first. If one cannot start, the update fails before it has stopped a healthy instance.
-            missing.sort_by_cached_key(|one| is_served(state, worker, one.slot));
-            let down = missing.partition_point(|one| !is_served(state, worker, one.slot));
+            missing.sort_by_cached_key(|one| state.is_served(worker, one.slot));
+            let down = missing.partition_point(|one| !state.is_served(worker, one.slot));
+            // Members without a quorum become ready only together. Later, a slot can be down because of this version.
+            if worker.spec.has_replica_volumes() && self.views.is_empty() {
+                self.max_new = self.max_new.map(|limit| limit.max(down as u32));
+            }
             let limit = self.max_new.map_or(usize::MAX, |limit| (limit as usize).saturating_sub(self.slots_in_backoff(missing)));
             missing.truncate(down.max(limit).min(self.max_new.map_or(usize::MAX, |limit| limit as usize)));
             missing.retain(|one| !awaits_volumes(state, worker, one.slot));
@@ -73,7 +71,7 @@ impl DeploymentPlanner<'_, '_> {
         for slot in live.chain(missing.iter().map(|one| one.slot)) {
             slots.remove(&slot);
         }
-        slots.into_iter().filter(|slot| !is_served(self.state, self.deployment, *slot)).count()
+        slots.into_iter().filter(|slot| !self.state.is_served(self.deployment, *slot)).count()
     }
 
     /// Lets the next instance of the new version wait on hold while an old one uses its slot.
@@ -101,7 +99,12 @@ impl DeploymentPlanner<'_, '_> {
         if has_unstoppable || self.is_new_leader() {
             return;
         }
+        let mut spare = state.spare_members(child);
         for old in self.views.iter_mut().filter(|view| prepared.contains(&view.slot) && view.is_live()) {
+            if state.is_served(child, old.slot) {
+                let Some(left) = spare.checked_sub(1) else { continue };
+                spare = left;
+            }
             view::set_goal(old, Goal::Remove, StopCause::MakesRoom, self.out);
         }
     }

@@ -101,7 +101,9 @@ fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times:
 pub(crate) fn progress(state: &State, deployment: &Deployment, now: Timestamp) -> RolloutProgress {
     let times = EventTimes::from_events(state, deployment, now);
     let mut progress = RolloutProgress::default();
-    for instance in state.instances_of(deployment.id).filter(|instance| may_run(instance)) {
+    // With data, a slot above the replicas replaces no other one, and stops in this plan.
+    let slots = if state.has_slot_data(deployment) { deployment.desired_replicas() } else { u32::MAX };
+    for instance in state.instances_of(deployment.id).filter(|instance| may_run(instance) && instance.slot < slots) {
         match readiness(state, instance, deployment, &times, now) {
             Readiness::Ready => progress.ready += 1,
             Readiness::ReadyAt(at) => {

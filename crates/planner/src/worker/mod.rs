@@ -199,7 +199,10 @@ fn create_missing(planner: &mut DeploymentPlanner<'_, '_>, findings: &mut Findin
     }
     planner.select_slots(&mut missing);
     missing.truncate(planner.max_new.map_or(usize::MAX, |limit| limit as usize));
+    let lock = missing.iter().find_map(|one| planner.volume_lock(one.slot));
+    missing.retain(|one| lock.is_none() || planner.volume_lock(one.slot).is_none());
     if missing.is_empty() {
+        findings.blocker = lock.filter(|_| slots.iter().all(|slot| slot.live().is_none()));
         return;
     }
     findings.missing = missing.len() as u32;

@@ -21,6 +21,8 @@ pub(crate) fn mount(kind: VolumeKind, source: &str) -> MountSpec {
         permission: Permission::ReadWrite,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 
@@ -80,10 +82,17 @@ impl World {
     /// Lost instances count, because their processes may still run.
     fn check_writers(&self) {
         let mut written = BTreeSet::new();
-        for instance in self.state.instances().filter(|i| matches!(i.state, InstanceState::Running | InstanceState::Lost)) {
+        // An instance that is lost on hold has never been allowed to start.
+        for instance in
+            self.state.instances().filter(|i| !i.hold && matches!(i.state, InstanceState::Running | InstanceState::Lost))
+        {
             let spec = &self.deployment(instance.deployment).spec;
             let folders = spec.data_folders().map(|mount| format!("{} of slot {}", mount.source, instance.slot));
-            let named = spec.named_volumes().map(|(_, name)| format!("{name} of {}", spec.name));
+            let named = spec
+                .volumes
+                .iter()
+                .filter_map(|mount| mount.volume_of_slot(instance.slot))
+                .map(|name| format!("{name} of {}", spec.name));
             for data in folders.chain(named).chain(instance.volumes.values().cloned()).filter(|_| !instance.process_ended) {
                 assert!(written.insert((instance.node, data.clone())), "{data} has two writers");
             }

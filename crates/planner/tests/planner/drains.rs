@@ -230,6 +230,8 @@ fn a_volume_without_a_name_belongs_to_one_instance() {
         permission: Permission::ReadWrite,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     };
     let spec = Specification { volumes: vec![anonymous], ..gated("w", 1, "v1") };
     assert_eq!(most_at_once(spec), 2, "the new instance is ready before the old one stops");

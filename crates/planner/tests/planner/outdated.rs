@@ -19,6 +19,8 @@ fn mounts(rollout_on_change: bool) -> Specification {
         permission: Permission::ReadOnly,
         rollout_on_change,
         shared: false,
+        per_replica: false,
+        backup: None,
     };
     Specification { volumes: vec![volume], ..gated("w", 1, "v1") }
 }

@@ -160,6 +160,8 @@ fn ineligible_instances_do_not_migrate() {
         permission,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     };
     let mut host = gated("host", 1, "v1");
     host.network = NetworkMode::Host;

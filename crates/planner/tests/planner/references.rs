@@ -22,6 +22,8 @@ fn mount(kind: VolumeKind, source: &str, key: Option<&str>) -> MountSpec {
         permission: Permission::ReadOnly,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 

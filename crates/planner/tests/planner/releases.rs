@@ -283,6 +283,8 @@ fn on_change_restarts_a_member_only_for_a_change_outside_the_release() {
         permission: Permission::ReadOnly,
         rollout_on_change: true,
         shared: false,
+        per_replica: false,
+        backup: None,
     });
     let site = |conf: &str, other: &str| {
         let data = [("conf".to_owned(), conf.to_owned()), ("other".to_owned(), other.to_owned())].into();

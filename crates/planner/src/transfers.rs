@@ -1,0 +1,129 @@
+//! Selects the destinations of transfers, their order, and the time to delete the data that they leave behind.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ring_state::{Node, State, Transfer, TransferWork};
+use ring_types::{Kind, NodeId, NodeStatus, RuntimeKind, Span, Timestamp, TransferKind, TransferPhase};
+
+use crate::deployment::view;
+use crate::messages;
+use crate::placement::{InstanceCounts, Placer};
+
+/// More transfers would only share the disk of a node, and each needs memory.
+const TRANSFERS_PER_NODE: usize = 2;
+/// The source of a move keeps its copy for this time, and the record of an ended transfer stays as long.
+const KEEP_TIME: Span = Span::seconds(24 * 3600);
+/// Backups are frequent, and their volume has the last result. The record only has to outlast a waiting client.
+const KEEP_BACKUP_RECORD: Span = Span::seconds(600);
+/// After this time, ring stops asking a node to delete leftovers.
+const GIVE_UP_TIME: Span = Span::seconds(30 * 24 * 3600);
+
+/// Checks that the destination can run all slots that will follow the volumes of a transfer.
+///
+/// # Errors
+/// A message with the deployment and the reason.
+pub fn check_destination(state: &State, transfer: &Transfer) -> Result<(), String> {
+    let node = state.node(transfer.node).ok_or("the destination was removed from the cluster")?;
+    if node.status != NodeStatus::Ready {
+        return Err(format!("node '{}' is {}; wait until it is ready, or choose another node", node.name, node.status));
+    }
+    let mut placer = Placer::new(state);
+    placer.moves_data = true;
+    // The state reserves nothing for a transfer, so the earlier ones are placed first.
+    let is_earlier = |other: &&Transfer| {
+        other.phase.is_open() && other.node == node.id && other.id != transfer.id && other.created_at <= transfer.created_at
+    };
+    let (mut placed, mut counts) = (BTreeSet::new(), BTreeMap::new());
+    for one in state.transfers().map(AsRef::as_ref).filter(is_earlier).chain([transfer]) {
+        for user in state.transfer_users(one).filter(|user| user.is_current()) {
+            let (deployment, spec) = (&**user.deployment, &user.deployment.spec);
+            let arrives = |slot: &u32| {
+                state.data_node(deployment, *slot) != Some(node.id)
+                    && placed.insert((spec.namespace.clone(), spec.name.clone(), *slot))
+            };
+            for slot in user.slots().filter(arrives) {
+                let existing = || InstanceCounts::from_views(state, spec, &view::instances(state, deployment.id));
+                let counts = counts.entry(deployment.id).or_insert_with(existing);
+                let is_idle = spec.kind == Kind::Job || slot >= deployment.desired_replicas();
+                if (!is_idle || !placer.accepts(node.id, deployment, counts))
+                    && let Err(refused) = placer.place_on(node.id, deployment, counts)
+                    && one.id == transfer.id
+                {
+                    let reasons = messages::reasons(&refused.reasons);
+                    return Err(format!(
+                        "deployment '{}/{}' cannot run on node '{}' ({reasons}); correct this, or choose another node",
+                        spec.namespace, spec.name, node.name
+                    ));
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The order of possible destinations, the best first.
+pub fn destination_rank(state: &State, transfer: &Transfer) -> impl Ord + use<> {
+    let arriving = || state.transfers().filter(|other| other.phase.is_open() && other.node == transfer.node);
+    let group: BTreeSet<_> =
+        transfer.volumes.iter().flat_map(|copy| state.volume_group(&transfer.namespace, &copy.name)).collect();
+    let joins_group = arriving()
+        .filter(|other| other.namespace == transfer.namespace)
+        .flat_map(|other| &other.volumes)
+        .any(|copy| group.contains(&copy.name));
+    let users: BTreeSet<_> = state.transfer_users(transfer).map(|user| user.deployment.id).collect();
+    // A member counts with its volume, because it may wait for a restore too.
+    let present = state.volumes_in(&transfer.namespace).filter(|volume| volume.node == Some(transfer.node));
+    let present = present.flat_map(|volume| state.deployments_mounting(volume)).map(|deployment| deployment.id);
+    let expected = arriving().flat_map(|other| state.transfer_users(other)).map(|user| user.deployment.id);
+    let replicas = present.chain(expected).filter(|id| users.contains(id)).count();
+    (!joins_group, replicas, state.usage(transfer.node).instances as usize + arriving().count())
+}
+
+/// Whether a node can store volumes of this runtime.
+pub fn has_runtime(node: &Node, runtime: RuntimeKind) -> bool {
+    node.info.runtimes.iter().any(|report| report.kind == runtime && report.problem.is_none())
+}
+
+/// The queued transfers that may begin, the oldest first.
+pub fn next_transfers(state: &State) -> Vec<&Arc<Transfer>> {
+    let mut open: Vec<_> = state.transfers().filter(|one| one.phase.is_open() && one.work != TransferWork::Import).collect();
+    open.sort_by_key(|one| (one.phase == TransferPhase::Queued, one.created_at));
+    let mut running: BTreeMap<(NodeId, bool), usize> = BTreeMap::new();
+    open.retain(|one| {
+        // Backups have places of their own, because a move can wait for hours, and a restore is urgent.
+        let places = || one.source().into_iter().chain([one.node]).map(|node| (node, one.kind() == TransferKind::Backup));
+        let is_queued = one.phase == TransferPhase::Queued;
+        let runs = !is_queued || places().all(|place| running.get(&place).is_none_or(|count| *count < TRANSFERS_PER_NODE));
+        places().for_each(|place| *running.entry(place).or_default() += usize::from(runs));
+        runs && is_queued
+    });
+    open
+}
+
+/// The next step for an ended transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CleanUp {
+    /// Delete the incomplete volumes on this node.
+    New(NodeId),
+    /// Delete the moved volumes on this node.
+    Old(NodeId),
+    Forget,
+}
+
+/// None while the transfer runs, or while its record and its leftovers have to stay.
+pub fn clean_up(state: &State, transfer: &Transfer, now: Timestamp) -> Option<CleanUp> {
+    let age = now.since(transfer.ended_at?);
+    if !transfer.has_leftovers || age >= GIVE_UP_TIME {
+        let keep = if transfer.kind() == TransferKind::Backup { KEEP_BACKUP_RECORD } else { KEEP_TIME };
+        return (age >= keep).then_some(CleanUp::Forget);
+    }
+    let is_ready = |node: NodeId| state.node(node).is_some_and(|node| node.status == NodeStatus::Ready);
+    let Some(source) = transfer.source().filter(|_| transfer.phase == TransferPhase::Succeeded) else {
+        return is_ready(transfer.node).then_some(CleanUp::New(transfer.node));
+    };
+    // The old copy is the last one if the node of the new one is gone. A user can also have adopted data that is stored by name.
+    let mut current = transfer.volumes.iter().filter_map(|copy| state.volume_named(&transfer.namespace, &copy.name));
+    let is_needed = current.any(|volume| !volume.stored_by_id || !volume.node.is_some_and(is_ready));
+    (age >= KEEP_TIME && is_ready(source) && !is_needed).then_some(CleanUp::Old(source))
+}

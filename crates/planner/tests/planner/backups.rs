@@ -1,0 +1,129 @@
+//! Tests when backups are due, late and checked.
+
+use ring_planner::backups::{Backups, backup_work};
+use ring_state::{BackupCommand, Bootstrap, Command, NewIncarnation, TransferCommand, TransferWork};
+use ring_types::TransferPhase::{Copying, Failed, Succeeded};
+use ring_types::{BackupLocation, BackupMode, BackupPolicy, ClusterId, Span, Specification, TransferId, UserId};
+
+use crate::volume_world::{assert_refused, members};
+use crate::world::{World, name};
+
+const MINUTE: u64 = 60;
+const DAY: u64 = 24 * 60 * MINUTE;
+
+fn policy() -> BackupPolicy {
+    BackupPolicy { schedule: Some("@daily".into()), ..BackupPolicy::new("offsite".into(), BackupMode::Pause) }
+}
+
+fn with_policy() -> Specification {
+    let mut spec = members(2, "v1");
+    spec.volumes[0].backup = Some(Box::new(policy()));
+    spec
+}
+
+fn put_target(path: &str) -> BackupCommand {
+    BackupCommand::PutTarget {
+        name: name("offsite"),
+        location: BackupLocation::Folder { path: path.into() },
+        sealed: Vec::new(),
+        replace: true,
+    }
+}
+
+/// Returns at the first scheduled time.
+fn world() -> World {
+    let mut world = World::running(members(2, "v1"), 3);
+    let before = world.slots()[&1].id;
+    assert_refused(world.deploy(with_policy()), "backup.target 'offsite' does not exist");
+    world.attempt(put_target("/a")).unwrap();
+    world.deploy(with_policy()).unwrap();
+    world.run_for(3);
+    assert_eq!((world.slots()[&1].id, status(&world, 0)), (before, (false, false, String::new())), "a policy restarts nothing");
+    world.now = policy().times().unwrap().calendar().unwrap().next_after(world.now).unwrap();
+    world
+}
+
+/// Whether a backup is due and late after some seconds, and the problem.
+fn status(world: &World, seconds: u64) -> (bool, bool, String) {
+    let (volume, now) = (world.named_volume("data-1"), world.now + Span::seconds(seconds));
+    let backups = Backups::of_volume(&world.state, &volume).unwrap();
+    (backups.is_due(now), backups.is_late(now), backups.problem(&world.state, now).unwrap_or_default())
+}
+
+fn start(world: &mut World, policy: BackupPolicy) -> Result<TransferId, String> {
+    let work = backup_work(&world.state, &world.named_volume("data-1"), policy, world.now);
+    let id = world.start_transfer("data-1", world.holder("data-1"), work)?;
+    world.enter(id, Copying).map(|()| id)
+}
+
+/// Stores a backup, and returns the part that it has checked.
+fn store(world: &mut World, policy: BackupPolicy, passes_check: bool) -> u32 {
+    let id = start(world, policy).unwrap();
+    assert_refused(world.enter(id, Succeeded), "phase copying");
+    world.attempt(TransferCommand::NoteStored { id, backup: "ab".into() }).unwrap();
+    if passes_check { world.enter(id, Succeeded) } else { world.fail_transfer(id) }.unwrap();
+    let TransferWork::Backup { check_part, .. } = world.transfer(id).work else { panic!("not a backup") };
+    check_part
+}
+
+#[test]
+fn a_failed_backup_is_repeated_and_stays_a_problem_until_its_policy_succeeds() {
+    let mut world = world();
+    assert_eq!(status(&world, 0), (true, false, String::new()));
+    let id = start(&mut world, policy()).unwrap();
+    world.fail_transfer(id).unwrap();
+    store(&mut world, BackupPolicy::new("offsite".into(), BackupMode::Live), true);
+    for (minutes, is_due, is_late) in [(14, false, false), (15, true, false), (60, true, true)] {
+        assert_eq!(status(&world, minutes * MINUTE), (is_due, is_late, "the last backup has failed: the disk is full".into()));
+    }
+    store(&mut world, policy(), true);
+    assert_eq!(status(&world, DAY - 1), (false, false, String::new()));
+    assert!(status(&world, DAY + 60 * MINUTE).2.contains("late"));
+    world.attempt(put_target("/b")).unwrap();
+    assert!(status(&world, 0).0, "the new folder has no backup");
+}
+
+#[test]
+fn a_weekly_check_repeats_its_part_until_it_passes() {
+    let mut world = world();
+    let parts = [(0, true), (6, true), (1, false), (1, true), (1, true), (6, true)].map(|(days, passes)| {
+        world.advance(Span::seconds(days * DAY));
+        store(&mut world, policy(), passes)
+    });
+    assert_eq!(parts, [0, 0, 1, 1, 0, 2]);
+}
+
+fn bootstrap(world: &mut World) {
+    let bootstrap = Bootstrap {
+        cluster: ClusterId(world.new_uuid()),
+        ca_certificate: String::new(),
+        ca_key_sealed: Vec::new(),
+        data_key_sealed: Vec::new(),
+        member_name: name("c1"),
+        address: String::new(),
+        api_address: String::new(),
+        admin: UserId(world.new_uuid()),
+        admin_password_hash: String::new(),
+        level: world.state.cluster_version(),
+    };
+    world.attempt(Command::Bootstrap(bootstrap)).unwrap();
+}
+
+#[test]
+fn a_restored_cluster_writes_to_no_target_and_deletes_no_copy() {
+    let mut world = world();
+    let id = world.start_move("data-0", world.idle_node()).unwrap();
+    world.enter(id, Copying).unwrap();
+    bootstrap(&mut world);
+    let (generation, member) = (world.state.meta().unwrap().generation.after(1), world.state.next_incarnation_member());
+    let (address, api_address) = (String::new(), String::new());
+    world
+        .attempt(Command::BeginGeneration(NewIncarnation { generation, member, name: name("new"), address, api_address }))
+        .unwrap();
+    assert_eq!((world.transfer(id).phase, world.transfer(id).has_leftovers), (Failed, false));
+    assert_refused(start(&mut world, policy()), "ring backup target resume offsite");
+    assert!(status(&world, 0).2.contains("suspended"));
+    assert_refused(world.attempt(BackupCommand::DeleteTarget { name: name("offsite"), force: false }), "'ns/db'");
+    world.attempt(BackupCommand::ResumeTarget { name: name("offsite") }).unwrap();
+    store(&mut world, policy(), true);
+}
