@@ -30,7 +30,17 @@ fn add(view: &mut NetworkView, namespace: &str, service: &str, slot: u32, addres
     view.subnets.insert(prefix, Subnet { prefix, namespace: name(namespace), runtime: RuntimeKind::Docker });
     view.endpoints.insert(
         address,
-        Endpoint { address, namespace: name(namespace), service: name(service), instance, slot, ready, routed_ports: Vec::new() },
+        Endpoint {
+            address,
+            namespace: name(namespace),
+            service: name(service),
+            instance,
+            slot,
+            ready,
+            wanted: false,
+            member: false,
+            routed_ports: Vec::new(),
+        },
     );
 }
 
@@ -331,4 +341,24 @@ async fn a_dropped_server_closes_its_connections() {
     lab.ask("api.prod", Transport::Tcp).await;
     drop(lab);
     assert!(timeout(IDLE_TIMEOUT / 2, frame::read(&mut stream)).await.unwrap().is_err());
+}
+
+#[test]
+fn peers_are_found_before_they_are_ready() {
+    let (starting, prepared) = ("10.160.0.35", "10.160.0.36");
+    let mut view = view();
+    add(&mut view, "prod", "api", 2, prepared, false);
+    view.endpoints.get_mut(&starting.parse().unwrap()).unwrap().wanted = true;
+    let reply = |view: &NetworkView, name: &str| local_reply(view, PROD, &query(name, RecordType::A), Transport::Udp);
+    assert_reply(&reply(&view, "all.api").unwrap(), ResponseCode::NoError, &[PROD, starting, REMOTE]);
+    assert_reply(&reply(&view, "2.api").unwrap(), ResponseCode::NoError, &[]);
+    assert!(reply(&view, "api-2").is_none(), "only members have this name");
+
+    view.endpoints.values_mut().for_each(|endpoint| endpoint.member = true);
+    for name in ["2.api", "api-2", "api-2.prod"] {
+        assert_reply(&reply(&view, name).unwrap(), ResponseCode::NoError, &[starting]);
+    }
+    assert_reply(&reply(&view, "api").unwrap(), ResponseCode::NoError, &[PROD, REMOTE]);
+    view.endpoints.remove(&starting.parse().unwrap());
+    assert_reply(&reply(&view, "2.api").unwrap(), ResponseCode::NoError, &[prepared]);
 }

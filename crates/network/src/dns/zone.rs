@@ -27,7 +27,7 @@ pub(super) enum Lookup {
 
 struct Entry {
     service: Service,
-    ready: Vec<Endpoint>,
+    endpoints: Vec<Endpoint>,
 }
 
 impl Entry {
@@ -43,12 +43,16 @@ impl Entry {
     }
 
     fn addresses(&self, selection: Selection) -> Vec<Ipv4Addr> {
-        let selected = self.ready.iter().filter(|endpoint| match selection {
-            Selection::All => true,
+        // During an update, the next instance of a member waits beside the wanted one.
+        let has_wanted = |slot: u32| self.endpoints.iter().any(|other| other.slot == slot && other.wanted);
+        let selected = self.endpoints.iter().filter(|endpoint| match selection {
+            Selection::Ready => endpoint.ready,
+            Selection::All => endpoint.ready || endpoint.wanted,
             Selection::VirtualIp => false,
-            Selection::Slot(slot) => endpoint.slot == slot,
-            Selection::Instance(id) => endpoint.instance == id,
-            Selection::Container(end) => endpoint.instance.0.as_u128() as u32 == end,
+            Selection::Slot(slot) if endpoint.member => endpoint.slot == slot && (endpoint.wanted || !has_wanted(slot)),
+            Selection::Slot(slot) => endpoint.ready && endpoint.slot == slot,
+            Selection::Instance(id) => (endpoint.ready || endpoint.member) && endpoint.instance == id,
+            Selection::Container(end) => endpoint.ready && endpoint.instance.0.as_u128() as u32 == end,
         });
         let virtual_ip = self.service.virtual_ip.filter(|_| matches!(selection, Selection::VirtualIp));
         selected.map(|endpoint| endpoint.address).chain(virtual_ip).collect()
@@ -58,6 +62,7 @@ impl Entry {
 /// The addresses of a service that a name stands for.
 #[derive(Clone, Copy)]
 enum Selection {
+    Ready,
     All,
     VirtualIp,
     Slot(u32),
@@ -70,6 +75,9 @@ impl Selection {
     fn of_label(label: &str) -> Option<Self> {
         if label.eq_ignore_ascii_case("vip") {
             return Some(Self::VirtualIp);
+        }
+        if label.eq_ignore_ascii_case("all") {
+            return Some(Self::All);
         }
         label.parse().ok().map(Self::Slot).or_else(|| label.parse().ok().map(Self::Instance))
     }
@@ -111,9 +119,7 @@ impl Zone {
                 zone.add(Service { namespace: namespace.clone(), name: name.clone(), virtual_ip: None, allow_from: Vec::new() })
             });
             zone.owners.insert(endpoint.address, (position, Some(endpoint.instance)));
-            if endpoint.ready {
-                zone.entries[position].ready.push(endpoint.clone());
-            }
+            zone.entries[position].endpoints.push(endpoint.clone());
         }
         zone
     }
@@ -126,7 +132,7 @@ impl Zone {
         if let Some(address) = service.virtual_ip {
             self.owners.insert(address, (position, None));
         }
-        self.entries.push(Entry { service, ready: Vec::new() });
+        self.entries.push(Entry { service, endpoints: Vec::new() });
         position
     }
 
@@ -177,7 +183,7 @@ impl Zone {
             })?;
             Some(entry.addresses(selection))
         };
-        select(&self.services, name, Selection::All)
+        select(&self.services, name, Selection::Ready)
             .or_else(|| {
                 let (label, service) = name.split_once('.')?;
                 select(&self.services, service, Selection::of_label(label)?)
@@ -185,6 +191,15 @@ impl Zone {
             .or_else(|| {
                 let (service, end) = name.rsplit_once('_').filter(|(_, end)| end.len() == 8)?;
                 select(&self.containers, service, Selection::Container(u32::from_str_radix(end, 16).ok()?))
+            })
+            .or_else(|| {
+                // Only members have the host name `NAME-SLOT`. For other workers, that name can belong to a real host.
+                let (host, namespace) = name.split_once('.')?;
+                let (service, slot) = host.rsplit_once('-')?;
+                let positions = self.services.get(&format!("{service}.{namespace}").to_ascii_lowercase())?;
+                let mut entries = positions.iter().map(|position| &self.entries[*position]);
+                let entry = entries.find(|entry| visible(entry) && entry.endpoints.iter().any(|one| one.member))?;
+                Some(entry.addresses(Selection::Slot(slot.parse().ok()?)))
             })
     }
 

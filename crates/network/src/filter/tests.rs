@@ -22,7 +22,17 @@ fn view(allow_from: &[&str]) -> NetworkView {
         let instance = InstanceId(uuid::Uuid::nil());
         view.endpoints.insert(
             address,
-            Endpoint { address, namespace, service: name, instance, slot: 0, ready: true, routed_ports: Vec::new() },
+            Endpoint {
+                address,
+                namespace,
+                service: name,
+                instance,
+                slot: 0,
+                ready: true,
+                wanted: false,
+                member: false,
+                routed_ports: Vec::new(),
+            },
         );
     }
     view
