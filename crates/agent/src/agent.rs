@@ -21,6 +21,7 @@ use crate::disk::Disks;
 use crate::drain_on_stop::DrainOnStop;
 use crate::error::AgentError;
 use crate::export::{Collector, Export};
+use crate::freezer::Freezer;
 use crate::host_usage::{self, HostHistory};
 use crate::ingress::HostIngress;
 use crate::instances::Instances;
@@ -35,6 +36,7 @@ use crate::search::Searches;
 use crate::session::{Connection, Sessions};
 use crate::stats::Sampler;
 use crate::usage::{self, UsageBuffer};
+use crate::volumes::Volumes;
 
 /// Delay before a closed stream of hints is opened again.
 const HINTS_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -71,12 +73,14 @@ impl Agent {
     pub async fn run(self, shutdown: impl Future<Output = ()> + Send) -> Result<(), AgentError> {
         let Self { config, connection, collector } = self;
         let (ledger, records) = Ledger::open(&config.data_dir, config.node)?;
-        let context = Arc::new(open_context(&config, ledger, connection.subscribe(), collector));
-        tracing::info!(node = %config.node, instances = records.len(), "agent starting");
         let stop = CancellationToken::new();
+        let context = Arc::new(open_context(&config, ledger, connection.subscribe(), collector, stop.clone()));
+        tracing::info!(node = %config.node, instances = records.len(), "agent starting");
         let _stop_all = stop.clone().drop_guard();
         let (panics, mut panicked) = mpsc::unbounded_channel();
         let instances = Instances::new(Arc::clone(&context), records, stop, panics);
+        let freezer = Arc::clone(&context.freezer);
+        freezer.thaw_recorded(|instance, kind| Some((context.runtime(kind)?, instances.freeze_state(instance))));
         // Dropping this future aborts these tasks.
         let mut parts = JoinSet::new();
         let reports = RuntimeReports::new(&context, &instances);
@@ -115,6 +119,7 @@ impl Agent {
             },
         };
         parts.shutdown().await;
+        freezer.wait_for_thaws().await;
         instances.stop().await;
         if let Some(export) = export {
             export.save().await;
@@ -129,6 +134,7 @@ fn open_context(
     ledger: Ledger,
     connection: watch::Receiver<Connection>,
     collector: Option<Arc<dyn Collector>>,
+    stop: CancellationToken,
 ) -> Context {
     let runtimes: BTreeMap<_, _> = config.runtimes.iter().map(|runtime| (runtime.kind(), Arc::clone(runtime))).collect();
     let host_boot = boot_id();
@@ -156,6 +162,8 @@ fn open_context(
         path_resolver: PathResolver::default(),
         storage: Storage::open(&config.data_dir),
         folders: Folders::open(&config.data_dir),
+        volumes: Volumes::default(),
+        freezer: Freezer::open(&config.data_dir, config.timing, stop),
         connection,
         timing: config.timing,
         cluster_version: AtomicU32::new(0),

@@ -16,6 +16,7 @@ use crate::data::{Folders, Storage};
 use crate::disk::Disks;
 use crate::drain_on_stop::DrainOnStop;
 use crate::export::Export;
+use crate::freezer::Freezer;
 use crate::host_rules::HostRules;
 use crate::host_usage::HostHistory;
 use crate::ingress::HostIngress;
@@ -28,6 +29,7 @@ use crate::search::Searches;
 use crate::session::Connection;
 use crate::stats::Sampler;
 use crate::usage::UsageBuffer;
+use crate::volumes::Volumes;
 
 pub(crate) const NO_NETWORK: &str = "this node has no cluster network: see `ring network status`";
 
@@ -54,6 +56,8 @@ pub(crate) struct Context {
     pub(crate) path_resolver: PathResolver,
     pub(crate) storage: Storage,
     pub(crate) folders: Folders,
+    pub(crate) volumes: Volumes,
+    pub(crate) freezer: Arc<Freezer>,
     pub(crate) connection: watch::Receiver<Connection>,
     pub(crate) timing: AgentTiming,
     /// Cluster version from the latest welcome message.

@@ -4,7 +4,11 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use ring_types::network::ADDRESS_VARIABLE;
-use ring_types::{DeploymentId, Generation, Goal, InstanceId, InstanceState, Kind, Parallel, Revision, Span, Specification};
+use ring_types::{
+    DeploymentId, Generation, Goal, InstanceId, InstanceState, Kind, MountSpec, Parallel, Revision, Span, Specification,
+};
+
+const SLOT_VARIABLE: &str = "RING_SLOT";
 
 /// The specification, goal and generation of one instance, as a control node sends them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +47,9 @@ impl Assignment {
         if let Some(parallel) = self.spec.parallel {
             variables.push((Parallel::INDEX_VARIABLE.to_owned(), self.slot.to_string()));
             variables.push((Parallel::COUNT_VARIABLE.to_owned(), parallel.completions.to_string()));
+        }
+        if self.spec.kind == Kind::Worker && !self.spec.environment.contains_key(SLOT_VARIABLE) {
+            variables.push((SLOT_VARIABLE.to_owned(), self.slot.to_string()));
         }
         if !self.gpus.is_empty() {
             variables.push(("RING_GPUS".to_owned(), self.gpus.join(",")));
@@ -115,9 +122,12 @@ impl Desired {
     }
 }
 
-/// Replicas may change within a generation. They do not affect an instance.
+/// Replicas and backup policies may change within a generation. They do not affect an instance.
 fn is_equivalent(a: &Assignment, b: &Assignment) -> bool {
-    let spec = |of: &Assignment| Specification { replicas: 0, ..(*of.spec).clone() };
+    let spec = |of: &Assignment| {
+        let volumes = of.spec.volumes.iter().map(|mount| MountSpec { backup: None, ..mount.clone() }).collect();
+        Specification { replicas: 0, volumes, ..(*of.spec).clone() }
+    };
     (a.goal, a.hold, a.deployment, &a.gpus) == (b.goal, b.hold, b.deployment, &b.gpus)
         && (Arc::ptr_eq(&a.spec, &b.spec) || spec(a) == spec(b))
 }

@@ -150,6 +150,8 @@ mod tests {
             permission: Permission::ReadWrite,
             rollout_on_change: false,
             shared: false,
+            per_replica: false,
+            backup: None,
         });
         spec
     }

@@ -1,5 +1,6 @@
 //! All instances of this node, each with its own task. Forwards messages of control nodes and runtimes to these tasks.
 
+mod mounts;
 mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};

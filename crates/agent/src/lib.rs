@@ -14,6 +14,7 @@ mod disk;
 mod drain_on_stop;
 mod error;
 mod export;
+mod freezer;
 mod gpus;
 mod health;
 mod host_rules;
@@ -35,6 +36,7 @@ mod stats;
 pub mod step;
 mod task;
 mod usage;
+mod volumes;
 
 pub use agent::Agent;
 pub use config::{AgentConfig, AgentTiming, ControlConnector};

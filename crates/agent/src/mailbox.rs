@@ -1,13 +1,14 @@
 //! Updates for the task of one instance. A new value replaces the older one of the same kind, so a mailbox does not grow.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use ring_runtime::{AnonymousVolumes, MountedFile, RegistryLogin};
 use ring_types::{Health, InstanceId, InstanceState, RuntimeKind, VolumeId};
 use tokio::sync::Notify;
 
 use crate::desired::Desired;
+use crate::freezer::FreezeState;
 
 /// Data of a granted claim. It contains secrets, so it must not be written to disk or logs.
 #[derive(Clone, Default)]
@@ -72,6 +73,7 @@ pub(crate) enum Presence {
 
 #[derive(Default)]
 pub(crate) struct Mailbox {
+    pub(crate) freeze: Arc<FreezeState>,
     state: Mutex<State>,
     changed: Notify,
 }

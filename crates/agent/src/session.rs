@@ -9,7 +9,7 @@ mod logs;
 mod requests;
 mod runs;
 mod streams;
-mod wire;
+pub(crate) mod wire;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -229,6 +229,7 @@ impl InstanceTask {
             Step::Prepare => self.prepare().await?,
             Step::Start => self.start().await?,
             Step::Stop(grace) => {
+                self.mailbox.freeze.begin_stop();
                 let disconnected = self.record.as_ref().is_some_and(|record| record.cut_off);
                 tracing::info!(instance = short_id(self.instance), %grace, cut_off = disconnected, "stopping");
                 self.observed = None;

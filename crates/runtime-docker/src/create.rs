@@ -16,6 +16,7 @@ pub(crate) fn container(workload: &Workload, node: Option<NodeId>, mounts: Vec<M
     let spec = &*workload.spec;
     ContainerCreateBody {
         image: Some(spec.image.clone()),
+        hostname: workload.hostname.clone().filter(|_| spec.network != NetworkMode::Host),
         cmd: (!spec.command.is_empty()).then(|| spec.command.clone()),
         env: Some(workload.environment.iter().map(|(name, value)| format!("{name}={value}")).collect()),
         labels: Some(labels::container_labels(workload, node)),

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, NativeHealth, Observed,
-    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, Workload,
+    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, StartFailure};
 use tokio::time::{Instant, sleep, timeout};
@@ -19,10 +20,12 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::client::{FILES_TIMEOUT, error_message, status};
 use crate::config::DockerConfig;
 use crate::containers::{Containers, absent};
-use crate::prepare::prepare;
+use crate::prepare::{fetch_image, prepare};
 use crate::start::Starts;
 use crate::state::observed;
-use crate::{anonymous, events, exec, health, labels, logs, network, other_nodes, ports, process, stats, volumes};
+use crate::{
+    anonymous, events, exec, folders, freeze, health, labels, logs, network, other_nodes, ports, process, stats, volumes,
+};
 
 /// Maximum number of concurrent container inspections.
 const MAX_CONCURRENT: usize = 16;
@@ -48,6 +51,11 @@ impl DockerRuntime {
     /// Creates a driver. The engine does not have to run yet.
     pub fn new(config: DockerConfig) -> Self {
         Self { containers: Arc::new(Containers::new(config)), starts: Arc::default() }
+    }
+
+    /// Such an engine has no data. One that has stopped since may have some.
+    fn was_never_found(&self) -> bool {
+        !self.is_present() && !self.containers.config.sockets.has_selected()
     }
 
     async fn remove_container(&self, instance: InstanceId, options: RemoveContainerOptions) -> Result<(), RuntimeError> {
@@ -166,6 +174,10 @@ impl Runtime for DockerRuntime {
 
     async fn stop(&self, instance: InstanceId, grace: Span) -> Result<(), RuntimeError> {
         let Some(id) = self.containers.id(instance).await? else { return Ok(()) };
+        // Docker continues a paused container after the signal, but Podman refuses the stop.
+        if self.kind() == RuntimeKind::Podman {
+            self.thaw(instance).await?;
+        }
         let seconds = i32::try_from(grace.0.div_ceil(1000)).unwrap_or(i32::MAX);
         let options = StopContainerOptions { t: Some(seconds), signal: None };
         let time_limit = Duration::from_secs(seconds.unsigned_abs().into()) + STOP_TIMEOUT;
@@ -210,8 +222,7 @@ impl Runtime for DockerRuntime {
     }
 
     async fn delete_volume(&self, volume: &StoredVolume) -> Result<(), RuntimeError> {
-        // An engine that was never found has no data. One that has stopped since may have some.
-        if !self.is_present() && !self.containers.config.sockets.has_selected() {
+        if self.was_never_found() {
             return Ok(());
         }
         if self.containers.config.is_external_volume(&volume.namespace, volume.name.as_str()) {
@@ -220,6 +231,29 @@ impl Runtime for DockerRuntime {
             return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
         }
         volumes::delete(&self.containers.client, volume).await
+    }
+
+    async fn volume_folder(&self, volume: &StoredVolume) -> Result<Option<VolumeFolder>, RuntimeError> {
+        if self.was_never_found() {
+            return Ok(None);
+        }
+        folders::find(&self.containers, volume).await
+    }
+
+    async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
+        folders::create(&self.containers, volume).await
+    }
+
+    async fn fetch_image(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        fetch_image(&self.containers, workload).await
+    }
+
+    async fn freeze(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        freeze::freeze(&self.containers, instance).await
+    }
+
+    async fn thaw(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        freeze::thaw(&self.containers, instance).await
     }
 
     fn hints(&self) -> BoxStream<'static, Hint> {

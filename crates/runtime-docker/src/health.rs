@@ -47,9 +47,13 @@ fn nanoseconds(span: Span) -> Option<i64> {
 
 /// The results of the engine. None when the container has no health check.
 pub(crate) fn native(container: &ContainerInspectResponse) -> Option<NativeHealth> {
-    let Health { status, log, .. } = container.state.as_ref()?.health.clone()?;
+    let Health { status, log, failing_streak } = container.state.as_ref()?.health.clone()?;
+    let retries = container.config.as_ref().and_then(|config| config.healthcheck.as_ref()?.retries);
+    let is_below_threshold = failing_streak.zip(retries).is_some_and(|(failures, retries)| failures < retries);
     let verdict = match status? {
         HealthStatusEnum::HEALTHY => NativeVerdict::Healthy,
+        // Docker reports this status from a pause until the next successful probe.
+        HealthStatusEnum::UNHEALTHY if is_below_threshold => NativeVerdict::Healthy,
         HealthStatusEnum::UNHEALTHY => NativeVerdict::Unhealthy,
         HealthStatusEnum::STARTING => NativeVerdict::Starting,
         HealthStatusEnum::EMPTY | HealthStatusEnum::NONE => return None,

@@ -36,6 +36,8 @@ mod driver;
 mod events;
 mod exec;
 mod fit;
+mod folders;
+mod freeze;
 mod health;
 mod image;
 mod labels;

@@ -35,10 +35,7 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
         mounts::missing_local_path(workload, &host(containers)).map_or(Ok(()), |message| Err(path_error(message)))?;
     }
     devices::check_engine(containers, workload).await?;
-    let registry = image::registry_of(&spec.image);
-    let login = login(workload, registry, config.engine.client(), config.logins.as_deref()).await?;
-    let policy = spec.config.image_pull_policy;
-    let wanted = ImageRequest { image: image.into_owned(), original_name: spec.image.clone(), policy, login };
+    let wanted = image_request(containers, workload).await?;
     let local_image = local_image?;
     // An unused network may be removed during a long pull, so it is checked again.
     let fetches = wanted.needs_pull(local_image.as_ref());
@@ -65,6 +62,20 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
         containers.files.remove(workload.instance).await?;
     }
     created.map(|()| prepared)
+}
+
+pub(crate) async fn fetch_image(containers: &Containers, workload: &Workload) -> Result<Prepared, RuntimeError> {
+    let images = Images { client: &containers.client, pulls: &containers.pulls, engine: containers.config.engine };
+    let local_image = images.local_image(&workload.image()).await?;
+    Ok(images.ensure(image_request(containers, workload).await?, local_image).await?.prepared())
+}
+
+async fn image_request(containers: &Containers, workload: &Workload) -> Result<ImageRequest, RuntimeError> {
+    let (config, spec) = (&containers.config, &*workload.spec);
+    let registry = image::registry_of(&spec.image);
+    let login = login(workload, registry, config.engine.client(), config.logins.as_deref()).await?;
+    let policy = spec.config.image_pull_policy;
+    Ok(ImageRequest { image: workload.image().into_owned(), original_name: spec.image.clone(), policy, login })
 }
 
 /// The result of an earlier preparation, from an existing container.

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use bollard::errors::Error;
+use bollard::models::Volume;
 use bollard::query_parameters::RemoveVolumeOptions;
 use ring_runtime::{RuntimeError, RuntimeErrorKind, StoredVolume};
 
@@ -56,10 +57,14 @@ pub(crate) async fn delete_anonymous(client: &Client, name: &str) -> Result<(), 
 
 /// Whether the engine has a volume with this name.
 pub(crate) async fn exists(client: &Client, name: &str) -> Result<bool, RuntimeError> {
+    Ok(inspect(client, name).await?.is_some())
+}
+
+pub(crate) async fn inspect(client: &Client, name: &str) -> Result<Option<Volume>, RuntimeError> {
     match client.request(|docker| async move { docker.inspect_volume(name).await }).await? {
         // Podman also finds a volume by the beginning of its name.
-        Ok(found) => Ok(found.name == name),
-        Err(error) if status(&error) == Some(404) => Ok(false),
+        Ok(found) => Ok((found.name == name).then_some(found)),
+        Err(error) if status(&error) == Some(404) => Ok(None),
         Err(error) => Err(client.error(RuntimeErrorKind::Other, &format!("cannot inspect the volume '{name}'"), &error)),
     }
 }

@@ -81,6 +81,8 @@ async fn container_options(driver: &dyn Runtime, dir: &Path) {
         permission: Permission::ReadWrite,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     });
     let missing = driver.prepare(&job).await.unwrap_err();
     assert!(missing.message.starts_with("a device is missing on this node"), "{missing}");

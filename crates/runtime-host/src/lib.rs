@@ -8,3 +8,4 @@ pub mod proc;
 pub mod record;
 pub mod secret_files;
 pub mod storage;
+pub mod suspend;

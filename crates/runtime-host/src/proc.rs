@@ -1,5 +1,6 @@
 //! Reads information about processes from `/proc`.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
@@ -112,6 +113,22 @@ pub fn all() -> impl Iterator<Item = Stat> {
 pub fn session_of(leader: ProcessId) -> Vec<ProcessId> {
     let member = |stat: &Stat| stat.session == leader.pid && stat.id.start >= leader.start && !stat.zombie;
     all().filter(member).map(|stat| stat.id).filter(|id| *id != leader).collect()
+}
+
+/// The descendants of a shim, and the processes in its session, which remain after the shim was killed.
+pub fn descendants(all: &[Stat], supervisor: i32) -> Vec<Stat> {
+    let mut members = BTreeSet::from([supervisor]);
+    loop {
+        let known = members.len();
+        let related = |stat: &&Stat| members.contains(&stat.parent) || stat.session == supervisor;
+        let found: Vec<i32> = all.iter().filter(related).map(|stat| stat.id.pid).collect();
+        members.extend(found);
+        if members.len() == known {
+            break;
+        }
+    }
+    members.remove(&supervisor);
+    all.iter().filter(|stat| members.contains(&stat.id.pid) && !stat.zombie).copied().collect()
 }
 
 /// The living processes with this command-line argument.

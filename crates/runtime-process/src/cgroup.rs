@@ -179,6 +179,11 @@ impl Cgroup {
         pids
     }
 
+    /// The group of cgroup v2 that can freeze its processes.
+    pub(crate) fn freezer(&self) -> Option<PathBuf> {
+        self.dirs().find(|dir| dir.join("cgroup.freeze").exists()).cloned()
+    }
+
     /// Removes the groups. They must be empty.
     pub(crate) fn remove(&self) {
         for dir in self.dirs() {

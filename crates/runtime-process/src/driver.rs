@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, Observed, Prepared,
-    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, Workload,
+    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
 };
 use ring_runtime_host::hints::Hints;
 use ring_runtime_host::locks::Locks;
@@ -154,6 +154,9 @@ impl Runtime for ProcessRuntime {
     }
 
     async fn stop(&self, instance: InstanceId, grace: Span) -> Result<(), RuntimeError> {
+        if let Err(error) = self.thaw(instance).await {
+            tracing::warn!(%instance, %error, "cannot thaw the instance before its stop");
+        }
         self.shared.stop(instance, grace).await
     }
 
@@ -183,6 +186,32 @@ impl Runtime for ProcessRuntime {
         self.shared.blocking(move |shared| shared.remove(instance)).await?;
         self.shared.changed(instance);
         Ok(())
+    }
+
+    async fn volume_folder(&self, volume: &StoredVolume) -> Result<Option<VolumeFolder>, RuntimeError> {
+        let volume = volume.clone();
+        self.shared.blocking(move |shared| volume.find_dir(&shared.config.volumes())).await
+    }
+
+    async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
+        let volume = volume.clone();
+        self.shared.blocking(move |shared| volume.create_dir(&shared.config.volumes())).await
+    }
+
+    async fn freeze(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        let lock = self.shared.lock(instance);
+        let _held = lock.lock().await;
+        let process = self.shared.running(instance).await?;
+        self.shared.blocking(move |shared| shared.freeze(&shared.dir(instance), process)).await
+    }
+
+    async fn thaw(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        if !self.shared.blocking(move |shared| shared.dir(instance).frozen().try_exists()).await? {
+            return Ok(());
+        }
+        let lock = self.shared.lock(instance);
+        let _held = lock.lock().await;
+        self.shared.blocking(move |shared| shared.thaw(&shared.dir(instance))).await
     }
 
     fn hints(&self) -> BoxStream<'static, Hint> {

@@ -5,6 +5,7 @@
 //!     record      written by prepare: the order without the environment
 //!     starting    created exclusively by the shim just before the only execution: shim and boot id
 //!     started     process of the instance
+//!     frozen      the instance may be frozen
 //!     exit        exit status, the last file that the shim writes
 //!     work/       working directory of the instance
 //!     logs/       numbered files with the output
@@ -55,6 +56,11 @@ impl InstanceDir {
 
     pub(crate) fn exit(&self) -> PathBuf {
         self.0.join("exit")
+    }
+
+    /// Exists while the instance may be frozen.
+    pub(crate) fn frozen(&self) -> PathBuf {
+        self.path().join("frozen")
     }
 
     pub(crate) fn work(&self) -> PathBuf {

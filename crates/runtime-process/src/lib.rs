@@ -20,6 +20,7 @@ mod cgroup;
 mod driver;
 mod env;
 mod exec;
+mod freeze;
 mod layout;
 mod mounts;
 mod observe;

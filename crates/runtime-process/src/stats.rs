@@ -3,7 +3,6 @@
 //! The usage of a reaped process counts for its parent. If a parent ignores the exit of its children, their usage is lost.
 //! Without control groups, the sum can therefore be too small.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ring_runtime::{InstanceStats, RuntimeError};
@@ -12,7 +11,7 @@ use ring_types::{InstanceId, Memory};
 use crate::driver::Shared;
 use crate::layout::InstanceDir;
 use crate::record::{self, Record, Starting};
-use ring_runtime_host::proc::{self, Stat};
+use ring_runtime_host::proc::{self, Stat, descendants};
 
 /// Clock ticks per second in `/proc`: 100 on all Linux architectures.
 const TICKS: u64 = 100;
@@ -62,22 +61,6 @@ fn process_usage(dir: &InstanceDir) -> std::io::Result<ProcessUsage> {
         memory: own.iter().map(|stat| proc::memory(stat.id.pid)).sum(),
         threads: own.iter().map(|stat| stat.threads).sum(),
     })
-}
-
-/// The descendants of a shim, and the processes in its session, which remain after the shim was killed.
-fn descendants(all: &[Stat], supervisor: i32) -> Vec<Stat> {
-    let mut members = BTreeSet::from([supervisor]);
-    loop {
-        let known = members.len();
-        let related = |stat: &&Stat| members.contains(&stat.parent) || stat.session == supervisor;
-        let found: Vec<i32> = all.iter().filter(related).map(|stat| stat.id.pid).collect();
-        members.extend(found);
-        if members.len() == known {
-            break;
-        }
-    }
-    members.remove(&supervisor);
-    all.iter().filter(|stat| members.contains(&stat.id.pid) && !stat.zombie).copied().collect()
 }
 
 #[cfg(test)]

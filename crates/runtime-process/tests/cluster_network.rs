@@ -41,6 +41,13 @@ async fn a_process_and_its_commands_use_the_group_and_the_resolver_of_the_addres
     assert!(seen.starts_with("nameserver 10.160.0.1\n") && seen.contains(&format!("/10.160.0.34/{}", job.instance)), "{seen}");
     assert_eq!(fs::read("/etc/resolv.conf").unwrap(), host_settings);
 
+    let is_frozen = || fs::read_to_string(group.join(format!("{}/cgroup.events", job.instance))).unwrap().contains("frozen 1");
+    runtime.freeze(job.instance).await.unwrap();
+    assert!(is_frozen());
+    runtime.thaw(job.instance).await.unwrap();
+    run(&runtime, job.instance, &["true"]).await;
+    assert!(!is_frozen());
+
     runtime.stop(job.instance, Span::seconds(10)).await.unwrap();
     fs::remove_dir(&group).expect("no leaf may remain");
     fs::remove_dir(group.parent().unwrap()).unwrap();

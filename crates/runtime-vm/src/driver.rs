@@ -10,14 +10,14 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, Observed, Prepared,
-    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, Workload,
+    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::config::VmConfig;
 use crate::guest::exec_and_stats;
-use crate::host::files::blocking;
+use crate::host::files::{blocking, remove_file};
 use crate::host::probe::HostProbe;
 use crate::image::rootfs::RootfsProvider;
 use crate::image::{Images, initramfs};
@@ -169,6 +169,9 @@ impl Runtime for VmRuntime {
 
     async fn stop(&self, instance: InstanceId, grace: Span) -> Result<(), RuntimeError> {
         let Some(machine) = self.adopter.wait_machine(instance).await? else { return Ok(()) };
+        if let Err(error) = self.thaw(instance).await {
+            tracing::warn!(%instance, %error, "cannot thaw the instance before its stop");
+        }
         let (dir, api) = (self.instances.dir(instance), self.resources.api(instance));
         stop::stop(instance, &machine, (&dir, &api), grace).await
     }
@@ -196,6 +199,40 @@ impl Runtime for VmRuntime {
         let _held = lock.lock().await;
         let state = self.adopter.observe(instance).await?;
         stop::remove(instance, state, (&self.instances, &self.resources, &self.machines)).await
+    }
+
+    async fn volume_folder(&self, volume: &StoredVolume) -> Result<Option<VolumeFolder>, RuntimeError> {
+        let (volume, config) = (volume.clone(), Arc::clone(&self.config));
+        blocking(move || volume.find_dir(&config.shares.volumes)).await
+    }
+
+    async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
+        let (volume, config) = (volume.clone(), Arc::clone(&self.config));
+        blocking(move || volume.create_dir(&config.shares.volumes)).await
+    }
+
+    async fn fetch_image(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        self.preparer.fetch_image(workload).await
+    }
+
+    async fn freeze(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        self.adopter.running(instance).await?;
+        let mark = self.instances.dir(instance).frozen();
+        blocking(move || std::fs::write(mark, "")).await?;
+        self.resources.api(instance).pause().await.map_err(|error| RuntimeError::other(error.to_string()))
+    }
+
+    async fn thaw(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        let dir = self.instances.dir(instance);
+        let mark = dir.frozen();
+        // Without the mark, a VMM that hangs would delay each stop.
+        if !blocking(move || mark.try_exists()).await? {
+            return Ok(());
+        }
+        if let InstanceState::Running(_) = self.adopter.observe(instance).await? {
+            self.resources.api(instance).resume().await.map_err(|error| RuntimeError::other(error.to_string()))?;
+        }
+        blocking(move || remove_file(&dir.frozen())).await
     }
 
     fn hints(&self) -> BoxStream<'static, Hint> {

@@ -23,6 +23,7 @@ use std::process::ExitCode;
 use guest::{Guest, GuestEnd};
 use http::{Reply, Request};
 use options::{Fault, Options};
+use ring_runtime_host::{proc, suspend};
 use rustix::event::{PollFd, PollFlags, poll};
 use serde_json::{Value, json};
 
@@ -62,6 +63,7 @@ struct Vmm {
     config: Option<Value>,
     guest: Option<Guest>,
     ended: bool,
+    paused: bool,
 }
 
 impl Vmm {
@@ -73,7 +75,7 @@ impl Vmm {
         // Like in versions up to 52, an existing socket is an error. The lock file remains.
         let listener = UnixListener::bind(&options.api)?;
         File::create(format!("{}.lock", options.api.display()))?;
-        let mut vmm = Self { options, listener, events, config: None, guest: None, ended: false };
+        let mut vmm = Self { options, listener, events, config: None, guest: None, ended: false, paused: false };
         vmm.event("vmm", "starting")?;
         Ok(vmm)
     }
@@ -115,6 +117,15 @@ impl Vmm {
                 None => Reply::error("VM is not created"),
             },
             ("GET", "vm.counters") => Reply::json(&json!({ "_disk0": { "read_bytes": 4096, "write_bytes": 0 } })),
+            ("PUT", "vm.pause") if !self.paused => {
+                self.paused = true;
+                done(suspend::stop_all(guest_processes).map_err(Into::into))
+            }
+            ("PUT", "vm.resume") if self.paused => {
+                self.paused = false;
+                suspend::continue_all(guest_processes());
+                Reply::no_content()
+            }
             ("PUT", "vm.power-button") => {
                 done(self.guest.as_ref().map_or(Err("VM is not running".into()), Guest::press_power_button))
             }
@@ -158,7 +169,13 @@ impl Vmm {
     }
 
     fn state(&self) -> &'static str {
-        if self.guest.is_some() { "Running" } else { "Created" }
+        if self.paused {
+            "Paused"
+        } else if self.guest.is_some() {
+            "Running"
+        } else {
+            "Created"
+        }
     }
 
     /// Checks whether the guest has ended.
@@ -201,6 +218,10 @@ impl Vmm {
         let event = json!({ "timestamp": { "secs": 0, "nanos": 0 }, "source": source, "event": event, "properties": null });
         Ok(write!(self.events, "{event:#}\n\n")?)
     }
+}
+
+fn guest_processes() -> Vec<proc::Stat> {
+    proc::descendants(&proc::all().collect::<Vec<_>>(), std::process::id() as i32)
 }
 
 /// Blocks until the process is killed.

@@ -56,7 +56,8 @@ impl Workload {
     /// The error that blocks a start without the data of `what`. The cluster recognizes it by the text `--empty`.
     pub fn missing_data(&self, what: &str, cause: &str) -> RuntimeError {
         let message = format!(
-            "the data of {what} is missing on node '{}': probably {cause}; restore the data, or start without it: \
+            "the data of {what} is missing on node '{}': probably {cause}; restore the data, for a named volume with \
+             `ring volume restore`, or start without it: \
              `ring start {}/{} --empty`",
             self.data.node, self.spec.namespace, self.spec.name
         );

@@ -34,6 +34,11 @@ impl RuntimeError {
         Self { kind, message: message.into() }
     }
 
+    /// Creates an error of the kind [`RuntimeErrorKind::Other`].
+    pub fn other(message: impl Into<String>) -> Self {
+        Self::new(RuntimeErrorKind::Other, message)
+    }
+
     /// Whether a write failed, because a disk of the host is full.
     pub fn is_full_disk(&self) -> bool {
         matches!(self.kind, RuntimeErrorKind::Start(_) | RuntimeErrorKind::Other) && names_full_disk(&self.message)

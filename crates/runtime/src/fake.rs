@@ -11,6 +11,7 @@ mod world;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -87,6 +88,15 @@ impl FakeRuntime {
         let mut world = self.world();
         world.storage.clear();
         world.named_volumes.clear();
+    }
+
+    /// Sets the directory for the folders of volumes: see [`crate::StoredVolume::dir`].
+    pub fn set_volumes_dir(&self, dir: PathBuf) {
+        self.world().volumes_dir = Some(dir);
+    }
+
+    pub fn is_frozen(&self, instance: InstanceId) -> bool {
+        self.world().frozen.contains(&instance)
     }
 
     /// Sets a fixed time. The default is the system clock.

@@ -23,6 +23,8 @@ mod stats;
 mod volumes;
 mod workload;
 
+use std::path::PathBuf;
+
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
@@ -40,7 +42,7 @@ pub use logs::{LineCounter, LineSkipper, LogLine, LogRequest, LogSource};
 pub use network::{ClusterAttachment, ClusterNetwork};
 pub use private::private_tmpfs;
 pub use stats::InstanceStats;
-pub use volumes::StoredVolume;
+pub use volumes::{StoredVolume, VolumeFolder, sync_with_parents};
 pub use workload::{FoundInstance, MountedFile, Observed, Prepared, RegistryLogin, Workload, by_digest};
 
 /// A hint that the state may have changed. The receiver has to inspect it. Hints can be lost, repeated and reordered.
@@ -140,6 +142,38 @@ pub trait Runtime: Send + Sync + 'static {
     /// volume.
     async fn delete_volume(&self, volume: &StoredVolume) -> Result<(), RuntimeError> {
         let _ = volume;
+        Ok(())
+    }
+
+    /// The folder with the data of a local volume. None when this runtime has no data for it. Fails when the data is not in a
+    /// folder of this host.
+    async fn volume_folder(&self, volume: &StoredVolume) -> Result<Option<VolumeFolder>, RuntimeError> {
+        let _ = volume;
+        Ok(None)
+    }
+
+    /// Creates the empty storage of a volume durably, and returns its folder. Fails when the storage exists.
+    async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
+        let _ = volume;
+        Err(RuntimeError::other(format!("the {} runtime has no volumes: choose another runtime", self.kind())))
+    }
+
+    /// Gets the image like [`Self::prepare`], but creates no instance and no volume.
+    async fn fetch_image(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        let _ = workload;
+        Ok(Prepared::default())
+    }
+
+    /// Suspends all processes of a running instance until [`Self::thaw`] or [`Self::stop`]. It still counts as running. After an
+    /// error, a part of it can be frozen.
+    async fn freeze(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        let _ = instance;
+        Err(RuntimeError::other(format!("the {} runtime cannot freeze instances", self.kind())))
+    }
+
+    /// Continues an instance, also one that an earlier run of the agent froze. Succeeds when it is not frozen or not running.
+    async fn thaw(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        let _ = instance;
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::fs;
 use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use ring_types::{Name, VolumeId};
@@ -26,6 +27,29 @@ pub struct StoredVolume {
     pub name: Name,
 }
 
+/// The place of a volume's data on this host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VolumeFolder {
+    pub path: PathBuf,
+    /// The configuration of the node names the storage, so the volume cannot move.
+    pub is_external: bool,
+}
+
+/// Makes a new directory and its new parents survive a loss of power.
+pub fn sync_with_parents(dir: &Path) -> io::Result<()> {
+    fs::File::open(dir)?.sync_all()?;
+    // All runtimes create at most two parents, and the third one contains their name.
+    for parent in dir.ancestors().skip(1).take(3).filter(|parent| !parent.as_os_str().is_empty()) {
+        fs::File::open(parent)?.sync_all()?;
+    }
+    Ok(())
+}
+
+fn dir_error(verb: &str, dir: &Path, error: io::Error) -> io::Error {
+    let cause = ring_types::without_error_number(&error.to_string()).to_lowercase();
+    io::Error::new(error.kind(), format!("cannot {verb} {}: {cause}: check the folder and its disk", dir.display()))
+}
+
 impl StoredVolume {
     /// The directory of this volume. `volumes` is the directory for all volumes of a runtime.
     pub fn dir(&self, volumes: &Path) -> PathBuf {
@@ -33,6 +57,25 @@ impl StoredVolume {
             Some(id) => volumes.join(BY_ID).join(id.to_string()),
             None => volumes.join(self.namespace.as_str()).join(self.name.as_str()),
         }
+    }
+
+    /// The directory of this volume, if it exists.
+    pub fn find_dir(&self, volumes: &Path) -> io::Result<Option<VolumeFolder>> {
+        let path = self.dir(volumes);
+        let exists = path.try_exists().map_err(|error| dir_error("read", &path, error))?;
+        Ok(exists.then_some(VolumeFolder { path, is_external: false }))
+    }
+
+    /// Creates the directory of this volume durably. Fails when it exists.
+    pub fn create_dir(&self, volumes: &Path) -> io::Result<PathBuf> {
+        let dir = self.dir(volumes);
+        let create = || {
+            fs::DirBuilder::new().mode(0o711).recursive(true).create(dir.parent().unwrap_or(volumes))?;
+            fs::DirBuilder::new().mode(0o755).create(&dir)?;
+            sync_with_parents(&dir)
+        };
+        create().map_err(|error| dir_error("create", &dir, error))?;
+        Ok(dir)
     }
 
     /// Deletes the directory of this volume with its content. Succeeds when it does not exist.

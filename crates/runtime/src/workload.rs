@@ -33,6 +33,8 @@ pub struct Workload {
     pub gpus: Vec<String>,
     /// None if the instance is not in the cluster network.
     pub network: Option<crate::ClusterAttachment>,
+    /// None: the runtime chooses the name. An instance in the network of the host keeps the name of the host.
+    pub hostname: Option<String>,
 }
 
 impl Workload {
@@ -164,6 +166,7 @@ mod tests {
             data: crate::ExistingData::default(),
             gpus: Vec::new(),
             network: None,
+            hostname: None,
         };
         workload.image().into_owned()
     }

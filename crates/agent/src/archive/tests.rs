@@ -67,6 +67,7 @@ impl Node {
             volume_ids: BTreeMap::new(),
             gpus: Vec::new(),
             network: None,
+            hostname: None,
             data: Default::default(),
         };
         self.runtime.prepare(&workload).await.unwrap();

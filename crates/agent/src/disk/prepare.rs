@@ -16,23 +16,49 @@ use super::records::Pull;
 /// A preparation waits at most this time for a clean-up.
 const CLEAN_UP_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// An operation that can pull an image.
+#[derive(Clone, Copy)]
+enum Call {
+    Prepare,
+    FetchImage,
+}
+
+impl Call {
+    async fn run(self, runtime: &dyn Runtime, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        match self {
+            Self::Prepare => runtime.prepare(workload).await,
+            Self::FetchImage => runtime.fetch_image(workload).await,
+        }
+    }
+}
+
 impl Disks {
     /// Calls [`Runtime::prepare`]. If the disk is full, it deletes unused images and tries once more.
     pub(crate) async fn prepare(&self, runtime: &dyn Runtime, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        self.with_image(Call::Prepare, runtime, workload).await
+    }
+
+    /// The same for [`Runtime::fetch_image`].
+    pub(crate) async fn fetch_image(&self, runtime: &dyn Runtime, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        self.with_image(Call::FetchImage, runtime, workload).await
+    }
+
+    async fn with_image(&self, call: Call, runtime: &dyn Runtime, workload: &Workload) -> Result<Prepared, RuntimeError> {
         let Some(store) = runtime.images() else {
-            return runtime.prepare(workload).await.map_err(RuntimeError::explain_full_disk);
+            return call.run(runtime, workload).await.map_err(RuntimeError::explain_full_disk);
         };
         let names = [store.normalize(&workload.image()), store.normalize(&workload.spec.image)];
         let _lock = self.locks.for_preparation(&names).await;
-        let mut result = self.prepare_recorded(runtime, store, workload).await;
+        let mut result = self.prepare_recorded(call, runtime, store, workload).await;
         if result.as_ref().is_err_and(RuntimeError::is_full_disk) && self.make_room(true).await > 0 {
-            result = self.prepare_recorded(runtime, store, workload).await;
+            result = self.prepare_recorded(call, runtime, store, workload).await;
         }
         result.map_err(RuntimeError::explain_full_disk)
     }
 
     async fn prepare_recorded(
         &self,
+        call: Call,
         runtime: &dyn Runtime,
         store: &dyn ImageStore,
         workload: &Workload,
@@ -43,13 +69,13 @@ impl Disks {
             Ok(local) => local,
             Err(error) if error.kind == RuntimeErrorKind::Unavailable => return Err(error),
             // The driver explains an invalid reference.
-            Err(_) => return runtime.prepare(workload).await,
+            Err(_) => return call.run(runtime, workload).await,
         };
         if let Some(local) = &local {
             self.records.lock().of(kind).record_use(&local.id, &deployment, now());
         }
         if !may_pull(workload, local.as_ref()) {
-            return runtime.prepare(workload).await;
+            return call.run(runtime, workload).await;
         }
         if local.is_none() && self.is_low(kind).await {
             self.make_room(false).await;
@@ -60,11 +86,11 @@ impl Disks {
             Err(error) if error.kind == RuntimeErrorKind::Unavailable => return Err(error),
             Err(error) => {
                 tracing::warn!(image = reference, %error, "cannot record the pull, so the image will not be deleted");
-                return runtime.prepare(workload).await;
+                return call.run(runtime, workload).await;
             }
         };
         self.records.save().await;
-        let result = runtime.prepare(workload).await;
+        let result = call.run(runtime, workload).await;
         // Without an answer of the engine, the record of the pull stays, and a later clean-up resolves it.
         if !result.as_ref().is_err_and(|error| error.kind == RuntimeErrorKind::Unavailable)
             && let Ok(found) = store.find_image(&image).await

@@ -179,6 +179,7 @@ impl Run {
             volume_ids: BTreeMap::new(),
             gpus: Vec::new(),
             network: None,
+            hostname: None,
             data: Default::default(),
         };
         self.disks.prepare(&*self.disks.runtimes[0], &workload).await

@@ -72,6 +72,7 @@ struct CheckRun {
 enum CheckRunResult {
     Probed(Span, ProbeOutcome),
     Native(NativeResults),
+    Frozen,
 }
 
 impl ProbeLoop {
@@ -107,6 +108,9 @@ impl ProbeLoop {
 
     async fn run_check(&self, place: usize, check: &HealthCheck, last_probe_at: Option<Timestamp>) -> CheckRun {
         let (started_at, from) = (now(), Instant::now());
+        if self.mailbox.freeze.is_frozen() {
+            return CheckRun { place, started_at, found: CheckRunResult::Frozen };
+        }
         if self.subject.spec.native_check().is_some_and(|(native, _)| native == place)
             && let Some(native) = self.native(check, last_probe_at).await
         {
@@ -130,7 +134,10 @@ impl ProbeLoop {
     fn apply_run(&self, checks: &mut Checks, run: CheckRun, age: Age) -> Option<Timestamp> {
         let CheckRun { place, started_at, found } = run;
         let mut last_probe_at = None;
+        let is_excused = |at, found: &ProbeOutcome| !found.result.healthy && self.mailbox.freeze.may_have_delayed(at);
         match found {
+            CheckRunResult::Frozen => checks.finish_probe(place, age, age),
+            CheckRunResult::Probed(_, found) if is_excused(started_at, &found) => checks.finish_probe(place, age, age),
             CheckRunResult::Probed(took, found) => {
                 let start_age = Span(age.0.saturating_sub(took.0));
                 if found.conclusive {
@@ -140,12 +147,13 @@ impl ProbeLoop {
                 checks.finish_probe(place, start_age, age);
             }
             CheckRunResult::Native(native) => {
-                for (at, until, found) in native.probes {
+                for (at, until, found) in native.probes.into_iter().filter(|(at, _, found)| !is_excused(*at, found)) {
                     checks.record_probe(place, (self.subject.age(at), self.subject.age(until)), &found.result);
                     self.record(place, at, until.since(at), &found);
                     last_probe_at = last_probe_at.max(Some(at));
                 }
-                if let Some(message) = native.unhealthy {
+                // The verdict of the runtime includes excused probes, so only the own count applies after a freeze.
+                if let Some(message) = native.unhealthy.filter(|_| !self.mailbox.freeze.was_ever_frozen()) {
                     checks.mark_failing(place, &message);
                 }
                 checks.finish_probe(place, age, age);

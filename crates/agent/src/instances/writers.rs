@@ -43,14 +43,17 @@ impl InstanceEntry {
 
 /// The writable named volumes and data folders.
 fn data(spec: &Specification) -> impl Iterator<Item = &MountSpec> {
-    spec.volumes.iter().filter(|v| v.is_data_folder() || (v.permission == Permission::ReadWrite && v.object().is_some()))
+    spec.volumes
+        .iter()
+        .filter(|v| v.is_data_folder() || (v.permission == Permission::ReadWrite && (v.per_replica || v.object().is_some())))
 }
 
 fn shares_data(a: &Specification, b: &Specification) -> bool {
+    let names = |one: &MountSpec, other: &MountSpec| other.object().is_some_and(|name| one.names(&name));
     let overlap = |one: &MountSpec, other: &MountSpec| {
         let (first, second) = (Path::new(&one.source), Path::new(&other.source));
         let same_scope = one.kind == other.kind && (one.is_data_folder() || a.namespace == b.namespace);
-        same_scope && (first.starts_with(second) || second.starts_with(first))
+        same_scope && (names(one, other) || names(other, one) || first.starts_with(second) || second.starts_with(first))
     };
     // Two instances of one deployment can have the same anonymous volumes.
     (&a.namespace, &a.name) == (&b.namespace, &b.name) || data(a).any(|one| data(b).any(|other| overlap(one, other)))

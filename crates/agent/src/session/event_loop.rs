@@ -9,8 +9,8 @@ use futures::Stream;
 use futures::stream::{PollNext, select_with_strategy};
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::{
-    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, Heartbeat, IngressPart, NodeInfoUpdate, ReportReply, ReportRequest,
-    agent_message::Message as Ours, control_message::Message as Theirs,
+    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, ExecStart, Heartbeat, IngressPart, NodeInfoUpdate, ReportReply,
+    ReportRequest, agent_message::Message as Ours, control_message::Message as Theirs,
 };
 use ring_runtime::Runtime;
 use ring_types::ingress::{IngressEntry, IngressUpdate};
@@ -273,11 +273,7 @@ impl SessionLoop {
                 let answer = logs::start(&mut self.logs, runtime, &start);
                 self.answer(answer)?;
             }
-            Some(Theirs::ExecStart(start)) => {
-                let runtime = self.runtime_of(&start.instance_id);
-                let answer = self.execs.start(runtime, start);
-                self.answer(answer)?;
-            }
+            Some(Theirs::ExecStart(start)) => self.start_exec(start)?,
             Some(Theirs::ExecInput(input)) => {
                 let answer = self.execs.input(input);
                 self.answer(answer)?;
@@ -310,6 +306,16 @@ impl SessionLoop {
             None => {}
         }
         Ok(())
+    }
+
+    fn start_exec(&mut self, mut start: ExecStart) -> Result<(), SessionEnd> {
+        let answer = if let Some(request) = start.volume.take() {
+            let (context, instances) = (Arc::clone(&self.context), Arc::clone(&self.instances));
+            self.execs.begin(&start, async move { Ok(crate::volumes::open(context, instances, request)?) })
+        } else {
+            self.execs.start(self.runtime_of(&start.instance_id), start)
+        };
+        self.answer(answer)
     }
 
     fn update_network(&self, update: ring_proto::state::v1::NetworkUpdate) -> Result<(), SessionEnd> {

@@ -14,7 +14,6 @@ use ring_proto::agent::v1::exec_input::Event as Theirs;
 use ring_proto::agent::v1::exec_output::Event as Ours;
 use ring_proto::agent::v1::{self as wire, AgentMessage, ExecInput, ExecOutput, ExecStart, ExecStarted};
 use ring_runtime::{ExecEvent, ExecRequest, ExecSession, Runtime, RuntimeError, TerminalSize};
-use ring_types::InstanceId;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
@@ -61,18 +60,30 @@ impl ExecSessions {
 
     /// Starts a command. `runtime` is the runtime of the instance, if it exists. Returns an answer only when the start fails.
     pub(super) fn start(&mut self, runtime: Option<Arc<dyn Runtime>>, start: ExecStart) -> Option<AgentMessage> {
-        self.inputs.retain(|_, input| !input.events.is_closed());
         let (instance, runtime) = match find_instance(start.stream, &start.instance_id, runtime) {
             Ok(found) => found,
             Err(answer) => return Some(answer),
         };
         let terminal = start.terminal.map(size);
-        let request = ExecRequest { command: start.command, stdin: start.stdin, terminal, is_probe: false };
+        let request = ExecRequest { command: start.command.clone(), stdin: start.stdin, terminal, is_probe: false };
+        self.begin(&start, async move {
+            let started = timeout(START_TIMEOUT, runtime.exec(instance, request)).await;
+            Ok(started.map_err(|_| StreamError::new(format!("the {} runtime does not answer", runtime.kind())))??)
+        })
+    }
+
+    /// Connects a stream to the session that `open` returns. Returns an answer only when the limit is reached.
+    pub(super) fn begin(
+        &mut self,
+        start: &ExecStart,
+        open: impl Future<Output = Result<ExecSession, StreamError>> + Send + 'static,
+    ) -> Option<AgentMessage> {
+        self.inputs.retain(|_, input| !input.events.is_closed());
         let (events, waiting) = mpsc::channel(INPUT_WINDOW as usize + 1);
-        let (size, sizes) = watch::channel(terminal);
+        let (size, sizes) = watch::channel(start.terminal.map(size));
         let receiver = InputReceiver { events: waiting, size: sizes };
         self.inputs.insert(start.stream, InputSender { events, size });
-        self.streams.begin(start.stream, start.window, |sender| run(sender, runtime, instance, request, receiver))
+        self.streams.begin(start.stream, start.window, |sender| async move { run(sender, open.await?, receiver).await })
     }
 
     /// Forwards input to a command. Input for a finished command is dropped. Returns the end of a command that got too much
@@ -122,16 +133,8 @@ fn size(size: wire::TerminalSize) -> TerminalSize {
 }
 
 /// Runs a command until it exits. Aborting the task drops the session of the command, which ends the command.
-async fn run(
-    sender: StreamSender,
-    runtime: Arc<dyn Runtime>,
-    instance: InstanceId,
-    request: ExecRequest,
-    receiver: InputReceiver,
-) -> Result<(), StreamError> {
-    let started = timeout(START_TIMEOUT, runtime.exec(instance, request)).await;
-    let timeout_error = |_| StreamError::new(format!("the {} runtime does not answer", runtime.kind()));
-    let ExecSession { events, input } = started.map_err(timeout_error)??;
+async fn run(sender: StreamSender, session: ExecSession, receiver: InputReceiver) -> Result<(), StreamError> {
+    let ExecSession { events, input } = session;
     send_event(&sender, Ours::Started(ExecStarted { input_window: INPUT_WINDOW })).await?;
     tokio::select! {
         result = forward_output(events, &sender) => result,

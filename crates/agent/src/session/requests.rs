@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::question::About;
 use ring_proto::agent::v1::{self as wire, AgentMessage, Answer, Question, agent_message::Message, answer};
-use ring_runtime::{Runtime, RuntimeErrorKind, StoredVolume};
+use ring_runtime::{Runtime, RuntimeErrorKind};
 use ring_types::InstanceId;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
@@ -19,6 +19,7 @@ use crate::context::{Context, NO_NETWORK};
 use crate::health::ProbeResult;
 use crate::instances::Instances;
 use crate::stats::{self, Usage};
+use crate::volumes;
 
 /// Maximum number of concurrent requests in one session.
 const MAX_REQUESTS: usize = 64;
@@ -88,9 +89,12 @@ fn reply(stream: u64, answer: Result<answer::About, RequestError>) -> Message {
     })
 }
 
-async fn answer(context: &Context, instances: &Instances, agent_request: &Question) -> Result<answer::About, RequestError> {
+async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Question) -> Result<answer::About, RequestError> {
     if let Some(About::DeleteVolume(request)) = &agent_request.about {
         return delete_volume(context, request).await.map_err(|error| RequestError { error, not_found: false });
+    }
+    if let Some(About::MeasureVolumes(request)) = &agent_request.about {
+        return Ok(answer::About::VolumeSizes(volumes::sizes::answer(context, &request.volumes).await));
     }
     if let Some(About::Tunnels(request)) = &agent_request.about {
         return tunnels(context, request.test).await.map_err(|error| RequestError { error, not_found: false });
@@ -130,6 +134,7 @@ async fn answer(context: &Context, instances: &Instances, agent_request: &Questi
         }
         Some(
             About::DeleteVolume(_)
+            | About::MeasureVolumes(_)
             | About::Tunnels(_)
             | About::Ingress(_)
             | About::Metrics(_)
@@ -165,18 +170,16 @@ async fn tunnels(context: &Context, test: bool) -> Result<answer::About, String>
 }
 
 /// Deletes the data of a volume in all runtimes, because each of them can have some.
-async fn delete_volume(context: &Context, request: &wire::question::DeleteVolume) -> Result<answer::About, String> {
-    let id = Some(request.volume_id.as_str()).filter(|id| !id.is_empty());
-    let id = id.map(|id| id.parse().map_err(|_| format!("'{id}' is not a volume id"))).transpose()?;
-    let name = |text: &str| ring_types::Name::new(text).map_err(|error| format!("volume name '{text}' {error}"));
-    let volume = StoredVolume { id, namespace: name(&request.namespace)?, name: name(&request.name)? };
+async fn delete_volume(context: &Context, request: &wire::VolumeData) -> Result<answer::About, String> {
+    let volume = volumes::stored(request)?;
+    let _exclusive = context.volumes.lock_for_deletion(&volume)?;
     for runtime in context.runtimes.values() {
         let kind = runtime.kind();
         let deleted = timeout(RUNTIME_TIMEOUT, runtime.delete_volume(&volume)).await;
         let deleted = deleted.map_err(|_| format!("the {kind} runtime is still deleting the data; try again later"))?;
         deleted.map_err(|error| format!("{kind}: {}", error.message))?;
     }
-    tracing::info!(%volume, ?id, "deleted the data of a volume");
+    tracing::info!(%volume, id = ?volume.id, "deleted the data of a volume");
     Ok(answer::About::VolumeDeleted(wire::VolumeDeleted {}))
 }
 

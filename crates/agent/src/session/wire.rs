@@ -140,7 +140,7 @@ fn mounted(file: wire::MountedFile) -> MountedFile {
     MountedFile { destination: file.destination, content: file.content.into(), secret: file.secret }
 }
 
-fn login(login: wire::RegistryLogin) -> RegistryLogin {
+pub(crate) fn login(login: wire::RegistryLogin) -> RegistryLogin {
     let server = Some(login.server).filter(|server| !server.is_empty());
     RegistryLogin { server, username: login.username, password: login.password }
 }

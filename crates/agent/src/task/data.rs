@@ -25,7 +25,7 @@ impl InstanceTask {
             instance: self.instance,
             deployment: assignment.deployment,
             generation: assignment.generation,
-            spec: with_exports(&assignment.spec, &self.grant.exports),
+            spec: with_exports(&for_slot(&assignment.spec, assignment.slot), &self.grant.exports),
             environment,
             files: self.grant.files.clone(),
             registry: self.grant.registry.clone(),
@@ -38,6 +38,7 @@ impl InstanceTask {
             },
             gpus: assignment.gpus.clone(),
             network: None,
+            hostname: assignment.spec.member_hostname(assignment.slot),
         }
     }
 
@@ -110,6 +111,21 @@ pub(super) async fn prepare(
         return Ok((prepared, AnonymousVolumes::new()));
     }
     Ok((prepared, runtime.anonymous_volumes(workload.instance).await?))
+}
+
+/// The specification with ordinary mounts for the volumes of one slot, and without backup policies.
+fn for_slot(spec: &Arc<Specification>, slot: u32) -> Arc<Specification> {
+    if !spec.volumes.iter().any(|mount| mount.per_replica || mount.backup.is_some()) {
+        return Arc::clone(spec);
+    }
+    let mut spec = Specification::clone(spec);
+    for mount in &mut spec.volumes {
+        if let Some(name) = mount.volume_of_slot(slot) {
+            mount.source = name.to_string();
+        }
+        (mount.per_replica, mount.backup) = (false, None);
+    }
+    Arc::new(spec)
 }
 
 /// The specification with the exports of volumes on a file server, because drivers do not know these volumes by name.

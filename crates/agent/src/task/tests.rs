@@ -47,6 +47,8 @@ fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathReso
         path_resolver,
         storage: crate::data::Storage::open(dir),
         folders: Folders::open(dir),
+        volumes: crate::volumes::Volumes::default(),
+        freezer: crate::freezer::Freezer::open(dir, AgentTiming::default(), Default::default()),
         connection: tokio::sync::watch::Sender::default().subscribe(),
         timing: AgentTiming::default(),
         cluster_version: AtomicU32::new(0),
@@ -78,6 +80,8 @@ async fn a_stop_does_not_wait_for_a_hung_host_path() {
         permission: Permission::ReadWrite,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     });
     let mut stop = assignment(InstanceState::Claimed, Goal::Stop);
     stop.spec = Arc::clone(&run.spec);

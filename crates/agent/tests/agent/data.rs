@@ -14,11 +14,11 @@ use ring_types::{
 
 use crate::host::{Host, job};
 
-fn worker(volumes: Vec<MountSpec>) -> Specification {
+pub(crate) fn worker(volumes: Vec<MountSpec>) -> Specification {
     Specification { kind: Kind::Worker, volumes, stop_grace: Span::seconds(600), ..job() }
 }
 
-fn mount(kind: VolumeKind, source: &str) -> MountSpec {
+pub(crate) fn mount(kind: VolumeKind, source: &str) -> MountSpec {
     MountSpec {
         kind,
         source: source.to_owned(),
@@ -28,6 +28,8 @@ fn mount(kind: VolumeKind, source: &str) -> MountSpec {
         permission: Permission::ReadWrite,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 

@@ -26,19 +26,19 @@ fn start(instance: InstanceId, stream: u64) -> Message {
 fn started_with(instance: InstanceId, stream: u64, window: u32) -> Message {
     let command = vec!["it".to_owned()];
     let (instance_id, terminal) = (instance.to_string(), Some(TerminalSize { rows: 24, columns: 80 }));
-    Message::ExecStart(ExecStart { stream, instance_id, command, stdin: true, terminal, window })
+    Message::ExecStart(ExecStart { stream, instance_id, command, stdin: true, terminal, window, volume: None })
 }
 
-fn input(stream: u64, event: Input) -> Message {
+pub(crate) fn input(stream: u64, event: Input) -> Message {
     Message::ExecInput(ExecInput { stream, event: Some(event) })
 }
 
-fn events(host: &Host, stream: u64) -> Vec<Output> {
+pub(crate) fn events(host: &Host, stream: u64) -> Vec<Output> {
     host.plane.state().exec_events.get(&stream).cloned().unwrap_or_default()
 }
 
 /// The output of a command so far.
-fn written(host: &Host, stream: u64) -> Vec<u8> {
+pub(crate) fn written(host: &Host, stream: u64) -> Vec<u8> {
     let bytes = |event: &Output| match event {
         Output::Stdout(bytes) => bytes.clone(),
         _ => Vec::new(),
@@ -46,7 +46,7 @@ fn written(host: &Host, stream: u64) -> Vec<u8> {
     events(host, stream).iter().flat_map(bytes).collect()
 }
 
-async fn end(host: &Host, stream: u64) -> StreamEnd {
+pub(crate) async fn end(host: &Host, stream: u64) -> StreamEnd {
     host.plane.wait("the end of a command", |state| state.log_ends.iter().any(|end| end.stream == stream)).await;
     host.plane.state().log_ends.iter().find(|end| end.stream == stream).unwrap().clone()
 }

@@ -11,7 +11,7 @@ use ring_types::{
 use crate::host::{Host, job};
 
 /// A readiness check that the fake runtime answers.
-fn command() -> HealthCheck {
+pub(crate) fn command() -> HealthCheck {
     HealthCheck {
         kind: CheckKind::Command { command: "is it well".into() },
         interval: Span(100),
@@ -53,7 +53,7 @@ async fn history(host: &Host, stream: u64, instance: InstanceId, limit: u32) -> 
     }
 }
 
-fn calls(host: &Host, wanted: FakeCall) -> usize {
+pub(crate) fn calls(host: &Host, wanted: FakeCall) -> usize {
     host.runtime.calls().iter().filter(|call| **call == wanted).count()
 }
 
@@ -62,7 +62,7 @@ fn executions(host: &Host, instance: InstanceId) -> usize {
 }
 
 /// Waits for `more` further calls.
-async fn calls_more(host: &Host, wanted: FakeCall, more: usize) {
+pub(crate) async fn calls_more(host: &Host, wanted: FakeCall, more: usize) {
     let before = calls(host, wanted);
     let mut after = host.runtime.calls().len();
     while calls(host, wanted) < before + more {

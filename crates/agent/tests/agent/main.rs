@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)] // A failing test helper fails the test.
 
 mod archive;
+mod backups;
 mod claims;
 mod connection;
 mod crashes;
@@ -17,3 +18,4 @@ mod logs;
 mod outages;
 mod plane;
 mod questions;
+mod volumes;

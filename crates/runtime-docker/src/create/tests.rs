@@ -24,6 +24,7 @@ pub(crate) fn workload() -> Workload {
         data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
         network: None,
+        hostname: None,
     }
 }
 

@@ -17,6 +17,8 @@ fn volume(kind: VolumeKind, source: &str, destination: &str) -> MountSpec {
         permission: Permission::ReadOnly,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 

@@ -284,6 +284,7 @@ pub(crate) fn workload(command: &[&str]) -> Workload {
         data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
         network: None,
+        hostname: None,
     }
 }
 

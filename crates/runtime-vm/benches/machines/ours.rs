@@ -100,5 +100,6 @@ fn workload() -> Workload {
         volume_ids: BTreeMap::new(),
         data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
+        hostname: None,
     }
 }

@@ -85,8 +85,11 @@ fn user(own: UserConfig, image: &str) -> String {
     if group.is_empty() { user } else { format!("{user}:{group}") }
 }
 
-/// Returns a unique host name from the name of the deployment and the instance id. A host name has at most 64 bytes.
+/// The default is a unique name from the deployment and the instance id. A host name has at most 64 bytes.
 pub(crate) fn hostname(instance: InstanceId, record: &InstanceRecord) -> String {
+    if let Some(name) = &record.hostname {
+        return name.clone();
+    }
     let id = instance.to_string();
     let end = &id[id.len() - 8..];
     let name: String = record.spec.name.as_str().chars().take(55).collect();
@@ -127,6 +130,7 @@ mod tests {
             deployment,
             generation: Generation(1),
             cluster: None,
+            hostname: None,
             spec,
             boot: BootSource::Image(image),
             cpus: 1,

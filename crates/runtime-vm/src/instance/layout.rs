@@ -7,6 +7,7 @@
 //!     starting    boot ids of host and guest, created exclusively just before the only execution
 //!     started     the workload is running, or a disk image was booted
 //!     killed      ring is about to kill the VM
+//!     frozen      the instance may be frozen
 //!     exit        exit status, written before it is reported
 //!     disk.raw    copy of the disk image
 //!     lock        held by the machine that supervises the instance
@@ -64,6 +65,11 @@ impl InstanceDir {
 
     pub(crate) fn exit(&self) -> PathBuf {
         self.files.join("exit")
+    }
+
+    /// Exists while the instance may be frozen.
+    pub(crate) fn frozen(&self) -> PathBuf {
+        self.path().join("frozen")
     }
 
     /// The machine that supervises the instance holds this lock.

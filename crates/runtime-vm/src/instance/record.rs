@@ -34,6 +34,8 @@ pub(crate) struct InstanceRecord {
     pub(crate) cluster: Option<ClusterGuest>,
     #[serde(default)]
     pub(crate) image_volumes: ImageVolumes,
+    #[serde(default)]
+    pub(crate) hostname: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +64,7 @@ impl InstanceRecord {
             volume_ids,
             cluster,
             image_volumes,
+            hostname: workload.hostname.clone(),
         }
     }
 }

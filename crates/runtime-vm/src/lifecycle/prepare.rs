@@ -59,6 +59,10 @@ impl Preparer {
         Ok(prepared)
     }
 
+    pub(crate) async fn fetch_image(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        Ok(prepared(&self.resolve_image(workload).await?))
+    }
+
     async fn resolve_image(&self, workload: &Workload) -> Result<BootSource, RuntimeError> {
         let image = &workload.spec.image;
         if !image.starts_with(DISK_IMAGE_PREFIX) {

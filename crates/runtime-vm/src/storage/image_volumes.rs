@@ -74,6 +74,8 @@ fn anonymous_mount(destination: &str) -> MountSpec {
         permission: Permission::ReadWrite,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 

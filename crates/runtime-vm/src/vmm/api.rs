@@ -105,6 +105,22 @@ impl VmmApi {
         self.get("vm.counters", self.timeouts.call).await
     }
 
+    /// Suspends the processors and devices of the guest, unless they are suspended.
+    pub(crate) async fn pause(&self) -> Result<(), VmmApiError> {
+        if self.state().await? != VmState::Paused {
+            self.call("vm.pause", Method::PUT, None, self.timeouts.call).await?;
+        }
+        Ok(())
+    }
+
+    /// Continues the guest if it is paused.
+    pub(crate) async fn resume(&self) -> Result<(), VmmApiError> {
+        if self.state().await? == VmState::Paused {
+            self.call("vm.resume", Method::PUT, None, self.timeouts.call).await?;
+        }
+        Ok(())
+    }
+
     /// Presses the power button of the guest. The guest may ignore this.
     pub(crate) async fn power_button(&self) -> Result<(), VmmApiError> {
         self.call("vm.power-button", Method::PUT, None, self.timeouts.call).await.map(drop)

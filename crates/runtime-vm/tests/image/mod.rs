@@ -42,6 +42,7 @@ pub(crate) fn workload(image: &str, policy: PullPolicy, password: Option<&str>) 
         volume_ids: BTreeMap::new(),
         data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
+        hostname: None,
     }
 }
 

@@ -114,6 +114,8 @@ fn etc() -> MountSpec {
         permission,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 

@@ -143,6 +143,7 @@ impl World {
             volume_ids: BTreeMap::new(),
             data: ring_runtime::ExistingData::default(),
             gpus: Vec::new(),
+            hostname: None,
         }
     }
 

@@ -1,10 +1,11 @@
 //! Conformance cases for mounts of every type. The destinations are below a directory of the test, because the process runtime
 //! uses the file system of the host.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use ring_types::{ExitOutcome, InstanceId, MountSpec, Permission, StartFailure, VolumeDriver, VolumeKind};
+use ring_types::{ExitOutcome, InstanceId, MountSpec, Name, Permission, Span, StartFailure, VolumeDriver, VolumeId, VolumeKind};
 
 use super::exec::run;
 use super::{FOLLOW, Make, finish, launch, outcome, printed, remove_completely, texts};
@@ -19,6 +20,8 @@ pub async fn check(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
     slot_volumes(runtime, make, dir).await;
     removal_with_anonymous_volumes(runtime, make, dir).await;
     used_volumes(runtime, make, dir).await;
+    volume_folders(runtime, make, dir).await;
+    freezing(runtime, make, dir).await;
     files(runtime, make, dir).await;
     missing_file_content(runtime, make, dir).await;
     commands_see_the_mounts(runtime, make, dir).await;
@@ -35,6 +38,8 @@ pub fn volume(kind: VolumeKind, source: &str, destination: &Path, permission: Pe
         permission,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 
@@ -97,6 +102,55 @@ pub async fn named_volumes(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
     let mut stranger = with(make, &format!("ls {}", at.display()), mounted(Permission::ReadOnly));
     Arc::make_mut(&mut stranger.spec).namespace = ring_types::Name::new("another").expect("a name");
     assert_eq!(printed_by(runtime, &stranger).await, [""; 0]);
+}
+
+/// An instance sees the files in the folder of a created volume. Fetching an image creates nothing.
+pub async fn volume_folders(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
+    let at = dir.join("filled");
+    let mounted = vec![volume(VolumeKind::Volume, "filled", &at, Permission::ReadWrite)];
+    let mut workload = with(make, &format!("cat {}/page", at.display()), mounted);
+    workload.volume_ids.insert("filled".to_owned(), VolumeId(workload.instance.0));
+    let stored = workload.stored_volume(Name::new("filled").expect("a name"));
+    let folder = async || runtime.volume_folder(&stored).await.expect("folder").map(|folder| folder.path);
+    runtime.fetch_image(&workload).await.expect("fetch");
+    assert_eq!((folder().await, super::observed(runtime, workload.instance).await), (None, crate::Observed::Absent));
+    let path = runtime.create_volume(&stored).await.expect("create");
+    std::fs::write(path.join("page"), "copied\n").expect("a file");
+    runtime.create_volume(&stored).await.expect_err("existing data must not count as new");
+    assert_eq!(folder().await.as_ref(), Some(&path));
+    std::os::unix::fs::chown(&path, Some(70), Some(70)).expect("chown");
+    assert_eq!(printed_by(runtime, &workload).await, ["copied"]);
+    assert_eq!(path.metadata().expect("a folder").uid(), 70, "the first mount must keep the owner of copied data");
+    runtime.delete_volume(&stored).await.expect("delete");
+    assert_eq!(folder().await, None);
+}
+
+/// The children of a frozen instance do not write. It continues after a thaw, and stops gracefully without one.
+pub async fn freezing(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
+    let (source, at) = (dir.join("ticks"), dir.join("frozen"));
+    std::fs::create_dir_all(&source).expect("a directory");
+    let script = "trap 'exit 4' TERM; : > log; (until [ -e go ]; do echo >> log; done; echo thawed) & echo ready";
+    let script = format!("cd {}; {script}; while :; do sleep 0.05; done", at.display());
+    let workload = with(make, &script, vec![volume(VolumeKind::Bind, &source.display().to_string(), &at, Permission::ReadWrite)]);
+    let (instance, written) = (workload.instance, || std::fs::metadata(source.join("log")).expect("a file").len());
+    launch(runtime, &workload).await;
+    printed(runtime, instance, "ready").await;
+    runtime.freeze(instance).await.expect("freeze");
+    let before = written();
+    runtime.freeze(instance).await.expect("freeze again");
+    // The life of another instance gives the writer time.
+    printed_by(runtime, &make(&["true"])).await;
+    assert_eq!(written(), before);
+    std::fs::write(source.join("go"), "").expect("a file");
+    runtime.thaw(instance).await.expect("thaw");
+    runtime.thaw(instance).await.expect("thaw again");
+    printed(runtime, instance, "thawed").await;
+    runtime.freeze(instance).await.expect("freeze");
+    runtime.stop(instance, Span::seconds(30)).await.expect("stop");
+    assert_eq!(outcome(runtime, instance).await, ExitOutcome::Code(4));
+    runtime.thaw(instance).await.expect("thaw an exited instance");
+    remove_completely(runtime, instance).await;
+    runtime.thaw(instance).await.expect("thaw a missing instance");
 }
 
 fn tail(instance: InstanceId) -> String {

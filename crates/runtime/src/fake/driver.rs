@@ -1,5 +1,7 @@
 //! The runtime operations of the fake runtime.
 
+use std::path::PathBuf;
+
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
@@ -11,7 +13,7 @@ use super::script::{FakeCall, FakeScript, FakeStart};
 use super::{FakeRuntime, World};
 use crate::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, NativeHealth, Observed,
-    Prepared, Runtime, RuntimeError, RuntimeErrorKind, Workload,
+    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
 };
 
 fn not_found(instance: InstanceId) -> RuntimeError {
@@ -80,6 +82,7 @@ impl Runtime for FakeRuntime {
     async fn stop(&self, instance: InstanceId, grace: Span) -> Result<(), RuntimeError> {
         self.enter(FakeCall::Stop(instance, grace))?;
         self.wait(|world| !world.hangs).await;
+        self.world().frozen.remove(&instance);
         let ignores_term = self.world().script(instance).ignores_term;
         let running = |world: &World| matches!(world.observed(instance), Observed::Running { .. });
         if ignores_term && running(&self.world()) {
@@ -135,6 +138,37 @@ impl Runtime for FakeRuntime {
         self.wait(|world| !runs(world)).await;
     }
 
+    async fn volume_folder(&self, volume: &StoredVolume) -> Result<Option<VolumeFolder>, RuntimeError> {
+        self.volumes_dir()?.map_or(Ok(None), |dir| volume.find_dir(&dir)).map_err(|error| RuntimeError::other(error.to_string()))
+    }
+
+    async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
+        let dir = self.volumes_dir()?.ok_or_else(|| RuntimeError::other("the test has set no directory for volumes"))?;
+        volume.create_dir(&dir).map_err(|error| RuntimeError::other(error.to_string()))
+    }
+
+    async fn fetch_image(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        self.enter(FakeCall::FetchImage)?;
+        self.world().next_prepare_error(workload.instance).map_or(Ok(Prepared::default()), Err)
+    }
+
+    async fn freeze(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        self.running(FakeCall::Freeze(instance), instance)?;
+        self.world().frozen.insert(instance);
+        self.wait(|world| !world.script(instance).hold_freeze || world.released.contains(&instance)).await;
+        Ok(())
+    }
+
+    async fn thaw(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        self.enter(FakeCall::Thaw(instance))?;
+        self.world().frozen.remove(&instance);
+        Ok(())
+    }
+
+    async fn delete_volume(&self, volume: &StoredVolume) -> Result<(), RuntimeError> {
+        self.volumes_dir()?.map_or(Ok(()), |dir| volume.delete_dir(&dir)).map_err(|error| RuntimeError::other(error.to_string()))
+    }
+
     fn hints(&self) -> BoxStream<'static, Hint> {
         let hints = stream::unfold(self.hints.subscribe(), |mut hints| async move {
             match hints.recv().await {
@@ -180,6 +214,11 @@ impl Runtime for FakeRuntime {
 }
 
 impl FakeRuntime {
+    fn volumes_dir(&self) -> Result<Option<PathBuf>, RuntimeError> {
+        let world = self.world();
+        world.check_available().map(|()| world.volumes_dir.clone())
+    }
+
     /// The script of a running instance.
     fn running(&self, call: FakeCall, instance: InstanceId) -> Result<FakeScript, RuntimeError> {
         self.enter(call)?;

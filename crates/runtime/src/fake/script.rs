@@ -11,6 +11,8 @@ pub struct FakeScript {
     pub hold_prepare: bool,
     /// `start` waits for [`super::FakeRuntime::release`].
     pub hold_start: bool,
+    /// `freeze` takes effect, and then waits for [`super::FakeRuntime::release`].
+    pub hold_freeze: bool,
     /// Errors for the next calls of `prepare`, one for each call. Later calls succeed.
     pub prepare_errors: Vec<RuntimeError>,
     /// Registry digest for the tag of the image. None: no registry has the image.
@@ -84,4 +86,7 @@ pub enum FakeCall {
     ExecDropped(InstanceId),
     Stats(InstanceId),
     Health(InstanceId),
+    FetchImage,
+    Freeze(InstanceId),
+    Thaw(InstanceId),
 }

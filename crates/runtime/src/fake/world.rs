@@ -1,6 +1,7 @@
 //! State of the fake runtime.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use ring_types::{DeploymentId, ExitOutcome, InstanceId, MountSpec, Permission, Timestamp, VolumeKind};
 
@@ -34,6 +35,8 @@ pub(super) struct World {
     pub(super) storage: BTreeSet<String>,
     /// Named volumes as `NAMESPACE/NAME`.
     pub(super) named_volumes: BTreeSet<String>,
+    pub(super) volumes_dir: Option<PathBuf>,
+    pub(super) frozen: BTreeSet<InstanceId>,
 }
 
 impl World {

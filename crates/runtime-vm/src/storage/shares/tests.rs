@@ -93,6 +93,8 @@ fn volume(kind: VolumeKind, source: &str, destination: &str, permission: Permiss
         permission,
         rollout_on_change: false,
         shared: false,
+        per_replica: false,
+        backup: None,
     }
 }
 

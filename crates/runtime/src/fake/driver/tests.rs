@@ -26,6 +26,7 @@ fn workload() -> Workload {
         data: crate::ExistingData::default(),
         gpus: Vec::new(),
         network: None,
+        hostname: None,
     }
 }
 

@@ -1,0 +1,84 @@
+//! Creates, lists and restores backups.
+
+use std::sync::Arc;
+
+use ring_backup::{Keep, Repository, Target};
+use ring_proto::Wire as _;
+use ring_proto::agent::v1::BackupRepository;
+use ring_proto::agent::v1::volume_stream::{Backup, Restore};
+use ring_runtime::StoredVolume;
+use ring_types::{BackupLocation, BackupMode, BackupPolicy, Retention, StoredBackup, Timestamp, VolumeNote};
+
+use super::job::Job;
+use super::{Result, UNSUPPORTED, dump, folder, pause};
+
+/// A check reads one of this many parts of the stored data.
+const CHECK_PARTS: u32 = 10;
+
+pub(super) fn create(job: &Job, volume: &StoredVolume, request: Backup) -> Result<()> {
+    let policy = BackupPolicy::from_wire(request.policy.ok_or(UNSUPPORTED)?)?;
+    let place = request.repository.ok_or(UNSUPPORTED)?;
+    // A new leader repeats a backup while the thread of the cancelled one may still write.
+    let name = format!("{}/{}", location(&place)?, place.path);
+    let _only_writer = job.wait(job.context.volumes.repositories.get(name).write_owned())?;
+    let (runtime, folder) = job.wait(folder::find(&job.context, volume))??;
+    let mut repository = Repository::open_or_create(&target(&place)?, &place.path, &place.password, Arc::clone(&job.progress))?;
+    let draft = match policy.mode {
+        BackupMode::Live => repository.store_folder(&folder.path, None)?,
+        BackupMode::Pause => {
+            let live = repository.store_folder(&folder.path, None)?;
+            let limit = policy.max_pause.unwrap_or(BackupPolicy::MAX_PAUSE);
+            pause::while_frozen(job, volume, &runtime, limit, || repository.store_folder(&folder.path, Some(&live)))??
+        }
+        BackupMode::Dump => {
+            let session = job.wait(dump::start(job, volume, &*runtime, &request.deployment, policy.command))??;
+            dump::store(job, session, &mut repository)?
+        }
+    };
+    job.note_progress()?;
+    let tags = [format!("mode={}", policy.mode), format!("runtime={}", runtime.kind())];
+    job.note(&note(repository.commit(draft, &tags)?))?;
+    // The check comes first, because an old backup can be the only intact one.
+    match request.check_part {
+        0 => {}
+        part @ 1..=CHECK_PARTS => repository.check(part, CHECK_PARTS)?,
+        _ => repository.check(1, 1)?,
+    }
+    let Retention { last, hourly, daily, weekly, monthly } = policy.keep;
+    repository.forget(Keep { last, hourly, daily, weekly, monthly })?;
+    Ok(())
+}
+
+pub(super) fn restore(job: &Job, volume: &StoredVolume, request: Restore) -> Result<()> {
+    let repository = open(job, &request.repository.ok_or(UNSUPPORTED)?)?;
+    let repository = repository.ok_or("the target has no backup of the volume: choose another target or node")?;
+    repository.restore(&request.backup, &folder::create(job, volume, &request.data.ok_or(UNSUPPORTED)?)?)?;
+    job.note_progress()
+}
+
+pub(super) fn list(job: &Job, place: &BackupRepository) -> Result<()> {
+    let Some(repository) = open(job, place)? else { return Ok(()) };
+    repository.list()?.into_iter().try_for_each(|backup| job.note(&note(backup)))
+}
+
+fn open(job: &Job, place: &BackupRepository) -> Result<Option<Repository>> {
+    Ok(Repository::open(&target(place)?, &place.path, &place.password, Arc::clone(&job.progress))?)
+}
+
+fn location(place: &BackupRepository) -> Result<BackupLocation> {
+    Ok(BackupLocation::from_wire(place.location.clone().ok_or(UNSUPPORTED)?)?)
+}
+
+fn target(place: &BackupRepository) -> Result<Target> {
+    Ok(match location(place)? {
+        BackupLocation::Folder { path } => Target::Folder(path.into()),
+        BackupLocation::Bucket { endpoint, bucket, prefix, region } => {
+            let (access_key, secret_key) = (place.access_key.clone(), place.secret_key.clone());
+            Target::Bucket { endpoint, bucket, prefix, region, access_key, secret_key }
+        }
+    })
+}
+
+fn note(backup: ring_backup::Backup) -> VolumeNote {
+    VolumeNote::Backup(StoredBackup { id: backup.id, time: Timestamp(backup.time_ms), bytes: backup.bytes, tags: backup.tags })
+}

@@ -1,0 +1,104 @@
+//! Stores the output of a command as a backup.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use ring_backup::{Draft, Repository};
+use ring_runtime::{ExecEvent, ExecInput as _, ExecRequest, ExecSession, Runtime, RuntimeErrorKind, StoredVolume};
+use ring_types::BackupPolicy;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::Result;
+use super::job::{Job, POLL_INTERVAL};
+use super::pipe::{self, Feed};
+
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// The last bytes of standard error that stay in memory.
+const KEPT_BYTES: usize = 4096;
+/// The cluster replicates the error and sends it to webhooks, so it contains little output.
+const SHOWN_CHARS: usize = 200;
+
+pub(super) async fn start(
+    job: &Job,
+    volume: &StoredVolume,
+    runtime: &dyn Runtime,
+    deployment: &str,
+    command: Vec<String>,
+) -> Result<ExecSession> {
+    let request = ExecRequest { command, ..ExecRequest::default() };
+    for instance in job.instances.users_of(volume, runtime.kind(), deployment) {
+        let start = async {
+            // The backup of another volume can hold the instance, and engines then reject a command.
+            while job.instances.freeze_state(instance).is_frozen() {
+                sleep(POLL_INTERVAL).await;
+            }
+            runtime.exec(instance, request.clone()).await
+        };
+        match timeout(START_TIMEOUT, start).await.map_err(|_| "the dump command did not start in time: check the instance")? {
+            Ok(session) => return Ok(session),
+            Err(error) if error.kind == RuntimeErrorKind::NotFound => {}
+            Err(error) => return Err(format!("cannot start the dump command: {error}: check the instance").into()),
+        }
+    }
+    Err(format!("no running instance of '{deployment}' mounts the volume: start it, or choose another mode").into())
+}
+
+pub(super) fn store(job: &Job, session: ExecSession, repository: &mut Repository) -> Result<Draft> {
+    let ((mut feed, input), (failed, mut failure)) = (pipe::open(), oneshot::channel());
+    let _command = AbortOnDropHandle::new(job.tokio.spawn(async move {
+        // The feed is dropped after this message, so the cause is known when the upload fails.
+        if let Err(cause) = forward(session, &mut feed).await {
+            let _ = failed.send(cause);
+        }
+    }));
+    let stored = repository.store_stream(BackupPolicy::DUMP_FILE, input);
+    stored.map_err(|error| failure.try_recv().unwrap_or_else(|_| error.to_string()).into())
+}
+
+/// Closes the feed only after a success of the command. If the upload ends first, it has an error of its own.
+async fn forward(mut session: ExecSession, feed: &mut Feed) -> Result<(), String> {
+    let (mut has_output, mut errors) = (false, Vec::new());
+    while let Some(event) = session.events.next().await {
+        match event.map_err(|error| format!("the dump broke off: {error}: start the backup again"))? {
+            ExecEvent::Stdout(bytes) => {
+                has_output |= !bytes.is_empty();
+                if feed.write(bytes).await.is_err() {
+                    return Ok(());
+                }
+            }
+            ExecEvent::Stderr(bytes) => {
+                errors.extend_from_slice(&bytes);
+                errors.drain(..errors.len().saturating_sub(KEPT_BYTES));
+            }
+            ExecEvent::Exited(0) if has_output => return feed.close().await.or(Ok(())),
+            ExecEvent::Exited(code) => {
+                let empty = if code == 0 { " and no output" } else { "" };
+                return Err(format!(
+                    "the dump command exited with code {code}{empty}{}: check backup.command",
+                    last_line(&errors)
+                ));
+            }
+        }
+    }
+    Err("the dump broke off without an exit code: start the backup again".into())
+}
+
+fn last_line(errors: &[u8]) -> String {
+    let text = String::from_utf8_lossy(errors);
+    let Some(line) = text.trim().lines().next_back() else { return String::new() };
+    format!(" ({})", line.trim().replace(char::is_control, " ").chars().take(SHOWN_CHARS).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_shows_one_short_line() {
+        assert_eq!(last_line(b" \n"), "");
+        assert_eq!(last_line(b"first\nno\x1bdatabase\r\n\n"), " (no database)");
+        assert_eq!(last_line("ä".repeat(300).as_bytes()), format!(" ({})", "ä".repeat(200)));
+    }
+}
