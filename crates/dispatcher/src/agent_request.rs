@@ -8,14 +8,13 @@ use std::time::Duration;
 use ring_proto::Wire;
 use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::question::{
-    About, DeleteVolume, Disks, HealthHistory, HostHistory, Ingress, Metrics, PruneImages, Stats, Tunnels,
+    About, Disks, HealthHistory, HostHistory, Ingress, MeasureVolumes, Metrics, PruneImages, Stats, Tunnels,
 };
 use ring_proto::agent::v1::{
     Answer, Disk, HostUsage, InstanceStats, LogPage, LogSearch, LogSelection, LogsDeleted, NodeMetrics, ProbeResult,
-    PruneProgress, Question, StreamEnd, answer,
+    PruneProgress, Question, StreamEnd, VolumeData, VolumeSizes, answer,
 };
 use ring_proto::cluster::v1::AskRequest;
-use ring_state::Volume;
 use ring_types::ingress::IngressStatus;
 use ring_types::network::TunnelStatus;
 use ring_types::{InstanceId, NodeId};
@@ -133,14 +132,20 @@ impl AgentClient {
     ///
     /// # Errors
     /// [`AgentRequestError`] when the node cannot be reached or could not delete all data. The request can be repeated.
-    pub async fn delete_volume(&self, node: NodeId, volume: &Volume) -> Result<(), AgentRequestError> {
-        let volume_id = if volume.stored_by_id { volume.id.to_string() } else { String::new() };
-        let (namespace, name) = (volume.namespace.to_string(), volume.name.to_string());
-        match self.ask(node, String::new(), About::DeleteVolume(DeleteVolume { volume_id, namespace, name })).await {
+    pub async fn delete_volume(&self, node: NodeId, volume: VolumeData) -> Result<(), AgentRequestError> {
+        match self.ask(node, String::new(), About::DeleteVolume(volume)).await {
             Ok(answer::About::VolumeDeleted(_)) => Ok(()),
             // An agent that does not know this request looks for an instance instead.
             Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the sizes that a node knows, by the position of their volumes in the request.
+    pub async fn volume_sizes(&self, node: NodeId, volumes: Vec<VolumeData>) -> Result<VolumeSizes, AgentRequestError> {
+        match self.ask(node, String::new(), About::MeasureVolumes(MeasureVolumes { volumes })).await? {
+            answer::About::VolumeSizes(sizes) => Ok(sizes),
+            _ => Err(unexpected_answer()),
         }
     }
 

@@ -58,7 +58,8 @@ fn add_data(
 
 /// Returns the destinations of the named volumes and host folders that earlier instances have used.
 fn used_data(state: &State, instance: &Instance, deployment: &Deployment) -> Vec<String> {
-    let volumes = state.mounted_volumes(&deployment.spec).filter(|(_, volume)| volume.is_some_and(|volume| volume.used));
+    let volumes =
+        state.slot_mounts(&deployment.spec, instance.slot).filter(|(_, volume)| volume.is_some_and(|volume| volume.used));
     let home = state.folder_home(deployment, instance.slot).filter(|home| home.used);
     let folders = deployment.spec.data_folders().filter(|mount| home.is_some_and(|home| home.folders.contains(&mount.source)));
     volumes.map(|(mount, _)| mount).chain(folders).map(|mount| mount.destination.clone()).collect()
@@ -114,7 +115,15 @@ fn config(state: &State, deployment: &Deployment, mount: &MountSpec, at: impl Fn
 
 /// Returns the ids of local volumes whose data is stored by id. An old agent would use another directory, so its claim fails.
 fn volume_ids(state: &State, instance: &Instance, spec: &Specification) -> Result<BTreeMap<String, String>, String> {
-    let by_id = state.mounted_volumes(spec).filter_map(|(_, volume)| volume);
+    // Without an id, the agent would create an empty volume under the name.
+    let mut own = state.slot_mounts(spec, instance.slot).filter(|(mount, _)| mount.per_replica);
+    if let Some((mount, _)) = own.find(|(_, volume)| volume.is_none_or(|volume| volume.driver != VolumeDriver::Local)) {
+        return Err(format!(
+            "volumes: volume '{}-{}' was deleted, or is not local: see `ring volume list`",
+            mount.source, instance.slot
+        ));
+    }
+    let by_id = state.slot_mounts(spec, instance.slot).filter_map(|(_, volume)| volume);
     let by_id = by_id.filter(|volume| volume.driver == VolumeDriver::Local && volume.stored_by_id);
     let found: BTreeMap<_, _> = by_id.map(|volume| (volume.name.to_string(), volume.id.to_string())).collect();
     let node = state.node(instance.node).filter(|node| !node.stores_volumes_by_id());

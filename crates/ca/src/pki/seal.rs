@@ -97,6 +97,11 @@ impl SecretKey {
         mac.finalize().into_bytes().into()
     }
 
+    /// The password of a repository in a backup target. It needs no state, because it must open backups after the loss of all hosts.
+    pub fn backup_password(&self, repository: &str) -> String {
+        hex::encode(self.derive(&[b"backup", repository.as_bytes()]))
+    }
+
     fn cipher(&self) -> ChaCha20Poly1305 {
         ChaCha20Poly1305::new((&self.0).into())
     }

@@ -124,6 +124,8 @@ impl ControlNodeBuilder {
         let controllers = Controllers::start(store.clone(), received_heartbeats, rekeyer, deliverer, options);
         let certificates = ring_acme::run(store.clone(), self.secret.clone());
         tasks.spawn(run_until_stopped(certificates, stop.clone(), "the ACME client"));
+        let transfers = ring_volumes::Cluster::new(&store, &components.sessions, &components.peers, &self.secret);
+        tasks.spawn(run_until_stopped(ring_volumes::run(transfers), stop.clone(), "the transfers"));
         let words = api_listener.notice(&member);
         tracing::info!(
             member = %member.id, cluster = %self.record.cluster, address = %member.address, %api, scheme = words.scheme,

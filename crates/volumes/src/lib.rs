@@ -1,0 +1,19 @@
+//! Runs moves, backups, restores and scheduled snapshots on the leader. Agents read and write the data, and the state machine
+//! checks each step. `docs/design/0052-transfers.md` gives the reasons.
+
+// The futures of the store and of agent sessions have deeply nested types.
+#![recursion_limit = "256"]
+
+mod backups;
+mod cluster;
+mod leader;
+mod moves;
+mod repository;
+mod run;
+mod snapshots;
+mod stream;
+
+pub use cluster::Cluster;
+pub use leader::{IMPORT_REPORT_INTERVAL, run};
+pub use repository::{BucketKeys, verify_target};
+pub use stream::{new_data, stream_request};
