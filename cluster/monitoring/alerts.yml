@@ -249,6 +249,28 @@ groups:
           summary: The certificate of {{ $labels.host }} has an error.
           next_step: Run `ring certificate list`. It shows the last error and the next step.
 
+      - alert: RingBackupProblem
+        expr: >-
+          max by (job, namespace, volume) (ring_backup_problem
+          and on (job, instance) ring_leader_contact_age_milliseconds < 10000) == 1
+        for: 20m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backups of {{ $labels.namespace }}/{{ $labels.volume }} have failed, are late or cannot run.
+          next_step: Run `ring status`. It shows the cause.
+
+      - alert: RingClusterBackupProblem
+        expr: >-
+          max by (job, target) (ring_cluster_backup_problem
+          and on (job, instance) ring_leader_contact_age_milliseconds < 10000) == 1
+        for: 20m
+        labels:
+          severity: warning
+        annotations:
+          summary: The snapshots of the cluster in {{ $labels.target }} have failed, are late or cannot run.
+          next_step: Run `ring status`. It shows the cause.
+
       - alert: RingWebhookDeadLetters
         expr: >-
           max by (job) (ring_events_by_status{status="dead"}

@@ -99,7 +99,7 @@ codes! {
         "Follow the message.";
     ObjectNotFound = "object.not_found", 404: "The object does not exist. It may have been deleted in the meantime.",
         "List the objects of this type.";
-    ObjectState = "object.state", 409: "The state of the object does not allow this action.", "Check the object, then try again.";
+    ObjectState = "object.state", 409: "The state of the object does not allow this action.", "Correct this cause, then try again.";
     RequestBody = "request.body", 400: "The body is not valid JSON for this path.", "Compare it with `/openapi.json`.";
     RequestHttps = "request.https", 400: "The port uses HTTPS, but the request came as plain HTTP. Its content was sent unencrypted.",
         "Use `https://` in the address. `ring login` shows what else is required. Change a token or password that was sent.";

@@ -4,6 +4,7 @@ mod ignored;
 mod ranges;
 mod round_trip;
 mod routes;
+mod volumes;
 
 use crate::validator;
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use ring_types::{
     Spread, Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, Violation, VolumeDriver, VolumeKind,
 };
 use serde_json::Value;
+use volumes::{DUMP, PAUSE, policy};
 
 fn canary(entry: &ParsedDeployment) -> ring_types::CanaryPolicy {
     entry.spec.update.unwrap().canary.unwrap()
@@ -116,6 +118,20 @@ const ROWS: &[Row] = &[
     ("Mount", "permission", "volumes: [{type: secret, source: a, destination: /b, permission: rw}]", |d| d.spec.volumes[0].permission == Permission::ReadOnly && d.warnings.len() == 1),
     ("Mount", "shared", "volumes: [{type: bind, source: /a, destination: /b}]", |d| !d.spec.volumes[0].shared),
     ("Mount", "shared", "volumes: [{type: bind, source: /a, destination: /b, shared: true}]", |d| d.spec.volumes[0].shared),
+    ("Mount", "per_replica", "replicas: 3, volumes: [{type: volume, source: m, destination: /m, per_replica: true}]", |d| d.spec.volumes[0].per_replica),
+    ("Mount", "backup", "volumes: ['v:/v']", |d| d.spec.volumes[0].backup.is_none() && !d.spec.volumes[0].per_replica),
+    ("Backup", "target", PAUSE, |d| policy(d).target == "s3"),
+    ("Backup", "schedule", PAUSE, |d| policy(d).schedule.as_deref() == Some("@daily")),
+    ("Backup", "timezone", PAUSE, |d| policy(d).timezone.as_deref() == Some("Europe/Paris")),
+    ("Backup", "mode", PAUSE, |d| policy(d).mode.as_str() == "pause"),
+    ("Backup", "max_pause", PAUSE, |d| policy(d).max_pause == Some(Span::seconds(5))),
+    ("Backup", "command", DUMP, |d| policy(d).command == ["pg_dump", "a b"]),
+    ("Backup", "keep", DUMP, |d| policy(d).keep == Default::default()),
+    ("Retention", "last", PAUSE, |d| policy(d).keep.last == 1),
+    ("Retention", "hourly", PAUSE, |d| policy(d).keep.hourly == 2),
+    ("Retention", "daily", PAUSE, |d| policy(d).keep.daily == 3),
+    ("Retention", "weekly", PAUSE, |d| policy(d).keep.weekly == 4),
+    ("Retention", "monthly", PAUSE, |d| policy(d).keep.monthly == 5),
     ("Mount", "on_change", "volumes: [{type: config, source: a, key: k, destination: /b}]", |d| !d.spec.volumes[0].rollout_on_change),
     ("Mount", "on_change", "volumes: [{type: config, source: a, key: k, destination: /b, on_change: ignore}]", |d| !d.spec.volumes[0].rollout_on_change),
     ("Mount", "on_change", "volumes: [{type: config, source: a, key: k, destination: /b, on_change: rollout}]", |d| d.spec.volumes[0].rollout_on_change),
@@ -319,6 +335,8 @@ fn with_stray(section: &Section, field: &str) -> String {
         "Port" => format!("ports: [{{published: 80, target: 80, {field}: 1}}]"),
         "Route" => format!("routes: [{{host: a.test, port: 80, {field}: 1}}]"),
         "Mount" => format!("volumes: [{{type: volume, destination: /d, {field}: 1}}]"),
+        "Backup" => PAUSE.replace("max_pause", field),
+        "Retention" => PAUSE.replace("hourly", field),
         "Resources" => format!("resources: {{{field}: 1}}"),
         "Amounts" => format!("resources: {{limits: {{{field}: 1}}}}"),
         "Health check" => format!("health_checks: [{{type: tcp, port: 1, {field}: 1}}]"),

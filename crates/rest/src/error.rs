@@ -6,7 +6,7 @@ use ring_api::errors::ErrorCode;
 use ring_api::problem::{MEDIA_TYPE, Problem};
 use ring_api::query::QueryError;
 use ring_ca::pki::{IssueError, SealError};
-use ring_state::{AuditRefusal, Explanation, Refusal, RefusalCode};
+use ring_state::{AuditRefusal, Explanation, Refusal, RefusalCode, RefusalReason};
 use ring_store::{MemberError, MissingMember, ProposeError, ReadError};
 use ring_types::{Name, Rule, Violation};
 
@@ -168,16 +168,26 @@ impl From<QueryError> for ApiError {
     }
 }
 
+const fn error_code(code: RefusalCode) -> ErrorCode {
+    match code {
+        RefusalCode::NotFound => ErrorCode::ObjectNotFound,
+        RefusalCode::Conflict | RefusalCode::Stale => ErrorCode::ObjectConflict,
+        RefusalCode::Forbidden => ErrorCode::ObjectForbidden,
+        RefusalCode::LimitReached => ErrorCode::LimitReached,
+        RefusalCode::Invalid => ErrorCode::ObjectState,
+    }
+}
+
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
-        let code = match refusal.code {
-            RefusalCode::NotFound => ErrorCode::ObjectNotFound,
-            RefusalCode::Conflict | RefusalCode::Stale => ErrorCode::ObjectConflict,
-            RefusalCode::Forbidden => ErrorCode::ObjectForbidden,
-            RefusalCode::LimitReached => ErrorCode::LimitReached,
-            RefusalCode::Invalid => ErrorCode::ObjectState,
-        };
-        Self { rejected_by_log: true, ..Self::new(code, refusal.to_string()) }
+        Self { rejected_by_log: true, ..Self::new(error_code(refusal.code), refusal.to_string()) }
+    }
+}
+
+/// A rule of the state machine that a handler has checked in advance.
+impl From<RefusalReason> for ApiError {
+    fn from(reason: RefusalReason) -> Self {
+        Self::new(error_code(reason.code()), reason.to_string())
     }
 }
 

@@ -104,11 +104,15 @@ impl Client {
     /// # Errors
     /// [`ClientError`] if no control node can start the command. After [`ClientError::Broken`], the command may have run.
     pub async fn exec(&self, id: DeploymentId, query: &ExecQuery) -> Result<ExecSession, ClientError> {
+        self.open_session(&format!("/deployments/{id}/exec?{}", query.encode())).await
+    }
+
+    /// Opens a WebSocket of the exec protocol.
+    pub(super) async fn open_session(&self, path: &str) -> Result<ExecSession, ClientError> {
         // HTTP/2 does not support this kind of upgrade.
         let tls = self.tls.config(&[b"http/1.1"])?;
         let http = build_http(http_builder(self.timeouts).http1_only().tls_backend_preconfigured(tls))?;
-        let path = format!("/deployments/{id}/exec?{}", query.encode());
-        let request = Request::new(Method::GET, &path);
+        let request = Request::new(Method::GET, path);
         self.retry(|index| self.start_exec(&http, &request, index)).await
     }
 

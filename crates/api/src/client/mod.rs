@@ -4,6 +4,7 @@
 //! same idempotency key, so that the change is made once.
 
 mod access;
+mod backups;
 mod download;
 mod endpoints;
 mod error;
@@ -25,6 +26,7 @@ mod send;
 mod sse;
 mod stop_start;
 mod tls;
+mod transfers;
 mod volumes;
 mod webhooks;
 

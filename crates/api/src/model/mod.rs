@@ -4,6 +4,7 @@
 mod access;
 mod apply;
 mod audit;
+mod backup;
 mod certificate;
 mod cluster;
 mod deployment;
@@ -29,12 +30,14 @@ mod schedule;
 mod session;
 mod stream;
 mod traffic;
+mod transfer;
 mod volume;
 mod webhook;
 
 pub use access::{ChangePassword, ChangeUser, CreateToken, CreateUser, LoginReply, LoginRequest, Role, Token, UpdateUser, User};
 pub use apply::{Applied, ApplyOutcome, ApplyReply, ApplyRequest, Outdated};
 pub use audit::{AuditEntry, AuditObject, AuditOutcome};
+pub use backup::{Backup, BackupKey, BackupStatus, BackupTarget, ClusterBackup, CreateBackup, CreateBackupTarget, RestoreVolume};
 pub use certificate::{Certificate, CertificateStatus};
 pub use cluster::{
     AuthorityPhase, AuthorityRotation, ClusterStatus, CreateJoinToken, Drain, DrainRequest, JoinRole, JoinToken, Member,
@@ -73,6 +76,7 @@ pub use schedule::{RunOrigin, Schedule, ScheduleRun, StartRun};
 pub use session::{CreateSession, Session, SessionPeer};
 pub use stream::{DeploymentEvent, EventLevel, LogGap, LogGaps, LogItem, LogLine, LogStream};
 pub use traffic::{Canary, CanaryPhase, CanaryVersion, RouteTraffic, Traffic};
+pub use transfer::{MoveVolume, Transfer, VolumeStatus};
 pub use volume::{CreateVolume, Volume};
 pub use webhook::{CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook};
 

@@ -27,6 +27,23 @@ const NUMBERS: &[(&str, &str)] = &[
     ("port.published", "ports: [{published: N, target: 1}]"),
     ("port.target", "ports: [{published: 1, target: N}]"),
     ("restart.max", "restart: {max: N}"),
+    (
+        "retention.daily",
+        "volumes: [{type: volume, source: v, destination: /v, backup: {target: t, mode: live, keep: {daily: N}}}]",
+    ),
+    (
+        "retention.hourly",
+        "volumes: [{type: volume, source: v, destination: /v, backup: {target: t, mode: live, keep: {hourly: N}}}]",
+    ),
+    ("retention.last", "volumes: [{type: volume, source: v, destination: /v, backup: {target: t, mode: live, keep: {last: N}}}]"),
+    (
+        "retention.monthly",
+        "volumes: [{type: volume, source: v, destination: /v, backup: {target: t, mode: live, keep: {monthly: N}}}]",
+    ),
+    (
+        "retention.weekly",
+        "volumes: [{type: volume, source: v, destination: /v, backup: {target: t, mode: live, keep: {weekly: N}}}]",
+    ),
     ("route.listen", "routes: [{protocol: tcp, port: 1, listen: N}]"),
     ("route.port", "routes: [{host: a.test, port: N}]"),
     ("schedule.keep", "kind: job, schedule: {cron: '@daily', keep: N}"),

@@ -26,6 +26,14 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::POST, "/schedules/{id}/run", "schedule.run"),
     (Method::POST, "/schedules/{id}/suspend", "schedule.suspend"),
     (Method::POST, "/schedules/{id}/resume", "schedule.resume"),
+    (Method::POST, "/volumes/transfers/{id}/cancel", "volume.cancel"),
+    (Method::POST, "/volumes/{id}/move", "volume.move"),
+    (Method::GET, "/volumes/{id}/export", "volume.export"),
+    (Method::GET, "/imports/{namespace}/{name}", "volume.import"),
+    (Method::POST, "/backups/{namespace}/{name}/restore", "volume.restore"),
+    (Method::GET, "/backups/{namespace}/{name}/key", "backup.key"),
+    (Method::POST, "/cluster/backup-targets/{name}/resume", "backup-target.resume"),
+    (Method::POST, "/cluster/backup-targets/{name}/snapshots", "cluster.backup"),
     (Method::POST, "/secrets/rotate-key", "data-key.rotate"),
     (Method::POST, "/namespaces/{name}/prune", "namespace.prune"),
     (Method::GET, "/namespaces/{name}/audit", "namespace.audit"),
@@ -53,6 +61,9 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
 
 /// Kinds of objects by path prefix, longest prefix first. Resources name their own actions.
 const KINDS: &[(&str, &str)] = &[
+    ("/cluster/backup-targets", "backup-target"),
+    ("/backups", "backup"),
+    ("/volumes", "volume"),
     ("/cluster/tokens", "join-token"),
     ("/cluster/members", "member"),
     ("/cluster/ca", "authority"),

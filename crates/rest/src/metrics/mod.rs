@@ -2,6 +2,7 @@
 //!
 //! Metrics with names of deployments, nodes or hosts need a token. Only such scrapes send requests to agents.
 
+mod backups;
 mod cluster;
 mod deployments;
 mod ingress;
@@ -109,6 +110,7 @@ async fn collect<T: Send + 'static>(
             deployments::write(&mut table, &state, &access, &totals, &readings, app.store.now());
             ingress::write(&mut table, &state, &access, &readings);
             ingress::write_certificates(&mut table, &certificates);
+            backups::write(&mut table, &state, &access, app.store.now());
         }
         encode(table.into_families())
     });

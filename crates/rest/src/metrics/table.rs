@@ -101,6 +101,11 @@ metrics! {
     RouteDuration = "ring_route_duration_seconds", Histogram, &["node", "route"], "Time until the response header";
     CertificateExpiry = "ring_certificate_expiry_timestamp_seconds", Gauge, &["host"], "End of the validity, as Unix time";
     CertificateFailed = "ring_certificate_failed", Gauge, &["host"], "1 if the certificate has an error or has expired";
+    BackupSuccess = "ring_backup_success_timestamp_seconds", Gauge, &["namespace", "volume"], "End of the last stored backup, as Unix time";
+    BackupProblem = "ring_backup_problem", Gauge, &["namespace", "volume"], "1 if backups have failed, are late or cannot run";
+    ClusterBackupSuccess = "ring_cluster_backup_success_timestamp_seconds", Gauge, &["target"],
+        "End of the last stored snapshot, as Unix time";
+    ClusterBackupProblem = "ring_cluster_backup_problem", Gauge, &["target"], "1 if snapshots have failed, are late or cannot run";
 }
 
 /// All metrics with the samples of one scrape.

@@ -28,7 +28,7 @@ use crate::body::Id;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
-use relay::ExecRelay;
+pub(super) use relay::ExecRelay;
 
 /// Longest program name in the audit log, in characters.
 const PROGRAM: usize = 200;
@@ -88,6 +88,7 @@ async fn exec_in_deployment(
         heartbeats: app.heartbeats.clone(),
         stop: app.stop.clone(),
         output_window: query.window,
+        failure: (ErrorCode::ExecInterrupted, "the command was interrupted".to_owned()),
     };
     Ok(upgrade.on_upgrade(move |socket| relay.run(socket, started)))
 }
@@ -107,6 +108,7 @@ fn start(instance: &Instance, query: &ExecQuery) -> ExecStart {
         stdin: query.stdin,
         terminal: query.terminal.map(|size| TerminalSize { rows: size.rows.into(), columns: size.columns.into() }),
         window: query.window.unwrap_or(WINDOW),
+        volume: None,
     }
 }
 
@@ -137,7 +139,7 @@ fn not_running(deployment: &Deployment, also: Option<String>) -> ApiError {
 }
 
 /// The error of a command that could not start, or whose outcome is unknown.
-fn refused(node: &str, error: AgentRequestError) -> ApiError {
+pub(super) fn refused(node: &str, error: AgentRequestError) -> ApiError {
     let at_node = |code, what: &str| ApiError::new(code, format!("node '{node}': {what}"));
     match error {
         AgentRequestError::NotConnected => {
@@ -150,7 +152,7 @@ fn refused(node: &str, error: AgentRequestError) -> ApiError {
     }
 }
 
-fn not_a_websocket(rejection: &WebSocketUpgradeRejection) -> Response {
+pub(super) fn not_a_websocket(rejection: &WebSocketUpgradeRejection) -> Response {
     let mut response = ApiError::new(ErrorCode::RequestUpgrade, rejection.body_text()).into_response();
     response.headers_mut().insert(header::UPGRADE, HeaderValue::from_static("websocket"));
     response

@@ -94,6 +94,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         schedules::routes(),
         session::routes(),
         snapshot::routes(),
+        volumes::data_routes(),
         stop_start::routes(),
         tokens::routes(),
         users::routes(),

@@ -1,5 +1,12 @@
 //! Requests for volumes.
 
+mod archives;
+mod backups;
+mod destination;
+mod lookup;
+mod targets;
+mod transfers;
+
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, CreateVolume};
 use ring_api::query;
@@ -7,7 +14,8 @@ use ring_ca::ids;
 use ring_dispatcher::AgentRequestError;
 use ring_state::{Command, HostCommand, State, Volume};
 use ring_store::Committed;
-use ring_types::{Name, NodeId, Rule, Violation, VolumeDriver, VolumeId, is_export};
+use ring_types::{Name, Rule, Violation, VolumeDriver, VolumeId, is_export};
+use utoipa_axum::router::UtoipaMethodRouter;
 
 use super::resource::{Change, Served};
 use super::resource_openapi::Descriptions;
@@ -15,6 +23,8 @@ use super::stopping::reject_while_stopping;
 use crate::App;
 use crate::error::{ApiError, Result};
 use crate::state_view::StateView;
+use crate::view::transfer::node_name;
+use lookup::{node, stored_data, subject};
 
 impl Served for model::Volume {
     type Row = Volume;
@@ -89,13 +99,9 @@ impl Served for model::Volume {
     }
 }
 
-fn subject(volume: &Volume) -> String {
-    format!("volume '{}/{}'", volume.namespace, volume.name)
-}
-
-/// A node that has left the cluster has only its id.
-fn node_name(state: &State, node: NodeId) -> String {
-    state.node(node).map_or_else(|| node.to_string(), |node| node.name.to_string())
+/// The routes for the data of volumes.
+pub(super) fn data_routes() -> Vec<UtoipaMethodRouter<App>> {
+    [archives::routes(), backups::routes(), targets::routes(), transfers::routes()].into_iter().flatten().collect()
 }
 
 fn violations(body: &CreateVolume) -> Vec<Violation> {
@@ -122,12 +128,6 @@ fn violations(body: &CreateVolume) -> Vec<Violation> {
     found
 }
 
-fn node(state: &State, reference: &str) -> Result<NodeId> {
-    let found = state.nodes().find(|node| node.name.as_str() == reference || node.id.to_string() == reference);
-    let message = || format!("node '{reference}' does not exist; `ring node list` shows all nodes");
-    found.map(|node| node.id).ok_or_else(|| ApiError::violation("node", "volume.node", Rule::Unknown, message()))
-}
-
 /// Deletes the data of a volume on its node.
 async fn delete_data(app: &App, state: &State, volume: &Volume) -> Result<()> {
     let name = subject(volume);
@@ -142,7 +142,8 @@ async fn delete_data(app: &App, state: &State, volume: &Volume) -> Result<()> {
     }
     reject_while_stopping(&name, state.deployments_mounting(volume))?;
     let Some(node) = volume.node else { return Ok(()) };
-    let response = app.agents.delete_volume(node, volume).await;
+    state.check_no_transfer(&volume.namespace, &volume.name)?;
+    let response = app.agents.delete_volume(node, stored_data(volume)).await;
     response.map_err(|error| {
         let code =
             if matches!(error, AgentRequestError::Refused(_)) { ErrorCode::ObjectConflict } else { ErrorCode::NodeUnreachable };

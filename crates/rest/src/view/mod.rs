@@ -17,6 +17,7 @@ mod placement;
 mod release;
 pub(super) mod release_changes;
 mod traffic;
+pub(crate) mod transfer;
 mod webhook;
 
 pub(super) use access::{account, role_of, token};

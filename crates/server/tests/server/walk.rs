@@ -38,6 +38,9 @@ fn usual(who: &Caller, route: &Route) -> u16 {
         "/deployments/{id}/indexes" => 409,               // It is not a parallel job.
         "/node/get" => 404,                               // This control node is not a node.
         "/tokens/{id}" if who.role != Role::Admin => 404, // The token belongs to an administrator.
+        "/volumes/transfers/{id}" => 404,                 // The id is that of a volume.
+        "/volumes/{id}/export" | "/imports/{namespace}/{name}" => 426,
+        path if path.starts_with("/backups") => 409, // The cluster has no target.
         _ => 200,
     }
 }

@@ -60,6 +60,6 @@ impl FromNode for Dependency {
 }
 
 /// Reads a name for a field that stores a text.
-fn name_as_text(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<String> {
+pub(super) fn name_as_text(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<String> {
     Name::from_node(reader, node, at).map(|name| name.as_str().to_owned())
 }

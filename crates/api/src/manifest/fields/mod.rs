@@ -1,5 +1,6 @@
 //! The tables of all fields, each beside the code for its special values. A table uses only the tables of its own fields.
 
+mod backup;
 mod command;
 mod config;
 mod container;

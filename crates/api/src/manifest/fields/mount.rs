@@ -1,8 +1,9 @@
 //! Mounts of a deployment.
 
-use ring_types::{MountSpec, Permission, Rule, VolumeDriver, VolumeKind};
+use ring_types::{BackupPolicy, MountSpec, Permission, Rule, VolumeDriver, VolumeKind};
 use serde_json::Value as Json;
 
+use super::backup::BACKUP;
 use crate::manifest::syntax::{Node, truncate};
 use crate::manifest::table::Shape::{Boolean, Words};
 use crate::manifest::table::shape::{ABSOLUTE_PATH, TEXT};
@@ -20,10 +21,12 @@ pub(crate) struct MountFields {
     /// True for `rollout`.
     on_change: bool,
     shared: bool,
+    per_replica: bool,
+    backup: Option<BackupPolicy>,
 }
 
 table! {
-    MOUNT: MountFields = MountFields { kind, source, destination, key, driver, permission, on_change, shared },
+    MOUNT: MountFields = MountFields { kind, source, destination, key, driver, permission, on_change, shared, per_replica, backup },
     "Mount",
     "A file or directory in the instance. Each mount of a deployment needs its own destination. The short form is \
      `SOURCE:DESTINATION`, with `:ro` for read-only access. An absolute source is a path of the node. `ring apply` uploads a \
@@ -45,6 +48,10 @@ table! {
     "shared": Boolean, "`false`",
         "Only for `bind`. All nodes share this folder, and several versions may write to it. Otherwise a slot with a writable \
          folder stays on its node, and an update stops its old instance first.", shared, write unless_default, since SharedMounts;
+    "per_replica": Boolean, "`false`",
+        "Only for a named local `volume` of a worker. Slot N mounts its own volume `SOURCE-N`, and has the host name `NAME-N`.",
+        per_replica, write unless_default, since ReplicaVolumes;
+    "backup": BACKUP.shape(), "none", "Only for a named local `volume`. A change replaces no instance.", backup, since Backups;
 }
 
 impl FromNode for MountSpec {
@@ -77,16 +84,39 @@ impl FromNode for MountSpec {
             reader.fail(&at, node.line, Rule::NotOfType, message);
         }
         let permission = if read_only { Permission::ReadOnly } else { read.permission.unwrap_or_default() };
-        let MountFields { source, destination, key, driver, on_change, shared, .. } = read;
-        Some(Self { kind, source, destination, key, driver, permission, rollout_on_change: on_change, shared })
+        let MountFields { source, destination, key, driver, on_change, shared, per_replica, backup, .. } = read;
+        let backup = backup.map(Box::new);
+        Some(Self {
+            kind,
+            source,
+            destination,
+            key,
+            driver,
+            permission,
+            rollout_on_change: on_change,
+            shared,
+            per_replica,
+            backup,
+        })
     }
 }
 
 impl ToJson for MountSpec {
     fn to_json(&self) -> Json {
-        let Self { kind, source, destination, key, driver, permission, rollout_on_change: on_change, shared } = self.clone();
-        MountFields { kind: Some(kind), source, destination, key, driver, permission: Some(permission), on_change, shared }
-            .to_json()
+        let Self {
+            kind,
+            source,
+            destination,
+            key,
+            driver,
+            permission,
+            rollout_on_change: on_change,
+            shared,
+            per_replica,
+            backup,
+        } = self.clone();
+        let (kind, permission, backup) = (Some(kind), Some(permission), backup.map(|policy| *policy));
+        MountFields { kind, source, destination, key, driver, permission, on_change, shared, per_replica, backup }.to_json()
     }
 }
 

@@ -1,8 +1,8 @@
 //! The top level of a manifest, and the list of all tables.
 
 use super::{
-    config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, logs, mount, network,
-    placement, release, route,
+    backup, config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, logs, mount,
+    network, placement, release, route,
 };
 use crate::manifest::entries::ParsedManifest;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
@@ -44,6 +44,8 @@ sections!(
     network::PORT,
     route::ROUTE,
     mount::MOUNT,
+    backup::BACKUP,
+    backup::RETENTION,
     placement::RESOURCES,
     placement::AMOUNTS,
     health_check::HEALTH_CHECK,

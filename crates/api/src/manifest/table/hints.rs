@@ -5,6 +5,9 @@ use crate::manifest::syntax::{Entry, Node, Value};
 /// The replacement of an unknown field, if there is one. `section` is the title of its map.
 pub(crate) fn next_step(section: &str, entry: &Entry) -> Option<String> {
     let next = match (section, entry.key.as_str()) {
+        ("Manifest", "volumes") => "a mount creates its volume: remove the field, and write backup in the mount for backups",
+        ("Deployment", "backup" | "backups") => "write backup in the mount of the volume, below volumes",
+        ("Deployment", "volumeClaimTemplates") => "write per_replica: true in the mount of the volume",
         ("Deployment", "secrets") => return Some(secrets(&entry.value)),
         ("Deployment", "cron" | "crons" | "periodic") => "write schedule: \"30 2 * * *\" in a deployment with kind: job",
         ("Deployment", "timezone" | "timeZone") => "write timezone in schedule, or set TZ in environment",

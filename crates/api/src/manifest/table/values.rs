@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use ring_types::{
-    CheckAction, Constraint, Cpu, DependencyCondition, ErrorRate, Kind, Memory, Name, NetworkMode, OnNodeLoss, OnReleaseFailure,
-    Overlap, Permission, Protocol, PullPolicy, RuntimeKind, Span, Spread, UpdateOrder, UpdateParallelism, VolumeDriver,
-    VolumeKind,
+    BackupMode, CheckAction, Constraint, Cpu, DependencyCondition, ErrorRate, Kind, Memory, Name, NetworkMode, OnNodeLoss,
+    OnReleaseFailure, Overlap, Permission, Protocol, PullPolicy, RuntimeKind, Span, Spread, UpdateOrder, UpdateParallelism,
+    VolumeDriver, VolumeKind,
 };
 use serde_json::Value as Json;
 
@@ -109,6 +109,7 @@ macro_rules! parsed {
 }
 
 parsed!(
+    BackupMode,
     CheckAction,
     Constraint,
     Cpu,

@@ -27,13 +27,15 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 const CONFIRM_AFTER: u32 = 8;
 
 /// A running command and everything it depends on.
-pub(super) struct ExecRelay {
-    pub(super) running: RunningExec,
-    pub(super) authorization: StreamAuthorization,
-    pub(super) heartbeats: HeartbeatForwarder,
-    pub(super) stop: CancellationToken,
+pub(in crate::routes) struct ExecRelay {
+    pub(in crate::routes) running: RunningExec,
+    pub(in crate::routes) authorization: StreamAuthorization,
+    pub(in crate::routes) heartbeats: HeartbeatForwarder,
+    pub(in crate::routes) stop: CancellationToken,
     /// Highest number of unconfirmed output messages. `None` for a client without a window.
-    pub(super) output_window: Option<u32>,
+    pub(in crate::routes) output_window: Option<u32>,
+    /// The code for a failure that the node reports, and the beginning of the message about each failure.
+    pub(in crate::routes) failure: (ErrorCode, String),
 }
 
 /// The reason for the end of an exec session.
@@ -42,6 +44,8 @@ enum ExecEnd {
     Final(Control),
     /// The client is disconnected.
     Disconnected,
+    /// The node has failed, or the connection to it.
+    Interrupted(AgentRequestError),
 }
 
 impl From<ApiError> for ExecEnd {
@@ -60,9 +64,26 @@ struct FlowControl {
 
 impl ExecRelay {
     /// Relays messages until one side ends. Then the agent stops the command if it still runs.
-    pub(super) async fn run(self, socket: WebSocket, started: Started) {
-        let Self { running: RunningExec { events, input, input_window }, authorization, heartbeats, stop, output_window: takes } =
-            self;
+    pub(in crate::routes) async fn run(self, socket: WebSocket, started: Started) {
+        self.run_with(socket, started, std::future::pending(), std::future::ready).await;
+    }
+
+    /// `abort` ends the session early. `finish` gets the last message, or None without a client, and can replace it.
+    pub(in crate::routes) async fn run_with<F: Future<Output = Option<Control>>>(
+        self,
+        socket: WebSocket,
+        started: Started,
+        abort: impl Future<Output = ApiError>,
+        finish: impl FnOnce(Option<Control>) -> F,
+    ) {
+        let Self {
+            running: RunningExec { events, input, input_window },
+            authorization,
+            heartbeats,
+            stop,
+            output_window: takes,
+            failure,
+        } = self;
         let counts = FlowControl { input: AtomicU32::new(input_window), output: AtomicU32::new(0) };
         let (mut sink, mut stream) = socket.split();
         let end = tokio::select! {
@@ -70,6 +91,7 @@ impl ExecRelay {
             biased;
             () = stop.cancelled() => ApiError::new(ErrorCode::ServerStopping, "this control node is stopping").into(),
             error = authorization.wait_revoked() => error.into(),
+            error = abort => error.into(),
             () = heartbeats.wait_leader_lost() => {
                 ApiError::new(ErrorCode::NoLeader, "this control node has lost contact with the leader").into()
             }
@@ -78,7 +100,12 @@ impl ExecRelay {
         };
         // The agent stops the command when the input is dropped.
         drop(input);
-        if let ExecEnd::Final(last) = end {
+        let last = match end {
+            ExecEnd::Final(last) => Some(last),
+            ExecEnd::Interrupted(error) => Some(Control::Error(interrupted(&failure, error).into_problem())),
+            ExecEnd::Disconnected => None,
+        };
+        if let Some(last) = finish(last).await {
             let _ = timeout(CLOSE_TIMEOUT, close(sink, stream, last)).await;
         }
     }
@@ -118,7 +145,7 @@ async fn send_output(
         if forwarded >= CONFIRM_AFTER
             && let Err(error) = input.acknowledge(std::mem::take(&mut forwarded)).await
         {
-            return interrupted(error);
+            return ExecEnd::Interrupted(error);
         }
         let next = tokio::select! {
             event = events.next() => next_message(event, counts),
@@ -133,7 +160,7 @@ async fn send_output(
 
 fn next_message(event: Option<Result<Output, AgentRequestError>>, counts: &FlowControl) -> Result<Message, ExecEnd> {
     let missing_exit = || AgentRequestError::Interrupted("its node did not report the exit code".to_owned());
-    to_message(event.unwrap_or_else(|| Err(missing_exit())).map_err(interrupted)?, counts)
+    to_message(event.unwrap_or_else(|| Err(missing_exit())).map_err(ExecEnd::Interrupted)?, counts)
 }
 
 /// The message for an event. An exit code ends the session.
@@ -150,7 +177,9 @@ fn to_message(event: Output, counts: &FlowControl) -> Result<Message, ExecEnd> {
             Ok(binary(Frame::Control(Control::Taken(messages))))
         }
         Output::ExitCode(code) => Err(ExecEnd::Final(Control::ExitCode(code))),
-        Output::Started(_) => Err(interrupted(AgentRequestError::Refused("its agent reported the start twice".to_owned()))),
+        Output::Started(_) => {
+            Err(ExecEnd::Interrupted(AgentRequestError::Refused("its agent reported the start twice".to_owned())))
+        }
     }
 }
 
@@ -192,7 +221,7 @@ async fn handle_frame(frame: Frame, input: &ExecSender, counts: &FlowControl, co
         }
         _ => return Err(protocol_error("a message that only the server may send, or a confirmation without a window")),
     };
-    given.map_err(interrupted)
+    given.map_err(ExecEnd::Interrupted)
 }
 
 /// Subtracts `messages`, or returns `None` if the counter is too small.
@@ -205,11 +234,11 @@ fn protocol_error(what: &str) -> ExecEnd {
 }
 
 /// The final message after an error of the agent or its session.
-fn interrupted(error: AgentRequestError) -> ExecEnd {
+fn interrupted((reported, failure): &(ErrorCode, String), error: AgentRequestError) -> ApiError {
     let (code, what) = match error {
         AgentRequestError::NotFound => (ErrorCode::InstanceNotRunning, "the instance ended".to_owned()),
-        AgentRequestError::Refused(reason) => (ErrorCode::ExecInterrupted, reason),
+        AgentRequestError::Refused(reason) => (*reported, reason),
         other => (ErrorCode::ExecInterrupted, other.to_string()),
     };
-    ApiError::new(code, format!("the command was interrupted: {what}")).into()
+    ApiError::new(code, format!("{failure}: {what}"))
 }

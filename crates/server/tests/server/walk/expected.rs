@@ -70,6 +70,11 @@ impl AccessRule {
             // Releases, canaries and the requests of routes describe deployments.
             _ if path.starts_with("/releases") => may("deployments", method != "GET"),
             ("GET", "/canaries" | "/ingress/traffic") => may("deployments", false),
+            // The handlers of these WebSockets also require `deployments:write`.
+            ("GET", "/volumes/{id}/export" | "/imports/{namespace}/{name}") => may("volumes", true),
+            // The password also opens the backups of a deleted namespace with the same name.
+            ("GET", "/backups/{namespace}/{name}/key") => may("cluster", true),
+            _ if path.starts_with("/backups") => may("volumes", method != "GET"),
             // A schedule is a deployment.
             _ if path.starts_with("/schedules") => may("deployments", method != "GET"),
             _ => may(path.split('/').nth(1).unwrap_or_default(), method != "GET"),
