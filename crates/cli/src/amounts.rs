@@ -10,6 +10,11 @@ pub(crate) fn format_bytes(bytes: u64) -> String {
     unit.map_or_else(|| bytes.to_string(), |(name, scale)| format!("{}.{}{name}", bytes / scale, bytes % scale * 10 / scale))
 }
 
+/// As [`format_bytes`], for a sentence, in which a bare number would have no meaning.
+pub(crate) fn format_size(bytes: u64) -> String {
+    format!("{}B", format_bytes(bytes))
+}
+
 /// Formats an amount of memory so that a manifest reads the same bytes, with the largest unit that needs no fraction. The API
 /// writes only whole binary units, so `500M` and `0.1Gi` arrive as bytes. A text that is no amount stays unchanged.
 pub(crate) fn exact_memory(text: &str) -> String {

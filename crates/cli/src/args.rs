@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
-    apply, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, ingress, init,
-    login, namespace, namespaced, network, node, release, resource, route, run, schedule, schema, snapshot, token, user, webhook,
+    apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor,
+    ingress, init, login, namespace, namespaced, network, node, release, resource, route, run, schedule, schema, snapshot, token,
+    user, webhook,
 };
 use crate::completion::{NamesOf, names};
 use crate::env::env_var;
@@ -134,6 +135,9 @@ pub(crate) enum Command {
     Schedule(schedule::ScheduleCommand),
     #[command(flatten)]
     Resource(resource::ResourceGroup),
+    /// Back up volumes and the cluster to buckets or folders
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
     /// Manage namespaces
     #[command(subcommand)]
     Namespace(namespace::NamespaceCommand),

@@ -221,6 +221,15 @@ exits! {
 }
 
 impl CliError {
+    pub(crate) fn failed(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self::Failed { message: message.into(), details: Vec::new(), hint: Some(hint.into()) }
+    }
+
+    /// The end of a wait, for an operation with next steps of its own.
+    pub(crate) fn wait_ended(exit: Exit, message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self::WaitFailed { message: message.into(), details: Vec::new(), hint: Some(hint.into()), exit }
+    }
+
     pub(crate) fn exit(&self) -> Exit {
         match self {
             Self::Api(error) => api_exit(error),

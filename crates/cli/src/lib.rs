@@ -6,6 +6,7 @@
 
 mod amounts;
 mod args;
+mod backup_location;
 mod commands;
 mod completion;
 mod config;
@@ -39,6 +40,7 @@ use std::process::ExitCode;
 
 use args::CommandKind;
 
+pub use backup_location::{BucketKeys, LocationArgs};
 pub use error::{CliError, Exit};
 pub use host_checks::{Finding, HostChecks};
 pub use node::{

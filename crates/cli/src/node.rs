@@ -5,11 +5,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use ring_config::{ConfigFile, Paths};
 use ring_types::network::AddressPlan;
 use serde::Serialize;
 
+use crate::backup_location::LocationArgs;
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::globals::Globals;
@@ -242,9 +243,16 @@ pub struct SnapshotInspect {
 
 /// `ring cluster snapshot restore`
 #[derive(Clone, Debug, Args)]
+#[command(group = ArgGroup::new("source").required(true).args(["file", "path", "endpoint"]))]
 pub struct SnapshotRestore {
     /// Snapshot file
-    pub file: PathBuf,
+    #[arg(conflicts_with_all = ["bucket", "prefix", "region", "credentials_file", "backup"])]
+    pub file: Option<PathBuf>,
+    #[command(flatten)]
+    pub location: LocationArgs,
+    /// Id of a snapshot in the folder or bucket, or a unique prefix of the id [default: the newest snapshot]
+    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    pub backup: Option<String>,
     /// Address at which other hosts reach this host (default port: 3031)
     #[arg(long, value_name = "IP[:PORT]", value_parser = cluster_address)]
     pub advertise: SocketAddr,

@@ -30,6 +30,11 @@ impl Signals {
         })
     }
 
+    /// Waits for a signal that stops the process.
+    pub(crate) async fn stop(&mut self) {
+        while let SignalEvent::Resized = self.next().await {}
+    }
+
     /// Waits for the next signal.
     pub(crate) async fn next(&mut self) -> SignalEvent {
         let kind = tokio::select! {

@@ -20,4 +20,5 @@ mod resources;
 mod short_commands;
 mod support;
 mod updates;
+mod volumes;
 mod waits;

@@ -1,14 +1,17 @@
 //! `ring node drain`: moves all instances off a node.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 use clap::Args;
 use ring_api::client::Client;
 use ring_api::model::{DrainRequest, Node, NodeData, NodeDetails, NodePatch};
 use ring_types::{NodeStatus, Span};
 
+use super::drain_volumes::move_all;
 use super::node_info::{find, problem_lines};
 use super::poll::poll;
+use super::transfer_wait::{interruptible, time_left};
 use crate::amounts::counted;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
@@ -27,6 +30,12 @@ pub(crate) struct Drain {
     /// Stop all instances now
     #[arg(long, conflicts_with = "deadline")]
     now: bool,
+    /// First move each named volume to another node, with its instances; if a move fails, the drain does not start
+    #[arg(long, conflicts_with = "detach")]
+    move_volumes: bool,
+    /// Give up a move that stops its instances for longer [default: 2m]
+    #[arg(long, value_name = "DURATION", requires = "move_volumes", conflicts_with = "detach")]
+    max_downtime: Option<Span>,
     /// Do not wait for completion
     #[arg(long)]
     detach: bool,
@@ -38,6 +47,13 @@ pub(crate) struct Drain {
 /// Drains a node and waits for completion.
 pub(crate) async fn run(client: &Client, args: Drain) -> Result<Reply, CliError> {
     let node = find(client, &args.node).await?;
+    let mut limit = args.timeout;
+    if args.move_volumes {
+        let begin = Instant::now();
+        let moved = interruptible(move_all(client, node.id, args.max_downtime, limit)).await;
+        moved.inspect_err(|_| print_note(&format!("node {} is not drained; the same command continues the moves", node.name)))?;
+        limit = time_left(limit, begin);
+    }
     let deadline = if args.now { Span::ZERO } else { args.deadline };
     let patch = NodePatch { drain: Some(DrainRequest { deadline: Some(deadline) }), ..NodePatch::default() };
     let details = client.patch_node_details(node.id, &patch).await?.object;
@@ -51,7 +67,7 @@ pub(crate) async fn run(client: &Client, args: Drain) -> Result<Reply, CliError>
     let (id, name) = (node.id, node.name);
     let mut last = String::new();
     let done = poll(
-        args.timeout,
+        limit,
         async || client.node_details(id).await,
         |details, display| {
             let Some(drain) = details.node.drain else {
@@ -96,6 +112,9 @@ fn obstacles(details: &NodeDetails, deadline: Span) -> Vec<String> {
         let mut text = vec![format!("some instances cannot move, because their data is only on node {name}:")];
         text.extend(used.iter().map(|data| format!("  {}", data.description)));
         text.push(format!("They stop {when}, and then wait for this node. They continue after: ring node uncordon {name}"));
+        if used.iter().any(|data| data.slot.is_none()) {
+            text.push(format!("To move named volumes with their instances, run: ring node drain {name} --move-volumes"));
+        }
         text.push("To start them on another node without their data, run after they have stopped:".to_owned());
         text.extend(empty_start_commands(&details.data).iter().map(|command| format!("  {command}")));
         lines.push(text.join("\n"));

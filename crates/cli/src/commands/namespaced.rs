@@ -43,6 +43,10 @@ impl List {
         !self.output.watch && matches!(self.output.format(), Format::Table | Format::Wide)
     }
 
+    pub(super) fn shows_only_names(&self) -> bool {
+        self.output.format() == Format::Name
+    }
+
     /// Shows the objects of one or all namespaces. If there are none, a warning names a namespace that does not exist.
     pub(super) async fn show<T: Row + 'static>(
         self,

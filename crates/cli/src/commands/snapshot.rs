@@ -1,14 +1,13 @@
 //! `ring cluster snapshot save`: downloads a snapshot and verifies its checksum.
 
-use std::fs::{self, File, OpenOptions};
 use std::io::{self, IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
 use sha2::{Digest, Sha256};
 
+use super::partial_file::PartialFile;
 use crate::error::CliError;
 use crate::node::{SnapshotInspect, SnapshotRestore};
 use crate::output::{DownloadProgress, Reply};
@@ -33,6 +32,9 @@ pub(crate) enum SnapshotCommand {
     /// This host must not belong to a cluster yet. The restored cluster has a new generation and rejects the control nodes of the
     /// previous one, which then stop. Nodes that can reach this host at a known address reconnect with their running instances.
     /// Start the control node with `ring server start`.
+    ///
+    /// The snapshot is a file, or comes from the folder or bucket in which `ring backup cluster` has stored it. Both need the
+    /// secret key of the original cluster, in RING_SECRET_KEY or the file secret-key.
     Restore(SnapshotRestore),
 }
 
@@ -115,43 +117,6 @@ impl ChecksumVerifier {
     }
 }
 
-/// A temporary file next to its target, which only its owner can read. It is deleted unless it becomes the target.
-struct PartialFile {
-    file: File,
-    path: Option<PathBuf>,
-}
-
-impl PartialFile {
-    fn create(target: &Path) -> io::Result<Self> {
-        let name = target.file_name().ok_or_else(|| io::Error::other("the path has no file name"))?;
-        let mut part = std::ffi::OsString::from(".");
-        part.push(name);
-        part.push(format!(".{}.part", std::process::id()));
-        let path = target.with_file_name(part);
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-        Ok(Self { file, path: Some(path) })
-    }
-
-    fn persist(mut self, target: &Path) -> io::Result<()> {
-        self.file.sync_all()?;
-        if let Some(path) = &self.path {
-            fs::rename(path, target)?;
-        }
-        self.path = None;
-        let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        File::open(folder)?.sync_all()
-    }
-}
-
-impl Drop for PartialFile {
-    fn drop(&mut self) {
-        if let Some(path) = &self.path {
-            // An incomplete file has no use, and its error is already reported.
-            drop(fs::remove_file(path));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -181,19 +146,5 @@ mod tests {
             bad[at] ^= 1;
             assert_eq!(sum_of(&bad, 64), None, "byte {at}");
         }
-    }
-
-    #[test]
-    fn an_incomplete_snapshot_leaves_no_file() {
-        let dir = tempfile::tempdir().unwrap();
-        let target = dir.path().join("backup");
-        fs::write(&target, "before").unwrap();
-        drop(PartialFile::create(&target).unwrap());
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
-        let part = PartialFile::create(&target).unwrap();
-        (&part.file).write_all(b"whole").unwrap();
-        part.persist(&target).unwrap();
-        assert_eq!(fs::read_to_string(&target).unwrap(), "whole");
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 }

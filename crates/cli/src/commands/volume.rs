@@ -1,22 +1,29 @@
 //! `ring volume`: volumes and their data.
 
+mod export;
+mod import;
+mod restore;
+mod show;
+mod transfers;
+
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
 use ring_api::model::{CreateVolume, Deployment, Volume};
-use ring_types::VolumeDriver;
+use ring_types::{Name, VolumeDriver};
 
 use super::namespaced::List;
-use super::resource::{Delete, Inspect, Managed, StopTimeout, list};
+use super::resource::{Delete, Inspect, Managed, StopTimeout};
+use super::volume_name::VolumeArg;
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
-use crate::output::{Cell, Reply, Row, print_note};
+use crate::output::{Reply, print_note};
 use crate::resolve::Named;
 use crate::value_parsers::key_value;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VolumeCommand {
-    /// List volumes and the location of their data
+    /// List volumes with their location, size and last backup
     #[command(visible_alias = "ls")]
     List(List),
     /// Show a volume
@@ -25,6 +32,31 @@ pub(crate) enum VolumeCommand {
     Create(Create),
     /// Delete a volume; without --delete-data, its data remains on the node or file server
     Delete(DeleteVolume),
+    /// Save the files of a volume as a tar archive on this computer
+    ///
+    /// The instances keep running. For a consistent copy of a database, stop it first with `ring stop`, or use a backup with the
+    /// mode pause.
+    Export(export::Export),
+    /// Create a volume from a tar archive on this computer
+    ///
+    /// The volume must be new or never used, so an import overwrites no data. The volume gets the files only if the whole
+    /// archive arrives.
+    Import(import::Import),
+    /// Move a volume and its instances to another node
+    ///
+    /// ring copies the data while the instances run, and stops them only for the last changes. Volumes that instances mount
+    /// together move together. After a failure, the instances continue on the old node. After a success, that node keeps its copy
+    /// for 24 hours.
+    Move(transfers::Move),
+    /// Restore a volume from a backup, and keep its current data
+    ///
+    /// ring stops the instances that mount the volume, and starts them on the restored data. The former data stays as another
+    /// volume. With --to, the backup becomes a new volume, and no instance stops.
+    Restore(restore::Restore),
+    /// List running and recent moves, imports, backups and restores
+    Transfers(List),
+    /// Cancel the running move, import, backup or restore of a volume
+    Cancel(VolumeArg),
 }
 
 #[derive(Debug, Args)]
@@ -63,48 +95,25 @@ pub(crate) struct DeleteVolume {
 impl Managed for Volume {
     type Command = VolumeCommand;
 
-    const ABOUT: &'static str = "Manage volumes";
+    const ABOUT: &'static str = "Manage volumes: list, move, restore, export, import";
     const USES: &'static str = "mounts";
 
     async fn run(context: &Context, command: VolumeCommand) -> Result<Reply, CliError> {
         let client = context.client()?;
         match command {
-            VolumeCommand::List(args) => list::<Self>(&client, args).await,
-            VolumeCommand::Inspect(args) => args.run(&client).await,
+            VolumeCommand::List(args) => show::list(&client, args).await,
+            VolumeCommand::Inspect(args) => show::inspect(&client, args).await,
+            VolumeCommand::Export(args) => export::run(&client, args).await,
+            VolumeCommand::Import(args) => import::run(&client, args).await,
+            VolumeCommand::Move(args) => transfers::start_move(&client, args).await,
+            VolumeCommand::Restore(args) => restore::run(&client, args).await,
+            VolumeCommand::Transfers(args) => args.show(&client, async |namespace| client.transfers(namespace).await).await,
+            VolumeCommand::Cancel(args) => transfers::cancel(&client, args).await,
             VolumeCommand::Create(args) => create(context, &client, args).await,
             VolumeCommand::Delete(args) => {
                 args.common.run_with(&client, async |volume| delete(&client, &args, volume).await).await
             }
         }
-    }
-}
-
-impl Row for Volume {
-    const COLUMNS: &'static [(&'static str, bool)] = &[
-        ("Id", false),
-        ("Created", false),
-        ("Namespace", false),
-        ("Name", false),
-        ("Driver", false),
-        ("Data on", false),
-        ("Used by", false),
-        ("Updated", true),
-        ("Labels", true),
-    ];
-
-    fn cells(&self) -> Vec<Cell> {
-        let labels: Vec<_> = self.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        vec![
-            Cell::id(self.id),
-            Cell::time(self.created_at),
-            self.namespace.as_str().into(),
-            self.name.as_str().into(),
-            self.driver.as_str().into(),
-            self.source.as_deref().or(self.node.as_deref()).unwrap_or_default().into(),
-            self.used_by.join(",").into(),
-            Cell::time(self.updated_at),
-            labels.join(",").into(),
-        ]
     }
 }
 
@@ -138,7 +147,10 @@ async fn delete(client: &Client, args: &DeleteVolume, volume: &Volume) -> Result
 
 /// A deleted deployment keeps its record for a moment after its last instance, but no longer blocks the volume.
 fn is_in_use_by(volume: &Volume, deployment: &Deployment) -> bool {
-    let mounts = deployment.volumes.iter().any(|mount| mount.object().is_some_and(|name| name.as_str() == volume.name));
+    // The mounts of a reply have no `per_replica`, so only `used_by` shows that `SOURCE-N` belongs to a slot.
+    let source = volume.name.rsplit_once('-').filter(|_| volume.used_by.contains(&deployment.name)).map(|(source, _)| source);
+    let is_source = |name: Name| name.as_str() == volume.name || Some(name.as_str()) == source;
+    let mounts = deployment.volumes.iter().any(|mount| mount.object().is_some_and(is_source));
     mounts && deployment.instances.iter().any(|instance| instance.status.is_live())
 }
 

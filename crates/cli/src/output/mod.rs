@@ -10,6 +10,7 @@ mod reply;
 mod table_width;
 #[cfg(test)]
 mod tests;
+mod transfer_progress;
 mod view;
 
 pub(crate) use cell::Cell;
@@ -20,4 +21,5 @@ pub use print::{print_data, print_error_message, print_note, stderr_has_colour};
 pub(crate) use print::{print_error, print_remote_output, print_usage, print_warning, stdout_info};
 pub(crate) use progress_display::ProgressDisplay;
 pub(crate) use reply::{Reply, print_reply};
+pub(crate) use transfer_progress::TransferProgress;
 pub(crate) use view::{ListView, ObjectView, Row, TerminalInfo, View};

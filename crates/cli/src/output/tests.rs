@@ -3,13 +3,14 @@
 use ring_api::manifest::Node as Tree;
 use ring_api::model::{
     ClusterStatus, Config, Delivery, DeploymentEvent, HealthCheckResult, JoinToken, Member, Namespace, Secret, Token, User,
-    Volume, Webhook,
+    Webhook,
 };
 use serde::de::DeserializeOwned;
 
 use super::{ListView, ObjectView, Row, TerminalInfo, View};
 use crate::commands::fixtures::{job, worker};
 use crate::format::Format;
+use crate::rows::VolumeRow;
 
 fn from_yaml<T: DeserializeOwned>(yaml: &str) -> T {
     serde_json::from_value(Tree::from_yaml(yaml).unwrap().to_json()).unwrap()
@@ -148,10 +149,10 @@ fn small_objects() {
         )),
         table_and_wide::<Secret>(&of("namespace: production, name: database-url")),
         table_and_wide::<Config>(&of("namespace: production, name: nginx, data: {nginx.conf: x, mime.types: y}")),
-        table_and_wide::<Volume>(&of(
+        table_and_wide::<VolumeRow>(&of(
             "namespace: production, name: data, driver: local, node: node-2, used_by: [db], labels: {team: a}",
         )),
-        table_and_wide::<Volume>(&of("namespace: production, name: films, driver: nfs, source: 'files:/films'")),
+        table_and_wide::<VolumeRow>(&of("namespace: production, name: films, driver: nfs, source: 'files:/films'")),
         table_and_wide::<User>(&of("username: admin, role: admin")),
         table_and_wide::<Token>(&of("name: ci, user: admin, scopes: ['deployments:write'], namespaces: [production]")),
         table_and_wide::<JoinToken>(&of("role: agent, uses_left: 2")),

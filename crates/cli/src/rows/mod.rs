@@ -2,6 +2,7 @@
 
 mod access;
 mod audit;
+mod backup;
 mod canary;
 mod cluster;
 mod deployment;
@@ -14,11 +15,14 @@ mod node_details;
 mod objects;
 mod rebalance;
 mod release;
+mod volume;
 mod webhook;
 
+pub(crate) use backup::short_backup_id;
 pub(crate) use canary::{canary_step, canary_summary, error_rates};
 pub(crate) use cluster::NodeRow;
 pub(crate) use deployment::{DeploymentView, status_word};
 pub(crate) use instance::InstanceRow;
 pub(crate) use node_details::NodeView;
 pub(crate) use release::release_title;
+pub(crate) use volume::{VolumeRow, transfer_subject};

@@ -8,6 +8,12 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
+use tokio_tungstenite::tungstenite::WebSocket;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::Role;
+
+pub(crate) type Socket = WebSocket<TcpStream>;
+
 /// A received request.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
@@ -25,6 +31,8 @@ pub(crate) enum Answer {
     Events(String, Cut),
     /// The connection closes without an answer.
     Lost,
+    /// The function serves a WebSocket of the exec protocol.
+    Socket(Box<dyn FnOnce(&mut Socket)>),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -75,6 +83,12 @@ fn serve(stream: TcpStream, answer: &dyn Fn(&Request) -> Answer, seen: &Mutex<Ve
                 cut == Cut::Orderly
             }
             Answer::Lost => false,
+            Answer::Socket(session) => {
+                let head = "HTTP/1.1 101 X\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-protocol: ring.exec.v1";
+                let accept = derive_accept_key(request.headers["sec-websocket-key"].as_bytes());
+                write!(writer, "{head}\r\nsec-websocket-accept: {accept}\r\n\r\n").unwrap();
+                return session(&mut WebSocket::from_raw_socket(writer, Role::Server, None));
+            }
         };
         if !keep {
             return;

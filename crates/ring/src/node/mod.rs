@@ -14,6 +14,7 @@ mod recovery;
 mod reset;
 mod runtimes;
 mod signals;
+mod stored_snapshot;
 
 use std::ffi::OsStr;
 use std::process::ExitCode;

@@ -8,10 +8,12 @@ use ring_cli::{ClusterRecover, Exit, NodeSettings, SnapshotInspect, SnapshotRepo
 use ring_server::node::{
     BackupSummary, NodeError, Recovery, RecoveryPlan, RestoreOptions, RestoreResult, inspect_backup, restore as restore_cluster,
 };
+use ring_server::pki::{HostFiles, SecretKey};
 
 use super::leftovers::unsupervised_processes;
 use super::options::{prepared_key, settings as node_settings};
 use super::reset::with_source;
+use super::stored_snapshot::download;
 
 const REJOIN_CONTROL_NODES: &str = "They can join again with their data: ring cluster token create --role control --replace NODE";
 
@@ -73,12 +75,19 @@ pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCo
             summary.cluster, summary.created_at, summary.index, member.id, member.address
         ));
         if continues_node {
-            print_note(&format!("This host continues as node '{}', with its data and instances.", member.name));
+            print_note(&format!(
+                "This host continues as node '{}', with its instances and the data that is on this host.",
+                member.name
+            ));
         } else if !args.no_agent {
             print_note("This host is a new node. To get the data of a node of the snapshot, restore again with --replace NODE.");
         }
         print_note(&format!("The cluster rejects control nodes of earlier generations. {REJOIN_CONTROL_NODES}"));
         print_note("Next step: ring server start");
+        if args.file.is_none() {
+            print_note("Then join the other hosts, and restore the volumes of lost nodes: ring volume restore --lost");
+            print_note("Backups are suspended. If the original cluster no longer runs: ring backup target resume NAME");
+        }
     }))
 }
 
@@ -88,8 +97,8 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<R
     if let Some(problem) = unsupervised_processes(&settings.paths.data_dir).filter(|_| !args.no_agent) {
         return Err((problem, None));
     }
-    let options = RestoreOptions {
-        file: args.file.clone(),
+    let mut options = RestoreOptions {
+        file: args.file.clone().unwrap_or_default(),
         data_dir: settings.paths.data_dir.clone(),
         name: args.name.clone(),
         advertise: args.advertise,
@@ -102,7 +111,23 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<R
         prepared_key: prepared_key(settings).map_err(plain)?,
         certificate_lifetime: node.certificate_lifetime,
     };
+    // The temporary file must exist until the restore has read it.
+    let downloaded;
+    if args.file.is_none() {
+        let key = secret_key(&options).map_err(|error| failure(&error))?;
+        downloaded = download(&args.location, args.backup.as_deref(), &key).map_err(plain)?;
+        options.file = downloaded.path().into();
+    }
     restore_cluster(&options).map_err(|error| failure(&error))
+}
+
+/// The key that the restore will use.
+fn secret_key(options: &RestoreOptions) -> Result<SecretKey, NodeError> {
+    if let Some(key) = &options.secret_key {
+        return Ok(key.clone());
+    }
+    let files = HostFiles::new(&options.data_dir);
+    files.secret_key()?.or_else(|| options.prepared_key.clone()).ok_or_else(|| NodeError::NoSecretKey(files.secret_key_path()))
 }
 
 /// Recovers the cluster with this control node alone.

@@ -12,9 +12,9 @@ use crate::commands::namespaced::{List, NamespaceArg, for_each_id};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::format::OutputArgs;
-use crate::output::{ObjectView, Reply};
+use crate::output::{ObjectView, Reply, Row};
 
-pub(crate) async fn list<T: Managed>(client: &Client, args: List) -> Result<Reply, CliError> {
+pub(crate) async fn list<T: Managed + Row>(client: &Client, args: List) -> Result<Reply, CliError> {
     args.show(client, async |namespace| client.list::<T>(namespace).await).await
 }
 
@@ -26,17 +26,21 @@ pub(crate) struct Inspect<T: Managed> {
     #[command(flatten)]
     scope: NamespaceArg,
     #[command(flatten)]
-    output: OutputArgs,
+    pub(crate) output: OutputArgs,
     #[arg(skip)]
     kind: PhantomData<T>,
 }
 
 impl<T: Managed> Inspect<T> {
     pub(crate) async fn run(self, client: &Client) -> Result<Reply, CliError> {
+        Ok(Reply::view(ObjectView(self.find(client).await?), self.output.format))
+    }
+
+    pub(crate) async fn find(&self, client: &Client) -> Result<T, CliError> {
         let namespace = self.scope.as_deref();
         let all = client.list::<T>(namespace).await?;
         let id = Resource::id(resolve_name(client, &all, namespace, &self.id, Purpose::Use)?);
-        Ok(Reply::view(ObjectView(client.get::<T>(id).await?), self.output.format))
+        Ok(client.get::<T>(id).await?)
     }
 }
 

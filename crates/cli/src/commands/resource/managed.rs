@@ -7,11 +7,11 @@ use ring_api::resource::Resource;
 
 use crate::context::Context;
 use crate::error::CliError;
-use crate::output::{Reply, Row};
+use crate::output::Reply;
 use crate::resolve::Named;
 
 /// A resource with the command `ring KIND`.
-pub(crate) trait Managed: Resource + Named + Row {
+pub(crate) trait Managed: Resource + Named {
     /// The subcommands in the order of the help. `List`, `Inspect<Self>` and `Delete<Self>` are the arguments of the common ones.
     type Command: Subcommand + Debug;
 

@@ -1,0 +1,121 @@
+//! `ring backup`: backups of volumes and of the cluster.
+
+mod cluster;
+mod problems;
+mod target;
+
+use clap::{Args, Subcommand};
+use ring_api::client::Client;
+use ring_api::model::CreateBackup;
+use ring_types::BackupMode;
+
+use super::resource::Purpose;
+use super::transfer_wait::WaitArgs;
+use super::volume_name::VolumeArg;
+use crate::completion::{NamesOf, names};
+use crate::error::CliError;
+use crate::format::{ListFormatArgs, OutputArgs};
+use crate::output::{ListView, ObjectView, Reply};
+use crate::value_parsers::enum_parser;
+
+pub(super) use problems::backup_problems;
+
+/// `ring backup`
+#[derive(Debug, Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Back up a volume now
+    ///
+    /// The field `backup` of the mount has the defaults, the schedule and the retention. Restore a backup with `ring volume
+    /// restore`.
+    Create(Create),
+    /// List the backups of a volume, also of a deleted one, oldest first
+    #[command(visible_alias = "ls")]
+    List(List),
+    /// Print the repository and password with which restic reads the backups of a volume
+    ///
+    /// The command needs the scope cluster:write. A shell reads the output with `eval "$(ring backup key VOLUME)"`. For a bucket,
+    /// restic also needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    Key(Key),
+    /// Manage backup targets, the buckets and folders that store backups
+    #[command(subcommand)]
+    Target(target::TargetCommand),
+    /// Store a snapshot of the cluster state in a target, now and on a schedule
+    ///
+    /// A snapshot contains deployments, configs, secrets and users, but neither the data of volumes nor the secret key. Keep a
+    /// copy of this key outside the cluster, because `ring cluster snapshot restore` needs it.
+    Cluster(cluster::Cluster),
+}
+
+#[derive(Debug, Args)]
+struct Repository {
+    #[command(flatten)]
+    volume: VolumeArg,
+    /// Backup target [default: the target of the volume, or the only target]
+    #[arg(long)]
+    target: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Create {
+    #[command(flatten)]
+    repository: Repository,
+    /// live copies files while they change, pause freezes the instances for the last changes, and dump stores the output of the
+    /// command in the manifest [default: the mode of the mount]
+    #[arg(long, value_parser = enum_parser(BackupMode::ALL, BackupMode::as_str))]
+    mode: Option<BackupMode>,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct List {
+    #[command(flatten)]
+    repository: Repository,
+    /// Node that reads the target, for a folder that not all nodes share
+    #[arg(long, add = names(NamesOf::Nodes))]
+    node: Option<String>,
+    #[command(flatten)]
+    output: ListFormatArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Key {
+    #[command(flatten)]
+    repository: Repository,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub(crate) async fn run(client: &Client, command: BackupCommand) -> Result<Reply, CliError> {
+    match command {
+        BackupCommand::Create(Create { repository, mode, wait }) => {
+            let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;
+            let mut request = CreateBackup::default();
+            (request.target, request.mode) = (repository.target, mode);
+            wait.follow(client, client.create_backup(&namespace, &name, &request).await?).await
+        }
+        BackupCommand::List(List { repository, node, output }) => {
+            let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;
+            let backups = client.backups(&namespace, &name, repository.target.as_deref(), node.as_deref()).await?;
+            let warning = backups.is_empty().then(|| format!("the target has no backup of volume {namespace}/{name}"));
+            Ok(Reply::view(ListView(backups), output.format()).warn(warning))
+        }
+        BackupCommand::Key(Key { repository, output }) => {
+            let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;
+            let key = client.backup_key(&namespace, &name, repository.target.as_deref()).await?;
+            if output.format.is_for_programs() {
+                return Ok(Reply::view(ObjectView(key), output.format));
+            }
+            Ok(Reply::lines(vec![
+                export_line("RESTIC_REPOSITORY", &key.repository),
+                export_line("RESTIC_PASSWORD", &key.password),
+            ]))
+        }
+        BackupCommand::Target(command) => target::run(client, command).await,
+        BackupCommand::Cluster(args) => cluster::run(client, args).await,
+    }
+}
+
+fn export_line(variable: &str, value: &str) -> String {
+    format!("export {variable}='{}'", value.replace('\'', r"'\''"))
+}

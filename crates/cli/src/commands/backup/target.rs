@@ -1,0 +1,87 @@
+//! `ring backup target`: the buckets and folders that store backups.
+
+use clap::{ArgGroup, Args, Subcommand};
+use ring_api::client::Client;
+use ring_api::model::CreateBackupTarget;
+use ring_types::Name;
+
+use crate::backup_location::LocationArgs;
+use crate::commands::watch::show_list;
+use crate::error::CliError;
+use crate::format::ListArgs;
+use crate::output::Reply;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TargetCommand {
+    /// Add an S3-compatible bucket or a folder as a target
+    ///
+    /// A folder must exist on each host that writes or reads backups. Use the mount of a file server, because a folder on the
+    /// disk of a host is lost together with that host.
+    Create(Create),
+    /// List targets, with the last snapshot of the cluster
+    #[command(visible_alias = "ls")]
+    List(ListArgs),
+    /// Delete a target; its backups stay in the bucket or folder
+    Delete {
+        /// Name of the target
+        name: Name,
+        /// Delete the target even if it is in use
+        #[arg(short, long)]
+        force: bool,
+    },
+    /// Let a restored cluster write to a target again
+    ///
+    /// `ring cluster snapshot restore` suspends all targets, so that a trial cannot change the backups of the original cluster.
+    /// Resume a target only if that cluster no longer runs.
+    Resume {
+        /// Name of the target
+        name: Name,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("place").required(true).args(["path", "endpoint"]))]
+pub(crate) struct Create {
+    /// Name of the target
+    name: Name,
+    #[command(flatten)]
+    location: LocationArgs,
+    /// Change the location and the keys of an existing target; ring copies no backups
+    #[arg(long)]
+    replace: bool,
+}
+
+pub(super) async fn run(client: &Client, command: TargetCommand) -> Result<Reply, CliError> {
+    match command {
+        TargetCommand::Create(args) => create(client, args).await,
+        TargetCommand::List(args) => show_list(args, async || client.backup_targets().await).await,
+        TargetCommand::Delete { name, force } => {
+            client.delete_backup_target(&name, force).await?;
+            Ok(Reply::line(format!("backup target {name} deleted")).note("its backups stay in the bucket or folder"))
+        }
+        TargetCommand::Resume { name } => {
+            client.resume_backup_target(&name).await?;
+            Ok(Reply::line(format!("backup target {name} resumed")))
+        }
+    }
+}
+
+async fn create(client: &Client, Create { name, location, replace }: Create) -> Result<Reply, CliError> {
+    let mut request = CreateBackupTarget::default();
+    if location.endpoint.is_some() {
+        let keys = location.keys()?;
+        (request.access_key, request.secret_key) = (Some(keys.access_key), Some(keys.secret_key));
+    }
+    (request.name, request.replace, request.path) = (name.to_string(), replace, location.path);
+    (request.endpoint, request.bucket) = (location.endpoint, location.bucket);
+    (request.prefix, request.region) = (location.prefix, location.region);
+    let place = client.create_backup_target(&request).await?.location;
+    if replace {
+        return Ok(Reply::line(format!("backup target {name} set to {place}")));
+    }
+    Ok(Reply::line(format!("backup target {name} created at {place}"))
+        .note(format!(
+            "back up a volume with this field in its mount: backup: {{target: {name}, mode: pause, schedule: '@daily'}}"
+        ))
+        .note(format!("back up the cluster state with: ring backup cluster --target {name} --schedule @hourly")))
+}
