@@ -1,5 +1,6 @@
 const numbers = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const clockTimes = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const dateTimes = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
 const days = new Intl.DateTimeFormat("en-GB", { day: "2-digit", month: "short" });
 
 export const number = (value: number) => numbers.format(value);
@@ -8,6 +9,7 @@ export const percent = (share: number) => `${Number((100 * share).toFixed(2))}%`
 export const cores = (value: number) => `${Number(value.toFixed(2))} core${value === 1 ? "" : "s"}`;
 export const clock = (time: string | number) => clockTimes.format(new Date(time));
 export const day = (time: string) => days.format(new Date(time));
+export const dateTime = (time: string) => dateTimes.format(new Date(time));
 export const shortId = (id: string) => id.slice(-8);
 export const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 export const words = (code: string) => capital(code.replaceAll("_", " "));

@@ -15,6 +15,8 @@ import { Now } from "./screens/now";
 import { Releases } from "./screens/release/list";
 import { ReleasePage } from "./screens/release/page";
 import { Traffic } from "./screens/traffic";
+import { Volumes } from "./screens/volume/list";
+import { VolumePage } from "./screens/volume/page";
 import { live, outage, startLive } from "./state/live";
 import { route } from "./state/route";
 import { useStore } from "./state/store";
@@ -24,7 +26,7 @@ import { Icon } from "./ui/icon";
 import { Empty, Loading, Needs, Notice, Page } from "./ui/layout";
 import { Status } from "./ui/values";
 
-const SECTIONS = ["now", "deployments", "releases", "logs", "jobs", "nodes", "traffic", "access"] as const;
+const SECTIONS = ["now", "deployments", "releases", "logs", "jobs", "nodes", "volumes", "traffic", "access"] as const;
 
 function Screen({ path }: { path: string }) {
   const [section, first = "", second = "", tab = ""] = path.split("/");
@@ -32,6 +34,14 @@ function Screen({ path }: { path: string }) {
   const [error] = useErrorBoundary(reportError);
   if (error) return <Notice tone="bad" title="This screen has failed. Reload the page." text={messageOf(error)} />;
   if (section === "access") return <Access tab={first} />;
+  if (section === "volumes")
+    return second ? (
+      <Needs permission="volumes:read">
+        <VolumePage namespace={first} name={second} />
+      </Needs>
+    ) : (
+      <Volumes />
+    );
   if (!loaded)
     return (
       <Needs permission="deployments:read">

@@ -1,7 +1,8 @@
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, renameSync } from "node:fs";
 import { expect, type Locator, type Page } from "@playwright/test";
 import type { Api } from "../src/api/types";
 import { button, confirm, connected, go, open, review, sharedCluster, shows, test } from "./support/browser";
+import { eventually } from "./support/cluster";
 import { addExamples, apply, CHECKED, runSchedule, SCHEDULED, script, settled } from "./support/workloads";
 
 const cluster = sharedCluster();
@@ -238,6 +239,35 @@ test("the keyboard is sufficient for login, search, dialogs and the shell", asyn
   await activate(page, page.getByLabel("Terminal input"));
   await keyboard.type("exit 5\n");
   await shows(page, "exit code 5");
+});
+
+test("a failed backup is a problem, and an earlier one can be restored", async ({ page }) => {
+  const path = `${cluster.directory}/backups`;
+  mkdirSync(path);
+  await cluster.api("POST", "/cluster/backup-targets", { name: "nas", path });
+  const destination = `${cluster.directory}/orders`;
+  const volumes = [{ type: "volume", source: "orders", destination, backup: { target: "nas", mode: "live" } }];
+  await apply(cluster, { ledger: { volumes, placement: { nodes: ["node-1"] } } });
+  await settled(cluster, "ledger", { ready_replicas: 1 });
+  const run = (text: string) => cluster.command(["exec", "shop/ledger", "--", "sh", "-c", `cd ${destination} && ${text}`]);
+  run("echo saved > state");
+  await open(page, cluster, "volumes/shop/orders");
+  await confirm(page, "Back up now", "shop/orders");
+  await shows(page, "Backup from node-1 to nasSucceeded");
+  run("echo damaged > state");
+  renameSync(path, `${path}-away`);
+  await confirm(page, "Back up now", "shop/orders");
+  await shows(page, "The last backup has failed");
+  renameSync(`${path}-away`, path);
+  await go(page, "now");
+  await page.getByRole("link", { name: "Volume shop/orders has a backup problem" }).click();
+  await button(page, "Show backups").click();
+  await page.getByRole("button", { name: "Restore backup" }).click();
+  await expect(page.locator("dialog")).toContainText(/backup [\da-f]{8} of shop\/orders.*stops briefly.*another name.*UTC/);
+  await button(page, "Restore").click();
+  await shows(page, "The former data is in orders.before-");
+  await review(page, "restored", false);
+  await eventually(async () => expect(run("cat state")).toBe("saved\n"));
 });
 
 test("a drain empties a node, and a rejected action shows its reason", async ({ page }) => {

@@ -17,6 +17,8 @@ const SCREENS: [name: string, path: string, ...texts: string[]][] = [
   ["jobs", "jobs", "No schedules yet", "Last runs", "1–8 of 100"],
   ["nodes", "nodes", "3 of 3 nodes ready", "storefront ×"],
   ["node", "nodes/node-2", "No instances", "Usage in the last hourCPU"],
+  ["volumes", "volumes", "No volumes yet", "shop/index"],
+  ["volume", "volumes/shop/index", "Volume not found", "Used bysearch"],
   ["routes", "traffic", "No routes yet", "shop.example.com"],
   ["certificates", "traffic/certificates", "No certificates yet", "in 60 days"],
   ["services", "traffic/services", "No services yet", "shop/storefront"],

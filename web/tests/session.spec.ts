@@ -71,7 +71,7 @@ test("a viewer gets explanations instead of controls", async ({ page }) => {
   const login = { username: "guest", password: cluster.password };
   await cluster.api("POST", "/users", { ...login, role: "viewer" });
   await open(page, cluster, "", login);
-  for (const path of ["deployments/shop/web", "nodes/node-1", "deployments/shop/web/shell"]) {
+  for (const path of ["deployments/shop/web", "nodes/node-1", "volumes/shop/data", "deployments/shop/web/shell"]) {
     await go(page, path);
     await shows(page, `Read-only: changes need ${path.split("/")[0]}:write`);
     await expect(page.getByRole("button", { name: /Scale|Restart|Drain|Connect/ })).toHaveCount(0);
@@ -91,12 +91,17 @@ test("a limited token works until it is revoked", async ({ page }) => {
     namespaces: ["shop"],
   });
   await page.goto(`${cluster.url()}/ui/`);
+  const denied: string[] = [];
+  page.on("response", (response) => response.status() === 403 && denied.push(response.url()));
   await button(page, "Use an API token").click();
   await page.getByLabel("API token").fill(token ?? "");
   await button(page, "Log in").click();
   await shows(page, "No current problems");
   await go(page, "nodes");
   await shows(page, "This view needs nodes:read");
+  await go(page, "volumes");
+  await shows(page, "This view needs volumes:read");
+  expect(denied).toEqual([]);
   await cluster.api("DELETE", `/tokens/${id}`);
   await shows(page, "Log in");
 });

@@ -71,6 +71,35 @@ export interface components {
             min: number;
             target_cpu: number;
         };
+        Backup: {
+            created_at: components["schemas"]["Timestamp"];
+            id: string;
+            mode?: components["schemas"]["BackupMode"] | null;
+            size_bytes: number;
+            target: string;
+        };
+        BackupKey: {
+            password: string;
+            repository: string;
+        };
+        BackupMode: "live" | "pause" | "dump";
+        BackupStatus: {
+            error?: string | null;
+            last_attempt_at?: components["schemas"]["Timestamp"] | null;
+            last_success_at?: components["schemas"]["Timestamp"] | null;
+            late: boolean;
+            problem?: string | null;
+            schedule?: string | null;
+            target: string;
+        };
+        BackupTarget: {
+            created_at: components["schemas"]["Timestamp"];
+            location: string;
+            name: string;
+            snapshot_pending: boolean;
+            snapshots?: components["schemas"]["BackupStatus"] | null;
+            suspended: boolean;
+        };
         Canary: {
             canary: components["schemas"]["CanaryVersion"];
             max_error_rate: string;
@@ -130,6 +159,12 @@ export interface components {
         } | {
             command: string;
             type: "command";
+        };
+        ClusterBackup: {
+            keep_daily?: number;
+            keep_last?: number;
+            off?: boolean;
+            schedule?: string | null;
         };
         ClusterStatus: {
             authority?: string;
@@ -203,6 +238,21 @@ export interface components {
             error: components["schemas"]["Problem"];
         };
         Cpu: string;
+        CreateBackup: {
+            mode?: components["schemas"]["BackupMode"] | null;
+            target?: string | null;
+        };
+        CreateBackupTarget: {
+            access_key?: string | null;
+            bucket?: string | null;
+            endpoint?: string | null;
+            name?: string;
+            path?: string | null;
+            prefix?: string | null;
+            region?: string | null;
+            replace?: boolean;
+            secret_key?: string | null;
+        };
         CreateJoinToken: {
             expires_in?: components["schemas"]["Duration"] | null;
             role: components["schemas"]["JoinRole"];
@@ -622,6 +672,15 @@ export interface components {
             min: number;
             target_cpu: number;
         };
+        ManifestBackup: {
+            command?: (string | number | boolean)[] | (string | number | boolean);
+            keep?: components["schemas"]["ManifestRetention"];
+            max_pause?: string;
+            mode: "live" | "pause" | "dump";
+            schedule?: string | number | boolean;
+            target: string | number;
+            timezone?: string | number | boolean;
+        };
         ManifestCanary: {
             duration?: string;
             keep_previous?: string;
@@ -751,10 +810,12 @@ export interface components {
             export?: boolean;
         };
         ManifestMount: {
+            backup?: components["schemas"]["ManifestBackup"];
             destination: string;
             driver?: "local" | "nfs";
             key?: string | number | boolean;
             on_change?: "ignore" | "rollout";
+            per_replica?: boolean;
             permission?: "rw" | "ro";
             shared?: boolean;
             source?: string | number | boolean;
@@ -791,6 +852,13 @@ export interface components {
             backoff?: string;
             max?: number;
             max_backoff?: string;
+        };
+        ManifestRetention: {
+            daily?: number;
+            hourly?: number;
+            last?: number;
+            monthly?: number;
+            weekly?: number;
         };
         ManifestRoute: {
             certificate?: string | number;
@@ -873,6 +941,10 @@ export interface components {
             why?: string | null;
         };
         MoveState: "planned" | "waiting" | "starting" | "ending" | "moved" | "stayed";
+        MoveVolume: {
+            max_downtime?: components["schemas"]["Duration"] | null;
+            node?: string | null;
+        };
         Name: string;
         Namespace: {
             configs?: number;
@@ -1232,6 +1304,13 @@ export interface components {
             max: number;
             max_backoff: components["schemas"]["Duration"];
         };
+        RestoreVolume: {
+            backup?: string | null;
+            node?: string | null;
+            runtime?: components["schemas"]["RuntimeKind"] | null;
+            target?: string | null;
+            to?: string | null;
+        };
         RevisionReply: {
             revision: number;
         };
@@ -1380,9 +1459,28 @@ export interface components {
             seconds: number;
             silent_nodes?: string[];
         };
+        Transfer: {
+            backup?: string | null;
+            bytes: number;
+            created_at: components["schemas"]["Timestamp"];
+            ended_at?: components["schemas"]["Timestamp"] | null;
+            from: string;
+            id: components["schemas"]["Id"];
+            kept_as?: string | null;
+            kind: components["schemas"]["TransferKind"];
+            message: string;
+            namespace: string;
+            phase: components["schemas"]["TransferPhase"];
+            stopped_at?: components["schemas"]["Timestamp"] | null;
+            to: string;
+            total_bytes: number;
+            volumes: string[];
+        };
+        TransferKind: "move" | "import" | "backup" | "restore";
         TransferLeader: {
             to?: number | null;
         };
+        TransferPhase: "queued" | "copying" | "stopping" | "final" | "succeeded" | "failed";
         TunnelPeer: {
             endpoint?: string | null;
             inbound: boolean;
@@ -1456,6 +1554,16 @@ export interface components {
         };
         VolumeDriver: "local" | "nfs";
         VolumeKind: "bind" | "volume" | "config" | "secret";
+        VolumeStatus: {
+            backup?: components["schemas"]["BackupStatus"] | null;
+            backup_mode?: components["schemas"]["BackupMode"] | null;
+            lost: boolean;
+            name: string;
+            namespace: string;
+            size_bytes?: number | null;
+            transfer?: components["schemas"]["Transfer"] | null;
+            unconfirmed?: boolean;
+        };
         Webhook: {
             created_at?: components["schemas"]["Timestamp"] | null;
             created_by?: string;

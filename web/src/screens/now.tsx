@@ -7,6 +7,7 @@ import { compare, fullName, linkTo, live } from "../state/live";
 import * as find from "../state/problems";
 import { can } from "../state/session";
 import { useStore } from "../state/store";
+import { useTargets } from "../state/volumes";
 import { Icon } from "../ui/icon";
 import { Card, Empty, Loading, Notice, Page } from "../ui/layout";
 import { Paged } from "../ui/table";
@@ -27,6 +28,8 @@ function useProblems() {
   const certificates = useResource<Api["Certificate"][]>("/certificates", { everyMs: 60_000 });
   const routes = useResource<Api["ListedRoute"][]>("/routes", { watch: state, pauseMs: 10_000 });
   const releases = useResource<Api["Release"][]>("/releases", { watch: state.rows, pauseMs: 5000, everyMs: 30_000 });
+  const volumes = useResource<Api["VolumeStatus"][]>(can("volumes:read") && "/volumes/status", { everyMs: 15_000 });
+  const targets = useTargets();
   const isUpdating = state.applications.some((row) => row.replaces);
   const canaries = useResource<Api["Canary"][]>(isUpdating && "/canaries", { everyMs: 5000 });
   const deployments = useMemo(() => find.deploymentProblems(state, now), [state, now]);
@@ -36,6 +39,8 @@ function useProblems() {
     deployments,
     find.releaseProblems(releases.data ?? [], now),
     canaries.data?.flatMap(find.canaryProblems) ?? [],
+    volumes.data?.flatMap(find.volumeProblems) ?? [],
+    targets.data?.flatMap(find.snapshotProblems) ?? [],
     ingress.data?.nodes.flatMap(find.ingressProblems) ?? [],
     certificates.data?.flatMap(find.certificateProblems) ?? [],
     routes.data?.flatMap(find.routeProblems) ?? [],
@@ -43,8 +48,11 @@ function useProblems() {
   ]
     .flat()
     .sort((a, b) => compare(a.tone, b.tone));
-  const error = [cluster, ingress, webhooks, certificates, routes, releases, canaries].find((source) => source.error)?.error;
-  return { problems, error, checked: routes.data && certificates.data && (cluster.data || !can("cluster:read")) };
+  const sources = [cluster, ingress, webhooks, certificates, routes, releases, canaries, volumes, targets];
+  const error = sources.find((source) => source.error)?.error;
+  const clusterChecked = (cluster.data && targets.data) || !can("cluster:read");
+  const volumesChecked = volumes.data || !can("volumes:read");
+  return { problems, error, checked: routes.data && certificates.data && clusterChecked && volumesChecked };
 }
 
 function Severity({ tone }: Pick<find.Problem, "tone">) {
@@ -151,7 +159,7 @@ export function Now() {
           !error &&
           (checked ? (
             <Empty icon="good" title="No current problems">
-              Failed jobs, missing instances and unreachable nodes appear here.
+              Failed jobs and backups, missing instances and unreachable nodes appear here.
             </Empty>
           ) : (
             <Loading />

@@ -3,6 +3,7 @@ import { count, duration } from "../format";
 import { isFailedJob, isFailedUpdate, isProblem, rowHealth, type Tone } from "./health";
 import { fullName, type Live, linkTo } from "./live";
 import { newestReleases, type Release, releaseLink } from "./releases";
+import { volumeLink } from "./volumes";
 
 const DAY_MS = 86_400_000;
 const EXPIRY_WARNING_MS = 14 * DAY_MS;
@@ -204,6 +205,31 @@ export function webhookProblems({ url, dead }: Api["Webhook"]): Problem[] {
       text: `has ${count(dead, "dead letter")}`,
       link: "#/access/webhooks",
       action: "View webhook",
+    },
+  ];
+}
+
+export function volumeProblems(volume: Api["VolumeStatus"]): Problem[] {
+  const { lost, backup } = volume;
+  const common = { subject: `Volume ${fullName(volume)}`, link: volumeLink(volume), action: "View volume" };
+  if (lost) return [{ ...common, tone: "bad", group: "volumes are on lost nodes", text: "is on a lost node" }];
+  if (!backup?.problem) return [];
+  return [
+    { ...common, tone: "warn", group: "volumes have backup problems", text: "has a backup problem", detail: backup.problem },
+  ];
+}
+
+export function snapshotProblems({ name, snapshots }: Api["BackupTarget"]): Problem[] {
+  if (!snapshots?.problem) return [];
+  return [
+    {
+      tone: "warn",
+      group: "backup targets have problems with cluster snapshots",
+      subject: `Backup target ${name}`,
+      text: "has a problem with cluster snapshots",
+      detail: snapshots.problem,
+      link: "#/volumes",
+      action: "View target",
     },
   ];
 }

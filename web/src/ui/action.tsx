@@ -23,6 +23,8 @@ interface Props {
   effect: string;
   done: string;
   danger?: boolean;
+  /** Replaces "Cancel" on the button that closes the dialog. */
+  dismiss?: string;
   run?(form: FormData): Promise<unknown>;
   /** Takes the place of `run`. The dialog loads it when it opens, and after each change of a field. */
   preview?(form: FormData): Promise<Preview>;
@@ -119,7 +121,7 @@ function Confirmation({ action }: { action: Props }) {
         {error && <Notice tone="bad" title="The action failed" text={error} />}
         <div class="inline end">
           <button type="button" onClick={close}>
-            {busy || (shown && !run) ? "Close" : "Cancel"}
+            {busy || (shown && !run) ? "Close" : (action.dismiss ?? "Cancel")}
           </button>
           {run && (
             <button type="submit" class={action.danger ? "danger" : "primary"} aria-disabled={busy}>

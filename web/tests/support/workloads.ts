@@ -59,7 +59,7 @@ export async function addExamples(cluster: Cluster) {
       resources: { requests: { cpu: "250m", memory: "512Mi" } },
       routes: [{ host: "shop.example.com", port: 8080, certificate: "shop-tls" }],
     },
-    search: BLOCKED,
+    search: { ...BLOCKED, volumes: [{ type: "volume", source: "index", destination: "/index" }] },
     migrate: { kind: "job", ...script('echo "applying 0042_orders"; echo "column total already exists" >&2; exit 3') },
   });
   await runSchedule(cluster, backup, 0);
