@@ -41,6 +41,7 @@ mod stop_start;
 mod telemetry;
 mod upgrades;
 mod users_and_tokens;
+mod volume_backups;
 mod webhook_receiver;
 mod webhooks;
 mod workload_data;

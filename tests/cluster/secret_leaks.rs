@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
@@ -13,6 +13,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use memchr::memmem;
 use ring_testkit::cluster::Options;
 use ring_testkit::flags::Role;
+use ring_testkit::s3::{self, S3Server};
 use ring_testkit::work::{IN_TIME, Runtime, job, manifest, new_key, worker};
 use ring_testkit::{Cluster, RingNode, wait};
 use serde_json::{Value, json};
@@ -50,7 +51,7 @@ impl SearchText {
     }
 }
 
-fn files(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
     let below = |entry: std::fs::DirEntry| {
         let kind = entry.file_type().unwrap();
@@ -163,6 +164,17 @@ fn use_secrets(cluster: &Cluster, texts: &TestTexts) -> Vec<SearchText> {
     tokens
 }
 
+/// Stores and restores a backup, and stores a snapshot. Returns the secrets of the bucket and of the repository.
+fn use_bucket(cluster: &Cluster, server: &S3Server) -> [SearchText; 2] {
+    server.create_target(cluster.cli()).unwrap();
+    cluster.import_file("notes", "a1", b"content").unwrap();
+    for line in ["backup create test/notes --mode live", "volume restore test/notes", "backup cluster"] {
+        cluster.ring(&format!("{line} --target {}", s3::TARGET)).unwrap();
+    }
+    let key = cluster.cli().json(["backup", "key", "test/notes", "-o", "json"]).unwrap();
+    [SearchText::new("an S3 secret", s3::SECRET_KEY), SearchText::new("a repository password", key["password"].as_str().unwrap())]
+}
+
 /// Sends secrets through the output of one command, and through the input of another one.
 fn exec_commands(cluster: &Cluster, texts: &TestTexts) {
     let shown = cluster.cli().ok(["deployment", "exec", "test/serves", "--", "printenv", "SECRET"]).unwrap();
@@ -213,9 +225,11 @@ fn save_replies(cluster: &Cluster, dir: &Path) {
     let description = cluster.get_any("/openapi.json").unwrap();
     let paths = description["paths"].as_object().unwrap().iter().filter(|(_, item)| item.get("get").is_some());
     let mut read = 0;
-    for path in paths.map(|(path, _)| path).filter(|path| !path.ends_with("/exec") && *path != "/overview") {
+    // These routes are streams, except the last one, whose purpose is to return a password.
+    let omitted = ["/exec", "/export", "/imports/{namespace}/{name}", "/overview", "/backups/{namespace}/{name}/key"];
+    for path in paths.map(|(path, _)| path).filter(|path| !omitted.iter().any(|end| path.ends_with(end))) {
         for (n, path) in fill_path(cluster, path).into_iter().enumerate() {
-            for control in 0..3 {
+            for control in 0..cluster.controls().len() {
                 let answer = cluster.get_from(control, &path).unwrap();
                 assert!(answer.status < 500, "{path}: {}", answer.body);
                 let file = dir.join(format!("{}-{n}-{control}", path.replace(['/', '?'], "_")));
@@ -224,7 +238,7 @@ fn save_replies(cluster: &Cluster, dir: &Path) {
             }
         }
     }
-    assert!(read > 60, "only {read} replies were checked");
+    assert!(read > 20 * cluster.controls().len(), "only {read} replies were checked");
     std::fs::write(dir.join("overview"), first_overview_event(cluster)).unwrap();
 }
 
@@ -238,6 +252,9 @@ fn first_overview_event(cluster: &Cluster) -> String {
 
 /// Returns a path for each existing id.
 fn fill_path(cluster: &Cluster, path: &str) -> Vec<String> {
+    if path == "/backups/{namespace}/{name}" {
+        return vec!["/backups/test/notes".to_owned()];
+    }
     let Some((before, rest)) = path.split_once('{') else { return vec![path.to_owned()] };
     let (field, after) = rest.split_once('}').unwrap();
     if field == "code" {
@@ -294,6 +311,24 @@ fn secrets_never_appear_in_plaintext() {
         assert_eq!(find_texts(node_dir(node), &secrets), BTreeSet::new(), "{}", node.name());
     }
     assert_eq!(find_texts(replies.path(), &secrets), BTreeSet::new());
+}
+
+/// The cluster has one control node, because trace logs on a busy machine cause elections, which end transfers.
+#[test]
+fn the_secrets_of_backups_never_appear_in_plaintext() {
+    let Some(server) = S3Server::start_or_skip("secrets of backups", Ipv4Addr::LOCALHOST).unwrap() else { return };
+    let cluster = Cluster::loopback_with(1, 1, &Options::default().env("RUST_LOG", "trace")).unwrap();
+    let (secrets, replies) = (use_bucket(&cluster, &server), tempfile::tempdir().unwrap());
+    save_replies(&cluster, replies.path());
+    let (control, agent) = (cluster.control(0), cluster.agent(0));
+    agent.stop().unwrap();
+    control.stop().unwrap();
+    for dir in [control.data_dir(), replies.path()] {
+        assert!(!find_texts(dir, &[SearchText::new("target", s3::TARGET)]).is_empty(), "the search must find public texts");
+    }
+    for dir in [node_dir(control), node_dir(agent), replies.path(), &server.bucket_dir()] {
+        assert_eq!(find_texts(dir, &secrets), BTreeSet::new());
+    }
 }
 
 #[test]

@@ -22,4 +22,5 @@ mod network;
 mod registry;
 mod replaced_hosts;
 mod uninterrupted_update;
+mod volumes;
 mod workload_data;

@@ -108,6 +108,11 @@ impl RingCli {
         run_within(self.command(arguments), self.deadline)
     }
 
+    /// Runs `ring LINE` until it ends. Spaces separate the arguments.
+    pub fn line(&self, line: &str) -> Result<Outcome> {
+        self.run(line.split(' '))
+    }
+
     /// Runs the command and returns its standard output. Fails if the command fails.
     pub fn ok<I: IntoIterator<Item: AsRef<std::ffi::OsStr>>>(&self, arguments: I) -> Result<String> {
         self.run(arguments)?.ok()

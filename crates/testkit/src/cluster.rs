@@ -244,6 +244,11 @@ impl Cluster {
         RingNode::new(lab_site(lab, host, Role::Agent), Role::Agent, PASSWORD)
     }
 
+    /// Returns a stopped control node on a host of `lab`. It belongs to no cluster.
+    pub fn spare_control(lab: &Lab, host: &str) -> Result<RingNode> {
+        RingNode::new(lab_site(lab, host, Role::Control), Role::Control, PASSWORD)
+    }
+
     /// Waits until every control node is a voter. Only then can the cluster lose one of them.
     pub fn wait_voters(&self) -> Result<()> {
         wait::until(READY_DEADLINE, "every control node to be a voter", || {

@@ -40,6 +40,15 @@ impl Outcome {
         bail!("`{}` ended with exit code {:?}\nstdout: {}\nstderr: {}", self.command, self.code, self.stdout, self.stderr)
     }
 
+    /// Returns the error of `ring` with its hints. Fails unless the command has failed with exactly one error.
+    pub fn error(&self) -> Result<String> {
+        let is_error = |line: &&str| line.starts_with("error:");
+        if self.success() || self.stderr.lines().filter(is_error).count() != 1 {
+            bail!("the command must fail with one error: {self:?}");
+        }
+        Ok(self.stderr.lines().skip_while(|line| !is_error(line)).collect::<Vec<_>>().join("\n"))
+    }
+
     /// Parses the standard output of a successful command as JSON.
     pub fn json(self) -> Result<serde_json::Value> {
         let command = self.command.clone();

@@ -2,6 +2,7 @@
 //!
 //! Like common database images, the image declares its data folder as a `VOLUME` and creates a database if the folder is empty.
 
+mod bank;
 mod client;
 mod connection;
 
@@ -11,6 +12,7 @@ use std::thread;
 use anyhow::{Context, Result, anyhow};
 use serde_json::{Value, json};
 
+pub use bank::Bank;
 pub use client::{Client, Server};
 
 use crate::command::{command, run};

@@ -150,6 +150,8 @@ pub struct Memory {
     pub resident: u64,
     /// The resident memory that is not part of a file: heap and stacks.
     pub own: u64,
+    /// The highest resident memory so far.
+    pub peak: u64,
 }
 
 impl Memory {
@@ -160,7 +162,7 @@ impl Memory {
             let line = status.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("{name} is missing"))?;
             Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? << 10)
         };
-        Ok(Self { resident: bytes("VmRSS:")?, own: bytes("RssAnon:")? })
+        Ok(Self { resident: bytes("VmRSS:")?, own: bytes("RssAnon:")?, peak: bytes("VmHWM:")? })
     }
 }
 

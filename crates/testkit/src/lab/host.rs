@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::{self, JoinHandle};
 
-use anyhow::Result;
+use anyhow::{Context, Result, bail};
 
+use crate::cleanup;
 use crate::command::{Outcome, run};
 use crate::place::Place;
 use crate::process::Process;
@@ -63,6 +64,13 @@ impl Host {
             place.enter()?;
             Ok(work())
         })
+    }
+
+    /// Kills all processes in the network of this host.
+    pub fn kill_processes(&self) -> Result<()> {
+        let Place::Network(file) = &self.place else { bail!("the host {} has no network of its own", self.name) };
+        let network = cleanup::namespace_id(file).with_context(|| format!("cannot read {}", file.display()))?;
+        cleanup::kill_all(|pid| cleanup::in_networks(pid, &[network]))
     }
 
     /// Starts a command from [`Host::command`] and writes its output to `<dir>/<name>.log`.

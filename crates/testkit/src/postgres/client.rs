@@ -38,11 +38,13 @@ pub struct Server {
 #[derive(Debug)]
 pub struct Client(Arc<Database>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Database {
     name: String,
     /// The hosts with the sockets of their Docker daemons.
     daemons: Vec<(Host, PathBuf)>,
+    /// The possible addresses of a server that runs as a process.
+    addresses: Vec<SocketAddr>,
     /// The numbers of the acknowledged transactions.
     acknowledged: Mutex<BTreeSet<u64>>,
 }
@@ -51,7 +53,15 @@ impl Client {
     /// Starts to write to the worker `name`. The worker does not have to run yet.
     pub fn start(lab: &Lab, name: &str) -> Self {
         let daemons = lab.hosts().iter().filter_map(|host| Some((host.clone(), lab.docker_of(host.name())?.socket()))).collect();
-        let database = Arc::new(Database { name: name.to_owned(), daemons, acknowledged: Mutex::default() });
+        Self::spawn(Database { name: name.to_owned(), daemons, ..Database::default() })
+    }
+
+    pub(super) fn at(name: &str, addresses: &[SocketAddr]) -> Self {
+        Self::spawn(Database { name: name.to_owned(), addresses: addresses.to_vec(), ..Database::default() })
+    }
+
+    fn spawn(database: Database) -> Self {
+        let database = Arc::new(database);
         let weak = Arc::downgrade(&database);
         thread::spawn(move || write_until_dropped(&weak));
         Self(database)
@@ -142,6 +152,9 @@ impl Database {
     }
 
     fn connect(&self) -> Result<Connection> {
+        if !self.addresses.is_empty() {
+            return Connection::to_any(&self.addresses);
+        }
         let server = self.servers().pop().with_context(|| format!("no container of {} runs", self.name))?;
         let address = SocketAddr::from((server.address, PORT));
         // Only its host reaches the container. The socket stays in that network after the end of the thread.

@@ -1,7 +1,7 @@
 //! Sends simple queries with version 3 of the PostgreSQL protocol. The server of the test image asks for no password.
 
 use std::io::{BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -20,6 +20,11 @@ impl Connection {
         let mut connection = Self(BufReader::new(stream));
         connection.exchange(b"", &[&PROTOCOL_VERSION.to_be_bytes()[..], b"user\0postgres\0\0"].concat())?;
         Ok(connection)
+    }
+
+    /// Connects to the first address with a server.
+    pub(super) fn to_any(addresses: &[SocketAddr]) -> Result<Self> {
+        Self::open(TcpStream::connect(addresses)?)
     }
 
     /// Runs `sql` as one transaction, and returns the rows of its only column after the commit.
