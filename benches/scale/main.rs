@@ -11,7 +11,7 @@ use ring_benches::fleet::{self, FleetOptions};
 use ring_benches::load::LoadDurations;
 use ring_benches::machine::Machine;
 use ring_benches::table::Table;
-use ring_benches::{etcd::Etcd, failover, ingress, jobs, memory, network, out, search, services, start, swarm};
+use ring_benches::{etcd::Etcd, failover, ingress, jobs, memory, network, out, search, services, start, swarm, volumes};
 use tokio::runtime::Runtime;
 
 /// The agents of the fleet run in this process, so it uses the allocator of `ring`.
@@ -47,6 +47,8 @@ enum Figure {
     Canary,
     /// A search in the output on three nodes, compared with `docker service logs | grep` (needs root)
     Search,
+    /// Backup, restore and move of a volume, compared with restic and rsync (needs root)
+    Volumes,
 }
 
 /// Measure clusters of `ring` processes on this machine
@@ -112,6 +114,12 @@ struct Arguments {
     /// Megabytes of output for the search
     #[arg(long, default_value_t = 500)]
     megabytes: usize,
+    /// Mebibytes in the volume; the temporary folder needs five times as much
+    #[arg(long, default_value_t = 2048)]
+    volume_mib: u64,
+    /// Number of files in the volume
+    #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
+    volume_files: u64,
     /// Run as an instance of the measured service
     #[arg(long, hide = true)]
     serve: bool,
@@ -164,6 +172,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Indexes => fleet::indexes::measure(runtime)?,
         Figure::Update => services::update::measure(&service_options(arguments))?.into_iter().collect(),
         Figure::Canary => services::canary::measure(&service_options(arguments), arguments.slices)?,
+        Figure::Volumes => volumes::measure(arguments.volume_mib, arguments.volume_files, arguments.rounds)?,
         Figure::Search => search::measure(arguments.megabytes, arguments.rounds)?.into_iter().collect(),
     })
 }

@@ -24,3 +24,4 @@ pub mod start;
 pub mod stats;
 pub mod swarm;
 pub mod table;
+pub mod volumes;

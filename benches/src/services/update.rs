@@ -26,9 +26,11 @@ pub fn measure(options: &Options) -> Result<Option<Table>> {
     let swarm = ring.start_swarm(options)?;
     let with_http = Options { has_http_check: true, ..*options };
     let for_routes = Options { stop_delay: "250ms", ..with_http };
-    let mut systems: [(&str, &dyn System, &Options, Vec<Sample>); 4] = [
+    let short_delay = Options { has_http_check: false, ..for_routes };
+    let mut systems: [(&str, &dyn System, &Options, Vec<Sample>); 5] = [
         ("ring, HTTP check, stop_delay 250ms", &ring, &for_routes, Vec::new()),
         ("ring, HTTP check", &ring, &with_http, Vec::new()),
+        ("ring, command check, stop_delay 250ms", &ring, &short_delay, Vec::new()),
         ("ring, command check", &ring, options, Vec::new()),
         (swarm.name(), &swarm, options, Vec::new()),
     ];
