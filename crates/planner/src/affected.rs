@@ -78,7 +78,9 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
                 }
             }
             RowKey::Transfer(id) => {
-                let advanced = state.transfer(*id).filter(|new| before.transfer(*id).is_none_or(|old| old.phase != new.phase));
+                let advanced = state.transfer(*id).filter(|new| {
+                    before.transfer(*id).is_none_or(|old| old.phase != new.phase || old.keeps_lock != new.keeps_lock)
+                });
                 found.extend(advanced.into_iter().flat_map(|one| state.transfer_users(one)).map(|user| user.deployment.id));
             }
             // A slot that no longer has a home can use any node.

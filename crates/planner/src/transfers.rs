@@ -116,7 +116,8 @@ pub fn clean_up(state: &State, transfer: &Transfer, now: Timestamp) -> Option<Cl
     let age = now.since(transfer.ended_at?);
     if !transfer.has_leftovers || age >= GIVE_UP_TIME {
         let keep = if transfer.kind() == TransferKind::Backup { KEEP_BACKUP_RECORD } else { KEEP_TIME };
-        return (age >= keep).then_some(CleanUp::Forget);
+        let is_awaited = || transfer.keeps_lock && state.transfer_users(transfer).next().is_some();
+        return (age >= keep && !is_awaited()).then_some(CleanUp::Forget);
     }
     let is_ready = |node: NodeId| state.node(node).is_some_and(|node| node.status == NodeStatus::Ready);
     let Some(source) = transfer.source().filter(|_| transfer.phase == TransferPhase::Succeeded) else {

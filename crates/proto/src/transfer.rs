@@ -16,7 +16,7 @@ message! {
     BackupRecord => BackupRecord { target, success_at, attempt_at, error, checks, checked_at, is_late, is_damaged }
     Transfer => Transfer {
         id, namespace, work, volumes, node, phase, progress, stored, kept_as, has_leftovers, created_at, stopped_at, ended_at,
-        updated_at, version,
+        updated_at, version, keeps_lock,
     }
     VolumeCopy => VolumeCopy { name, old, old_by_id, new }
     TransferProgress => TransferProgress { bytes, total, message }

@@ -32,6 +32,8 @@ pub struct Transfer {
     pub kept_as: Option<Name>,
     /// A node has data without a volume: the source after a move, or the destination after a failure.
     pub has_leftovers: bool,
+    /// The transfer failed to fill a name without data. Its slots wait for another attempt or for `ring start --empty`.
+    pub keeps_lock: bool,
     pub created_at: Timestamp,
     /// Start of [`TransferPhase::Stopping`], if an instance had to stop.
     pub stopped_at: Option<Timestamp>,
@@ -138,7 +140,12 @@ impl Transfer {
     }
 
     /// A name without data is locked from the start, because an instance would find an empty volume.
-    fn locks(&self, copy: &VolumeCopy) -> bool {
+    fn locks(&self, state: &State, copy: &VolumeCopy) -> bool {
+        if self.keeps_lock {
+            // A user can also have adopted data on a node or a file server.
+            let volume = state.volume_named(&self.namespace, &copy.name);
+            return volume.is_none_or(|volume| volume.node.is_none() && volume.source.is_none());
+        }
         self.phase.is_open() && (self.phase >= TransferPhase::Stopping || copy.old.is_none())
     }
 
@@ -177,8 +184,8 @@ impl State {
     /// The transfer that keeps a slot from starting, with the locked volume.
     pub fn volume_lock<'a>(&'a self, deployment: &'a Deployment, slot: u32) -> Option<(&'a Transfer, &'a Name)> {
         deployment.spec.volumes.first()?;
-        let mut open = self.transfers().filter(|one| one.phase.is_open());
-        open.find_map(|one| Some((&**one, &one.mounted_by(deployment, slot).find(|copy| one.locks(copy))?.name)))
+        let mut locking = self.transfers().filter(|one| one.phase.is_open() || one.keeps_lock);
+        locking.find_map(|one| Some((&**one, &one.mounted_by(deployment, slot).find(|copy| one.locks(self, copy))?.name)))
     }
 
     /// A transfer has stopped the slot, whose data is on this node. Operators cordon a node before they move its volumes, and a

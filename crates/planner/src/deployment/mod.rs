@@ -174,7 +174,13 @@ impl DeploymentPlanner<'_, '_> {
     /// Returns the reason if a transfer keeps a slot from starting.
     pub(crate) fn volume_lock(&self, slot: u32) -> Option<Blocker> {
         let (transfer, volume) = self.state.volume_lock(self.deployment, slot)?;
-        let message = format!("waits for the {} of volume '{volume}'", transfer.kind());
+        let (kind, spec) = (transfer.kind(), &self.deployment.spec);
+        let message = if transfer.keeps_lock {
+            let command = format!("ring start {}/{} --empty", spec.namespace, spec.name);
+            format!("the {kind} of volume '{volume}' failed; repeat it, or start without the data with `{command}`")
+        } else {
+            format!("waits for the {kind} of volume '{volume}'")
+        };
         Some(Blocker::Dependency(UnmetDependency::Queued(message)))
     }
 

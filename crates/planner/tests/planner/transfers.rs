@@ -139,6 +139,31 @@ fn a_deployment_waits_for_the_import_of_its_volume() {
     assert_refused(world.start_transfer("data", to, TransferWork::Import), "never overwrites");
 }
 
+#[test]
+fn a_failed_import_or_restore_causes_no_empty_start() {
+    for (work, is_repeated) in [(TransferWork::Import, true), (TransferWork::Import, false), (restore("data"), true)] {
+        let mut world = World::current(2);
+        let to = world.state.nodes().last().unwrap().id;
+        let id = world.start_transfer("data", to, work).unwrap();
+        world.deploy(single(&["data"])).unwrap();
+        world.fail_transfer(id).unwrap();
+        world.run_for(5);
+        assert!(world.instances(world.db()).is_empty());
+        assert!(world.message().contains("of volume 'data' failed; repeat it"), "{}", world.message());
+        let much_later = world.now + Span::seconds(40 * 24 * 3600);
+        assert_eq!(clean_up(&world.state, &world.transfer(id), much_later), None);
+        if is_repeated {
+            let again = world.start_transfer("data", to, TransferWork::Import).unwrap();
+            world.pass(again, &[Succeeded]);
+        } else {
+            world.start_empty(None).unwrap();
+        }
+        world.run_for(5);
+        assert_eq!(world.slots().len(), 1);
+        assert_eq!(clean_up(&world.state, &world.transfer(id), much_later), Some(CleanUp::Forget));
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases / 4, ..ProptestConfig::default() })]
 

@@ -81,6 +81,7 @@ pub(crate) fn rows() -> Vec<Row> {
         stored: Some("ab".into()),
         kept_as: Some(name("old")),
         has_leftovers: true,
+        keeps_lock: true,
         created_at: AT,
         stopped_at: at,
         ended_at: at,

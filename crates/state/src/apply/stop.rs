@@ -59,6 +59,14 @@ impl Tx<'_> {
     /// Forgets the data of the slots that wait for it. Host folders and named volumes stay on their nodes.
     fn start_empty(&mut self, deployment: &Arc<Deployment>, only: Option<u32>) -> Result<(), RefusalReason> {
         let selected = (0..deployment.desired_replicas().max(1)).filter(|slot| only.is_none_or(|only| only == *slot));
+        // These slots keep their other volumes and folders.
+        let unlocked: Vec<u32> = selected.clone().filter(|slot| self.release_kept_locks(deployment, *slot)).collect();
+        for slot in &unlocked {
+            self.note_empty_start(deployment, *slot);
+        }
+        if !unlocked.is_empty() {
+            return Ok(());
+        }
         let is_single = only.is_some() || deployment.desired_replicas() <= 1;
         let waiting: Vec<u32> = selected.filter(|slot| self.waits_for_data(deployment, *slot, is_single)).collect();
         if waiting.is_empty() {
@@ -72,10 +80,14 @@ impl Tx<'_> {
         for slot in waiting {
             self.forget_slot_data(deployment, slot);
             self.clear_slot(deployment, slot);
-            let message = format!("slot {slot} starts without its data, as a user requested");
-            self.event(deployment.id, EventLevel::Warning, EventKind::RestartRequested, EventSubject::NONE, message);
+            self.note_empty_start(deployment, slot);
         }
         Ok(())
+    }
+
+    fn note_empty_start(&mut self, deployment: &Deployment, slot: u32) {
+        let message = format!("slot {slot} starts without its data, as a user requested");
+        self.event(deployment.id, EventLevel::Warning, EventKind::RestartRequested, EventSubject::NONE, message);
     }
 
     /// `is_single`: the request can mean only this slot. Otherwise it could discard the data of slots that merely wait for their

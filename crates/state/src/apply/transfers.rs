@@ -10,8 +10,8 @@ use super::volumes::derive_id;
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{full_name, reason};
 use crate::{
-    EventKind, EventLevel, RefusalReason, Reply, Row, RowKey, State, Table, Transfer, TransferCommand, TransferProgress,
-    TransferWork, Volume, VolumeCopy, limits, may_run,
+    Deployment, EventKind, EventLevel, RefusalReason, Reply, Row, RowKey, State, Table, Transfer, TransferCommand,
+    TransferProgress, TransferWork, Volume, VolumeCopy, limits, may_run,
 };
 
 impl State {
@@ -65,6 +65,7 @@ impl State {
             stored: None,
             kept_as: None,
             has_leftovers: false,
+            keeps_lock: false,
             created_at: self.clock.now,
             stopped_at: None,
             ended_at: None,
@@ -110,6 +111,11 @@ impl Tx<'_> {
                 }
                 let transfer = self.state.draft_transfer(*id, (namespace, name), *node, work)?;
                 self.ensure_namespace(namespace);
+                let has_name = |one: &Transfer| one.namespace == *namespace && one.volumes.iter().any(|copy| copy.name == *name);
+                let earlier = self.state.transfers().find(|one| one.keeps_lock && has_name(one)).cloned();
+                if let Some(earlier) = earlier {
+                    self.put_transfer(Transfer { keeps_lock: false, ..Transfer::clone(&earlier) });
+                }
                 self.put_transfer(transfer);
             }
             TransferCommand::Advance { id, phase } => self.advance_transfer(self.open_transfer(*id)?, *phase)?,
@@ -233,9 +239,21 @@ impl Tx<'_> {
         }
     }
 
+    /// Gives up the data of the failed transfers for which a slot waits. Returns false if there is none.
+    pub(super) fn release_kept_locks(&mut self, deployment: &Deployment, slot: u32) -> bool {
+        let mut released = false;
+        while let Some((failed, _)) = self.state.volume_lock(deployment, slot).filter(|(one, _)| one.keeps_lock) {
+            let transfer = Transfer { keeps_lock: false, ..failed.clone() };
+            self.put_transfer(transfer);
+            released = true;
+        }
+        released
+    }
+
     fn end_transfer(&mut self, mut transfer: Transfer, message: &str) {
         transfer.progress.message = message.chars().take(limits::TRANSFER_MESSAGE).collect();
         transfer.ended_at = Some(self.at);
+        transfer.keeps_lock = transfer.phase == Failed && transfer.volumes.iter().any(|copy| copy.old.is_none());
         self.record_backup(&transfer);
         self.put_transfer(transfer);
     }
