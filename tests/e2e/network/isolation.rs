@@ -35,6 +35,7 @@ pub(super) fn check(net: &NetworkLab) {
         assert_rejected(net, client, &closed);
         assert_eq!(net.call(client, json!(["resolve", "api"])).unwrap(), json!([]), "from {client}");
     }
+    a_process_inherits_no_flow_with_a_port(net);
     assert_allowed(net, "third-docker", "public");
     assert_rejected(net, "third-docker", &net.addresses("shared").unwrap());
     // The permission has one direction.
@@ -43,6 +44,16 @@ pub(super) fn check(net: &NetworkLab) {
     let request = |name: &str| Request::get(format!("http://{}:8080/", address(net, name))).from(net.lab.host("a1").place());
     assert_eq!(request("docker-a1").send().unwrap().status, 200);
     assert!(request("docker-a2").timeout(Duration::from_secs(1)).send().is_err(), "a host must not reach remote instances");
+}
+
+/// Processes share the ports of their host, and the kernel tracks a UDP flow for longer than its socket exists.
+fn a_process_inherits_no_flow_with_a_port(net: &NetworkLab) {
+    const SOURCE_PORT: u16 = 9100;
+    for server in ["docker-a1", "docker-a2", "process-neighbour"] {
+        let call = json!(["udp", address(net, server), 10, 8080, 1, SOURCE_PORT]);
+        net.wait_result("process-a1", call.clone(), json!(true)).unwrap();
+        assert!(net.call("other-process", call).is_err(), "another namespace reaches {server}");
+    }
 }
 
 fn assert_allowed(net: &NetworkLab, client: &str, service: &str) {

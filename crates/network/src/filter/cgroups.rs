@@ -27,10 +27,10 @@ pub(crate) fn process_cgroup(node: NodeId, address: Ipv4Addr) -> Option<PathBuf>
     Some(node_directory(node)?.join(address.to_string()))
 }
 
-/// Whether ring can create cgroups, and both `nft` and the kernel can match them.
+/// Whether ring can create cgroups, and both `nft` and the kernel can match them and track their flows in zones.
 pub(crate) async fn supports_processes() -> bool {
     let Some(mount) = mount().filter(|mount| rustix::fs::access(mount.as_path(), Access::WRITE_OK).is_ok()) else { return false };
-    let rule = format!("socket wildcard 1 {} accept", expression(&mount));
+    let rule = format!("socket wildcard 1 {} ct original zone set 1 accept", expression(&mount));
     let script = format!("table ip ring_check {{\nchain output {{\ntype filter hook output priority 0;\n{rule}\n}}\n}}\n");
     nft::accepts(&script).await
 }

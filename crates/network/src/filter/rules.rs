@@ -40,7 +40,7 @@ pub(super) fn process_subnets(view: &NetworkView) -> Vec<Ipv4Net> {
 
 pub(super) fn build(view: &NetworkView, local: LocalNetwork, backends: &Backends, cgroups: &Cgroups) -> Table {
     let mut table = Table { hooks: hooks(local), ..Table::default() };
-    for chain in ["hairpin", "process_sender", "process_listener", "process_source"] {
+    for chain in ["hairpin", "process_sender", "process_listener", "process_source", "process_zone"] {
         table.chains.insert(chain.to_owned(), Vec::new());
     }
     let shared: Vec<_> = service_endpoints(view).filter(|(_, service)| !service.allow_from.is_empty()).collect();
@@ -148,6 +148,7 @@ fn add_processes(table: &mut Table, subnet: Ipv4Net, id: &str, cgroups: &Cgroups
         table.add_rule("process_sender", format!("{socket} ct mark set {:#x} goto process_{id} {comment}", mark(*address)));
         table.add_rule("process_listener", format!("ip daddr {address} {socket} accept {comment}"));
         table.add_rule("process_source", format!("{socket} ip saddr set {address} accept {comment}"));
+        table.add_rule("process_zone", format!("{socket} ct original zone set {} accept {comment}", number(*address)));
     }
     let to_host = format!("ip daddr & {MASK} != @process_subnets fib daddr type local accept");
     table.chains.insert(format!("process_{id}"), vec![to_host, format!("jump from_{id}"), "accept".to_owned()]);
@@ -182,6 +183,10 @@ fn identifier(address: Ipv4Addr) -> String {
 }
 
 /// Unique on a node, because a block is at most a /16.
+fn number(address: Ipv4Addr) -> u32 {
+    address.to_bits() & 0xffff
+}
+
 fn mark(address: Ipv4Addr) -> u32 {
-    PROCESS_MARK | (address.to_bits() & 0xffff)
+    PROCESS_MARK | number(address)
 }

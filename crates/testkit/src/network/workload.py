@@ -72,8 +72,9 @@ def get(host, port=8080, timeout=TIMEOUT):
         return json.loads(reader.read().partition(b"\r\n\r\n")[2])
 
 
-def udp(host, size, port=8080, timeout=2):
+def udp(host, size, port=8080, timeout=2, source_port=0):
     with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.bind(("", source_port))
         client.settimeout(timeout)
         client.connect((host, port))
         data = os.urandom(size)
