@@ -33,6 +33,7 @@ fn all_runtimes_reach_each_other_by_name_and_namespaces_are_isolated() {
     }
     // An instance also reaches itself through its virtual IP.
     the_virtual_ip_distributes_connections(&net, "api");
+    a_udp_flow_leaves_a_removed_instance(&net);
     only_ready_instances_resolve(&net);
     ports_of_the_host_work(&net);
     isolation::check(&net);
@@ -65,6 +66,19 @@ fn the_virtual_ip_distributes_connections(net: &NetworkLab, client: &str) {
     let servers: BTreeSet<String> = (0..60).map(|_| request()).collect();
     assert_eq!(Vec::from_iter(servers), all, "from {client}");
     net.wait_result(client, json!(["udp", "vip.api", 100]), json!(true)).unwrap();
+}
+
+/// With a fixed source port, each attempt would renew the tracked flow to the removed instance.
+fn a_udp_flow_leaves_a_removed_instance(net: &NetworkLab) {
+    let addresses = ["a1", "a2"].map(|host| {
+        net.deploy([net.worker("moving", "docker", &[host])]).unwrap();
+        let only_address = address(net, "moving");
+        for client in CLIENTS {
+            net.wait_result(client, json!(["udp", "vip.moving", 10, 8080, 1, 9100]), json!(true)).unwrap();
+        }
+        only_address
+    });
+    assert_ne!(addresses[0], addresses[1]);
 }
 
 fn only_ready_instances_resolve(net: &NetworkLab) {
