@@ -151,6 +151,9 @@ mod tests {
             rollout_on_change: false,
             shared: false,
             per_replica: false,
+            mode: None,
+            upload: None,
+            create: false,
             backup: None,
         });
         spec

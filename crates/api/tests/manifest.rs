@@ -14,9 +14,9 @@ use ring_api::manifest::{
 };
 use ring_types::ingress::{RouteProtocol, RouteTls};
 use ring_types::{
-    Autoscale, CheckAction, CheckKind, ContainerOptions, Cpu, Dependency, DependencyCondition, EnvValue, Kind, Memory, Name,
-    NetworkMode, OnNodeLoss, Overlap, Parallel, Permission, Protocol, PullPolicy, RestartPolicy, RuntimeKind, Schedule, Span,
-    Spread, Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, Violation, VolumeDriver, VolumeKind,
+    Autoscale, CheckAction, ContainerOptions, Cpu, DependencySpec, EnvValue, Kind, Memory, Name, NetworkMode, OnNodeLoss,
+    Overlap, Parallel, Permission, Prerequisite, Probe, Protocol, PullPolicy, RestartPolicy, RuntimeKind, Schedule, Span, Spread,
+    Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, Violation, VolumeDriver, VolumeKind,
 };
 use serde_json::Value;
 use volumes::{DUMP, PAUSE, policy};
@@ -146,10 +146,10 @@ const ROWS: &[Row] = &[
     ("Amounts", "memory", "resources: {limits: {memory: 1Gi}, requests: {memory: 2048Ki}}", |d| (d.spec.resources.limits.memory, d.spec.resources.requests.memory) == (Some(Memory(1 << 30)), Some(Memory(2 << 20)))),
     ("Amounts", "memory", "resources: {limits: {memory: 3G}, requests: {memory: 5Mi}}", |d| (d.spec.resources.limits.memory, d.spec.resources.requests.memory) == (Some(Memory(3_000_000_000)), Some(Memory(5 << 20)))),
     ("Deployment", "health_checks", "", |d| d.spec.health_checks.is_empty()),
-    ("Health check", "type", "health_checks: [{type: tcp, port: 1}]", |d| d.spec.health_checks[0].kind == CheckKind::Tcp { port: 1 }),
-    ("Health check", "port", "health_checks: [{type: tcp, port: 65535}]", |d| d.spec.health_checks[0].kind == CheckKind::Tcp { port: 65535 }),
-    ("Health check", "url", CHECK, |d| matches!(&d.spec.health_checks[0].kind, CheckKind::Http { url } if url == "http://localhost/h")),
-    ("Health check", "command", "health_checks: [{type: command, command: 'test -e /x'}]", |d| matches!(&d.spec.health_checks[0].kind, CheckKind::Command { command } if command == "test -e /x")),
+    ("Health check", "type", "health_checks: [{type: tcp, port: 1}]", |d| d.spec.health_checks[0].kind == Probe::Tcp { port: 1 }),
+    ("Health check", "port", "health_checks: [{type: tcp, port: 65535}]", |d| d.spec.health_checks[0].kind == Probe::Tcp { port: 65535 }),
+    ("Health check", "url", CHECK, |d| matches!(&d.spec.health_checks[0].kind, Probe::Http { url } if url == "http://localhost/h")),
+    ("Health check", "command", "health_checks: [{type: command, command: 'test -e /x'}]", |d| matches!(&d.spec.health_checks[0].kind, Probe::Command { command } if command == "test -e /x")),
     ("Health check", "interval", CHECK, |d| d.spec.health_checks[0].interval == Span::seconds(7)),
     ("Health check", "timeout", CHECK, |d| d.spec.health_checks[0].timeout == Span(250)),
     ("Health check", "threshold", CHECK, |d| d.spec.health_checks[0].threshold == 4),
@@ -229,8 +229,8 @@ const ROWS: &[Row] = &[
     ("Deployment", "timeout", "kind: job, timeout: 90s", |d| d.spec.timeout == Some(Span::seconds(90))),
     ("Deployment", "retries", "kind: job, retries: 2", |d| d.spec.retries == 2),
     ("Deployment", "depends_on", "", |d| d.spec.depends_on.is_empty()),
-    ("Dependency", "deployment", "depends_on: [{deployment: db}]", |d| d.spec.depends_on == [Dependency { deployment: "db".into(), condition: DependencyCondition::Completed }]),
-    ("Dependency", "condition", "depends_on: [{deployment: db, condition: running}]", |d| d.spec.depends_on[0].condition == DependencyCondition::Running),
+    ("Dependency", "deployment", "depends_on: [{deployment: db}]", |d| d.spec.depends_on == [DependencySpec { deployment: "db".into(), condition: Prerequisite::Completed }]),
+    ("Dependency", "condition", "depends_on: [{deployment: db, condition: running}]", |d| d.spec.depends_on[0].condition == Prerequisite::Running),
     ("Deployment", "on_node_loss", "", |d| d.spec.on_node_loss == OnNodeLoss::Reschedule),
     ("Deployment", "on_node_loss", "kind: job", |d| d.spec.on_node_loss == OnNodeLoss::Fail),
     ("Deployment", "on_node_loss", "on_node_loss: wait", |d| d.spec.on_node_loss == OnNodeLoss::Wait),

@@ -6,8 +6,8 @@ pub(crate) mod canary;
 
 use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason};
 use ring_types::{
-    CheckKind, Cpu, DependencyCondition, DeploymentId, ExitOutcome, Memory, Name, RestartPolicy, RuntimeKind, Span,
-    Specification, StartFailure, UnknownExit,
+    Cpu, DeploymentId, ExitOutcome, Memory, Name, Prerequisite, Probe, RestartPolicy, RuntimeKind, Span, Specification,
+    StartFailure, UnknownExit,
 };
 
 use crate::placement::Improvement;
@@ -66,14 +66,15 @@ pub(crate) fn timed_out(timeout: Span, outcome: &ExitOutcome) -> String {
 }
 
 /// The dependency can still complete or become ready.
-pub(crate) fn waits_for(name: &str, condition: DependencyCondition) -> String {
+pub(crate) fn waits_for(name: &str, condition: Prerequisite) -> String {
     format!("waits until '{name}' {}", condition_text(condition))
 }
 
-fn condition_text(condition: DependencyCondition) -> &'static str {
+fn condition_text(condition: Prerequisite) -> &'static str {
     match condition {
-        DependencyCondition::Completed => "has completed",
-        DependencyCondition::Running => "runs and is ready",
+        Prerequisite::Completed => "has completed",
+        Prerequisite::Running => "runs and is ready",
+        Prerequisite::Started => "has started",
     }
 }
 
@@ -93,7 +94,7 @@ pub(crate) fn dependency_is_scheduled(name: &str) -> String {
 }
 
 /// The dependency has failed.
-pub(crate) fn dependency_failed(found: &Deployment, condition: DependencyCondition) -> String {
+pub(crate) fn dependency_failed(found: &Deployment, condition: Prerequisite) -> String {
     let reason = if found.message.is_empty() { String::new() } else { format!(" ({})", found.message) };
     let name = &found.spec.name;
     let next = format!("correct it and apply it again; this deployment starts when '{name}' {}", condition_text(condition));
@@ -162,11 +163,12 @@ pub(crate) fn scaled_to_zero() -> String {
 }
 
 /// Describes a failing health check.
-pub(crate) fn failing_check(number: u32, kind: Option<&CheckKind>, detail: &str) -> String {
+pub(crate) fn failing_check(number: u32, kind: Option<&Probe>, detail: &str) -> String {
     let kind = kind.map_or("", |kind| match kind {
-        CheckKind::Tcp { .. } => " (tcp)",
-        CheckKind::Http { .. } => " (http)",
-        CheckKind::Command { .. } => " (command)",
+        Probe::Tcp { .. } => " (tcp)",
+        Probe::Http { .. } => " (http)",
+        Probe::Command { .. } | Probe::Exec { .. } => " (command)",
+        Probe::Image => " (image)",
     });
     if detail.is_empty() {
         format!("health check {number}{kind} failed")

@@ -12,7 +12,7 @@ use ring_types::ingress::{IpNet, PortSet};
 use ring_types::network::{Ipv4Net, NodeNetwork};
 use ring_types::{
     BackupPolicy, ClusterIncarnation, ClusterVersion, ContainerOptions, Cpu, Epoch, EventFilter, ExitStatus, Generation, Health,
-    KeyId, MemberId, Memory, Name, Revision, Span, Timestamp,
+    KeyId, MemberId, Memory, Name, Revision, Span, Timestamp, Upload,
 };
 
 use crate::state::v1::Labels;
@@ -202,7 +202,7 @@ macro_rules! boxed {
     )*};
 }
 
-boxed! { BackupCommand BackupPolicy ContainerOptions ExitStatus Health Migration NodeNetwork Registration ReleaseCommand TransferCommand }
+boxed! { BackupCommand BackupPolicy Upload ContainerOptions ExitStatus Health Migration NodeNetwork Registration ReleaseCommand TransferCommand }
 
 /// Types that are one number, text or byte string: `Type as Form: |value| to form, |form, at| from form`.
 macro_rules! scalars {

@@ -1,20 +1,29 @@
 //! Conversion of deployment specifications.
 
 use ring_types::{
-    Autoscale, CanaryPolicy, CheckAction, CheckKind, Concurrency, Constraint, ContainerOptions, Dependency, DependencyCondition,
-    Device, EnvValue, HealthCheck, ImageConfig, Kind, LogPolicy, MountSpec, NetworkMode, OnNodeLoss, Overlap, Parallel,
-    Permission, Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, RuntimeKind, Schedule,
-    SecurityLevel, Specification, Spread, Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, UserConfig, VolumeDriver,
-    VolumeKind,
+    Autoscale, CanaryPolicy, CheckAction, CheckSpec, Concurrency, Constraint, ContainerOptions, DependencySpec, Device, EnvValue,
+    ImageConfig, Kind, LogPolicy, MountSpec, NetworkMode, OnNodeLoss, Overlap, Parallel, Permission, Placement, Port,
+    Prerequisite, Probe, ProcessOptions, Protocol, PullPolicy, ResourceAmounts, Resources, RestartOn, RestartPolicy, RuntimeKind,
+    Schedule, SecurityLevel, Specification, Spread, Ulimit, UpdateOrder, UpdateParallelism, UpdatePolicy, Upload, UploadChanges,
+    UserConfig, VolumeDriver, VolumeKind,
 };
+
+use crate::WireError;
+use crate::field::{At, Field};
+use crate::state::v1::Arguments;
 
 message! {
     Specification => DeploymentSpec {
         namespace, name, kind, runtime, image, replicas, command, environment, ports, volumes, labels, resources, health_checks,
         config, network, autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace,
-        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data, update
-        ; logs
+        stop_on_disconnect, schedule, parallel, concurrency, container, allow_from, routes, reschedule_with_data, update,
+        aliases, stable_name, every_node, node_group, keep_anonymous
+        ; logs ; process ; restart_on
     }
+    ProcessOptions => ProcessOptions {
+        entrypoint, working_dir, stop_signal, init, hostname, user, group_add, tty, stdin_open, host_pid, pids_limit, security_opt,
+    }
+    Upload => Upload { image, file, changes }
     UpdatePolicy => UpdatePolicy { parallelism, order, deadline, canary, stop_delay }
     CanaryPolicy => CanaryPolicy { replicas, weight, duration, max_error_rate, keep_previous }
     LogPolicy => LogPolicy { archive, export }
@@ -27,10 +36,12 @@ message! {
     Device => Device { source, destination, permissions }
     Ulimit => Ulimit { soft, hard }
     Port => Port { published, target, host_ip, protocol }
-    MountSpec => Volume { kind, source, destination, key, driver, permission, rollout_on_change, shared, per_replica, backup }
+    MountSpec => Volume {
+        kind, source, destination, key, driver, permission, rollout_on_change, shared, per_replica, backup, mode, upload, create,
+    }
     Resources => Resources { limits, requests }
     ResourceAmounts => ResourceAmounts { cpu, memory }
-    HealthCheck => HealthCheck {
+    CheckSpec => HealthCheck {
         kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period,
     }
     ImageConfig => ImageConfig { image_pull_policy, server, username, use_host_auth, image_pull_secret, user }
@@ -39,7 +50,28 @@ message! {
     Placement => Placement { nodes, constraints, spread, max_per_node }
     Constraint => Constraint { label, value, equal }
     RestartPolicy => RestartPolicy { max, backoff, max_backoff }
-    Dependency => Dependency { deployment, condition }
+    DependencySpec => Dependency { deployment, condition }
+}
+
+/// A repeated field cannot tell an empty list from an absent one.
+impl Field for Option<Vec<String>> {
+    type Form = Option<Arguments>;
+
+    fn put(&self) -> Self::Form {
+        self.clone().map(|words| Arguments { words })
+    }
+
+    fn get(form: Self::Form, _: At) -> Result<Self, WireError> {
+        Ok(form.map(|arguments| arguments.words))
+    }
+}
+
+oneof! {
+    RestartOn => RestartOn in restart_on {
+        values {}
+        records { Always {}, Failure {}, Never {} }
+        tuples {}
+    }
 }
 
 oneof! {
@@ -51,9 +83,9 @@ oneof! {
 }
 
 oneof! {
-    CheckKind => CheckKind in check_kind {
+    Probe => CheckKind in check_kind {
         values {}
-        records { Tcp { port }, Http { url }, Command { command } }
+        records { Tcp { port }, Http { url }, Command { command }, Exec { command }, Image {} }
         tuples {}
     }
 }
@@ -87,6 +119,7 @@ enumeration! {
     Permission => Permission { ReadWrite, ReadOnly }
     CheckAction => CheckAction { Restart, Stop, Alert }
     PullPolicy => PullPolicy { Always, IfNotPresent, Never }
-    DependencyCondition => DependencyCondition { Completed, Running }
+    Prerequisite => DependencyCondition { Completed, Running, Started }
+    UploadChanges => UploadChanges { Merge, Ignore, Overwrite }
     SecurityLevel => SecurityLevel { Privileged, Baseline, Restricted }
 }

@@ -4,7 +4,7 @@ mod timeouts;
 
 use bollard::models::{ContainerInspectResponse, Health, HealthConfig, HealthStatusEnum, HealthcheckResult};
 use ring_runtime::{NativeHealth, NativeProbe, NativeVerdict};
-use ring_types::{CheckKind, RuntimeKind, Span, Specification};
+use ring_types::{Probe, RuntimeKind, Span, Specification};
 
 use crate::exec;
 use crate::state::time;
@@ -23,7 +23,7 @@ const TIMEOUT_MARK: &str = ": ring-timeout-ms=";
 /// the command instead.
 pub(crate) fn config(spec: &Specification) -> Option<HealthConfig> {
     let (_, check) = spec.native_check().filter(|_| spec.runtime == RuntimeKind::Docker)?;
-    let CheckKind::Command { command } = &check.kind else { return None };
+    let Probe::Command { command } = &check.kind else { return None };
     let script = format!("{TIMEOUT_MARK}{}; {}", check.timeout.0, exec::probe_script(command));
     Some(HealthConfig {
         test: Some(vec!["CMD-SHELL".to_owned(), script]),
@@ -87,14 +87,14 @@ fn probe(result: HealthcheckResult) -> Option<NativeProbe> {
 #[cfg(test)]
 mod tests {
     use bollard::models::ContainerState;
-    use ring_types::{CheckAction, HealthCheck, Kind, Name};
+    use ring_types::{CheckAction, CheckSpec, Kind, Name};
 
     use super::*;
 
     fn spec(runtime: RuntimeKind, readiness: bool) -> Specification {
         let name = |text| Name::new(text).unwrap();
-        let check = HealthCheck {
-            kind: CheckKind::Command { command: "curl -f localhost".to_owned() },
+        let check = CheckSpec {
+            kind: Probe::Command { command: "curl -f localhost".to_owned() },
             interval: Span(1_500),
             timeout: Span::seconds(2),
             threshold: 4,

@@ -10,8 +10,7 @@ use ring_runtime::conformance::mounts::volume;
 use ring_runtime::conformance::{finish, launch, outcome, printed, running, texts};
 use ring_runtime::{LogLine, LogRequest, LogSource, NativeHealth, Runtime, RuntimeErrorKind, StoredVolume, Workload};
 use ring_types::{
-    CheckAction, CheckKind, Cpu, ExitOutcome, HealthCheck, Memory, Name, Permission, Port, Protocol, Span, StartFailure,
-    VolumeKind,
+    CheckAction, CheckSpec, Cpu, ExitOutcome, Memory, Name, Permission, Port, Probe, Protocol, Span, StartFailure, VolumeKind,
 };
 
 const FOLLOW: LogRequest = LogRequest { tail: None, since: None, follow: true };
@@ -291,8 +290,8 @@ async fn the_output_of_a_pruned_container_is_not_found(daemon: &Daemon) {
 
 fn checked(command: &str, interval: Span) -> Workload {
     let mut job = workload(&["sh", "-c", "trap 'exit 0' TERM; echo ready; while :; do sleep 0.05; done"]);
-    Arc::make_mut(&mut job.spec).health_checks = vec![HealthCheck {
-        kind: CheckKind::Command { command: command.to_owned() },
+    Arc::make_mut(&mut job.spec).health_checks = vec![CheckSpec {
+        kind: Probe::Command { command: command.to_owned() },
         interval,
         timeout: Span::seconds(20),
         threshold: 3,

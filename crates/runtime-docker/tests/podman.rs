@@ -82,6 +82,9 @@ async fn container_options(driver: &dyn Runtime, dir: &Path) {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     });
     let missing = driver.prepare(&job).await.unwrap_err();

@@ -7,7 +7,7 @@ use crate::common::{Daemon, workload};
 use futures::StreamExt;
 use ring_runtime::conformance::{exec, launch};
 use ring_runtime::{Runtime, Workload};
-use ring_types::{CheckAction, CheckKind, HealthCheck, Span};
+use ring_types::{CheckAction, CheckSpec, Probe, Span};
 
 /// Probes that never end in time.
 const HANGING: [&str; 6] = [
@@ -31,9 +31,9 @@ async fn the_probes_of_docker_end_at_their_timeout() {
 
 async fn native_probe(runtime: &dyn Runtime, script: &str) {
     let mut worker = workload(&["sleep", "1000"]);
-    Arc::make_mut(&mut worker.spec).health_checks = vec![HealthCheck {
+    Arc::make_mut(&mut worker.spec).health_checks = vec![CheckSpec {
         // Only the first probe hangs, so that later ones add no processes to the list.
-        kind: CheckKind::Command { command: format!("test -e /probed && exit 7; : >/probed; {script}") },
+        kind: Probe::Command { command: format!("test -e /probed && exit 7; : >/probed; {script}") },
         interval: Span::seconds(2),
         timeout: Span::seconds(5),
         threshold: 3,

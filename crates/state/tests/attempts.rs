@@ -3,8 +3,8 @@
 use crate::common::{World, deployment_id, instance_id, job, name, worker};
 use ring_state::{Action, ApplyDeployment, AttemptOutcome, Command, EventKind, RefusalCode, Reply, State, dependency_cycle};
 use ring_types::{
-    Autoscale, Condition, Dependency, DependencyCondition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState,
-    NodeId, OnNodeLoss, Specification, StopCause,
+    Autoscale, Condition, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceState, NodeId, OnNodeLoss,
+    Prerequisite, Specification, StopCause,
 };
 
 fn attempt(world: &mut World, instance: u128, deployment: DeploymentId, attempt: u32, node: NodeId) -> u32 {
@@ -114,7 +114,7 @@ fn the_leader_records_the_start_time_once() {
 }
 
 fn on(spec: Specification, names: &[&str]) -> Specification {
-    let one = |name: &&str| Dependency { deployment: (*name).to_owned(), condition: DependencyCondition::Completed };
+    let one = |name: &&str| DependencySpec { deployment: (*name).to_owned(), condition: Prerequisite::Completed };
     Specification { depends_on: names.iter().map(one).collect(), ..spec }
 }
 

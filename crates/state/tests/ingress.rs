@@ -14,8 +14,8 @@ use ring_state::{
 use ring_types::ingress::{IngressSettings, IngressView, Route, RouteProtocol, RouteTls};
 use ring_types::network::{NodeNetwork, NodeTunnel};
 use ring_types::{
-    CheckAction, CheckKind, ExitOutcome, Goal, HealthCheck, InstanceState, KeyId, NodeInfo, Revision, RuntimeKind, SecretId,
-    Span, Specification, StopCause, Timestamp,
+    CheckAction, CheckSpec, ExitOutcome, Goal, InstanceState, KeyId, NodeInfo, Probe, Revision, RuntimeKind, SecretId, Span,
+    Specification, StopCause, Timestamp,
 };
 use uuid::Uuid;
 
@@ -58,8 +58,8 @@ fn with_secret(path: &str) -> Route {
 
 /// A worker with a health check, so that its updates roll.
 fn web(namespace: &str, label: &str, routes: Vec<Route>) -> Specification {
-    let check = HealthCheck {
-        kind: CheckKind::Tcp { port: 80 },
+    let check = CheckSpec {
+        kind: Probe::Tcp { port: 80 },
         interval: Span::seconds(1),
         timeout: Span::seconds(1),
         threshold: 3,

@@ -66,6 +66,9 @@ fn only_force_deletes_an_object_in_use() {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     }];
     world.apply(1, spec);

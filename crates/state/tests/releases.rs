@@ -40,6 +40,9 @@ fn mounting(mut spec: Specification, kind: VolumeKind, source: &str) -> Specific
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     });
     spec

@@ -149,8 +149,8 @@ fn scales_checks_nodes_and_leaders_emit_events() {
 fn checked(replicas: u32, image: &str) -> ring_types::Specification {
     let mut spec = worker("web", replicas);
     spec.image = image.into();
-    spec.health_checks = vec![ring_types::HealthCheck {
-        kind: ring_types::CheckKind::Tcp { port: 80 },
+    spec.health_checks = vec![ring_types::CheckSpec {
+        kind: ring_types::Probe::Tcp { port: 80 },
         interval: ring_types::Span(1_000),
         timeout: ring_types::Span(1_000),
         threshold: 3,

@@ -28,6 +28,9 @@ fn mount(source: &str, driver: VolumeDriver) -> ring_types::MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     }
 }

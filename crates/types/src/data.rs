@@ -50,7 +50,7 @@ impl Specification {
 
     /// Clients reach the only replica through a port of its host, so another node would change its address.
     pub fn has_host_address(&self) -> bool {
-        self.kind == Kind::Worker && self.most() <= 1 && !self.ports.is_empty() && !self.reschedule_with_data
+        self.kind == Kind::Worker && self.most() <= 1 && !self.every_node && !self.ports.is_empty() && !self.reschedule_with_data
     }
 }
 
@@ -70,6 +70,9 @@ mod tests {
             rollout_on_change: false,
             shared: false,
             per_replica: false,
+            mode: None,
+            upload: None,
+            create: false,
             backup: None,
         }
     }

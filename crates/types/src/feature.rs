@@ -1,6 +1,6 @@
 //! The features that need a cluster version. No other file of the product contains a version number.
 
-use crate::{ClusterVersion, MountSpec, Specification};
+use crate::{ClusterVersion, MountSpec, Prerequisite, Probe, RestartOn, Specification};
 
 /// Declares [`Feature`]. A row is `Variant = "name in error messages";`, in the block of its cluster version.
 macro_rules! features {
@@ -114,6 +114,21 @@ features! {
         ReplicaVolumes = "per_replica: true";
         Transfers = "copying the data of a volume";
         Backups = "a backup";
+        StoredImages = "an image that the cluster stores";
+        Uploads = "an uploaded folder";
+        CreatedFolders = "create: true";
+        FileModes = "the mode of a mounted file";
+        ProcessOptions = "a field such as entrypoint, working_dir or user";
+        ExecChecks = "a health check with a list as its command";
+        ImageChecks = "the health check of an image";
+        Aliases = "network.aliases";
+        StableNames = "network.resolve";
+        EveryNode = "replicas: all";
+        NodeGroups = "placement.group";
+        RestartOn = "restart.on";
+        StartedCondition = "the condition started";
+        KeepAnonymous = "anonymous_volumes: keep";
+        PortForwarding = "port forwarding";
     }
 }
 
@@ -161,7 +176,7 @@ impl Specification {
             volumes,
             labels: _,
             resources: _,
-            health_checks: _,
+            health_checks,
             config: _,
             network: _,
             autoscale: _,
@@ -169,7 +184,7 @@ impl Specification {
             restart: _,
             timeout: _,
             retries: _,
-            depends_on: _,
+            depends_on,
             on_node_loss: _,
             reschedule_with_data,
             stop_grace: _,
@@ -182,6 +197,13 @@ impl Specification {
             routes,
             update,
             logs,
+            process,
+            aliases,
+            stable_name,
+            every_node,
+            node_group,
+            restart_on,
+            keep_anonymous,
         } = self;
         volumes.iter().flat_map(mount_features).chain(Feature::used([
             (schedule.is_some(), Feature::Schedules),
@@ -195,6 +217,17 @@ impl Specification {
             (update.is_some(), Feature::UpdatePolicy),
             (update.is_some_and(|update| update.canary.is_some()), Feature::Canaries),
             (!logs.is_default(), Feature::LogPolicy),
+            (self.stored_image().is_some(), Feature::StoredImages),
+            (!process.is_default(), Feature::ProcessOptions),
+            (health_checks.iter().any(|check| matches!(check.kind, Probe::Exec { .. })), Feature::ExecChecks),
+            (health_checks.iter().any(|check| check.kind == Probe::Image), Feature::ImageChecks),
+            (!aliases.is_empty(), Feature::Aliases),
+            (*stable_name, Feature::StableNames),
+            (*every_node, Feature::EveryNode),
+            (node_group.is_some(), Feature::NodeGroups),
+            (*restart_on != RestartOn::Always, Feature::RestartOn),
+            (depends_on.iter().any(|one| one.condition == Prerequisite::Started), Feature::StartedCondition),
+            (*keep_anonymous, Feature::KeepAnonymous),
         ]))
     }
 }
@@ -211,12 +244,18 @@ fn mount_features(mount: &MountSpec) -> impl Iterator<Item = Feature> {
         shared,
         per_replica,
         backup,
+        mode,
+        upload,
+        create,
     } = mount;
     Feature::used([
         (*rollout_on_change, Feature::RolloutOnChange),
         (*shared, Feature::SharedMounts),
         (*per_replica, Feature::ReplicaVolumes),
         (backup.is_some(), Feature::Backups),
+        (mode.is_some(), Feature::FileModes),
+        (upload.is_some(), Feature::Uploads),
+        (*create, Feature::CreatedFolders),
     ])
 }
 

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::status::words;
-use crate::{BackupPolicy, Name};
+use crate::{BackupPolicy, Name, Upload};
 
 /// The source type of a mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -53,6 +53,7 @@ words!(VolumeDriver { Local = "local", Nfs = "nfs" });
 
 /// A mount.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a field of the manifest")]
 pub struct MountSpec {
     /// Source type.
     #[serde(rename = "type")]
@@ -71,7 +72,7 @@ pub struct MountSpec {
     /// With `on_change: rollout`, the deployment restarts when the mounted config changes.
     #[serde(default, rename = "on_change", skip_serializing_if = "std::ops::Not::not", with = "on_change")]
     pub rollout_on_change: bool,
-    /// All nodes share this host folder, so it ties no slot to a node.
+    /// All nodes share this host folder, so it ties no slot to a node. Several replicas may write to such a named volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
     /// Slot N mounts the volume `SOURCE-N`.
@@ -79,6 +80,14 @@ pub struct MountSpec {
     pub per_replica: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Box<BackupPolicy>>,
+    /// The permission bits of the file of a config or secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upload: Option<Box<Upload>>,
+    /// The node creates a missing host folder, unless the slot has used it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub create: bool,
 }
 
 /// The manifest values `ignore` and `rollout`.

@@ -58,25 +58,30 @@ pub struct DeploymentSpec {
 
 /// Converts in both directions. Later fields are dropped in one direction, and get their defaults in the other.
 macro_rules! conversions {
-    ($($field:ident),+ $(,)?) => {
+    ($($list:ident),+; $($field:ident),+ $(,)?) => {
         impl From<Specification> for DeploymentSpec {
             fn from(spec: Specification) -> Self {
-                Self { volumes: spec.volumes.into_iter().map(Volume::from).collect(), $($field: spec.$field),+ }
+                Self { $($list: convert(spec.$list),)+ $($field: spec.$field),+ }
             }
         }
 
         impl From<DeploymentSpec> for Specification {
             fn from(spec: DeploymentSpec) -> Self {
                 let defaults = Self::new(spec.namespace.clone(), spec.name.clone(), spec.kind, spec.runtime, "");
-                Self { volumes: spec.volumes.into_iter().map(MountSpec::from).collect(), $($field: spec.$field,)+ ..defaults }
+                Self { $($list: convert(spec.$list),)+ $($field: spec.$field,)+ ..defaults }
             }
         }
     };
 }
 
+fn convert<A, B: From<A>>(list: Vec<A>) -> Vec<B> {
+    list.into_iter().map(B::from).collect()
+}
+
 conversions! {
-    namespace, name, kind, runtime, image, replicas, command, environment, ports, labels, resources, health_checks, config, network,
-    autoscale, placement, restart, timeout, retries, depends_on, on_node_loss, stop_grace, stop_on_disconnect, schedule, parallel,
+    volumes, health_checks, depends_on;
+    namespace, name, kind, runtime, image, replicas, command, environment, ports, labels, resources, config, network,
+    autoscale, placement, restart, timeout, retries, on_node_loss, stop_grace, stop_on_disconnect, schedule, parallel,
     concurrency, container, allow_from, routes,
 }
 
@@ -192,6 +197,9 @@ impl From<Volume> for MountSpec {
             rollout_on_change,
             shared: false,
             per_replica: false,
+            mode: None,
+            upload: None,
+            create: false,
             backup: None,
         }
     }

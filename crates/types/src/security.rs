@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::mount::is_export;
 use crate::status::words;
-use crate::{CheckKind, NetworkMode, Rule, RuntimeKind, Specification, Violation, VolumeKind};
+use crate::{NetworkMode, Probe, Rule, RuntimeKind, Specification, Violation, VolumeKind};
 
 /// The security level of a namespace, from the most access to the least.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -152,12 +152,25 @@ fn config(found: &mut SecurityCheck<'_>) {
     if config.user.privileged {
         found.add("config.user.privileged", "privileged", "privileged instances", "remove the field");
     }
+    if spec.process.host_pid {
+        found.add("pid", "pid", "access to the processes of the host", "remove the field");
+    }
+    for (i, option) in spec.process.weakening_options() {
+        found.add(&format!("security_opt[{i}]"), "security_opt", &format!("the option {option}"), "remove it");
+    }
     if config.use_host_auth {
         found.add("config.use_host_auth", "host_auth", "the registry logins of the host", "use image_pull_secret");
     }
     // A disk image has its own users. The specification cannot set them.
     let sets_user = !(spec.runtime == RuntimeKind::CloudHypervisor && spec.image.starts_with('/'));
-    if found.level >= SecurityLevel::Restricted && sets_user && config.user.id.is_none_or(|id| id == 0) {
+    if found.level < SecurityLevel::Restricted || !sets_user {
+        return;
+    }
+    if spec.process.user.is_some() {
+        if spec.process.user_id().is_none_or(|id| id == 0) {
+            found.add("user", "user", "root, or a user name, which the image can give to root", "set user to a number above 0");
+        }
+    } else if config.user.id.is_none_or(|id| id == 0) {
         let what = if config.user.id.is_none() { "the user of the image, which can be root" } else { "root" };
         found.add("config.user.id", "user", what, "set config.user.id to a number above 0");
     }
@@ -180,7 +193,7 @@ fn volumes(found: &mut SecurityCheck<'_>, allowed: &HostPaths) {
 fn health_checks(found: &mut SecurityCheck<'_>) {
     let spec = found.spec;
     for (i, check) in spec.health_checks.iter().enumerate() {
-        if let CheckKind::Http { url } = &check.kind
+        if let Probe::Http { url } = &check.kind
             && !targets_instance(url)
         {
             let what = format!("health checks of other hosts, such as '{url}'");

@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::ingress::Route;
 use crate::status::words;
 use crate::{
-    Autoscale, CheckKind, Concurrency, ContainerOptions, Dependency, EnvValue, HealthCheck, ImageConfig, LogPolicy, MountSpec,
-    Name, Parallel, Placement, Port, Resources, RestartPolicy, Schedule, Span, UpdatePolicy, VolumeKind,
+    Autoscale, CheckSpec, Concurrency, ContainerOptions, DependencySpec, EnvValue, ImageConfig, LogPolicy, MountSpec, Name,
+    Parallel, Placement, Port, Probe, ProcessOptions, Resources, RestartOn, RestartPolicy, Schedule, Span, UpdatePolicy,
+    VolumeKind,
 };
 
 /// Worker or job.
@@ -72,6 +73,7 @@ words!(OnNodeLoss { Reschedule = "reschedule", Wait = "wait", Fail = "fail" });
 
 /// A deployment as requested, with all defaults filled in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a field of the manifest")]
 pub struct Specification {
     pub namespace: Name,
     /// Name. It is unique in the namespace, except for deployments that are being deleted.
@@ -95,7 +97,7 @@ pub struct Specification {
     pub labels: BTreeMap<String, String>,
     /// Requests and limits.
     pub resources: Resources,
-    pub health_checks: Vec<HealthCheck>,
+    pub health_checks: Vec<CheckSpec>,
     /// Image pull settings, and the user that runs the process.
     pub config: ImageConfig,
     pub network: NetworkMode,
@@ -110,14 +112,14 @@ pub struct Specification {
     /// Retries of a job after its first attempt.
     pub retries: u32,
     /// Deployments that have to complete or run first.
-    pub depends_on: Vec<Dependency>,
+    pub depends_on: Vec<DependencySpec>,
     /// The reaction to the loss of a node.
     pub on_node_loss: OnNodeLoss,
     /// The manifest of a worker names `on_node_loss: reschedule` itself, so a slot may start on another node without its host
     /// folders and anonymous volumes. Requires cluster version 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reschedule_with_data: bool,
-    /// Time between SIGTERM and SIGKILL.
+    /// Time between the stop signal and SIGKILL.
     pub stop_grace: Span,
     /// The agent stops an instance after this time without contact to a control node. A replacement starts only when that stop is
     /// certain. `None`: the instance continues to run. Requires cluster version 2.
@@ -146,6 +148,29 @@ pub struct Specification {
     /// Requires cluster version 5, unless it is the default.
     #[serde(default, skip_serializing_if = "LogPolicy::is_default")]
     pub logs: LogPolicy,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub process: ProcessOptions,
+    /// More names of the deployment in its namespace.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
+    /// The names answer with the virtual IP, and do not wait for readiness.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stable_name: bool,
+    /// Each matching node runs one instance. `replicas` is then 1.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub every_node: bool,
+    /// Deployments of a namespace with the same group run on one node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_group: Option<Name>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub restart_on: RestartOn,
+    /// The anonymous volumes of a slot survive updates.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_anonymous: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Specification {
@@ -188,6 +213,13 @@ impl Specification {
             routes: Vec::new(),
             update: None,
             logs: LogPolicy::default(),
+            process: ProcessOptions::default(),
+            aliases: Vec::new(),
+            stable_name: false,
+            every_node: false,
+            node_group: None,
+            restart_on: RestartOn::Always,
+            keep_anonymous: false,
         }
     }
 
@@ -222,8 +254,8 @@ impl Specification {
 
     /// The health check that a runtime with built-in checks executes itself, with its index. It is the first readiness check of
     /// type `command`: a container supports only one.
-    pub fn native_check(&self) -> Option<(usize, &HealthCheck)> {
-        let native = |check: &HealthCheck| check.readiness && matches!(check.kind, CheckKind::Command { .. });
+    pub fn native_check(&self) -> Option<(usize, &CheckSpec)> {
+        let native = |check: &CheckSpec| check.readiness && matches!(check.kind, Probe::Command { .. });
         self.health_checks.iter().enumerate().find(|(_, check)| native(check))
     }
 

@@ -17,3 +17,5 @@ pub const MAX_GPUS: u32 = 64;
 pub const MAX_CONTAINER_ENTRIES: usize = 100;
 /// Maximum number of namespaces in `network.allow_from`.
 pub const MAX_ALLOW_FROM: usize = 100;
+/// Entries of `network.aliases`.
+pub const MAX_ALIASES: usize = 100;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use crate::spec_limits::{MAX_DEPENDENCIES, MAX_REPLICAS, MAX_RETRIES};
 use crate::{
-    CheckKind, EnvValue, Kind, MountSpec, Name, NetworkMode, Permission, Rule, RuntimeKind, Span, Specification, Violation,
+    EnvValue, Kind, MountSpec, Name, NetworkMode, Permission, Probe, Rule, RuntimeKind, Span, Specification, Violation,
     VolumeDriver, VolumeKind, invisible,
 };
 
@@ -144,7 +144,7 @@ fn volumes(spec: &Specification, found: &mut Vec<Violation>) {
             found.push(Violation::new(path("key"), "deployment.volumes.key", Rule::Required, message));
         }
         source(volume, &path("source"), found);
-        let named = volume.kind == VolumeKind::Volume && !volume.source.is_empty() && !volume.per_replica;
+        let named = volume.kind == VolumeKind::Volume && !volume.source.is_empty() && !volume.per_replica && !volume.shared;
         if named && volume.permission == Permission::ReadWrite && spec.most() > 1 {
             let message =
                 "only one replica can write to a named volume: set permission to ro, or replicas to 1, or per_replica to true";
@@ -198,19 +198,19 @@ fn checks(spec: &Specification, found: &mut Vec<Violation>) {
             let message = "jobs have no readiness: remove readiness";
             found.push(Violation::new(path("readiness"), "deployment.health_checks.readiness", Rule::Job, message));
         }
-        if check.interval.0 == 0 || check.timeout.0 == 0 || check.threshold == 0 {
+        if check.kind != Probe::Image && (check.interval.0 == 0 || check.timeout.0 == 0 || check.threshold == 0) {
             let message = "interval, timeout and threshold must be above zero";
             found.push(Violation::new(path("interval"), "deployment.health_checks", Rule::Zero, message));
         }
         match &check.kind {
-            CheckKind::Tcp { port: 0 } => {
+            Probe::Tcp { port: 0 } => {
                 found.push(Violation::new(path("port"), "deployment.health_checks.port", Rule::Range, "port must be above zero"));
             }
-            CheckKind::Http { url } if !url.starts_with("http://") && !url.starts_with("https://") => {
+            Probe::Http { url } if !url.starts_with("http://") && !url.starts_with("https://") => {
                 let message = format!("'{url}' is not an http or https URL");
                 found.push(Violation::new(path("url"), "deployment.health_checks.url", Rule::Invalid, message));
             }
-            CheckKind::Command { command } if command.trim().is_empty() => {
+            Probe::Command { command } if command.trim().is_empty() => {
                 found.push(Violation::new(
                     path("command"),
                     "deployment.health_checks.command",
@@ -315,7 +315,7 @@ fn dependencies(spec: &Specification, found: &mut Vec<Violation>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Autoscale, Dependency, DependencyCondition, Port, Protocol, Span};
+    use crate::{Autoscale, DependencySpec, Port, Prerequisite, Protocol, Span};
 
     fn spec() -> Specification {
         Specification::new(Name::new("ns").unwrap(), Name::new("web").unwrap(), Kind::Worker, RuntimeKind::Docker, "web:1")
@@ -363,7 +363,7 @@ mod tests {
 
     #[test]
     fn self_and_duplicate_dependencies_are_rejected() {
-        let on = |name: &str| Dependency { deployment: name.to_owned(), condition: DependencyCondition::Completed };
+        let on = |name: &str| DependencySpec { deployment: name.to_owned(), condition: Prerequisite::Completed };
         let spec = Specification { depends_on: vec![on("web"), on("db"), on("db")], ..spec() };
         assert_eq!(codes(&spec), ["deployment.depends_on.cycle", "deployment.depends_on.duplicate"]);
     }

@@ -6,7 +6,7 @@
 //!   `threshold` consecutive probes fail, also within the `start_period`: that period only prevents a replacement.
 //! - After a restart of the agent, each check keeps its last reported result until new probes change it.
 
-use ring_types::{FailingCheck, Health, HealthCheck, Span};
+use ring_types::{CheckSpec, FailingCheck, Health, Span};
 
 /// Time since the start of the process.
 pub(crate) type Age = Span;
@@ -32,7 +32,7 @@ pub(crate) struct Checks {
 
 #[derive(Debug)]
 struct Check {
-    spec: HealthCheck,
+    spec: CheckSpec,
     /// Time of the next probe. None while a probe runs.
     next: Option<Age>,
     /// Consecutive failures: all, and those after the start period.
@@ -46,8 +46,8 @@ struct Check {
 
 impl Checks {
     /// Creates checks that start now. `held` is the last reported health.
-    pub(crate) fn new(specs: &[HealthCheck], now: Age, held: Option<&Health>) -> Self {
-        let check = |(place, spec): (usize, &HealthCheck)| {
+    pub(crate) fn new(specs: &[CheckSpec], now: Age, held: Option<&Health>) -> Self {
+        let check = |(place, spec): (usize, &CheckSpec)| {
             let failing = held.into_iter().flat_map(|held| &held.failing).find(|known| known.check as usize == place);
             Check {
                 spec: spec.clone(),
@@ -154,7 +154,7 @@ impl Check {
     }
 }
 
-fn interval(spec: &HealthCheck) -> Span {
+fn interval(spec: &CheckSpec) -> Span {
     spec.interval.max(MIN_INTERVAL)
 }
 

@@ -8,9 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use ring_runtime::{Runtime, RuntimeError, RuntimeErrorKind};
-use ring_types::{
-    CheckKind, HealthCheck, InstanceId, NetworkMode, RuntimeKind, Span, Specification, Timestamp, without_error_number,
-};
+use ring_types::{CheckSpec, InstanceId, NetworkMode, Probe, RuntimeKind, Span, Specification, Timestamp, without_error_number};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -85,14 +83,14 @@ impl ProbeOutcome {
 }
 
 /// Runs one probe with the timeout of the check.
-pub(super) async fn probe(subject: &ProbeTarget, check: &HealthCheck) -> ProbeOutcome {
+pub(super) async fn probe(subject: &ProbeTarget, check: &CheckSpec) -> ProbeOutcome {
     let timeout = check.timeout;
     match &check.kind {
-        CheckKind::Tcp { port } => {
+        Probe::Tcp { port } => {
             with_timeout(timeout, async { connect(subject, *port).await.map(|_| "connected".to_owned()) }).await
         }
-        CheckKind::Http { url } => with_timeout(timeout, http::get(subject, url)).await,
-        CheckKind::Command { command } => command::run(subject, command, timeout).await,
+        Probe::Http { url } => with_timeout(timeout, http::get(subject, url)).await,
+        Probe::Command { command } => command::run(subject, command, timeout).await,
     }
 }
 

@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use ring_runtime::now;
-use ring_types::{Health, HealthCheck, Span, Timestamp};
+use ring_types::{CheckSpec, Health, Span, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -106,7 +106,7 @@ impl ProbeLoop {
         }
     }
 
-    async fn run_check(&self, place: usize, check: &HealthCheck, last_probe_at: Option<Timestamp>) -> CheckRun {
+    async fn run_check(&self, place: usize, check: &CheckSpec, last_probe_at: Option<Timestamp>) -> CheckRun {
         let (started_at, from) = (now(), Instant::now());
         if self.mailbox.freeze.is_frozen() {
             return CheckRun { place, started_at, found: CheckRunResult::Frozen };
@@ -122,7 +122,7 @@ impl ProbeLoop {
     }
 
     /// Results from the runtime. None when the runtime does not check this instance.
-    async fn native(&self, check: &HealthCheck, last_probe_at: Option<Timestamp>) -> Option<CheckRunResult> {
+    async fn native(&self, check: &CheckSpec, last_probe_at: Option<Timestamp>) -> Option<CheckRunResult> {
         match timeout(check.timeout.duration(), NativeResults::fetch(&self.subject, last_probe_at)).await {
             Ok(Ok(native)) => native.map(CheckRunResult::Native),
             Ok(Err(error)) => Some(CheckRunResult::Probed(Span::ZERO, ProbeOutcome::runtime_error(error))),

@@ -81,6 +81,9 @@ async fn a_stop_does_not_wait_for_a_hung_host_path() {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     });
     let mut stop = assignment(InstanceState::Claimed, Goal::Stop);

@@ -8,7 +8,7 @@ use ring_proto::agent::v1::volume_stream::{Backup, Restore, Work};
 use ring_proto::agent::v1::{BackupRepository, StreamCancel};
 use ring_runtime::{FakeCall, FakeExec, FakeScript, NativeHealth, NativeProbe, NativeVerdict, now};
 use ring_types::{
-    BackupLocation, BackupMode, BackupPolicy, Goal, HealthCheck, InstanceState, Span, Specification, StoredBackup, VolumeNote,
+    BackupLocation, BackupMode, BackupPolicy, CheckSpec, Goal, InstanceState, Span, Specification, StoredBackup, VolumeNote,
 };
 
 use crate::health::{calls, calls_more, command};
@@ -114,7 +114,7 @@ async fn a_stop_during_the_pause_fails_the_backup() {
 
 #[tokio::test]
 async fn a_pause_does_not_change_the_health() {
-    let host = with_data(Specification { health_checks: vec![HealthCheck { threshold: 1, ..command() }], ..member() }).await;
+    let host = with_data(Specification { health_checks: vec![CheckSpec { threshold: 1, ..command() }], ..member() }).await;
     let reports = |verdict, code, at| {
         let probes = vec![NativeProbe { started_at: at, finished_at: at, code, output: String::new() }];
         let health = Some(NativeHealth { verdict, probes });

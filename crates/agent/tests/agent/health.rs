@@ -4,16 +4,15 @@ use ring_proto::agent::v1::question::{About, HealthHistory};
 use ring_proto::agent::v1::{ProbeResult, answer};
 use ring_runtime::{FakeCall, FakeExec, FakeScript, NativeHealth, NativeProbe, NativeVerdict};
 use ring_types::{
-    CheckAction, CheckKind, Goal, Health, HealthCheck, InstanceId, InstanceState, Kind, NetworkMode, Span, Specification,
-    Timestamp,
+    CheckAction, CheckSpec, Goal, Health, InstanceId, InstanceState, Kind, NetworkMode, Probe, Span, Specification, Timestamp,
 };
 
 use crate::host::{Host, job};
 
 /// A readiness check that the fake runtime answers.
-pub(crate) fn command() -> HealthCheck {
-    HealthCheck {
-        kind: CheckKind::Command { command: "is it well".into() },
+pub(crate) fn command() -> CheckSpec {
+    CheckSpec {
+        kind: Probe::Command { command: "is it well".into() },
         interval: Span(100),
         timeout: Span::seconds(20),
         threshold: 2,
@@ -24,11 +23,11 @@ pub(crate) fn command() -> HealthCheck {
     }
 }
 
-fn tcp(port: u16) -> HealthCheck {
-    HealthCheck { kind: CheckKind::Tcp { port }, readiness: false, ..command() }
+fn tcp(port: u16) -> CheckSpec {
+    CheckSpec { kind: Probe::Tcp { port }, readiness: false, ..command() }
 }
 
-fn worker(health_checks: Vec<HealthCheck>) -> Specification {
+fn worker(health_checks: Vec<CheckSpec>) -> Specification {
     Specification { kind: Kind::Worker, network: NetworkMode::Host, health_checks, ..job() }
 }
 
@@ -125,7 +124,7 @@ async fn a_hanging_probe_delays_neither_another_check_nor_another_instance() {
 
 #[tokio::test]
 async fn a_probe_that_takes_too_long_has_failed() {
-    let check = HealthCheck { timeout: Span(30), ..command() };
+    let check = CheckSpec { timeout: Span(30), ..command() };
     let host = started(worker(vec![check]), FakeScript { exec: FakeExec::Hangs, ..FakeScript::default() }).await;
     let instance = host.plane.assign(1);
     host.plane.healthy(instance, |health| fails(health) == ["no answer within 30ms"]).await;
@@ -151,7 +150,7 @@ async fn a_runtime_that_hangs_on_one_instance_delays_no_other() {
 
 #[tokio::test]
 async fn an_unresponsive_runtime_does_not_change_instance_health() {
-    let check = HealthCheck { timeout: Span(50), threshold: 1, ..command() };
+    let check = CheckSpec { timeout: Span(50), threshold: 1, ..command() };
     let host = started(worker(vec![check]), exits(0)).await;
     let instance = host.plane.assign(1);
     host.plane.healthy(instance, |health| health.ready).await;
@@ -172,7 +171,7 @@ async fn an_unresponsive_runtime_does_not_change_instance_health() {
 
 #[tokio::test]
 async fn a_flapping_check_is_reported_once_a_second_with_its_final_state() {
-    let check = HealthCheck { threshold: 1, ..command() };
+    let check = CheckSpec { threshold: 1, ..command() };
     let host = started(worker(vec![check]), exits(0)).await;
     let instance = host.plane.assign(1);
     let begun = std::time::Instant::now();
@@ -217,7 +216,7 @@ async fn a_change_whose_report_was_lost_on_the_way_back_is_sent_again() {
 
 #[tokio::test]
 async fn readiness_does_not_flap_over_a_restart_of_the_agent() {
-    let check = HealthCheck { threshold: 50, min_healthy_time: Span(300), ..command() };
+    let check = CheckSpec { threshold: 50, min_healthy_time: Span(300), ..command() };
     let mut host = started(worker(vec![check]), exits(0)).await;
     let instance = host.plane.assign(1);
     host.plane.healthy(instance, |health| health.ready).await;
@@ -284,7 +283,7 @@ async fn a_native_check_replaces_the_command_probe() {
         ..FakeScript::default()
     };
     // Only the first command check belongs to the runtime, because a container has one health check.
-    let second = HealthCheck { kind: CheckKind::Command { command: "another".into() }, readiness: false, ..command() };
+    let second = CheckSpec { kind: Probe::Command { command: "another".into() }, readiness: false, ..command() };
     let spec = worker(vec![command(), second]);
     let host = started(spec, native(NativeVerdict::Starting, Vec::new())).await;
     let instance = host.plane.assign(1);

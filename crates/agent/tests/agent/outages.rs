@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_runtime::{FakeCall, FakeRuntime, FakeScript, Observed};
 use ring_types::{
-    CheckAction, CheckKind, ExitOutcome, Goal, HealthCheck, InstanceId, InstanceState, Kind, NetworkMode, RuntimeKind, Span,
+    CheckAction, CheckSpec, ExitOutcome, Goal, InstanceId, InstanceState, Kind, NetworkMode, Probe, RuntimeKind, Span,
     Specification,
 };
 use tokio::net::TcpListener;
@@ -27,9 +27,9 @@ impl Outage {
     }
 }
 
-fn tcp(port: u16) -> HealthCheck {
-    HealthCheck {
-        kind: CheckKind::Tcp { port },
+fn tcp(port: u16) -> CheckSpec {
+    CheckSpec {
+        kind: Probe::Tcp { port },
         interval: Span(50),
         timeout: Span::seconds(20),
         threshold: 2,
@@ -41,7 +41,7 @@ fn tcp(port: u16) -> HealthCheck {
 }
 
 /// A host with a running worker.
-async fn running(health_checks: Vec<HealthCheck>) -> (Host, InstanceId) {
+async fn running(health_checks: Vec<CheckSpec>) -> (Host, InstanceId) {
     let mut host = Host::of(Specification { kind: Kind::Worker, network: NetworkMode::Host, health_checks, ..job() }).await;
     host.runtime.script_default(FakeScript { visible_process: true, ..FakeScript::default() });
     host.plane.state().level = 5;

@@ -1,6 +1,6 @@
 //! Tests of complete manifests, from the text to the specification.
 
-use ring_types::{CheckKind, Cpu, EnvValue, Kind, Memory, NetworkMode, OnNodeLoss, Permission, RuntimeKind, Span, Violation};
+use ring_types::{Cpu, EnvValue, Kind, Memory, NetworkMode, OnNodeLoss, Permission, Probe, RuntimeKind, Span, Violation};
 
 use super::*;
 
@@ -80,7 +80,7 @@ deployments:
     assert_eq!(entry.warnings.len(), 1);
     assert_eq!((spec.resources.limits.cpu, spec.resources.limits.memory), (Some(Cpu(2000)), Some(Memory(4 << 30))));
     assert_eq!((spec.resources.requests.cpu, spec.resources.requests.memory), (Some(Cpu(500)), Some(Memory(1 << 20))));
-    assert!(matches!(&spec.health_checks[0].kind, CheckKind::Http { .. }));
+    assert!(matches!(&spec.health_checks[0].kind, Probe::Http { .. }));
     assert_eq!((spec.health_checks[0].threshold, spec.network), (3, NetworkMode::Bridge));
     assert_eq!(spec.stop_grace, Span(90_000));
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ring_state::{Deployment, Instance, State};
-use ring_types::{Dependency, DependencyCondition, DeploymentStatus, Feature, Goal, Kind, Name, Timestamp};
+use ring_types::{DependencySpec, DeploymentStatus, Feature, Goal, Kind, Name, Prerequisite, Timestamp};
 
 use crate::messages;
 use crate::worker::is_settled;
@@ -80,14 +80,14 @@ pub(crate) fn delayed_until(state: &State, deployment: &Deployment, now: Timesta
     latest
 }
 
-fn check_dependency(state: &State, namespace: &Name, dependency: &Dependency) -> Option<UnmetDependency> {
+fn check_dependency(state: &State, namespace: &Name, dependency: &DependencySpec) -> Option<UnmetDependency> {
     let name = &dependency.deployment;
     let found = Name::new(name).ok().and_then(|name| state.deployment_named(namespace, &name));
     let Some(found) = found else { return Some(UnmetDependency::Missing(messages::no_such_dependency(namespace, name))) };
     if is_met(state, found, dependency.condition) {
         return None;
     }
-    if found.spec.kind == Kind::Worker && dependency.condition == DependencyCondition::Completed {
+    if found.spec.kind == Kind::Worker && dependency.condition == Prerequisite::Completed {
         return Some(UnmetDependency::Failed(messages::never_completes(name)));
     }
     if found.schedule.is_some() {
@@ -103,12 +103,12 @@ fn check_dependency(state: &State, namespace: &Name, dependency: &Dependency) ->
     })
 }
 
-fn is_met(state: &State, found: &Deployment, condition: DependencyCondition) -> bool {
+fn is_met(state: &State, found: &Deployment, condition: Prerequisite) -> bool {
     let completed = found.status == DeploymentStatus::Completed;
     match condition {
-        DependencyCondition::Completed => completed,
+        Prerequisite::Completed => completed,
         // During a rollout, a ready instance of either version is enough.
-        DependencyCondition::Running => {
+        Prerequisite::Running | Prerequisite::Started => {
             let mut records = state.deployments_named(&found.spec.namespace, &found.spec.name).filter(|d| !d.deleting);
             let stays = |d: &Deployment, i: &Instance| d.status == DeploymentStatus::Running || is_settled(i, state.clock());
             let ready = |d: &Deployment, i: &Instance| i.goal == Goal::Run && i.is_ready(&d.spec) && stays(d, i);

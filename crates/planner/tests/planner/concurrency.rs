@@ -1,7 +1,7 @@
 //! Tests concurrency groups.
 
 use ring_state::{Action, Command, Reply};
-use ring_types::{Concurrency, Dependency, DependencyCondition, ExitOutcome, InstanceId, Specification};
+use ring_types::{Concurrency, DependencySpec, ExitOutcome, InstanceId, Prerequisite, Specification};
 
 use crate::affected::changed;
 use crate::world::{World, job, name};
@@ -38,7 +38,7 @@ fn jobs_start_in_order_within_the_lowest_limit() {
 
 #[test]
 fn a_job_does_not_block_its_own_dependency() {
-    let depends_on = vec![Dependency { deployment: "b".into(), condition: DependencyCondition::Completed }];
+    let depends_on = vec![DependencySpec { deployment: "b".into(), condition: Prerequisite::Completed }];
     assert_eq!(rounds([Specification { depends_on, ..grouped("a", 1) }, grouped("b", 1), grouped("c", 1)]), ["b", "a", "c"]);
 }
 

@@ -22,6 +22,9 @@ pub(crate) fn mount(kind: VolumeKind, source: &str) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     }
 }

@@ -5,22 +5,22 @@ use std::collections::BTreeSet;
 use ring_planner::{PendingDeployments, affected};
 use ring_state::{RowKey, State};
 use ring_types::{
-    Condition, Dependency, DependencyCondition, DeploymentId, DeploymentStatus, ExitOutcome, HealthCheck, Span, Specification,
+    CheckSpec, Condition, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Prerequisite, Span, Specification,
 };
 
 use crate::rollouts::create_ready;
 use crate::world::{World, creates, gated, job, worker};
 
-fn after(spec: Specification, name: &str, condition: DependencyCondition) -> Specification {
-    Specification { depends_on: vec![Dependency { deployment: name.to_owned(), condition }], ..spec }
+fn after(spec: Specification, name: &str, condition: Prerequisite) -> Specification {
+    Specification { depends_on: vec![DependencySpec { deployment: name.to_owned(), condition }], ..spec }
 }
 
 fn completed(spec: Specification, name: &str) -> Specification {
-    after(spec, name, DependencyCondition::Completed)
+    after(spec, name, Prerequisite::Completed)
 }
 
 fn runs(spec: Specification, name: &str) -> Specification {
-    after(spec, name, DependencyCondition::Running)
+    after(spec, name, Prerequisite::Running)
 }
 
 fn reason(world: &World, id: DeploymentId) -> (DeploymentStatus, String) {
@@ -109,8 +109,8 @@ fn an_unknown_dependency_blocks_until_it_is_created() {
 #[test]
 fn a_running_dependency_must_pass_its_readiness_check() {
     let mut world = World::with_nodes(1);
-    let gate = HealthCheck {
-        kind: ring_types::CheckKind::Tcp { port: 1 },
+    let gate = CheckSpec {
+        kind: ring_types::Probe::Tcp { port: 1 },
         interval: Span::seconds(1),
         timeout: Span::seconds(1),
         threshold: 1,

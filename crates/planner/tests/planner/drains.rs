@@ -231,6 +231,9 @@ fn a_volume_without_a_name_belongs_to_one_instance() {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     };
     let spec = Specification { volumes: vec![anonymous], ..gated("w", 1, "v1") };

@@ -20,6 +20,9 @@ fn mounts(rollout_on_change: bool) -> Specification {
         rollout_on_change,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     };
     Specification { volumes: vec![volume], ..gated("w", 1, "v1") }

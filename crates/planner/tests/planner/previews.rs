@@ -66,8 +66,7 @@ fn a_rolling_update_reuses_the_capacity_of_its_parent() {
 fn a_preview_shows_blockers_and_placement() {
     let mut world = World::with_nodes(1);
     let mut spec = job("j");
-    spec.depends_on =
-        vec![ring_types::Dependency { deployment: "db".into(), condition: ring_types::DependencyCondition::Running }];
+    spec.depends_on = vec![ring_types::DependencySpec { deployment: "db".into(), condition: ring_types::Prerequisite::Running }];
     let id = world.create(spec);
     let preview = one(&world, id);
     assert!(preview.waits_for.as_deref().unwrap().contains("'db'"), "{preview:?}");

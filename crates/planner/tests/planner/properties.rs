@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use ring_state::{Command, Usage};
 use ring_types::{
-    CheckAction, ClusterVersion, Dependency, DependencyCondition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, HealthCheck,
-    InstanceId, InstanceState, Kind, NodeId, NodeStatus, OnNodeLoss, Span, Specification, StartFailure, UnknownExit,
+    CheckAction, CheckSpec, ClusterVersion, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId,
+    InstanceState, Kind, NodeId, NodeStatus, OnNodeLoss, Prerequisite, Span, Specification, StartFailure, UnknownExit,
 };
 
 use crate::world::{World, check, job, needs, worker};
@@ -71,7 +71,7 @@ fn instances(world: &World, wanted: impl Fn(InstanceState) -> bool) -> Vec<Insta
 }
 
 /// Returns no check, a readiness check, another check, or both.
-fn some_checks(n: u8) -> Vec<HealthCheck> {
+fn some_checks(n: u8) -> Vec<CheckSpec> {
     let actions = [CheckAction::Restart, CheckAction::Stop];
     (0..2u8).filter(|bit| n & (1 << bit) != 0).map(|bit| check(bit == 0, actions[usize::from(bit)])).collect()
 }
@@ -95,8 +95,8 @@ fn try_again(spec: Specification, (retries, timeout, loss): (u8, u8, u8)) -> Spe
     Specification { retries: u32::from(retries), timeout, on_node_loss, ..spec }
 }
 
-fn dependency(name: u8) -> Dependency {
-    Dependency { deployment: format!("d{name}"), condition: DependencyCondition::Running }
+fn dependency(name: u8) -> DependencySpec {
+    DependencySpec { deployment: format!("d{name}"), condition: Prerequisite::Running }
 }
 
 pub(crate) fn apply_step(world: &mut World, step: &Step) {

@@ -161,6 +161,9 @@ fn ineligible_instances_do_not_migrate() {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     };
     let mut host = gated("host", 1, "v1");

@@ -23,6 +23,9 @@ fn mount(kind: VolumeKind, source: &str, key: Option<&str>) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     }
 }

@@ -12,8 +12,8 @@ use ring_state::{
 use ring_types::OnReleaseFailure::{self, Keep, Rollback};
 use ring_types::ReleaseStatus::{self, Aborted, Failed, Progressing, Succeeded, Superseded};
 use ring_types::{
-    CanaryPolicy, ConfigId, Dependency, DependencyCondition, DeploymentId, ExitOutcome, Goal, InstanceId, InstanceState,
-    MountSpec, Permission, Span, Specification, UpdatePolicy, VolumeDriver, VolumeKind,
+    CanaryPolicy, ConfigId, DependencySpec, DeploymentId, ExitOutcome, Goal, InstanceId, InstanceState, MountSpec, Permission,
+    Prerequisite, Span, Specification, UpdatePolicy, VolumeDriver, VolumeKind,
 };
 use uuid::Uuid;
 
@@ -43,7 +43,7 @@ fn migrate(image: &str) -> Specification {
 }
 
 fn after_migration(spec: Specification) -> Specification {
-    let dependency = Dependency { deployment: "migrate".to_owned(), condition: DependencyCondition::Completed };
+    let dependency = DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed };
     Specification { depends_on: vec![dependency], ..spec }
 }
 
@@ -284,6 +284,9 @@ fn on_change_restarts_a_member_only_for_a_change_outside_the_release() {
         rollout_on_change: true,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     });
     let site = |conf: &str, other: &str| {

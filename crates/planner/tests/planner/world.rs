@@ -9,8 +9,8 @@ use ring_state::{
     Refusal, ReplaceDeployment, Reply, SUPPORTED_VERSION, State,
 };
 use ring_types::{
-    CheckAction, CheckKind, ClusterVersion, Cpu, DeploymentId, ExitOutcome, ExitStatus, FailingCheck, Goal, Health, HealthCheck,
-    InstanceId, InstanceState, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, RequestId, Revision, RuntimeKind,
+    CheckAction, CheckSpec, ClusterVersion, Cpu, DeploymentId, ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceId,
+    InstanceState, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo, NodeStatus, Probe, RequestId, Revision, RuntimeKind,
     RuntimeReport, Span, Specification, StartFailure, StopCause, Timestamp,
 };
 use uuid::Uuid;
@@ -50,9 +50,9 @@ pub(crate) fn worker(name: &str, replicas: u32) -> Specification {
 }
 
 /// Returns a health check, with or without an effect on readiness.
-pub(crate) fn check(readiness: bool, on_failure: CheckAction) -> HealthCheck {
-    HealthCheck {
-        kind: CheckKind::Tcp { port: 80 },
+pub(crate) fn check(readiness: bool, on_failure: CheckAction) -> CheckSpec {
+    CheckSpec {
+        kind: Probe::Tcp { port: 80 },
         interval: Span::seconds(1),
         timeout: Span::seconds(1),
         threshold: 3,

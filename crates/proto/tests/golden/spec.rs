@@ -1,9 +1,9 @@
 //! Two specifications: one with all fields set, and one with defaults.
 
 use ring_types::{
-    Autoscale, CheckAction, CheckKind, Constraint, Cpu, Dependency, DependencyCondition, EnvValue, HealthCheck, ImageConfig,
-    Kind, Memory, MountSpec, NetworkMode, OnNodeLoss, Permission, Placement, Port, Protocol, PullPolicy, ResourceAmounts,
-    Resources, RestartPolicy, RuntimeKind, Span, Specification, Spread, UserConfig, VolumeDriver, VolumeKind,
+    Autoscale, CheckAction, CheckSpec, Constraint, Cpu, DependencySpec, EnvValue, ImageConfig, Kind, Memory, MountSpec,
+    NetworkMode, OnNodeLoss, Permission, Placement, Port, Prerequisite, Probe, Protocol, PullPolicy, ResourceAmounts, Resources,
+    RestartPolicy, RuntimeKind, Span, Specification, Spread, UserConfig, VolumeDriver, VolumeKind,
 };
 
 use crate::{map, name};
@@ -36,9 +36,9 @@ pub(crate) fn full() -> Specification {
             requests: ResourceAmounts { cpu: Some(Cpu(0)), memory: None },
         },
         health_checks: vec![
-            check(CheckKind::Tcp { port: 80 }, CheckAction::Restart),
-            check(CheckKind::Http { url: "http://localhost/health".to_owned() }, CheckAction::Stop),
-            check(CheckKind::Command { command: "true".to_owned() }, CheckAction::Alert),
+            check(Probe::Tcp { port: 80 }, CheckAction::Restart),
+            check(Probe::Http { url: "http://localhost/health".to_owned() }, CheckAction::Stop),
+            check(Probe::Command { command: "true".to_owned() }, CheckAction::Alert),
         ],
         config: ImageConfig {
             image_pull_policy: PullPolicy::IfNotPresent,
@@ -62,7 +62,7 @@ pub(crate) fn full() -> Specification {
         restart: RestartPolicy { max: 7, backoff: Span(500), max_backoff: Span(90_000) },
         timeout: Some(Span::seconds(3600)),
         retries: 4,
-        depends_on: vec![Dependency { deployment: "db".to_owned(), condition: DependencyCondition::Running }],
+        depends_on: vec![DependencySpec { deployment: "db".to_owned(), condition: Prerequisite::Running }],
         on_node_loss: OnNodeLoss::Wait,
         stop_grace: Span::seconds(30),
         stop_on_disconnect: None,
@@ -89,6 +89,9 @@ fn volumes() -> Vec<MountSpec> {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     };
     vec![
@@ -99,8 +102,8 @@ fn volumes() -> Vec<MountSpec> {
     ]
 }
 
-fn check(kind: CheckKind, on_failure: CheckAction) -> HealthCheck {
-    HealthCheck {
+fn check(kind: Probe, on_failure: CheckAction) -> CheckSpec {
+    CheckSpec {
         kind,
         interval: Span::seconds(10),
         timeout: Span::seconds(2),

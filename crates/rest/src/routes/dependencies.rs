@@ -2,7 +2,7 @@
 
 use ring_api::manifest::{ParsedDeployment, ParsedManifest};
 use ring_state::{State, dependency_cycle};
-use ring_types::{Dependency, DependencyCondition, Kind, Name, Rule, Specification, Violation};
+use ring_types::{DependencySpec, Kind, Name, Prerequisite, Rule, Specification, Violation};
 
 /// Cycles that include existing deployments, and dependencies that can never be fulfilled.
 pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
@@ -20,7 +20,7 @@ pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violat
 
 /// Dependencies on the completion of a worker. A worker never completes.
 fn never_completed(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
-    let waits = entry.spec.depends_on.iter().enumerate().filter(|(_, d)| d.condition == DependencyCondition::Completed);
+    let waits = entry.spec.depends_on.iter().enumerate().filter(|(_, d)| d.condition == Prerequisite::Completed);
     let endless =
         waits.filter(|(_, dependency)| spec_of(manifest, entry, dependency, state).is_some_and(|spec| spec.kind == Kind::Worker));
     let warnings = endless.map(|(i, dependency)| {
@@ -34,7 +34,7 @@ fn never_completed(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &
 
 /// Dependencies on a scheduled job. Only its runs start and complete.
 fn on_schedules(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
-    let violation = |(i, dependency): (usize, &Dependency)| {
+    let violation = |(i, dependency): (usize, &DependencySpec)| {
         let name = &spec_of(manifest, entry, dependency, state).filter(|spec| spec.schedule.is_some())?.name;
         let message = format!("'{name}' has a schedule and never completes: remove it from depends_on");
         let path = format!("deployments.{}.depends_on[{i}]", entry.label);
@@ -47,7 +47,7 @@ fn on_schedules(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &Sta
 fn spec_of<'a>(
     manifest: &'a ParsedManifest,
     entry: &ParsedDeployment,
-    dependency: &Dependency,
+    dependency: &DependencySpec,
     state: &'a State,
 ) -> Option<&'a Specification> {
     let namespace = &entry.spec.namespace;

@@ -75,6 +75,9 @@ fn anonymous_mount(destination: &str) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     }
 }

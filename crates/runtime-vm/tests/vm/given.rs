@@ -58,6 +58,9 @@ fn volume(kind: VolumeKind, source: &str, destination: &str) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     }
 }

@@ -39,6 +39,9 @@ pub fn volume(kind: VolumeKind, source: &str, destination: &Path, permission: Pe
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     }
 }

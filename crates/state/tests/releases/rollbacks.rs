@@ -4,7 +4,7 @@ use ring_state::{
     Command, DeploymentChange, InstanceReport, NewDataKey, RegistryPassword, Rekey, RekeyedValue, ReleaseCommand, Reply,
 };
 use ring_types::ReleaseStatus::{Aborted, Failed, Progressing, Succeeded};
-use ring_types::{Dependency, DependencyCondition, InstanceState, KeyId, NodeId, OnReleaseFailure, Specification, VolumeKind};
+use ring_types::{DependencySpec, InstanceState, KeyId, NodeId, OnReleaseFailure, Prerequisite, Specification, VolumeKind};
 
 use super::{changes, mounting, rolling, version};
 use crate::common::{self, World, instance_id};
@@ -14,7 +14,7 @@ fn migrate(command: &str) -> Specification {
 }
 
 fn after_migration(spec: Specification) -> Specification {
-    let dependency = Dependency { deployment: "migrate".to_owned(), condition: DependencyCondition::Completed };
+    let dependency = DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed };
     Specification { depends_on: vec![dependency], ..spec }
 }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use ring_state::{Action, ApplyDeployment, Command, MigrationRequest, NodeUpdate, Rebalance, ReplaceDeployment, State};
 use ring_types::{
-    Autoscale, CheckAction, CheckKind, Dependency, DependencyCondition, DeploymentId, HealthCheck, Kind, MountSpec, Name,
-    OnNodeLoss, Permission, RequestId, RestartPolicy, RuntimeKind, Span, Specification, UpdateOrder, UpdateParallelism,
-    UpdatePolicy, VolumeDriver, VolumeId, VolumeKind,
+    Autoscale, CheckAction, CheckSpec, DependencySpec, DeploymentId, Kind, MountSpec, Name, OnNodeLoss, Permission, Prerequisite,
+    Probe, RequestId, RestartPolicy, RuntimeKind, Span, Specification, UpdateOrder, UpdateParallelism, UpdatePolicy,
+    VolumeDriver, VolumeId, VolumeKind,
 };
 
 use super::control::Origin;
@@ -149,6 +149,9 @@ impl Sim {
                 rollout_on_change: false,
                 shared: false,
                 per_replica: false,
+                mode: None,
+                upload: None,
+                create: false,
                 backup: None,
             }];
         }
@@ -206,29 +209,26 @@ impl Sim {
     }
 
     /// Returns dependencies for a few deployments. Cycles are possible, and the state machine rejects them.
-    fn some_dependencies(&mut self, name: &str) -> Vec<Dependency> {
+    fn some_dependencies(&mut self, name: &str) -> Vec<DependencySpec> {
         if !self.rng.chance(15) {
             return Vec::new();
         }
         let last = self.clients.made.saturating_sub(1);
         let on = ["worker-0".to_owned(), "worker-1".to_owned(), "job-again".to_owned(), format!("job-{last}")];
         let on = on[self.rng.range(0, 4) as usize].clone();
-        let condition = if on.starts_with("job") && self.rng.chance(70) {
-            DependencyCondition::Completed
-        } else {
-            DependencyCondition::Running
-        };
-        if on == name { Vec::new() } else { vec![Dependency { deployment: on, condition }] }
+        let condition =
+            if on.starts_with("job") && self.rng.chance(70) { Prerequisite::Completed } else { Prerequisite::Running };
+        if on == name { Vec::new() } else { vec![DependencySpec { deployment: on, condition }] }
     }
 
     /// Returns a readiness check, another check, or both.
-    fn some_checks(&mut self) -> Vec<HealthCheck> {
+    fn some_checks(&mut self) -> Vec<CheckSpec> {
         let action = |rng: &mut super::rng::Rng| match rng.range(0, 6) {
             0 => CheckAction::Stop,
             1 | 2 => CheckAction::Alert,
             _ => CheckAction::Restart,
         };
-        let check = |readiness, on_failure| HealthCheck { readiness, on_failure, ..readiness_check() };
+        let check = |readiness, on_failure| CheckSpec { readiness, on_failure, ..readiness_check() };
         match self.rng.range(0, 4) {
             0 => vec![check(false, action(&mut self.rng))],
             1 => vec![check(true, action(&mut self.rng)), check(false, action(&mut self.rng))],
@@ -238,9 +238,9 @@ impl Sim {
 }
 
 /// Returns a readiness check whose failures only cause events.
-pub(crate) fn readiness_check() -> HealthCheck {
-    HealthCheck {
-        kind: CheckKind::Tcp { port: 80 },
+pub(crate) fn readiness_check() -> CheckSpec {
+    CheckSpec {
+        kind: Probe::Tcp { port: 80 },
         interval: Span(500),
         timeout: Span(500),
         threshold: 1,

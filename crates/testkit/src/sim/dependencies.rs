@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::{Deployment, RowKey, State};
-use ring_types::{Dependency, DependencyCondition, DeploymentId, DeploymentStatus, Goal, InstanceState, Name, Revision};
+use ring_types::{DependencySpec, DeploymentId, DeploymentStatus, Goal, InstanceState, Name, Prerequisite, Revision};
 
 use super::run::Sim;
 
@@ -17,7 +17,7 @@ pub(crate) struct DependencyHistory {
 }
 
 /// Returns true if a dependency on this name is fulfilled.
-fn is_fulfilled(state: &State, namespace: &Name, name: &Name, condition: DependencyCondition) -> bool {
+fn is_fulfilled(state: &State, namespace: &Name, name: &Name, condition: Prerequisite) -> bool {
     let all: Vec<_> = state.deployments_named(namespace, name).filter(|d| !d.deleting).collect();
     let completed = all.iter().any(|d| d.status == DeploymentStatus::Completed);
     let serves = |d: &Deployment| {
@@ -26,19 +26,19 @@ fn is_fulfilled(state: &State, namespace: &Name, name: &Name, condition: Depende
         instances.any(|i| i.goal == Goal::Run && i.state == InstanceState::Running && ready(i.ready_at.is_some()))
     };
     match condition {
-        DependencyCondition::Completed => completed,
-        DependencyCondition::Running => completed || all.iter().any(|d| serves(d)),
+        Prerequisite::Completed => completed,
+        Prerequisite::Running | Prerequisite::Started => completed || all.iter().any(|d| serves(d)),
     }
 }
 
-const BOTH: [DependencyCondition; 2] = [DependencyCondition::Completed, DependencyCondition::Running];
+const BOTH: [Prerequisite; 2] = [Prerequisite::Completed, Prerequisite::Running];
 
-fn key(name: &Name, condition: DependencyCondition) -> (Name, &'static str) {
+fn key(name: &Name, condition: Prerequisite) -> (Name, &'static str) {
     (name.clone(), condition.as_str())
 }
 
 /// Returns the dependencies without those on jobs that a rollback does not run.
-fn required(deployment: &Deployment) -> impl Iterator<Item = &Dependency> {
+fn required(deployment: &Deployment) -> impl Iterator<Item = &DependencySpec> {
     deployment.spec.depends_on.iter().filter(|one| !deployment.membership.skipped_dependencies.contains(&one.deployment))
 }
 

@@ -10,7 +10,7 @@ use ring_state::{
     AbortRelease, ApplyDeployment, ApplyRelease, Deployment, ReleaseCommand, ReleaseTarget, RollbackRelease, State,
 };
 use ring_types::{
-    CanaryPolicy, Dependency, DependencyCondition, DeploymentId, Kind, OnReleaseFailure, ReleaseStatus, RequestId, Span,
+    CanaryPolicy, DependencySpec, DeploymentId, Kind, OnReleaseFailure, Prerequisite, ReleaseStatus, RequestId, Span,
     Specification, UpdateParallelism, UpdatePolicy,
 };
 
@@ -97,7 +97,7 @@ fn target(if_release: Option<u64>) -> Result<ReleaseTarget, String> {
 }
 
 fn worker(text: &str, image: String, replicas: u32, update: UpdatePolicy) -> Result<Specification, String> {
-    let depends_on = vec![Dependency { deployment: "migrate".to_owned(), condition: DependencyCondition::Completed }];
+    let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
     let health_checks = vec![readiness_check()];
     let job = job_spec(text)?;
     let mut spec = Specification::new(job.namespace, job.name, Kind::Worker, job.runtime, &image);

@@ -1,7 +1,7 @@
 //! Tests of the security levels.
 
 use super::*;
-use crate::{CheckAction, HealthCheck, Kind, MountSpec, Name, Permission, Span, VolumeDriver};
+use crate::{CheckAction, CheckSpec, Kind, MountSpec, Name, Permission, Span, VolumeDriver};
 
 fn spec(runtime: RuntimeKind) -> Specification {
     Specification::new(Name::new("ci").unwrap(), Name::new("web").unwrap(), Kind::Worker, runtime, "web:1")
@@ -23,13 +23,16 @@ fn mount(kind: VolumeKind, driver: VolumeDriver, source: &str) -> MountSpec {
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     }
 }
 
-fn http(url: &str) -> HealthCheck {
-    HealthCheck {
-        kind: CheckKind::Http { url: url.to_owned() },
+fn http(url: &str) -> CheckSpec {
+    CheckSpec {
+        kind: Probe::Http { url: url.to_owned() },
         interval: Span::seconds(1),
         timeout: Span::seconds(1),
         threshold: 1,

@@ -3,6 +3,8 @@
 mod container;
 mod job;
 mod network;
+mod placement;
+mod process;
 mod routes;
 mod update;
 mod volumes;
@@ -10,7 +12,8 @@ mod volumes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::{Memory, Rule, RuntimeKind, Specification, Violation};
+use crate::image::{PREFIX, StoredRef};
+use crate::{Memory, Probe, Rule, RuntimeKind, Specification, Violation};
 
 pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     image(spec, found);
@@ -22,12 +25,20 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     job::rules(spec, found);
     container::rules(spec, found);
     network::rules(spec, found);
+    network::names(spec, found);
+    placement::rules(spec, found);
+    process::rules(spec, found);
     routes::rules(spec, found);
     update::rules(spec, found);
     volumes::rules(spec, found);
 }
 
 fn image(spec: &Specification, found: &mut Vec<Violation>) {
+    if spec.image.starts_with(PREFIX)
+        && let Err(message) = spec.image.parse::<StoredRef>()
+    {
+        found.push(Violation::new("image", "deployment.image", Rule::Invalid, message));
+    }
     let Some((scheme, rest)) = spec.image.split_once("://").filter(|_| spec.runtime != RuntimeKind::Process) else { return };
     // Docker Hub shows the image name after `/r/`, or after `/_/` for official images.
     let page = rest.strip_prefix("hub.docker.com/");
@@ -67,6 +78,22 @@ fn ports(spec: &Specification, found: &mut Vec<Violation>) {
 
 fn health_checks(spec: &Specification, found: &mut Vec<Violation>) {
     for (i, check) in spec.health_checks.iter().enumerate() {
+        if matches!(&check.kind, Probe::Exec { command } if command.first().is_none_or(String::is_empty)) {
+            let (path, message) = (format!("health_checks[{i}].command"), "the list must start with a program");
+            found.push(Violation::new(path, "deployment.health_checks.command", Rule::Required, message));
+        }
+        if check.kind == Probe::Image {
+            if !process::has_oci_image(spec) {
+                let message = "only an OCI image has a health check: write type tcp, http or command";
+                found.push(Violation::new(
+                    format!("health_checks[{i}].type"),
+                    "deployment.health_checks.type",
+                    Rule::Mismatch,
+                    message,
+                ));
+            }
+            continue;
+        }
         let values = [("interval", check.interval.0), ("timeout", check.timeout.0), ("threshold", check.threshold.into())];
         for (field, _) in values.into_iter().filter(|(_, value)| *value == 0) {
             let message = format!("{field} must be above zero: remove it for the default");

@@ -1,13 +1,13 @@
 //! Tests of the evaluation of probes: tables and properties.
 
 use proptest::prelude::*;
-use ring_types::{CheckAction, CheckKind};
+use ring_types::{CheckAction, Probe};
 
 use super::*;
 
-fn spec(readiness: bool) -> HealthCheck {
-    HealthCheck {
-        kind: CheckKind::Tcp { port: 1 },
+fn spec(readiness: bool) -> CheckSpec {
+    CheckSpec {
+        kind: Probe::Tcp { port: 1 },
         interval: Span::seconds(2),
         timeout: Span::seconds(1),
         threshold: 3,
@@ -60,7 +60,7 @@ fn the_first_counted_failure_is_reported() {
 
 #[test]
 fn failures_that_began_in_the_start_period_do_not_count() {
-    let check = HealthCheck { start_period: Span::seconds(5), threshold: 2, ..spec(false) };
+    let check = CheckSpec { start_period: Span::seconds(5), threshold: 2, ..spec(false) };
     let mut checks = Checks::new(&[check], Span::ZERO, None);
     for at in [0, 2_000, 4_999] {
         assert_eq!(fails(&probe(&mut checks, at, false)), [0; 0], "at {at}");
@@ -73,7 +73,7 @@ fn failures_that_began_in_the_start_period_do_not_count() {
 
 #[test]
 fn the_start_period_does_not_keep_a_failing_instance_ready() {
-    let check = HealthCheck { start_period: Span::seconds(100), min_healthy_time: Span::ZERO, ..spec(true) };
+    let check = CheckSpec { start_period: Span::seconds(100), min_healthy_time: Span::ZERO, ..spec(true) };
     let mut checks = Checks::new(&[check], Span::ZERO, None);
     assert!(probe(&mut checks, 1_000, true).ready);
     for (at, ready) in [(2_000, true), (3_000, true), (4_000, false)] {
@@ -95,7 +95,7 @@ fn readiness_needs_health_without_a_break() {
 
 #[test]
 fn readiness_is_lost_at_the_threshold_and_regained() {
-    let check = HealthCheck { min_healthy_time: Span::seconds(3), ..spec(true) };
+    let check = CheckSpec { min_healthy_time: Span::seconds(3), ..spec(true) };
     let mut checks = Checks::new(&[check], Span::ZERO, None);
     probe(&mut checks, 0, true);
     assert!(checks.health(Span(3_000)).ready);
@@ -142,8 +142,8 @@ fn reported_health_is_retained_until_probes_change_it() {
 
 #[test]
 fn each_check_has_its_own_interval_and_one_probe_at_a_time() {
-    let slow = HealthCheck { interval: Span::seconds(30), ..spec(false) };
-    let quick = HealthCheck { interval: Span(250), ..spec(false) };
+    let slow = CheckSpec { interval: Span::seconds(30), ..spec(false) };
+    let quick = CheckSpec { interval: Span(250), ..spec(false) };
     let mut checks = Checks::new(&[slow, quick], Span::ZERO, None);
     assert_eq!((checks.due(Span::ZERO), checks.next_wakeup()), (vec![], Some(Span(250))));
     assert_eq!(checks.due(Span(250)), [1]);
@@ -180,7 +180,7 @@ proptest! {
         min_healthy_time in 0..10_000_u64,
         probes in prop::collection::vec((1..3_000_u64, any::<bool>()), 1..60),
     ) {
-        let spec = HealthCheck {
+        let spec = CheckSpec {
             threshold,
             start_period: Span(start_period),
             min_healthy_time: Span(min_healthy_time),
@@ -211,7 +211,7 @@ proptest! {
     /// A check runs at most one probe at a time. Two probes start at least one interval apart.
     #[test]
     fn probes_of_a_check_never_overlap(interval in 1..5_000_u64, took in prop::collection::vec(0..9_000_u64, 1..40)) {
-        let mut checks = Checks::new(&[HealthCheck { interval: Span(interval), ..spec(false) }], Span::ZERO, None);
+        let mut checks = Checks::new(&[CheckSpec { interval: Span(interval), ..spec(false) }], Span::ZERO, None);
         let mut last: Option<(u64, u64)> = None;
         for took in took {
             let begun = checks.next_wakeup().expect("no probe is running");

@@ -26,8 +26,8 @@ fn subject(runtime: RuntimeKind, network: NetworkMode, address: Option<&str>) ->
     }
 }
 
-fn check(kind: CheckKind) -> HealthCheck {
-    HealthCheck {
+fn check(kind: Probe) -> CheckSpec {
+    CheckSpec {
         kind,
         interval: Span::seconds(1),
         timeout: Span::seconds(20),
@@ -39,7 +39,7 @@ fn check(kind: CheckKind) -> HealthCheck {
     }
 }
 
-async fn says(subject: &ProbeTarget, kind: CheckKind) -> (bool, String) {
+async fn says(subject: &ProbeTarget, kind: Probe) -> (bool, String) {
     let found = probe(subject, &check(kind)).await;
     (found.result.healthy, found.text())
 }
@@ -82,7 +82,7 @@ async fn the_status_decides_and_no_redirect_is_followed() {
     ] {
         let (address, asked) = server(reply).await;
         let url = format!("http://localhost:{}/health?deep=1", address.port());
-        assert_eq!(says(&subject, CheckKind::Http { url }).await, (healthy, text.to_owned()), "{reply}");
+        assert_eq!(says(&subject, Probe::Http { url }).await, (healthy, text.to_owned()), "{reply}");
         let asked = asked.await.unwrap();
         assert!(asked.starts_with("GET /health?deep=1 HTTP/1.1\r\n"), "{asked}");
         assert!(asked.contains(&format!("host: localhost:{}\r\n", address.port())), "{asked}");
@@ -93,20 +93,20 @@ async fn the_status_decides_and_no_redirect_is_followed() {
 async fn an_invalid_response_fails_with_a_reason() {
     let subject = subject(RuntimeKind::Process, NetworkMode::Bridge, None);
     let (address, _asked) = server("this is no HTTP\r\n\r\n").await;
-    let garbage = says(&subject, CheckKind::Http { url: format!("http://{address}/") }).await;
+    let garbage = says(&subject, Probe::Http { url: format!("http://{address}/") }).await;
     assert!(!garbage.0 && garbage.1.starts_with("HTTP: "), "{garbage:?}");
     // The port is bound, so that no other process uses it. It listens only later.
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let address = socket.local_addr().unwrap();
     let port = address.port();
-    let refused = says(&subject, CheckKind::Tcp { port }).await;
+    let refused = says(&subject, Probe::Tcp { port }).await;
     assert_eq!(refused, (false, format!("port {port}: connection refused")));
     let _listener = socket.listen(8).unwrap();
-    assert_eq!(says(&subject, CheckKind::Tcp { port }).await, (true, "connected".to_owned()));
-    let silent = HealthCheck { timeout: Span(50), ..check(CheckKind::Http { url: format!("http://{address}/") }) };
+    assert_eq!(says(&subject, Probe::Tcp { port }).await, (true, "connected".to_owned()));
+    let silent = CheckSpec { timeout: Span(50), ..check(Probe::Http { url: format!("http://{address}/") }) };
     assert_eq!(probe(&subject, &silent).await.text(), "no answer within 50ms");
-    assert_eq!(says(&subject, CheckKind::Http { url: "http://".into() }).await.1, "'http://' is not a valid HTTP or HTTPS URL");
+    assert_eq!(says(&subject, Probe::Http { url: "http://".into() }).await.1, "'http://' is not a valid HTTP or HTTPS URL");
 }
 
 #[tokio::test]
@@ -124,10 +124,10 @@ async fn an_untrusted_certificate_is_accepted() {
         answer(acceptor.accept(stream).await.unwrap(), "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await
     });
     let url = format!("https://localhost:{}/", address.port());
-    assert_eq!(says(&subject, CheckKind::Http { url }).await, (true, "HTTP 200".to_owned()));
+    assert_eq!(says(&subject, Probe::Http { url }).await, (true, "HTTP 200".to_owned()));
     serving.await.unwrap();
     let (address, _asked) = server("HTTP/1.1 200 OK\r\n\r\n").await;
-    let plain = HealthCheck { timeout: Span(500), ..check(CheckKind::Http { url: format!("https://{address}/") }) };
+    let plain = CheckSpec { timeout: Span(500), ..check(Probe::Http { url: format!("https://{address}/") }) };
     assert!(!probe(&subject, &plain).await.result.healthy);
 }
 

@@ -4,8 +4,10 @@ use ring_types::{ContainerOptions, Kind, Name, OnNodeLoss, Rule, RuntimeKind, Sp
 
 use super::deployment_table::{DEPLOYMENT, DeploymentFields};
 use super::ignored;
+use super::lifecycle::RestartFields;
 use super::name::object_name;
 use super::network::NetworkFields;
+use super::placement::{PlacementFields, Replicas};
 use crate::manifest::compat::short_forms;
 use crate::manifest::defaults;
 use crate::manifest::entries::ParsedDeployment;
@@ -41,6 +43,12 @@ pub(crate) fn read_deployment(
     let name = object_name(reader, &fields, read.name, label, key_line);
     let namespace = if fields.get("namespace").is_some() { read.namespace } else { Some(defaults::namespace()) };
     let mut spec = read.spec;
+    match read.replicas {
+        Replicas::Count(count) => spec.replicas = count,
+        Replicas::All => spec.every_node = true,
+    }
+    PlacementFields { rules: spec.placement, group: spec.node_group } = read.placement;
+    RestartFields { on: spec.restart_on, policy: spec.restart } = read.restart;
     spec.parallel = read.parallel.combine(reader, &fields);
     spec.container = (read.container != ContainerOptions::default()).then(|| Box::new(read.container));
     if spec.kind == Kind::Job {
@@ -58,7 +66,8 @@ pub(crate) fn read_deployment(
     spec.on_node_loss = read.on_node_loss.unwrap_or(spec.on_node_loss);
     spec.reschedule_with_data = spec.kind == Kind::Worker && read.on_node_loss == Some(OnNodeLoss::Reschedule);
     spec.config = read.config.config;
-    NetworkFields { mode: spec.network, allow_from: spec.allow_from } = read.network;
+    NetworkFields { mode: spec.network, allow_from: spec.allow_from, aliases: spec.aliases, stable_name: spec.stable_name } =
+        read.network;
     // The rules of a schedule limit the length of the name.
     if let Some(name) = name.as_ref().filter(|_| spec.schedule.is_some()) {
         spec.name.clone_from(name);

@@ -1,8 +1,9 @@
 //! The fields of a deployment.
 
+use ring_types::image::StoredRef;
 use ring_types::ingress::MAX_ROUTES;
 use ring_types::spec_limits::{MAX_CONTAINER_ENTRIES, MAX_DEPENDENCIES, MAX_GPUS, MAX_REPLICAS, MAX_RETRIES};
-use ring_types::{ContainerOptions, Kind, Name, OnNodeLoss, Parallel, RuntimeKind, Specification};
+use ring_types::{ContainerOptions, Kind, Name, OnNodeLoss, Parallel, ProcessOptions, RuntimeKind, Specification};
 use serde_json::Value as Json;
 
 use super::command::read_command;
@@ -11,15 +12,16 @@ use super::environment::{ENVIRONMENT, LABELS};
 use super::health_check::HEALTH_CHECK;
 use super::image::{IMAGE_CONFIG, ImageFields};
 use super::job::{CONCURRENCY, ParallelFields, SCHEDULE};
-use super::lifecycle::{DEPENDENCY, RESTART, UPDATE};
+use super::lifecycle::{DEPENDENCY, RESTART, RestartFields, UPDATE};
 use super::logs::LOGS;
 use super::mount::MOUNT;
 use super::network::{NETWORK, NetworkFields, PORT};
-use super::placement::{AUTOSCALE, PLACEMENT, RESOURCES};
+use super::placement::{AUTOSCALE, PLACEMENT, PlacementFields, RESOURCES, Replicas};
+use super::process;
 use super::route::ROUTE;
 use crate::manifest::table::Shape::{Boolean, Either, Words};
 use crate::manifest::table::shape::{ABSOLUTE_PATH, ASSIGNMENT, DURATION, NAME, SIZE, TEXT, TEXT_OR_EMPTY, integer, list, map};
-use crate::manifest::table::{Shape, table, unless_default};
+use crate::manifest::table::{Shape, switch, table, unless_default};
 
 /// The fields of a deployment as they are written.
 pub(crate) struct DeploymentFields {
@@ -27,6 +29,9 @@ pub(crate) struct DeploymentFields {
     pub(super) namespace: Option<Name>,
     pub(super) config: ImageFields,
     pub(super) network: NetworkFields,
+    pub(super) replicas: Replicas,
+    pub(super) placement: PlacementFields,
+    pub(super) restart: RestartFields,
     pub(super) on_node_loss: Option<OnNodeLoss>,
     pub(super) parallel: ParallelFields,
     pub(super) container: ContainerOptions,
@@ -35,41 +40,69 @@ pub(crate) struct DeploymentFields {
     pub(super) spec: Specification,
 }
 
+switch!(anonymous_volumes: "replace", "keep");
+switch!(pid: "private", "host");
+
 table! {
     DEPLOYMENT: DeploymentFields = DeploymentFields {
-        name, namespace, config, network, on_node_loss,
+        name, namespace, config, network, replicas, placement, restart, on_node_loss,
         parallel: ParallelFields { completions, parallelism, max_failed },
         container: ContainerOptions {
             gpus, devices, cap_add, cap_drop, ulimits, shm_size, sysctls, extra_hosts, tmpfs, read_only,
         },
         spec: Specification {
-            image, runtime, kind, replicas, command, environment, ports, routes, volumes, labels, resources, health_checks,
-            autoscale, placement, restart, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, concurrency,
-            update, logs,
+            image, runtime, kind, command, environment, ports, routes, volumes, labels, resources, health_checks,
+            autoscale, timeout, retries, depends_on, stop_grace, stop_on_disconnect, schedule, concurrency,
+            update, logs, keep_anonymous,
+            process: ProcessOptions {
+                entrypoint, working_dir, stop_signal, init, hostname, user, group_add, tty, stdin_open, host_pid, pids_limit,
+                security_opt,
+            },
             // The bindings above stand for these fields. Add no other field to this list.
             name: _, namespace: _, config: _, network: _, allow_from: _, on_node_loss: _, reschedule_with_data: _,
-            parallel: _, container: _,
+            parallel: _, container: _, replicas: _, every_node: _, placement: _, node_group: _, restart: _, restart_on: _,
+            aliases: _, stable_name: _,
         },
     },
     "Deployment",
-    "A worker or a job. The fields from `gpus` to `read_only` require the runtime `docker` or `podman`.";
+    "A worker or a job. The fields from `gpus` to `security_opt` require the runtime `docker` or `podman`.";
     "name": NAME, "the key", "Unique in its namespace. Required without `deployments:`.", name;
     "namespace": NAME, "`default`",
         "Created if it does not exist. This requires the permission `namespaces:write`. `ring apply` takes the default from \
          `-n` or the context.", namespace;
     "image": TEXT, "required, except for `process`",
-        "Image reference. The runtime `process` uses none.", image, write unless_default;
+        "Image reference. `ring.internal/NAME:TAG` is an image that the cluster [stores](../how-to/images.md) for the namespace. \
+         The runtime `process` uses none.", image, write unless_default, since StoredImages if has_stored_image;
     "runtime": Words(RuntimeKind::WORDS), "`docker`",
         "The software that runs the instances. With `process`, each instance is a process on the node.", runtime;
     "kind": Words(Kind::WORDS), "`worker`", "ring keeps a worker running. A job runs once.", kind;
-    "replicas": integer(0, MAX_REPLICAS), "1", "Number of instances. Jobs use `completions` instead.", replicas;
+    "replicas": Either(&[integer(0, MAX_REPLICAS), Words(&["all"])]), "1",
+        "Number of instances. `all` runs one on each matching node. Jobs use `completions` instead.",
+        replicas, since EveryNode if is_on_every_node;
     "command": Either(&[list(&[TEXT]), TEXT]), "the image's own",
         "A text is split at spaces outside of quotes. Shell operators, comments and line breaks are errors. Required by the \
          runtime `process`.", command, read read_command;
+    "entrypoint": Either(&[list(&[TEXT]), TEXT]), "the image's own",
+        "The program that receives `command` as its arguments. It also discards the command of the image, and `[]` means none. \
+         Not for `process`.", entrypoint, read process::entrypoint, write process::write_entrypoint, since ProcessOptions;
+    "working_dir": ABSOLUTE_PATH, "the image's own", "", working_dir, since ProcessOptions;
+    "user": TEXT.such_as(&["postgres", "1000:1000"]), "the image's own",
+        "User and optional group, as names or numbers. Not together with the ids in `config.user`.", user, since ProcessOptions;
+    "hostname": TEXT, "the runtime's own",
+        "The name that the instance sees. Other instances resolve `network.aliases`. Not for `process`.",
+        hostname, since ProcessOptions;
+    "init": Boolean, "`false`",
+        "An init process forwards signals and reaps orphans. Not for `process`.", init, write unless_default, since ProcessOptions;
+    "pid": pid::SHAPE, "`private`",
+        "With `host`, the instance sees the processes of the node, as a `process` always does. Not for micro-VMs.",
+        host_pid, read pid::read, write pid::write, since ProcessOptions;
     "environment": ENVIRONMENT, "none", "Names cannot contain `=` or NUL. Numbers and booleans keep their spelling.", environment;
     "ports": list(&[PORT.shape(), TEXT.such_as(&["8080:80"])]), "none", "", ports;
     "routes": list(&[ROUTE.shape()]).at_most(MAX_ROUTES), "none", "Only for workers.", routes, since Routes;
     "volumes": list(&[MOUNT.shape(), TEXT.such_as(&["/srv/app:/app:ro"])]), "none", "", volumes;
+    "anonymous_volumes": anonymous_volumes::SHAPE, "`replace`",
+        "Only for workers. With `keep`, anonymous volumes and those of the image survive updates.",
+        keep_anonymous, read anonymous_volumes::read, write anonymous_volumes::write, since KeepAnonymous;
     "labels": LABELS, "none", "Also set on containers. `ring deployment list -l` filters by them.", labels;
     "resources": RESOURCES.shape(), "none", "", resources;
     "health_checks": list(&[HEALTH_CHECK.shape()]), "none", "", health_checks;
@@ -90,7 +123,9 @@ table! {
         "Reaction when a node or its runtime does not return within the grace period. A slot with data waits for its node. If \
          you write `reschedule` yourself, it starts elsewhere without its host folders and anonymous volumes.",
         on_node_loss, since RescheduleWithData if moves_worker;
-    "stop_grace": DURATION, "`10s`", "Time between SIGTERM and SIGKILL.", stop_grace;
+    "stop_grace": DURATION, "`10s`", "Time between the stop signal and SIGKILL.", stop_grace;
+    "stop_signal": TEXT.such_as(&["SIGQUIT"]), "the image's own, or `SIGTERM`",
+        "Name or number of the signal that asks an instance to stop.", stop_signal, read process::stop_signal, since ProcessOptions;
     "stop_on_disconnect": DURATION, "none",
         "A disconnected node [stops its instances](../how-to/nodes.md#stop-instances-on-disconnect) after this time. At least \
          `10s`.", stop_on_disconnect, since StopOnDisconnect;
@@ -133,12 +168,30 @@ table! {
         tmpfs, read container::tmpfs, write container::write_tmpfs, since ContainerOptions;
     "read_only": Boolean, "`false`",
         "The root file system is read-only.", read_only, write unless_default, since ContainerOptions;
+    "group_add": list(&[TEXT]).at_most(MAX_CONTAINER_ENTRIES), "none",
+        "Additional groups of the user, as names or numbers.", group_add, since ProcessOptions;
+    "tty": Boolean, "`false`",
+        "The process gets a terminal, so all its output is standard output.", tty, write unless_default, since ProcessOptions;
+    "stdin_open": Boolean, "`false`",
+        "Standard input stays open, for programs that exit at its end.", stdin_open, write unless_default, since ProcessOptions;
+    "pids_limit": integer(1, u32::MAX), "the runtime's own", "Maximum number of processes and threads.", pids_limit, since ProcessOptions;
+    "security_opt": list(&[TEXT.such_as(&["no-new-privileges"])]).at_most(MAX_CONTAINER_ENTRIES), "none",
+        "Also `seccomp=unconfined`, `systempaths=unconfined`, `apparmor=PROFILE` and `label=VALUE`, which need the security \
+         level `privileged`.", security_opt, read process::security_options, since ProcessOptions;
 }
 
 const TEXT_MAP: Shape = map("name", &[TEXT]).at_most(MAX_CONTAINER_ENTRIES);
 const HOST: Shape = TEXT.such_as(&["NAME=address", "NAME:address"]);
 const TMPFS_MAP: Shape = map("path", &[TEXT_OR_EMPTY]).at_most(MAX_CONTAINER_ENTRIES);
 const TMPFS: Shape = TEXT.such_as(&["/run:size=64m,mode=1777"]);
+
+fn has_stored_image(deployment: &Json) -> bool {
+    deployment["image"].as_str().and_then(StoredRef::parse).is_some() && deployment["runtime"] != RuntimeKind::Process.as_str()
+}
+
+fn is_on_every_node(deployment: &Json) -> bool {
+    deployment["replicas"] == "all"
+}
 
 fn moves_worker(deployment: &Json) -> bool {
     deployment["kind"] == Kind::Worker.as_str() && deployment["on_node_loss"] == OnNodeLoss::Reschedule.as_str()
@@ -152,6 +205,9 @@ impl DeploymentFields {
             namespace: None,
             config: ImageFields::default(),
             network: NetworkFields::default(),
+            replicas: Replicas::Count(spec.replicas),
+            placement: PlacementFields::default(),
+            restart: RestartFields::default(),
             on_node_loss: None,
             parallel: ParallelFields::default(),
             container: ContainerOptions::default(),
@@ -168,7 +224,15 @@ impl From<&Specification> for DeploymentFields {
             name: Some(spec.name.clone()),
             namespace: Some(spec.namespace.clone()),
             config: ImageFields { config: spec.config.clone(), password: None },
-            network: NetworkFields { mode: spec.network, allow_from: spec.allow_from.clone() },
+            network: NetworkFields {
+                mode: spec.network,
+                allow_from: spec.allow_from.clone(),
+                aliases: spec.aliases.clone(),
+                stable_name: spec.stable_name,
+            },
+            replicas: if spec.every_node { Replicas::All } else { Replicas::Count(spec.replicas) },
+            placement: PlacementFields { rules: spec.placement.clone(), group: spec.node_group.clone() },
+            restart: RestartFields { on: spec.restart_on, policy: spec.restart },
             on_node_loss: (!is_default).then_some(spec.on_node_loss),
             parallel: spec.parallel.map(ParallelFields::from).unwrap_or_default(),
             container: spec.container.as_deref().cloned().unwrap_or_default(),

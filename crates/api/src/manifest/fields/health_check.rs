@@ -1,42 +1,78 @@
 //! Health checks of a deployment.
 
-use ring_types::{CheckAction, CheckKind, HealthCheck, Rule, Span};
+use ring_types::{CheckAction, CheckSpec, Probe, Rule, Span};
 use serde_json::Value as Json;
 
-use crate::manifest::syntax::Node;
-use crate::manifest::table::Shape::{Boolean, Words};
-use crate::manifest::table::shape::{DURATION, PORT_NUMBER, TEXT, URL, integer};
-use crate::manifest::table::{FieldPath, Fields, FromNode, REQUIRED, Reader, ToJson, table};
+use super::command::read_command;
+use crate::manifest::syntax::{Node, Value};
+use crate::manifest::table::Shape::{Boolean, Either, Words};
+use crate::manifest::table::shape::{DURATION, PORT_NUMBER, TEXT, URL, integer, list};
+use crate::manifest::table::{FieldPath, Fields, FromNode, REQUIRED, Reader, ToJson, table, unless_default};
 
 /// The fields of a health check. Its type decides which of them are required.
 pub(crate) struct CheckFields {
     kind: Option<CheckType>,
     port: Option<u16>,
     url: Option<String>,
-    command: Option<String>,
+    command: Option<Command>,
     /// All other fields.
-    check: HealthCheck,
+    check: CheckSpec,
 }
 
 table! {
     HEALTH_CHECK: CheckFields = CheckFields {
         kind, port, url, command,
-        check: HealthCheck { kind: _, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period },
+        check: CheckSpec { kind: _, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period },
     },
     "Health check",
-    "Each type has its own field: `port`, `url` or `command`. The other two are not allowed.";
-    "type": Words(&["tcp", "http", "command"]), REQUIRED, "", kind;
+    "Each type has its own field: `port`, `url` or `command`. The other two are not allowed. The type `image` uses \
+     the `HEALTHCHECK` of the image, whose times and retries are its defaults.";
+    "type": Words(&["tcp", "http", "command", "image"]), REQUIRED, "", kind, since ImageChecks if is_of_image;
     "port": PORT_NUMBER, "required by its type", "For `tcp`. A connection to this port has to succeed.", port;
     "url": URL, "required by its type",
         "For `http`. The reply needs a 2xx status; redirects are not followed. `localhost` means the instance.", url;
-    "command": TEXT, "required by its type", "For `command`. It runs in the instance and has to return 0.", command;
-    "interval": DURATION, "`10s`", "Time between two probes.", interval;
-    "timeout": DURATION, "`5s`", "Maximum time of a probe.", timeout;
-    "threshold": integer(1, u32::MAX), "3", "Number of failures in a row after which the check has failed.", threshold;
+    "command": Either(&[TEXT, list(&[TEXT])]), "required by its type",
+        "For `command`. It runs in the instance and has to return 0. A text needs `sh`, and a list runs without a shell.",
+        command, since ExecChecks if has_list;
+    "interval": DURATION, "`10s`", "Time between two probes.", interval, write unless_default;
+    "timeout": DURATION, "`5s`", "Maximum time of a probe.", timeout, write unless_default;
+    "threshold": integer(1, u32::MAX), "3", "Number of failures in a row after which the check has failed.",
+        threshold, write unless_default;
     "on_failure": Words(CheckAction::WORDS), "`restart`", "Replace the instance, stop it, or only record an event.", on_failure;
     "readiness": Boolean, "`false`", "The check decides about the readiness of the instance. Not for jobs.", readiness;
     "min_healthy_time": DURATION, "`10s`", "Time for which the check has to pass before the instance is ready.", min_healthy_time;
     "start_period": DURATION, "`0s`", "Failures within this time after the start do not count.", start_period;
+}
+
+fn is_of_image(check: &Json) -> bool {
+    check["type"] == CheckType::Image.name()
+}
+
+fn has_list(check: &Json) -> bool {
+    check["command"].is_array()
+}
+
+enum Command {
+    Shell(String),
+    Program(Vec<String>),
+}
+
+impl FromNode for Command {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        match node.value {
+            Value::List(_) => read_command(reader, node, at).map(Self::Program),
+            _ => reader.text(node, at).map(Self::Shell),
+        }
+    }
+}
+
+impl ToJson for Command {
+    fn to_json(&self) -> Json {
+        match self {
+            Self::Shell(text) => text.to_json(),
+            Self::Program(words) => words.to_json(),
+        }
+    }
 }
 
 /// The types of health checks, each with its own field.
@@ -45,24 +81,18 @@ enum CheckType {
     Tcp,
     Http,
     Command,
+    Image,
 }
 
 impl CheckType {
-    const ALL: [Self; 3] = [Self::Tcp, Self::Http, Self::Command];
+    const ALL: [Self; 4] = [Self::Tcp, Self::Http, Self::Command, Self::Image];
 
     const fn name(self) -> &'static str {
         match self {
             Self::Tcp => "tcp",
             Self::Http => "http",
             Self::Command => "command",
-        }
-    }
-
-    const fn field(self) -> &'static str {
-        match self {
-            Self::Tcp => "port",
-            Self::Http => "url",
-            Self::Command => "command",
+            Self::Image => "image",
         }
     }
 }
@@ -71,7 +101,7 @@ impl FromNode for CheckType {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
         let word = reader.text(node, at)?;
         let known = Self::ALL.into_iter().find(|kind| kind.name() == word);
-        reader.ok_or_fail(known.ok_or_else(|| format!("'{word}' is not one of tcp, http, command")), node, at)
+        reader.ok_or_fail(known.ok_or_else(|| format!("'{word}' is not one of tcp, http, command, image")), node, at)
     }
 }
 
@@ -81,21 +111,23 @@ impl ToJson for CheckType {
     }
 }
 
-impl ToJson for HealthCheck {
+impl ToJson for CheckSpec {
     fn to_json(&self) -> Json {
         let (kind, port, url, command) = match self.kind.clone() {
-            CheckKind::Tcp { port } => (CheckType::Tcp, Some(port), None, None),
-            CheckKind::Http { url } => (CheckType::Http, None, Some(url), None),
-            CheckKind::Command { command } => (CheckType::Command, None, None, Some(command)),
+            Probe::Tcp { port } => (CheckType::Tcp, Some(port), None, None),
+            Probe::Http { url } => (CheckType::Http, None, Some(url), None),
+            Probe::Command { command } => (CheckType::Command, None, None, Some(Command::Shell(command))),
+            Probe::Exec { command } => (CheckType::Command, None, None, Some(Command::Program(command))),
+            Probe::Image => (CheckType::Image, None, None, None),
         };
         CheckFields { kind: Some(kind), port, url, command, check: self.clone() }.to_json()
     }
 }
 
-impl FromNode for HealthCheck {
+impl FromNode for CheckSpec {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
         let check = Self {
-            kind: CheckKind::Tcp { port: 1 },
+            kind: Probe::Tcp { port: 1 },
             interval: Span::seconds(10),
             timeout: Span::seconds(5),
             threshold: 3,
@@ -104,14 +136,20 @@ impl FromNode for HealthCheck {
             min_healthy_time: Span::seconds(10),
             start_period: Span::ZERO,
         };
+        let is_of_image = node.get("type").is_some_and(|kind| matches!(&kind.value, Value::Text(word) if word == "image"));
+        let check = if is_of_image { Self { interval: Span::ZERO, timeout: Span::ZERO, threshold: 0, ..check } } else { check };
         let mut read = CheckFields { kind: None, port: None, url: None, command: None, check };
         let fields = HEALTH_CHECK.read(reader, node, at, &mut read)?;
         let kind = read.kind?;
         check_fields_of_type(reader, kind, &fields);
         let kind = match kind {
-            CheckType::Tcp => CheckKind::Tcp { port: read.port? },
-            CheckType::Http => CheckKind::Http { url: read.url? },
-            CheckType::Command => CheckKind::Command { command: read.command? },
+            CheckType::Tcp => Probe::Tcp { port: read.port? },
+            CheckType::Http => Probe::Http { url: read.url? },
+            CheckType::Command => match read.command? {
+                Command::Shell(command) => Probe::Command { command },
+                Command::Program(command) => Probe::Exec { command },
+            },
+            CheckType::Image => Probe::Image,
         };
         Some(Self { kind, ..read.check })
     }
@@ -119,11 +157,11 @@ impl FromNode for HealthCheck {
 
 /// Reports a missing field of this type, and fields of the other types.
 fn check_fields_of_type(reader: &mut Reader, kind: CheckType, fields: &Fields<'_>) {
-    for other in CheckType::ALL {
-        match fields.get(other.field()) {
-            None if other == kind => reader.missing(fields, kind.field()),
+    for (other, field) in [(CheckType::Tcp, "port"), (CheckType::Http, "url"), (CheckType::Command, "command")] {
+        match fields.get(field) {
+            None if other == kind => reader.missing(fields, field),
             Some((node, at)) if other != kind => {
-                let message = format!("a check of type {} does not support {}", kind.name(), other.field());
+                let message = format!("a check of type {} does not support {field}", kind.name());
                 reader.fail(&at, node.line, Rule::NotOfType, message);
             }
             _ => {}

@@ -1,25 +1,34 @@
 //! The conditions for a start, for restarts and for updates.
 
 use ring_types::spec_limits::MAX_REPLICAS;
-use ring_types::{Dependency, DependencyCondition, Name, RestartPolicy, UpdateOrder, UpdatePolicy};
+use ring_types::{DependencySpec, Name, Prerequisite, RestartOn, RestartPolicy, UpdateOrder, UpdatePolicy};
 
 use super::release::CANARY;
 use crate::manifest::syntax::Node;
 use crate::manifest::table::Shape::{Either, Words};
 use crate::manifest::table::shape::{DURATION, NAME, PERCENTAGE, integer};
-use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table};
+use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table, unless_default};
+
+#[derive(Default)]
+pub(crate) struct RestartFields {
+    pub(super) on: RestartOn,
+    pub(super) policy: RestartPolicy,
+}
 
 table! {
-    RESTART: RestartPolicy = RestartPolicy { max, backoff, max_backoff },
+    RESTART: RestartFields = RestartFields { on, policy: RestartPolicy { max, backoff, max_backoff } },
     "Restart",
     "The texts `always` and `unless-stopped` mean the defaults. `no` means `max: 0`.";
+    "on": Words(RestartOn::WORDS), "`always`",
+        "Only for workers. The exits after which a replica starts again. With `failure` and `never`, exit code 0 completes it. \
+         ring still replaces an instance that a drain or the failure of a host has ended.", on, write unless_default, since RestartOn;
     "max": integer(0, RestartPolicy::UNLIMITED), "no limit",
         "Only for workers. Maximum number of restarts of one replica without a healthy period. Then it stays stopped.", max;
     "backoff": DURATION, "`1s`", "First delay. It doubles with each restart.", backoff;
     "max_backoff": DURATION, "`1m`", "Maximum delay.", max_backoff;
 }
 
-impl FromNode for RestartPolicy {
+impl FromNode for RestartFields {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
         RESTART.parse(Self::default(), reader, node, at)
     }
@@ -47,15 +56,20 @@ impl FromNode for UpdatePolicy {
 }
 
 table! {
-    DEPENDENCY: Dependency = Dependency { deployment, condition }, "Dependency", "";
+    DEPENDENCY: DependencySpec = DependencySpec { deployment, condition }, "Dependency", "";
     "deployment": NAME, REQUIRED, "Name of a deployment in the same namespace.", deployment, read name_as_text;
-    "condition": Words(DependencyCondition::WORDS), "`completed`",
-        "Required state: a completed job, or a running worker.", condition;
+    "condition": Words(Prerequisite::WORDS), "`completed`",
+        "Required state: a completed job, a ready worker, or a started process that need not be ready.",
+        condition, since StartedCondition if is_started;
 }
 
-impl FromNode for Dependency {
+fn is_started(dependency: &serde_json::Value) -> bool {
+    dependency["condition"] == Prerequisite::Started.as_str()
+}
+
+impl FromNode for DependencySpec {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
-        DEPENDENCY.parse(Self { deployment: String::new(), condition: DependencyCondition::default() }, reader, node, at)
+        DEPENDENCY.parse(Self { deployment: String::new(), condition: Prerequisite::default() }, reader, node, at)
     }
 }
 

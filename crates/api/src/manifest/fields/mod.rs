@@ -17,9 +17,11 @@ mod mount;
 mod name;
 mod network;
 mod placement;
+mod process;
 mod release;
 mod root;
 mod route;
+mod upload;
 
 pub(crate) use config::parse_json_object;
 pub(crate) use deployment::read_deployment;

@@ -1,16 +1,18 @@
 //! Mounts of a deployment.
 
-use ring_types::{BackupPolicy, MountSpec, Permission, Rule, VolumeDriver, VolumeKind};
+use ring_types::{BackupPolicy, MountSpec, Permission, Rule, Upload, VolumeDriver, VolumeKind};
 use serde_json::Value as Json;
 
 use super::backup::BACKUP;
+use super::upload::UPLOAD;
 use crate::manifest::syntax::{Node, truncate};
-use crate::manifest::table::Shape::{Boolean, Words};
-use crate::manifest::table::shape::{ABSOLUTE_PATH, TEXT};
+use crate::manifest::table::Shape::{Boolean, Either, Words};
+use crate::manifest::table::shape::{ABSOLUTE_PATH, FILE_MODE, PATH, TEXT};
 use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, ToJson, table, unless_default};
 
 /// The fields of a mount as they are written.
 #[derive(Default)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a field of the manifest")]
 pub(crate) struct MountFields {
     kind: Option<VolumeKind>,
     source: String,
@@ -23,10 +25,32 @@ pub(crate) struct MountFields {
     shared: bool,
     per_replica: bool,
     backup: Option<BackupPolicy>,
+    mode: Option<FileMode>,
+    upload: Option<Upload>,
+    create: bool,
+}
+
+struct FileMode(u32);
+
+impl FromNode for FileMode {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        let text = reader.text(node, at)?;
+        let bits = u32::from_str_radix(text.trim_start_matches("0o"), 8).ok().filter(|bits| *bits <= 0o777);
+        let invalid = || format!("'{}' is not a file mode: write three octal digits, such as 0755", truncate(&text));
+        reader.ok_or_fail(bits.map(Self).ok_or_else(invalid), node, at)
+    }
+}
+
+impl ToJson for FileMode {
+    fn to_json(&self) -> Json {
+        format!("{:04o}", self.0).into()
+    }
 }
 
 table! {
-    MOUNT: MountFields = MountFields { kind, source, destination, key, driver, permission, on_change, shared, per_replica, backup },
+    MOUNT: MountFields = MountFields {
+        kind, source, destination, key, driver, permission, on_change, shared, per_replica, backup, mode, upload, create,
+    },
     "Mount",
     "A file or directory in the instance. Each mount of a deployment needs its own destination. The short form is \
      `SOURCE:DESTINATION`, with `:ro` for read-only access. An absolute source is a path of the node. `ring apply` uploads a \
@@ -46,12 +70,20 @@ table! {
         "Only for `config`. `rollout` restarts the deployment when the config changes.",
         on_change, read read_on_change, write write_on_change, since RolloutOnChange;
     "shared": Boolean, "`false`",
-        "Only for `bind`. All nodes share this folder, and several versions may write to it. Otherwise a slot with a writable \
-         folder stays on its node, and an update stops its old instance first.", shared, write unless_default, since SharedMounts;
+        "For `bind`: all nodes share this folder, and several versions may write to it. Otherwise a slot with a writable \
+         folder stays on its node, and an update stops its old instance first. For a named `volume`: several replicas may \
+         write to it.", shared, write unless_default, since SharedMounts;
     "per_replica": Boolean, "`false`",
         "Only for a named local `volume` of a worker. Slot N mounts its own volume `SOURCE-N`, and has the host name `NAME-N`.",
         per_replica, write unless_default, since ReplicaVolumes;
     "backup": BACKUP.shape(), "none", "Only for a named local `volume`. A change replaces no instance.", backup, since Backups;
+    "mode": FILE_MODE, "readable for all users", "Only for `config` and `secret`. The permissions of the file.", mode, since FileModes;
+    "upload": Either(&[UPLOAD.shape(), PATH]), "none",
+        "Only for a local `volume`, which gets these files of the client. Without `source`, the mount must be read-only, and \
+         any node can run it.", upload, since Uploads;
+    "create": Boolean, "`false`",
+        "Only for `bind` with Docker or Podman. The node creates a missing folder, unless the slot has already used it.",
+        create, write unless_default, since CreatedFolders;
 }
 
 impl FromNode for MountSpec {
@@ -79,8 +111,9 @@ impl FromNode for MountSpec {
             let message = format!("on_change is only for config mounts, but this is a {kind} mount: remove it");
             reader.fail(&at, node.line, Rule::NotOfType, message);
         }
-        if let Some((node, at)) = fields.get("shared").filter(|_| read.shared && kind != VolumeKind::Bind) {
-            let message = format!("shared is only for bind mounts, but this is a {kind} mount: remove it, or use driver nfs");
+        let is_named_volume = kind == VolumeKind::Volume && !read.source.is_empty();
+        if let Some((node, at)) = fields.get("shared").filter(|_| read.shared && kind != VolumeKind::Bind && !is_named_volume) {
+            let message = "shared is only for bind mounts and named volumes: remove it";
             reader.fail(&at, node.line, Rule::NotOfType, message);
         }
         let permission = if read_only { Permission::ReadOnly } else { read.permission.unwrap_or_default() };
@@ -97,6 +130,9 @@ impl FromNode for MountSpec {
             shared,
             per_replica,
             backup,
+            mode: read.mode.map(|mode| mode.0),
+            upload: read.upload.map(Box::new),
+            create: read.create,
         })
     }
 }
@@ -114,9 +150,28 @@ impl ToJson for MountSpec {
             shared,
             per_replica,
             backup,
+            mode,
+            upload,
+            create,
         } = self.clone();
         let (kind, permission, backup) = (Some(kind), Some(permission), backup.map(|policy| *policy));
-        MountFields { kind, source, destination, key, driver, permission, on_change, shared, per_replica, backup }.to_json()
+        let (mode, upload) = (mode.map(FileMode), upload.map(|upload| *upload));
+        MountFields {
+            kind,
+            source,
+            destination,
+            key,
+            driver,
+            permission,
+            on_change,
+            shared,
+            per_replica,
+            backup,
+            mode,
+            upload,
+            create,
+        }
+        .to_json()
     }
 }
 

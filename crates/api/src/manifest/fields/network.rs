@@ -1,12 +1,12 @@
 //! Published ports and the network of a deployment.
 
-use ring_types::spec_limits::MAX_ALLOW_FROM;
+use ring_types::spec_limits::{MAX_ALIASES, MAX_ALLOW_FROM};
 use ring_types::{NetworkMode, Port, Protocol};
 
 use crate::manifest::syntax::Node;
 use crate::manifest::table::Shape::Words;
 use crate::manifest::table::shape::{IP_ADDRESS, PORT_NUMBER, TEXT, list};
-use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table};
+use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, switch, table};
 
 table! {
     PORT: Port = Port { published, target, host_ip, protocol },
@@ -34,15 +34,24 @@ impl FromNode for Port {
 pub(crate) struct NetworkFields {
     pub(super) mode: NetworkMode,
     pub(super) allow_from: Vec<String>,
+    pub(super) aliases: Vec<String>,
+    pub(super) stable_name: bool,
 }
 
+switch!(resolve: "ready", "stable");
+
 table! {
-    NETWORK: NetworkFields = NetworkFields { mode, allow_from }, "Network", "";
+    NETWORK: NetworkFields = NetworkFields { mode, allow_from, aliases, stable_name }, "Network", "";
     "mode": Words(NetworkMode::WORDS), "`bridge`",
-        "`host` uses the network of the node. It allows no `ports` and only one replica.", mode;
+        "`host` uses the network of the node. It allows no `ports` and only one replica, or `replicas: all`.", mode;
     "allow_from": list(&[TEXT.such_as(&["shop", "*"])]).at_most(MAX_ALLOW_FROM), "none",
         "Other namespaces that may connect through the cluster network. `\"*\"` allows all. Not with mode `host`.",
         allow_from, since AllowFrom;
+    "aliases": list(&[TEXT]).at_most(MAX_ALIASES), "none",
+        "More host names of the deployment, inside its namespace. Not with mode `host`.", aliases, since Aliases;
+    "resolve": resolve::SHAPE, "`ready`",
+        "The names answer with the ready instances, or with a [stable address](../how-to/networking.md#stable-names).",
+        stable_name, read resolve::read, write resolve::write, since StableNames;
 }
 
 impl FromNode for NetworkFields {

@@ -1,12 +1,13 @@
 //! The resources, the number and the nodes of the instances.
 
 use ring_types::spec_limits::MAX_REPLICAS;
-use ring_types::{Autoscale, Placement, ResourceAmounts, Resources, Rule};
+use ring_types::{Autoscale, Name, Placement, ResourceAmounts, Resources, Rule};
+use serde_json::Value as Json;
 
-use crate::manifest::syntax::Node;
+use crate::manifest::syntax::{Node, Value};
 use crate::manifest::table::Shape::{Either, Words};
 use crate::manifest::table::shape::{CONSTRAINT, CPU, MEMORY, NAME, TEXT, integer, list};
-use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table};
+use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, ToJson, table};
 
 table! {
     RESOURCES: Resources = Resources { limits, requests },
@@ -51,21 +52,55 @@ impl FromNode for Autoscale {
     }
 }
 
+#[derive(Clone, Copy)]
+pub(crate) enum Replicas {
+    Count(u32),
+    All,
+}
+
+impl FromNode for Replicas {
+    fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
+        match &node.value {
+            Value::Text(text) if text == "all" => Some(Self::All),
+            _ => u32::from_node(reader, node, at).map(Self::Count),
+        }
+    }
+}
+
+impl ToJson for Replicas {
+    fn to_json(&self) -> Json {
+        match *self {
+            Self::Count(count) => count.into(),
+            Self::All => "all".into(),
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct PlacementFields {
+    pub(super) rules: Placement,
+    pub(super) group: Option<Name>,
+}
+
 table! {
-    PLACEMENT: Placement = Placement { nodes, constraints, spread, max_per_node }, "Placement", "";
+    PLACEMENT: PlacementFields = PlacementFields { rules: Placement { nodes, constraints, spread, max_per_node }, group },
+    "Placement", "";
     "nodes": list(&[NAME]), "any", "Allowed nodes.", nodes;
     "constraints": list(&[CONSTRAINT]), "none", "Conditions on node labels. A node has to satisfy all of them.", constraints;
     "spread": Either(&[Words(&["node"]), TEXT.such_as(&["zone"])]), "`node`",
         "Spread the instances evenly over nodes, or over the values of this node label.", spread;
     "max_per_node": integer(1, u32::MAX), "none",
         "Maximum number of instances on one node. Both versions of a rolling update count.", max_per_node;
+    "group": NAME, "none",
+        "Deployments of a namespace with the same group run on one node, for example to share a host folder.",
+        group, since NodeGroups;
 }
 
-impl FromNode for Placement {
+impl FromNode for PlacementFields {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
         let mut placement = Self::default();
         let fields = PLACEMENT.read(reader, node, at, &mut placement)?;
-        if let Some((node, at)) = fields.get("max_per_node").filter(|_| placement.max_per_node == Some(0)) {
+        if let Some((node, at)) = fields.get("max_per_node").filter(|_| placement.rules.max_per_node == Some(0)) {
             reader.fail(&at, node.line, Rule::Zero, "max_per_node must be at least 1");
         }
         Some(placement)

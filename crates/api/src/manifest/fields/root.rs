@@ -2,7 +2,7 @@
 
 use super::{
     backup, config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, logs, mount,
-    network, placement, release, route,
+    network, placement, release, route, upload,
 };
 use crate::manifest::entries::ParsedManifest;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
@@ -44,6 +44,7 @@ sections!(
     network::PORT,
     route::ROUTE,
     mount::MOUNT,
+    upload::UPLOAD,
     backup::BACKUP,
     backup::RETENTION,
     placement::RESOURCES,

@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn the_type_of_a_field_is_described_with_its_range_and_links() {
         for (name, expected) in [
-            ("replicas", "0 to 10000"),
+            ("replicas", "0 to 10000, or `all`"),
             ("kind", "`worker`, `job`"),
             ("soft", "-1 to 9223372036854775807"),
             ("depends_on", "list of at most 100 [dependencies](#dependency)"),

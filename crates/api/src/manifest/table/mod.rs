@@ -13,4 +13,4 @@ pub(crate) use reader::{EXTENSIBLE_SECTIONS, FieldPath, Fields, Reader};
 pub(crate) use rows::{REQUIRED, Table, present, table};
 pub use section::{Field, Section};
 pub(crate) use shape::{Layout, Row, Shape};
-pub(crate) use values::{FromNode, ToJson, parse_name, unless_default};
+pub(crate) use values::{FromNode, ToJson, parse_name, switch, unless_default};

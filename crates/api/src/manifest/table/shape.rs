@@ -82,6 +82,7 @@ pub(crate) const SIZE: Shape = text("amount", &["string", "integer"], Some("^[0-
     .in_files(r"^\s*[0-9]+((\.[0-9]{1,9})?\s*[KMGTkmgt][Ii]?)?\s*[Bb]?\s*$");
 pub(crate) const PERCENTAGE: Shape = text("percentage", &["string"], Some("^([1-9][0-9]?|100)%$")).such_as(&["25%"]);
 pub(crate) const ERROR_RATE: Shape = text("percentage", &["string"], Some(ErrorRate::PATTERN)).such_as(&["0.5%"]);
+pub(crate) const FILE_MODE: Shape = text("octal number", &["string", "integer"], Some("^(0o?)?[0-7]{3}$")).such_as(&["0755"]);
 pub(crate) const PATH: Shape = text("path", &["string"], None);
 pub(crate) const ABSOLUTE_PATH: Shape = text("absolute path", &["string"], Some("^/"));
 pub(crate) const URL: Shape = text("URL", &["string"], Some("^[Hh][Tt][Tt][Pp][Ss]?://"));

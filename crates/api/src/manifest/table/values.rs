@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use ring_types::{
-    BackupMode, CheckAction, Constraint, Cpu, DependencyCondition, ErrorRate, Kind, Memory, Name, NetworkMode, OnNodeLoss,
-    OnReleaseFailure, Overlap, Permission, Protocol, PullPolicy, RuntimeKind, Span, Spread, UpdateOrder, UpdateParallelism,
-    VolumeDriver, VolumeKind,
+    BackupMode, CheckAction, Constraint, Cpu, ErrorRate, Kind, Memory, Name, NetworkMode, OnNodeLoss, OnReleaseFailure, Overlap,
+    Permission, Prerequisite, Protocol, PullPolicy, RestartOn, RuntimeKind, Span, Spread, UpdateOrder, UpdateParallelism,
+    UploadChanges, VolumeDriver, VolumeKind,
 };
 use serde_json::Value as Json;
 
@@ -113,7 +113,7 @@ parsed!(
     CheckAction,
     Constraint,
     Cpu,
-    DependencyCondition,
+    Prerequisite,
     ErrorRate,
     Kind,
     Memory,
@@ -124,9 +124,11 @@ parsed!(
     Permission,
     Protocol,
     PullPolicy,
+    RestartOn,
     RuntimeKind,
     Span,
     UpdateOrder,
+    UploadChanges,
     VolumeDriver,
     VolumeKind
 );
@@ -165,3 +167,30 @@ impl<T: ToJson> ToJson for BTreeMap<String, T> {
 pub(crate) fn unless_default<T: ToJson + Default + PartialEq>(value: &T) -> Json {
     if *value == T::default() { Json::Null } else { value.to_json() }
 }
+
+/// Declares a module with `SHAPE`, `read` and `write` for a boolean that is written as one of two words.
+macro_rules! switch {
+    ($name:ident: $off:literal, $on:literal) => {
+        mod $name {
+            use $crate::manifest::syntax::{Node, truncate};
+            use $crate::manifest::table::{FieldPath, Reader, Shape};
+
+            pub(super) const SHAPE: Shape = Shape::Words(&[$off, $on]);
+
+            pub(super) fn read(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<bool> {
+                let value = match reader.text(node, at)?.as_str() {
+                    $off => Ok(false),
+                    $on => Ok(true),
+                    other => Err(format!("'{}' is not one of {}, {}", truncate(other), $off, $on)),
+                };
+                reader.ok_or_fail(value, node, at)
+            }
+
+            #[allow(clippy::trivially_copy_pass_by_ref, reason = "the table passes a reference")]
+            pub(super) fn write(value: &bool) -> serde_json::Value {
+                value.then_some($on).into()
+            }
+        }
+    };
+}
+pub(crate) use switch;

@@ -94,6 +94,9 @@ fn volume(kind: VolumeKind, source: &str, destination: &str, permission: Permiss
         rollout_on_change: false,
         shared: false,
         per_replica: false,
+        mode: None,
+        upload: None,
+        create: false,
         backup: None,
     }
 }

@@ -34,6 +34,9 @@ impl Sim {
             rollout_on_change: false,
             shared: false,
             per_replica: false,
+            mode: None,
+            upload: None,
+            create: false,
             backup: None,
         }));
         spec.update = self.some_update_policy();

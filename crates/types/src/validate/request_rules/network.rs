@@ -1,11 +1,44 @@
-//! Rules for `network.allow_from`.
+//! Rules for the fields of `network`.
 
 use crate::network::ALL_NAMESPACES;
-use crate::spec_limits::MAX_ALLOW_FROM;
+use crate::spec_limits::{MAX_ALIASES, MAX_ALLOW_FROM};
 use crate::{Name, NetworkMode, Rule, Specification, Violation};
 
 const PATH: &str = "network.allow_from";
 const FIELD: &str = "deployment.network.allow_from";
+
+/// Engines also accept `_`, and Compose projects use it.
+pub(super) fn is_host_name(name: &str) -> bool {
+    let is_label =
+        |label: &str| (1..=63).contains(&label.len()) && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+    name.len() <= 253 && name.split('.').all(is_label)
+}
+
+pub(super) fn names(spec: &Specification, found: &mut Vec<Violation>) {
+    let mut fail = |field: &str, rule: Rule, message: String| {
+        found.push(Violation::new(format!("network.{field}"), &format!("deployment.network.{field}"), rule, message));
+    };
+    for (field, is_set) in [("aliases", !spec.aliases.is_empty()), ("resolve", spec.stable_name)] {
+        if is_set && spec.network == NetworkMode::Host {
+            fail(
+                field,
+                Rule::Ambiguous,
+                format!("an instance with network mode host has no names: remove {field}, or use mode bridge"),
+            );
+        }
+    }
+    if spec.aliases.len() > MAX_ALIASES {
+        fail("aliases", Rule::TooMany, format!("aliases has {} entries: write at most {MAX_ALIASES}", spec.aliases.len()));
+    }
+    if let Some(alias) = spec.aliases.iter().find(|alias| !is_host_name(alias)) {
+        let alias: String = alias.escape_debug().take(100).collect();
+        fail(
+            "aliases",
+            Rule::Invalid,
+            format!("'{alias}' is not a host name: write parts of at most 63 letters, digits, '-' and '_'"),
+        );
+    }
+}
 
 pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     let count = spec.allow_from.len();

@@ -1,9 +1,10 @@
-//! Rules for the volumes of replicas, and for backup policies.
+//! Rules for the volumes of replicas, uploads and backup policies.
 
+use crate::image::StoredRef;
 use crate::spec_limits::MAX_REPLICAS;
 use crate::{
-    BackupMode, BackupPolicy, CalendarError, Kind, MountSpec, Name, Retention, Rule, Span, Specification, Violation,
-    VolumeDriver, VolumeKind,
+    BackupMode, BackupPolicy, CalendarError, Kind, MountSpec, Name, Permission, Retention, Rule, RuntimeKind, Span,
+    Specification, Violation, VolumeDriver, VolumeKind,
 };
 
 /// Receives the field of the mount, the rule and the message.
@@ -14,6 +15,10 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
         let mut fail = |field: &str, rule: Rule, message: &str| {
             found.push(Violation::new(format!("volumes[{i}].{field}"), &format!("deployment.volumes.{field}"), rule, message));
         };
+        contents(mount, &mut fail);
+        if mount.create && !matches!((mount.kind, spec.runtime), (VolumeKind::Bind, RuntimeKind::Docker | RuntimeKind::Podman)) {
+            fail("create", Rule::NotOfType, "create needs type: bind, and the runtime docker or podman: remove it");
+        }
         if (mount.kind, mount.driver) != (VolumeKind::Volume, VolumeDriver::Local) || mount.source.is_empty() {
             for (field, _) in [("per_replica", mount.per_replica), ("backup", mount.backup.is_some())].iter().filter(|f| f.1) {
                 fail(
@@ -87,5 +92,24 @@ fn backup(spec: &Specification, policy: &BackupPolicy, fail: Fail<'_>) {
         if count > Retention::MAX {
             fail(&format!("backup.keep.{field}"), Rule::Range, &format!("{field} is {count}: write at most {}", Retention::MAX));
         }
+    }
+}
+
+fn contents(mount: &MountSpec, fail: Fail<'_>) {
+    if mount.mode.is_some() && !matches!(mount.kind, VolumeKind::Config | VolumeKind::Secret) {
+        fail("mode", Rule::NotOfType, "mode is for the file of a config or secret: remove it, or write permission");
+    }
+    let Some(upload) = &mount.upload else { return };
+    if (mount.kind, mount.driver) != (VolumeKind::Volume, VolumeDriver::Local) {
+        fail("upload", Rule::NotOfType, "upload needs type: volume and the driver local: write these, or remove it");
+    } else if mount.source.is_empty() && mount.permission == Permission::ReadWrite {
+        fail("upload", Rule::Mismatch, "written files need a volume: add its name as source, or write permission: ro");
+    }
+    if StoredRef::parse(&upload.image).is_none_or(|image| image.digest.is_none()) {
+        fail(
+            "upload.image",
+            Rule::Invalid,
+            "the image must be ring.internal/NAME@DIGEST: write path instead, and use ring apply",
+        );
     }
 }

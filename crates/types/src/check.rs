@@ -1,0 +1,94 @@
+//! The health checks of a specification. [`HealthCheck`] is their released shape.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{CheckAction, CheckKind, HealthCheck, Span};
+
+/// The method of a health check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum Probe {
+    Tcp {
+        port: u16,
+    },
+    /// The host `localhost` means the instance.
+    Http {
+        url: String,
+    },
+    /// A shell in the instance runs the command.
+    Command {
+        command: String,
+    },
+    /// A program with its arguments, without a shell.
+    Exec {
+        command: Vec<String>,
+    },
+    /// The `HEALTHCHECK` of the image. It always passes if the image has none.
+    Image,
+}
+
+impl Probe {
+    /// The name of the type in a manifest.
+    pub const fn as_str(&self) -> &'static str {
+        match self {
+            Self::Tcp { .. } => "tcp",
+            Self::Http { .. } => "http",
+            Self::Command { .. } | Self::Exec { .. } => "command",
+            Self::Image => "image",
+        }
+    }
+}
+
+/// With [`Probe::Image`], a zero in `interval`, `timeout`, `threshold` or `start_period` means the value of the image.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckSpec {
+    #[serde(flatten)]
+    pub kind: Probe,
+    pub interval: Span,
+    pub timeout: Span,
+    /// Number of failures in a row after which the check has failed.
+    pub threshold: u32,
+    pub on_failure: CheckAction,
+    pub readiness: bool,
+    /// Time for which the check has to pass before the instance is ready.
+    pub min_healthy_time: Span,
+    /// Failures within this time after the start do not count.
+    pub start_period: Span,
+}
+
+impl From<HealthCheck> for CheckSpec {
+    fn from(check: HealthCheck) -> Self {
+        let HealthCheck { kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period } = check;
+        let kind = match kind {
+            CheckKind::Tcp { port } => Probe::Tcp { port },
+            CheckKind::Http { url } => Probe::Http { url },
+            CheckKind::Command { command } => Probe::Command { command },
+        };
+        Self { kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period }
+    }
+}
+
+/// Later methods become shell commands, because reports refer to a check by its position in the list.
+impl From<CheckSpec> for HealthCheck {
+    fn from(check: CheckSpec) -> Self {
+        let CheckSpec { kind, interval, timeout, mut threshold, on_failure, readiness, min_healthy_time, start_period } = check;
+        let kind = match kind {
+            Probe::Tcp { port } => CheckKind::Tcp { port },
+            Probe::Http { url } => CheckKind::Http { url },
+            Probe::Command { command } => CheckKind::Command { command },
+            Probe::Exec { command } => {
+                CheckKind::Command { command: command.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ") }
+            }
+            Probe::Image => {
+                threshold = if threshold == 0 { 3 } else { threshold };
+                CheckKind::Command { command: "# HEALTHCHECK of the image".to_owned() }
+            }
+        };
+        Self { kind, interval, timeout, threshold, on_failure, readiness, min_healthy_time, start_period }
+    }
+}
+
+fn quote(word: &str) -> String {
+    let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
