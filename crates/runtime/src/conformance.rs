@@ -5,6 +5,7 @@
 
 pub mod exec;
 pub mod mounts;
+pub mod options;
 pub mod stats;
 
 use std::future::Future;
@@ -37,6 +38,7 @@ pub async fn check(runtime: &dyn Runtime, make: Make<'_>) {
     environment(runtime, make).await;
     hints_and_list(runtime, make).await;
     removing(runtime, make).await;
+    options::check(runtime, make).await;
     exec::check(runtime, make).await;
     stats::check(runtime, make).await;
 }

@@ -15,7 +15,7 @@ pub struct ExecRequest {
     pub stdin: bool,
     /// Size of the terminal. With a terminal, both outputs arrive as [`ExecEvent::Stdout`].
     pub terminal: Option<TerminalSize>,
-    /// The command is `sh -c SCRIPT` of a health check. Dropping its session also ends descendants that have left its session,
+    /// The command belongs to a health check. Dropping its session also ends descendants that have left its session,
     /// and leaves no zombies.
     pub is_probe: bool,
 }

@@ -20,6 +20,7 @@ mod network;
 mod private;
 pub mod registry;
 mod stats;
+mod stored;
 mod volumes;
 mod workload;
 
@@ -27,7 +28,7 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
+use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, Timestamp};
 
 pub use clock::now;
 pub use data::{AnonymousVolumes, ExistingData};
@@ -35,15 +36,19 @@ pub use error::{RuntimeError, RuntimeErrorKind, names_full_disk};
 pub use exec::{ExecEvent, ExecInput, ExecRequest, ExecSession, TerminalSize};
 pub use fake::{FakeCall, FakeExec, FakeRuntime, FakeScript, FakeStart};
 pub use gpu::GpuKind;
-pub use health::{NativeHealth, NativeProbe, NativeVerdict};
+pub use health::{ImageCheck, NativeHealth, NativeProbe, NativeVerdict};
 pub use images::{ImageStore, StoredImage};
 pub use ingress::Ingress;
 pub use logs::{LineCounter, LineSkipper, LogLine, LogRequest, LogSource};
 pub use network::{ClusterAttachment, ClusterNetwork};
 pub use private::private_tmpfs;
 pub use stats::InstanceStats;
+pub use stored::{BlobSource, BlobStream, ImageSource, is_only_stored};
 pub use volumes::{StoredVolume, VolumeFolder, sync_with_parents};
-pub use workload::{FoundInstance, MountedFile, Observed, Prepared, RegistryLogin, Workload, by_digest};
+pub use workload::{
+    DEFAULT_FILE_MODE, FoundInstance, MountedFile, Observed, Prepared, RegistryLogin, Workload, by_digest, file_mode,
+    local_reference,
+};
 
 /// A hint that the state may have changed. The receiver has to inspect it. Hints can be lost, repeated and reordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,10 +102,17 @@ pub trait Runtime: Send + Sync + 'static {
     /// The current state of an instance.
     async fn inspect(&self, instance: InstanceId) -> Result<Observed, RuntimeError>;
 
+    /// Whether the engine is shutting down, or has stopped since `finished_at`. An exit at this time may then be the answer to
+    /// the engine's stop signal, although it has an ordinary code.
+    async fn has_stopped_since(&self, finished_at: Timestamp) -> bool {
+        let _ = finished_at;
+        false
+    }
+
     /// All instances of ring on this host, in any state.
     async fn list(&self) -> Result<Vec<FoundInstance>, RuntimeError>;
 
-    /// Sends SIGTERM, and SIGKILL after `grace`. Returns when the process has exited. Succeeds when it is not running.
+    /// Sends the stop signal, and SIGKILL after `grace`. Returns when the process has exited. Succeeds when it is not running.
     async fn stop(&self, instance: InstanceId, grace: Span) -> Result<(), RuntimeError>;
 
     /// Removes an instance that has exited or was never started, with its container, files, logs and anonymous volumes. Succeeds
@@ -196,6 +208,13 @@ pub trait Runtime: Send + Sync + 'static {
     /// Results of the runtime's own health check. None when the runtime does not check the instance, so that the agent has to
     /// probe it. [`ring_types::Specification::native_check`] selects the check.
     async fn health(&self, instance: InstanceId) -> Result<Option<NativeHealth>, RuntimeError> {
+        let _ = instance;
+        Ok(None)
+    }
+
+    /// The `HEALTHCHECK` of the image of an instance with [`ring_types::Probe::Image`]. None when the image has none. The agent
+    /// runs this check, so the runtime must not run it too.
+    async fn image_check(&self, instance: InstanceId) -> Result<Option<ImageCheck>, RuntimeError> {
         let _ = instance;
         Ok(None)
     }

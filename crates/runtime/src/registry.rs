@@ -5,6 +5,7 @@ mod login;
 
 use ring_types::StartFailure;
 
+use crate::Workload;
 use crate::error::{RuntimeError, RuntimeErrorKind, names_full_disk};
 
 pub use login::{HostClient, Login, LoginSecret, PUBLIC_REGISTRY, login};
@@ -105,6 +106,25 @@ impl PullError {
 pub fn missing_local_image(image: &str) -> RuntimeError {
     let message = format!("image '{image}' is not on this host, and its pull policy is Never");
     RuntimeError::new(RuntimeErrorKind::Start(StartFailure::ImageNotFound), message)
+}
+
+/// Adds the next step to the error for an image that may exist only on another host.
+pub fn explain_missing_image(workload: &Workload, error: RuntimeError) -> RuntimeError {
+    let (image, config) = (&workload.spec.image, &workload.spec.config);
+    let is_missing = matches!(error.kind, RuntimeErrorKind::Start(StartFailure::ImageNotFound | StartFailure::ImagePull));
+    // The address of a registry, a login or a digest shows that the user expects the image in a registry.
+    let names_registry = image.split_once('/').is_some_and(|(first, _)| first.contains(['.', ':']));
+    let expects_registry = names_registry || workload.registry.is_some() || config.use_host_auth || image.contains('@');
+    if !is_missing || (expects_registry && workload.pinned_id().is_none()) {
+        return error;
+    }
+    let build = if workload.pinned_id().is_some() { " in the build that this version uses" } else { "" };
+    let message = format!(
+        "node '{}' does not have image '{image}'{build}; if you have built it, use `ring image push {image}` or `build`, so that \
+         all nodes get it; {}",
+        workload.data.node, error.message
+    );
+    RuntimeError::new(error.kind, message)
 }
 
 /// The message for a rejected or missing login.

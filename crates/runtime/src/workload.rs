@@ -8,6 +8,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ring_types::{DeploymentId, ExitOutcome, Generation, InstanceId, RuntimeKind, Specification, Timestamp, VolumeId};
 
+use crate::stored::{ImageSource, is_stored, local_tag};
+
+/// Every user can read a config or secret, because an instance can run as any user.
+pub const DEFAULT_FILE_MODE: u32 = 0o444;
+
 /// An instance to create. Its environment contains secrets and must not reach a disk or a log.
 #[derive(Clone)]
 pub struct Workload {
@@ -25,6 +30,10 @@ pub struct Workload {
     pub registry: Option<RegistryLogin>,
     /// Digest of the image's tag in this deployment. None until a host has resolved the tag.
     pub image_digest: Option<String>,
+    /// `image_digest` can be the id of an image that no registry has, and no other image may replace it.
+    pub exact_image: bool,
+    /// None unless the cluster stores the image.
+    pub stored_image: Option<ImageSource>,
     /// Ids of the mounted local volumes by name, if their data is stored by id: see [`crate::StoredVolume`].
     pub volume_ids: BTreeMap<String, VolumeId>,
     /// The data that earlier instances left on this host.
@@ -38,13 +47,33 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// The image to run: by digest if the deployment has one, otherwise as in the specification.
+    /// The image to run: see [`local_reference`].
     pub fn image(&self) -> Cow<'_, str> {
-        let image = self.spec.image.as_str();
-        match &self.image_digest {
-            Some(digest) if !image.contains('@') => Cow::Owned(by_digest(image, digest)),
-            _ => Cow::Borrowed(image),
-        }
+        let stored = self.stored_image.as_ref().map(|source| &source.contents.digest);
+        local_reference(&self.spec, stored.or(self.image_digest.as_ref()).map(String::as_str))
+    }
+
+    /// The digest of the deployment, if it can be the id of an image that was built on a host.
+    pub fn pinned_id(&self) -> Option<&str> {
+        self.image_digest.as_deref().filter(|_| self.exact_image && !self.spec.image.contains('@'))
+    }
+}
+
+/// The permission bits of the config or secret at `destination`.
+pub fn file_mode(spec: &Specification, destination: &str) -> u32 {
+    let mount = spec.volumes.iter().find(|mount| mount.destination == destination);
+    mount.and_then(|mount| mount.mode).unwrap_or(DEFAULT_FILE_MODE)
+}
+
+/// The name of an image in an engine: the local tag of a stored image, or by digest if the deployment has one, or as in the
+/// specification.
+pub fn local_reference<'a>(spec: &'a Specification, digest: Option<&str>) -> Cow<'a, str> {
+    let image = spec.image.as_str();
+    let (name, own_digest) = image.split_once('@').map_or((image, None), |(name, digest)| (name, Some(digest)));
+    match own_digest.or(digest) {
+        Some(digest) if is_stored(image) => Cow::Owned(local_tag(without_tag(name), digest, &spec.namespace)),
+        Some(digest) if own_digest.is_none() => Cow::Owned(by_digest(image, digest)),
+        _ => Cow::Borrowed(image),
     }
 }
 
@@ -167,6 +196,8 @@ mod tests {
             gpus: Vec::new(),
             network: None,
             hostname: None,
+            exact_image: false,
+            stored_image: None,
         };
         workload.image().into_owned()
     }
@@ -178,5 +209,11 @@ mod tests {
         assert_eq!(image("registry:5000/app", Some("sha256:ab")), "registry:5000/app@sha256:ab");
         assert_eq!(image("registry:5000/app:1", Some("sha256:ab")), "registry:5000/app@sha256:ab");
         assert_eq!(image("app@sha256:cd", Some("sha256:ab")), "app@sha256:cd", "a digest in the specification has priority");
+    }
+
+    #[test]
+    fn the_local_tag_of_a_stored_image_has_its_digest_and_namespace() {
+        assert_eq!(image("ring.internal/app:1", Some("sha256:ab")), "ring.internal/app/ab:ns");
+        assert_eq!(image("ring.internal/app:1@sha256:cd", None), "ring.internal/app/cd:ns");
     }
 }

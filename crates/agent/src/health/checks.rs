@@ -4,9 +4,12 @@
 //!   failure.
 //! - A readiness check becomes *ready* when no probe has failed for `min_healthy_time` after a success. It stays ready until
 //!   `threshold` consecutive probes fail, also within the `start_period`: that period only prevents a replacement.
+//! - Until a command list or the check of an image first passes, it gets *early* probes between its intervals. Their failures do
+//!   not count.
 //! - After a restart of the agent, each check keeps its last reported result until new probes change it.
 
-use ring_types::{CheckSpec, FailingCheck, Health, Span};
+use ring_runtime::ImageCheck;
+use ring_types::{CheckSpec, FailingCheck, Health, Probe, Span};
 
 /// Time since the start of the process.
 pub(crate) type Age = Span;
@@ -15,6 +18,10 @@ pub(crate) type Age = Span;
 pub(crate) const MIN_INTERVAL: Span = Span(100);
 /// Longest delay of the first probe.
 const MAX_FIRST_DELAY: Span = Span::seconds(1);
+/// Shortest time between early probes.
+const EARLY_INTERVAL: Span = Span::seconds(1);
+/// The time between early probes grows to this fraction of the age, so that a broken instance causes little load.
+const EARLY_DIVISOR: u64 = 8;
 
 /// Result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +40,7 @@ pub(crate) struct Checks {
 #[derive(Debug)]
 struct Check {
     spec: CheckSpec,
-    /// Time of the next probe. None while a probe runs.
+    /// Time of the next probe. None while a probe runs, and if the image has no check.
     next: Option<Age>,
     /// Consecutive failures: all, and those after the start period.
     failures: (u32, u32),
@@ -42,6 +49,15 @@ struct Check {
     ready: bool,
     /// Message of the failure that reached the threshold. Later messages do not replace it, because only changes are reported.
     failing: Option<String>,
+    early: Option<EarlyProbes>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct EarlyProbes {
+    /// The time of the next regular probe. Earlier failures do not count.
+    counts_from: Age,
+    /// The last probe has passed. A second one must confirm it, because the images of databases run a temporary server first.
+    has_passed: bool,
 }
 
 impl Checks {
@@ -49,16 +65,35 @@ impl Checks {
     pub(crate) fn new(specs: &[CheckSpec], now: Age, held: Option<&Health>) -> Self {
         let check = |(place, spec): (usize, &CheckSpec)| {
             let failing = held.into_iter().flat_map(|held| &held.failing).find(|known| known.check as usize == place);
-            Check {
+            let mut check = Check {
                 spec: spec.clone(),
                 next: Some(Span(now.0 + interval(spec).min(MAX_FIRST_DELAY).0)),
                 failures: (0, 0),
                 healthy_since: None,
                 ready: !spec.readiness || held.is_some_and(|held| held.ready),
                 failing: failing.map(|known| known.message.clone()),
-            }
+                early: None,
+            };
+            check.begin_early_probes(now);
+            check
         };
         Self { checks: specs.iter().enumerate().map(check).collect() }
+    }
+
+    /// The current settings of a check that [`Self::due`] has returned.
+    pub(crate) fn spec(&self, place: usize) -> CheckSpec {
+        self.checks[place].spec.clone()
+    }
+
+    /// Replaces a check of the type `image` with the check of the image. Without one, it passes and needs no probes.
+    pub(crate) fn use_image_check(&mut self, place: usize, image: Option<&ImageCheck>, now: Age) {
+        let Some(check) = self.checks.get_mut(place) else { return };
+        if let Some(spec) = image.and_then(|image| image.complete(&check.spec)) {
+            (check.spec, check.next) = (spec, Some(now));
+            check.begin_early_probes(now);
+        } else {
+            (check.ready, check.failing) = (true, None);
+        }
     }
 
     /// Returns the indices of the checks to probe now. Their probes run until [`Checks::finish_probe`].
@@ -104,7 +139,7 @@ impl Checks {
     pub(crate) fn finish_probe(&mut self, place: usize, started_at: Age, now: Age) {
         if let Some(check) = self.checks.get_mut(place) {
             // The interval counts from the start of a probe, so that its duration does not delay all later ones.
-            check.next = Some(Span((started_at.0 + interval(&check.spec).0).max(now.0)));
+            check.next = Some(Span((started_at.0 + check.delay(started_at).0).max(now.0)));
         }
     }
 
@@ -122,13 +157,38 @@ impl Checks {
 }
 
 impl Check {
+    fn begin_early_probes(&mut self, now: Age) {
+        let applies = !self.ready && matches!(self.spec.kind, Probe::Exec { .. }) && self.spec.interval > EARLY_INTERVAL;
+        self.early = applies.then_some(EarlyProbes { counts_from: Span(now.0 + self.spec.interval.0), has_passed: false });
+    }
+
+    /// Time from the start of a probe to the next one.
+    fn delay(&self, started_at: Age) -> Span {
+        let Some(early) = self.early else { return interval(&self.spec) };
+        let grown = if early.has_passed { 0 } else { started_at.0 / EARLY_DIVISOR };
+        Span(grown.min(early.counts_from.0.saturating_sub(started_at.0))).max(EARLY_INTERVAL)
+    }
+
     fn record_success(&mut self, now: Age) {
         self.failures = (0, 0);
         self.failing = None;
-        self.healthy_since.get_or_insert(now);
+        match &mut self.early {
+            Some(early) if !early.has_passed => early.has_passed = true,
+            _ => {
+                self.early = None;
+                self.healthy_since.get_or_insert(now);
+            }
+        }
     }
 
     fn record_failure(&mut self, started_at: Age, message: &str) {
+        if let Some(early) = &mut self.early {
+            early.has_passed = false;
+            if started_at < early.counts_from {
+                return;
+            }
+            early.counts_from = Span(started_at.0 + self.spec.interval.0);
+        }
         self.healthy_since = None;
         self.failures.0 = self.failures.0.saturating_add(1);
         self.failures.1 = self.failures.1.saturating_add(u32::from(started_at >= self.spec.start_period));
@@ -155,7 +215,8 @@ impl Check {
 }
 
 fn interval(spec: &CheckSpec) -> Span {
-    spec.interval.max(MIN_INTERVAL)
+    // An image without a check also waits for the first delay, so that a process that exits at once is never ready.
+    if spec.kind == Probe::Image { MAX_FIRST_DELAY } else { spec.interval.max(MIN_INTERVAL) }
 }
 
 #[cfg(test)]

@@ -90,7 +90,9 @@ pub(super) async fn probe(subject: &ProbeTarget, check: &CheckSpec) -> ProbeOutc
             with_timeout(timeout, async { connect(subject, *port).await.map(|_| "connected".to_owned()) }).await
         }
         Probe::Http { url } => with_timeout(timeout, http::get(subject, url)).await,
-        Probe::Command { command } => command::run(subject, command, timeout).await,
+        Probe::Command { command } => command::run(subject, ["sh", "-c", command].map(str::to_owned).to_vec(), timeout).await,
+        Probe::Exec { command } => command::run(subject, command.clone(), timeout).await,
+        Probe::Image => ProbeOutcome::inconclusive("the check of the image is not known yet".to_owned()),
     }
 }
 

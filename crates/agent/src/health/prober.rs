@@ -8,8 +8,8 @@ use futures::FutureExt as _;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use ring_runtime::now;
-use ring_types::{CheckSpec, Health, Span, Timestamp};
+use ring_runtime::{ImageCheck, now};
+use ring_types::{CheckSpec, Health, Probe, Span, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -72,6 +72,7 @@ struct CheckRun {
 enum CheckRunResult {
     Probed(Span, ProbeOutcome),
     Native(NativeResults),
+    Image(Option<ImageCheck>),
     Frozen,
 }
 
@@ -90,7 +91,7 @@ impl ProbeLoop {
         }
         loop {
             for place in checks.due(clock.age()) {
-                runs.push(self.run_check(place, &specs[place], last_probe_at).boxed());
+                runs.push(self.run_check(place, checks.spec(place), last_probe_at).boxed());
             }
             let later = self.publish_change(checks.health(clock.age()), published, &mut quiet);
             let wake = checks.next_wakeup().map(|age| clock.at(age)).into_iter().chain(later).min();
@@ -106,17 +107,24 @@ impl ProbeLoop {
         }
     }
 
-    async fn run_check(&self, place: usize, check: &CheckSpec, last_probe_at: Option<Timestamp>) -> CheckRun {
+    async fn run_check(&self, place: usize, check: CheckSpec, last_probe_at: Option<Timestamp>) -> CheckRun {
         let (started_at, from) = (now(), Instant::now());
         if self.mailbox.freeze.is_frozen() {
             return CheckRun { place, started_at, found: CheckRunResult::Frozen };
         }
+        if check.kind == Probe::Image {
+            let found = match self.subject.runtime.image_check(self.subject.instance).await {
+                Ok(image) => CheckRunResult::Image(image),
+                Err(error) => CheckRunResult::Probed(Span::ZERO, ProbeOutcome::inconclusive(error.message)),
+            };
+            return CheckRun { place, started_at, found };
+        }
         if self.subject.spec.native_check().is_some_and(|(native, _)| native == place)
-            && let Some(native) = self.native(check, last_probe_at).await
+            && let Some(native) = self.native(&check, last_probe_at).await
         {
             return CheckRun { place, started_at, found: native };
         }
-        let found = probe(&self.subject, check).await;
+        let found = probe(&self.subject, &check).await;
         let took = Span(from.elapsed().as_millis() as u64);
         CheckRun { place, started_at, found: CheckRunResult::Probed(took, found) }
     }
@@ -136,6 +144,7 @@ impl ProbeLoop {
         let mut last_probe_at = None;
         let is_excused = |at, found: &ProbeOutcome| !found.result.healthy && self.mailbox.freeze.may_have_delayed(at);
         match found {
+            CheckRunResult::Image(image) => checks.use_image_check(place, image.as_ref(), age),
             CheckRunResult::Frozen => checks.finish_probe(place, age, age),
             CheckRunResult::Probed(_, found) if is_excused(started_at, &found) => checks.finish_probe(place, age, age),
             CheckRunResult::Probed(took, found) => {

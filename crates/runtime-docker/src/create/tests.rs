@@ -25,6 +25,8 @@ pub(crate) fn workload() -> Workload {
         gpus: Vec::new(),
         network: None,
         hostname: None,
+        exact_image: false,
+        stored_image: None,
     }
 }
 

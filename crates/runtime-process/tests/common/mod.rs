@@ -50,6 +50,8 @@ pub(crate) fn workload(command: &[&str]) -> Workload {
         gpus: Vec::new(),
         network: None,
         hostname: None,
+        exact_image: false,
+        stored_image: None,
     }
 }
 

@@ -101,5 +101,7 @@ fn workload() -> Workload {
         data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
         hostname: None,
+        exact_image: false,
+        stored_image: None,
     }
 }

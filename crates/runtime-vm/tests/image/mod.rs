@@ -43,6 +43,8 @@ pub(crate) fn workload(image: &str, policy: PullPolicy, password: Option<&str>) 
         data: ring_runtime::ExistingData::default(),
         gpus: Vec::new(),
         hostname: None,
+        exact_image: false,
+        stored_image: None,
     }
 }
 

@@ -144,6 +144,8 @@ impl World {
             data: ring_runtime::ExistingData::default(),
             gpus: Vec::new(),
             hostname: None,
+            exact_image: false,
+            stored_image: None,
         }
     }
 

@@ -23,6 +23,7 @@ pub async fn check(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
     volume_folders(runtime, make, dir).await;
     freezing(runtime, make, dir).await;
     files(runtime, make, dir).await;
+    file_modes(runtime, make, dir).await;
     missing_file_content(runtime, make, dir).await;
     commands_see_the_mounts(runtime, make, dir).await;
 }
@@ -270,6 +271,17 @@ pub async fn files(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
         Arc::make_mut(&mut workload.spec).config.user.id = user;
         assert_eq!(printed_by(runtime, &workload).await, ["port = 1", "hunter-2"], "as {user:?}");
     }
+}
+
+/// A config with an execute bit runs, and each file has its own mode.
+pub async fn file_modes(runtime: &dyn Runtime, make: Make<'_>, dir: &Path) {
+    let (script, secret) = (dir.join("modes/run.sh"), dir.join("modes/key"));
+    let mut workload = with_files(make, &format!("{} && ls -l {}", script.display(), secret.display()), &script, &secret);
+    workload.files[0].content = "#!/bin/sh\necho ran\n".into();
+    let mounts = &mut Arc::make_mut(&mut workload.spec).volumes;
+    (mounts[0].mode, mounts[1].mode) = (Some(0o755), Some(0o400));
+    let output = printed_by(runtime, &workload).await;
+    assert!(output[0] == "ran" && output[1].starts_with("-r--------"), "{output:?}");
 }
 
 /// A workload with a config and a secret.

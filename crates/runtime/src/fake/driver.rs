@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use ring_types::{ExitOutcome, InstanceId, RuntimeKind, RuntimeReport, Span};
+use ring_types::{ExitOutcome, InstanceId, RuntimeKind, RuntimeReport, Span, Timestamp};
 use tokio::sync::broadcast::error::RecvError;
 
 use super::exec;
 use super::script::{FakeCall, FakeScript, FakeStart};
 use super::{FakeRuntime, World};
 use crate::{
-    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, NativeHealth, Observed,
-    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest,
+    NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
 };
 
 fn not_found(instance: InstanceId) -> RuntimeError {
@@ -204,6 +204,14 @@ impl Runtime for FakeRuntime {
 
     async fn health(&self, instance: InstanceId) -> Result<Option<NativeHealth>, RuntimeError> {
         Ok(self.running(FakeCall::Health(instance), instance)?.health)
+    }
+
+    async fn image_check(&self, instance: InstanceId) -> Result<Option<ImageCheck>, RuntimeError> {
+        Ok(self.running(FakeCall::Health(instance), instance)?.image_check)
+    }
+
+    async fn has_stopped_since(&self, _: Timestamp) -> bool {
+        self.world().default_script.engine_stopped
     }
 
     async fn stats(&self, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {

@@ -2,7 +2,7 @@
 
 use ring_types::{ExitOutcome, InstanceId, Span};
 
-use crate::{InstanceStats, NativeHealth, RuntimeError};
+use crate::{ImageCheck, InstanceStats, NativeHealth, RuntimeError};
 
 /// Behaviour of one instance.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +29,10 @@ pub struct FakeScript {
     pub stats: Option<InstanceStats>,
     /// Result of the runtime's own health check.
     pub health: Option<NativeHealth>,
+    /// The `HEALTHCHECK` of the image.
+    pub image_check: Option<ImageCheck>,
+    /// The answer of `has_stopped_since`. Only the default script sets it.
+    pub engine_stopped: bool,
     /// `inspect` waits for [`super::FakeRuntime::release`].
     pub hold_inspect: bool,
     /// Destinations of the volumes that the image declares.

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use ring_types::{CheckAction, Probe};
+use serde_json::json;
 
 use super::*;
 
@@ -224,4 +225,54 @@ proptest! {
             checks.finish_probe(0, begun, Span(begun.0 + took));
         }
     }
+}
+
+fn of_image(config: &serde_json::Value) -> Checks {
+    let zero = Span::ZERO;
+    let own = CheckSpec { kind: Probe::Image, interval: zero, threshold: 0, min_healthy_time: zero, ..spec(true) };
+    let mut checks = Checks::new(&[own], zero, None);
+    assert!(!checks.health(zero).ready);
+    assert_eq!(checks.due(MAX_FIRST_DELAY), [0]);
+    checks.use_image_check(0, Some(&ImageCheck::from_config(config)), MAX_FIRST_DELAY);
+    checks
+}
+
+/// Runs the due probes until the check is ready or fails, and returns that time.
+fn first_verdict(checks: &mut Checks, is_healthy: impl Fn(u64) -> bool) -> (u64, bool) {
+    loop {
+        let at = checks.next_wakeup().unwrap();
+        assert_eq!(checks.due(at), [0]);
+        let health = probe(checks, at.0, is_healthy(at.0));
+        checks.finish_probe(0, at, at);
+        if health.ready || !health.failing.is_empty() {
+            return (at.0, health.ready);
+        }
+    }
+}
+
+#[test]
+fn an_image_without_a_check_is_ready_and_gets_no_probes() {
+    for config in [json!({}), json!({ "Healthcheck": { "Test": ["NONE"] } })] {
+        let mut checks = of_image(&config);
+        assert!(checks.health(MAX_FIRST_DELAY).ready);
+        assert_eq!(checks.next_wakeup(), None);
+    }
+}
+
+#[test]
+fn settings_come_from_the_manifest_then_the_image_then_the_defaults() {
+    let check = json!({ "Test": ["CMD-SHELL", "a b"], "Timeout": 9_000_000_000_u64, "Retries": 5 });
+    let found = of_image(&json!({ "Healthcheck": check, "Shell": ["bash", "-c"] })).spec(0);
+    assert_eq!(found.kind, Probe::Exec { command: ["bash", "-c", "a b"].map(str::to_owned).to_vec() });
+    assert_eq!((found.timeout, found.threshold, found.interval), (Span::seconds(1), 5, Span::seconds(30)));
+}
+
+#[test]
+fn early_probes_need_two_successes_and_do_not_hasten_a_failure() {
+    let config = json!({ "Healthcheck": { "Test": ["CMD", "check"] } });
+    let mut checks = of_image(&config);
+    assert_eq!(first_verdict(&mut checks, |at| at == 2_000 || at >= 6_000), (7_000, true));
+    assert_eq!(checks.next_wakeup(), Some(Span(37_000)));
+    let (at, ready) = first_verdict(&mut of_image(&config), |_| false);
+    assert!(!ready && (91_000..94_000).contains(&at), "{at}");
 }

@@ -11,10 +11,9 @@ use crate::health::checks::CheckResult;
 /// Bytes of output that are kept. The rest is read and dropped.
 const MAX_OUTPUT_BYTES: usize = MAX_OUTPUT_CHARS * 4;
 
-/// Runs the command with the instance's shell. If the runtime cannot start the command, the result does not count.
-pub(super) async fn run(subject: &ProbeTarget, command: &str, timeout: Span) -> ProbeOutcome {
+/// Runs the command in the instance. If the runtime cannot start the command, the result does not count.
+pub(super) async fn run(subject: &ProbeTarget, command: Vec<String>, timeout: Span) -> ProbeOutcome {
     let deadline = Instant::now() + timeout.duration();
-    let command = ["sh", "-c", command].map(str::to_owned).to_vec();
     let request = ExecRequest { command, stdin: false, terminal: None, is_probe: true };
     let session = match timeout_at(deadline, subject.runtime.exec(subject.instance, request)).await {
         Ok(Ok(session)) => session,

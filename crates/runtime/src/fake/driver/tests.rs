@@ -27,6 +27,8 @@ fn workload() -> Workload {
         gpus: Vec::new(),
         network: None,
         hostname: None,
+        exact_image: false,
+        stored_image: None,
     }
 }
 
