@@ -4,6 +4,7 @@ mod ignored;
 mod ranges;
 mod round_trip;
 mod routes;
+mod services;
 mod volumes;
 
 use crate::validator;
@@ -57,6 +58,10 @@ fn group(entry: &ParsedDeployment) -> (&str, u32) {
 
 /// Section, field, written fields, and the check of the result.
 type Row = (&'static str, &'static str, &'static str, fn(&ParsedDeployment) -> bool);
+
+fn rows() -> impl Iterator<Item = &'static Row> {
+    ROWS.iter().chain(services::ROWS)
+}
 
 const CHECK: &str = "health_checks: [{type: http, url: 'http://localhost/h', interval: 7s, timeout: 250ms, threshold: 4, \
                      on_failure: stop, readiness: true, min_healthy_time: 1m, start_period: 2h}]";
@@ -281,7 +286,7 @@ const ROWS: &[Row] = &[
 #[test]
 fn every_deployment_field_is_parsed_as_documented() {
     let schema = validator::Schema::new();
-    for (section, field, written, understood) in ROWS {
+    for (section, field, written, understood) in rows() {
         assert!(understood(&deployment(written)), "{section}.{field}: {written}");
         let manifest = format!("deployments: {{w: {{image: 'i:1'{}{written}}}}}", if written.is_empty() { "" } else { ", " });
         assert_eq!(schema.errors(&manifest), [""; 0], "{section}.{field}: {written}");
@@ -314,7 +319,7 @@ fn servers_of_earlier_releases_get_no_short_forms() {
 
 #[test]
 fn every_field_has_a_row() {
-    let tested: BTreeSet<_> = ROWS.iter().map(|(section, field, ..)| (*section, *field)).collect();
+    let tested: BTreeSet<_> = rows().map(|(section, field, ..)| (*section, *field)).collect();
     let elsewhere = ["Manifest", "Release", "Namespace", "Config"];
     for section in SECTIONS.iter().filter(|section| !elsewhere.contains(&section.title)) {
         for field in section.fields {

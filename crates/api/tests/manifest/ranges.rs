@@ -17,6 +17,7 @@ const NUMBERS: &[(&str, &str)] = &[
     ("deployment.gpus", "gpus: N"),
     ("deployment.max_failed", "kind: job, completions: 1, max_failed: N"),
     ("deployment.parallelism", "kind: job, completions: 1, parallelism: N"),
+    ("deployment.pids_limit", "pids_limit: N"),
     ("deployment.replicas", "replicas: N"),
     ("deployment.retries", "kind: job, retries: N"),
     ("deployment.ulimits", "ulimits: {core: N}"),

@@ -8,7 +8,7 @@ use ring_api::model::DeploymentOptions;
 use ring_types::{EnvValue, Feature, Specification};
 use serde_json::{Value, json};
 
-use super::{ROWS, deployment};
+use super::{deployment, rows};
 use crate::validator::Schema;
 
 fn read(deployment: &Value) -> Option<Specification> {
@@ -43,7 +43,7 @@ fn combine(examples: Vec<&str>) -> Specification {
 }
 
 fn specs() -> impl Strategy<Value = Specification> {
-    let examples = ROWS.iter().map(|row| row.2).chain(["on_node_loss: reschedule"; 5]).filter(|written| !written.is_empty());
+    let examples = rows().map(|row| row.2).chain(["on_node_loss: reschedule"; 5]).filter(|written| !written.is_empty());
     let examples = prop::collection::vec(prop::sample::select(examples.collect::<Vec<_>>()), 0..30);
     (examples, "[^\\x00]{0,8}|true|null|1\\.10|\\$A").prop_map(|(examples, text)| {
         let mut spec = combine(examples);
@@ -82,7 +82,7 @@ proptest! {
 fn each_example_survives_and_its_manifest_matches_the_schema() {
     let schema = Schema::new();
     let mut features = BTreeSet::new();
-    for written in ROWS.iter().map(|row| row.2).chain(["on_node_loss: reschedule", "kind: job, on_node_loss: reschedule"]) {
+    for written in rows().map(|row| row.2).chain(["on_node_loss: reschedule", "kind: job, on_node_loss: reschedule"]) {
         let spec = deployment(written).spec;
         assert_round_trip(&spec);
         assert_eq!(schema.errors(&to_manifest(&spec).to_string()), [""; 0], "{written}");
