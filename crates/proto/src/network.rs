@@ -13,7 +13,7 @@ message! {
     LocalNetwork => LocalNetwork { plan, block }
     Peer => NetworkPeer { node, name, block, tunnel, ingress }
     Subnet => NetworkSubnet { prefix, namespace, runtime }
-    Service => NetworkService { namespace, name, virtual_ip, allow_from }
+    Service => NetworkService { namespace, name, virtual_ip, allow_from, aliases, stable }
     Endpoint => NetworkEndpoint { address, namespace, service, instance, slot, ready, wanted, member, routed_ports }
     TunnelStatus => TunnelStatus { device, port, problem, peers }
     PeerStatus => PeerStatus {

@@ -46,7 +46,7 @@ fn add(view: &mut NetworkView, namespace: &str, service: &str, slot: u32, addres
 
 fn add_service(view: &mut NetworkView, namespace: &str, service: &str, virtual_ip: &str, allowed: &str) {
     let (virtual_ip, allow_from) = (virtual_ip.parse().ok(), vec![allowed.to_owned()]);
-    let new = Service { namespace: name(namespace), name: name(service), virtual_ip, allow_from };
+    let new = Service { virtual_ip, allow_from, ..Service::new(name(namespace), name(service)) };
     view.services.insert((name(namespace), name(service)), new);
 }
 
@@ -116,6 +116,35 @@ fn a_known_name_without_an_address_has_an_empty_answer() {
         check(&view(), PROD, name, NoError, &[]);
     }
     assert_reply(&local_reply(&view(), PROD, &query("api", RecordType::AAAA), Transport::Udp).unwrap(), NoError, &[]);
+}
+
+#[test]
+fn an_instance_resolves_its_own_name_before_any_is_ready() {
+    let mut view = view();
+    add(&mut view, "prod", "idle", 0, "10.160.0.40", false);
+    check(&view, "10.160.0.40", "idle", NoError, &["10.160.0.40"]);
+    check(&view, PROD, "idle", NoError, &[]);
+}
+
+#[test]
+fn stable_names_and_their_aliases_give_the_virtual_ip() {
+    let mut view = view();
+    for service in view.services.values_mut().filter(|service| service.namespace == name("prod")) {
+        service.stable = true;
+        service.aliases = vec![format!("My_{}.example.com", service.name), "both".to_owned(), "api".to_owned()];
+        service.allow_from = vec!["*".to_owned()];
+    }
+    let client = "10.160.0.50";
+    for name in ["api", "my_api.example.com", "my_api.example.com.prod.ring.internal"] {
+        check(&view, client, name, NoError, &[VIP]);
+        check(&view, PROD, name, NoError, &[PROD]);
+    }
+    check(&view, client, "idle", NoError, &["10.175.0.2"]);
+    check(&view, client, "both", NoError, &[VIP, "10.175.0.2"]);
+    check(&view, client, "all.api", NoError, &[PROD, REMOTE]);
+    for name in ["both.prod", "my_api.example.com"] {
+        assert_eq!(local_reply(&view, TEST, &query(name, RecordType::A), Transport::Udp), None, "{name} in another namespace");
+    }
 }
 
 #[test]

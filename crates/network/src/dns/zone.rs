@@ -10,7 +10,8 @@ use ring_types::{InstanceId, Name};
 #[derive(Clone, Copy)]
 pub(super) enum Client<'a> {
     Host,
-    Namespace(&'a Name),
+    /// An instance, with its address.
+    Namespace(&'a Name, Ipv4Addr),
 }
 
 /// The meaning of a name.
@@ -32,14 +33,28 @@ struct Entry {
 
 impl Entry {
     fn belongs_to(&self, client: Client<'_>) -> bool {
-        matches!(client, Client::Namespace(namespace) if *namespace == self.service.namespace)
+        matches!(client, Client::Namespace(namespace, _) if *namespace == self.service.namespace)
     }
 
     fn allows(&self, client: Client<'_>) -> bool {
         match client {
             Client::Host => true,
-            Client::Namespace(namespace) => self.service.allows(namespace),
+            Client::Namespace(namespace, _) => self.service.allows(namespace),
         }
+    }
+
+    /// The answer for the plain name, and for an alias.
+    fn answer(&self, client: Client<'_>) -> Vec<Ipv4Addr> {
+        // Programs listen on their own name, and health checks connect to it before the instance is ready.
+        let own = match client {
+            Client::Namespace(_, source) => self.endpoints.iter().any(|one| one.address == source).then_some(source),
+            Client::Host => None,
+        };
+        if let Some(address) = own.or(self.service.virtual_ip).filter(|_| self.service.stable) {
+            return vec![address];
+        }
+        let ready = self.addresses(Selection::Ready);
+        if ready.is_empty() { own.into_iter().collect() } else { ready }
     }
 
     fn addresses(&self, selection: Selection) -> Vec<Ipv4Addr> {
@@ -96,6 +111,8 @@ pub(super) struct Zone {
     entries: Vec<Entry>,
     /// By `NAME.NAMESPACE`.
     services: Index,
+    /// By `ALIAS.NAMESPACE`.
+    aliases: Index,
     /// By `NAMESPACE_NAME`.
     containers: Index,
     /// The entry and the instance of each address. A virtual IP has no instance.
@@ -115,9 +132,8 @@ impl Zone {
         for endpoint in view.endpoints.values() {
             let (namespace, name) = (&endpoint.namespace, &endpoint.service);
             // Most jobs have endpoints without a service.
-            let position = *positions.entry((namespace, name)).or_insert_with(|| {
-                zone.add(Service { namespace: namespace.clone(), name: name.clone(), virtual_ip: None, allow_from: Vec::new() })
-            });
+            let position =
+                *positions.entry((namespace, name)).or_insert_with(|| zone.add(Service::new(namespace.clone(), name.clone())));
             zone.owners.insert(endpoint.address, (position, Some(endpoint.instance)));
             zone.entries[position].endpoints.push(endpoint.clone());
         }
@@ -129,6 +145,9 @@ impl Zone {
         let Service { namespace, name, .. } = &service;
         self.services.entry(format!("{name}.{namespace}").to_ascii_lowercase()).or_default().push(position);
         self.containers.entry(format!("{namespace}_{name}").to_ascii_lowercase()).or_default().push(position);
+        for alias in &service.aliases {
+            self.aliases.entry(format!("{alias}.{namespace}").to_ascii_lowercase()).or_default().push(position);
+        }
         if let Some(address) = service.virtual_ip {
             self.owners.insert(address, (position, None));
         }
@@ -142,7 +161,7 @@ impl Zone {
         if source.is_loopback() || self.local.is_some_and(|local| node_address(local.block) == source) {
             return Some(Client::Host);
         }
-        self.subnets.get(&subnet_of(source)).map(Client::Namespace)
+        self.subnets.get(&subnet_of(source)).map(|namespace| Client::Namespace(namespace, source))
     }
 
     /// Looks up a name without its final dot.
@@ -157,7 +176,7 @@ impl Zone {
             return self.find(client, name).map_or(Lookup::External, Lookup::Addresses);
         };
         let searched = match client {
-            Client::Namespace(own) => strip_domain(name, own.as_str()).and_then(|name| self.find(client, name)),
+            Client::Namespace(own, _) => strip_domain(name, own.as_str()).and_then(|name| self.find(client, name)),
             Client::Host => None,
         };
         searched.or_else(|| self.find(client, name)).map_or(Lookup::Missing, Lookup::Addresses)
@@ -167,21 +186,35 @@ impl Zone {
     fn find(&self, client: Client<'_>, name: &str) -> Option<Vec<Ipv4Addr>> {
         let is_own = |entry: &Entry| entry.belongs_to(client);
         let own = match client {
-            Client::Namespace(own) => self.qualified(&format!("{name}.{own}"), &is_own).or_else(|| self.qualified(name, &is_own)),
+            Client::Namespace(own, _) => [&format!("{name}.{own}"), name]
+                .into_iter()
+                .find_map(|name| self.alias(client, name).or_else(|| self.qualified(client, name, &is_own))),
             Client::Host => None,
         };
-        own.or_else(|| self.qualified(name, &|entry: &Entry| entry.allows(client)))
+        own.or_else(|| self.qualified(client, name, &|entry: &Entry| entry.allows(client)))
+    }
+
+    /// Several services can share an alias. It never hides the name of a service.
+    fn alias(&self, client: Client<'_>, name: &str) -> Option<Vec<Ipv4Addr>> {
+        let key = name.to_ascii_lowercase();
+        let own = |index: &Index| -> Vec<&Entry> {
+            let entries = index.get(&key).into_iter().flatten().map(|position| &self.entries[*position]);
+            entries.filter(|entry| entry.belongs_to(client)).collect()
+        };
+        let entries = Some(own(&self.aliases)).filter(|entries| !entries.is_empty() && own(&self.services).is_empty())?;
+        let addresses: BTreeSet<_> = entries.iter().flat_map(|entry| entry.answer(client)).collect();
+        Some(addresses.into_iter().collect())
     }
 
     /// Looks up a name that contains its namespace.
-    fn qualified(&self, name: &str, visible: &dyn Fn(&Entry) -> bool) -> Option<Vec<Ipv4Addr>> {
+    fn qualified(&self, client: Client<'_>, name: &str, visible: &dyn Fn(&Entry) -> bool) -> Option<Vec<Ipv4Addr>> {
         let select = |index: &Index, key: &str, selection: Selection| -> Option<Vec<Ipv4Addr>> {
             let entries = index.get(&key.to_ascii_lowercase())?.iter().map(|position| &self.entries[*position]);
             // If names differ only in their capitals, the exact spelling decides.
             let entry = entries.filter(|entry| visible(entry)).min_by_key(|entry| {
                 (!key.contains(entry.service.namespace.as_str()), !key.contains(entry.service.name.as_str()))
             })?;
-            Some(entry.addresses(selection))
+            Some(if matches!(selection, Selection::Ready) { entry.answer(client) } else { entry.addresses(selection) })
         };
         select(&self.services, name, Selection::Ready)
             .or_else(|| {

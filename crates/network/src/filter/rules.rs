@@ -20,16 +20,22 @@ const MASK: Ipv4Addr = Ipv4Addr::from_bits(u32::MAX << (32 - SUBNET_PREFIX));
 /// The upper half of the connection mark of a process. The lower half comes from its address.
 const PROCESS_MARK: u32 = 0x5200_0000;
 
-/// The ready endpoints of each virtual IP that has some.
+/// The endpoints of each virtual IP that has some.
 pub(super) type Backends = BTreeMap<Ipv4Addr, BTreeSet<Ipv4Addr>>;
 
 pub(super) fn backends(view: &NetworkView) -> Backends {
-    let mut backends = Backends::new();
+    let (mut ready, mut backends) = (Backends::new(), Backends::new());
     for (endpoint, service) in service_endpoints(view) {
-        if let Some(virtual_ip) = service.virtual_ip.filter(|_| endpoint.ready) {
+        let Some(virtual_ip) = service.virtual_ip else { continue };
+        if endpoint.ready {
+            ready.entry(virtual_ip).or_default().insert(endpoint.address);
+        } else if service.stable && endpoint.wanted {
+            // Some services become ready only after a client has set them up.
             backends.entry(virtual_ip).or_default().insert(endpoint.address);
         }
     }
+    // One ready endpoint replaces all others of its service.
+    backends.extend(ready);
     backends
 }
 

@@ -17,7 +17,7 @@ fn view(allow_from: &[&str]) -> NetworkView {
         view.subnets.insert(prefix, Subnet { prefix, namespace: namespace.clone(), runtime: RuntimeKind::Docker });
         let allow_from = allow_from.iter().copied().map(str::to_owned).collect();
         let service =
-            Service { namespace: namespace.clone(), name: name.clone(), virtual_ip: virtual_ip.parse().ok(), allow_from };
+            Service { virtual_ip: virtual_ip.parse().ok(), allow_from, ..Service::new(namespace.clone(), name.clone()) };
         view.services.insert((namespace.clone(), name.clone()), service);
         let instance = InstanceId(uuid::Uuid::nil());
         view.endpoints.insert(
@@ -100,4 +100,17 @@ fn only_the_blocks_of_known_nodes_and_their_virtual_ips_are_assigned() {
     let elements = |set: &str| table.sets[set].elements.iter().map(String::as_str).collect::<Vec<_>>();
     assert_eq!(elements("blocks"), ["10.160.0.0", "10.160.8.0"]);
     assert_eq!(elements("service_addresses"), ["10.175.0.1", "10.175.0.2"]);
+}
+
+#[test]
+fn a_stable_virtual_ip_uses_unready_endpoints_only_without_a_ready_one() {
+    let mut view = view(&[]);
+    let (old, new, virtual_ip) = ([10, 160, 0, 34].into(), [10, 160, 0, 35].into(), [10, 175, 0, 1].into());
+    view.endpoints.insert(new, Endpoint { address: new, ready: false, wanted: true, ..view.endpoints[&old].clone() });
+    let ready = view.endpoints.remove(&old).unwrap();
+    assert_eq!(rules::backends(&view).get(&virtual_ip), None);
+    view.services.values_mut().for_each(|service| service.stable = true);
+    assert_eq!(rules::backends(&view)[&virtual_ip], [new].into());
+    view.endpoints.insert(old, ready);
+    assert_eq!(rules::backends(&view)[&virtual_ip], [old].into());
 }

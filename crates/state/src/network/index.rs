@@ -65,9 +65,11 @@ impl State {
         let virtual_ip = self.deployments_named(&namespace, &name).find_map(|deployment| deployment.virtual_ip);
         let current = self.deployment_named(&namespace, &name);
         let allow_from = current.map(|current| current.spec.allow_from.clone()).unwrap_or_default();
+        let aliases = current.map(|current| current.spec.aliases.clone()).unwrap_or_default();
+        let stable = current.is_some_and(|current| current.spec.stable_name);
         let (index, key) = (&mut self.network, NetworkKey::Service(namespace.clone(), name.clone()));
-        let exists = virtual_ip.is_some() || !allow_from.is_empty();
-        let new = exists.then_some(Service { namespace, name, virtual_ip, allow_from });
+        let exists = virtual_ip.is_some() || !allow_from.is_empty() || !aliases.is_empty();
+        let new = exists.then_some(Service { namespace, name, virtual_ip, allow_from, aliases, stable });
         if let Some(NetworkEntry::Service(old)) = index.entries.get(&key).map(|old| &**old) {
             if new.as_ref() == Some(old) {
                 return;
@@ -150,7 +152,7 @@ impl State {
 fn endpoint(instance: &Instance, version: &Deployment, is_discoverable: bool) -> Option<Endpoint> {
     let spec = &version.spec;
     // Any other instance is ready from its start, so other nodes need no earlier message about it.
-    let is_early = spec.kind == Kind::Worker && (spec.is_gated() || spec.has_replica_volumes());
+    let is_early = spec.kind == Kind::Worker && (spec.is_gated() || spec.stable_name || spec.has_replica_volumes());
     Some(Endpoint {
         address: instance.network_address.filter(|_| instance.uses_resources())?,
         namespace: spec.namespace.clone(),

@@ -35,7 +35,7 @@ pub struct Subnet {
     pub runtime: RuntimeKind,
 }
 
-/// All versions of a worker, or of a job with `network.allow_from`. Other jobs have only endpoints.
+/// All versions of a worker, or of a job with `network.allow_from` or aliases. Other jobs have only endpoints.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
     pub namespace: Name,
@@ -45,9 +45,20 @@ pub struct Service {
     pub virtual_ip: Option<Ipv4Addr>,
     /// Other namespaces that may connect, or [`ALL_NAMESPACES`].
     pub allow_from: Vec<String>,
+    /// More names, for clients of the same namespace.
+    #[serde(default)]
+    pub aliases: Vec<String>,
+    /// The names answer with the virtual IP, which uses the wanted endpoints while none is ready.
+    #[serde(default)]
+    pub stable: bool,
 }
 
 impl Service {
+    /// A service without a virtual IP and without options.
+    pub fn new(namespace: Name, name: Name) -> Self {
+        Self { namespace, name, virtual_ip: None, allow_from: Vec::new(), aliases: Vec::new(), stable: false }
+    }
+
     /// Whether instances of `client` may connect.
     pub fn allows(&self, client: &Name) -> bool {
         self.namespace == *client || self.allow_from.iter().any(|allowed| allowed == ALL_NAMESPACES || allowed == client.as_str())
