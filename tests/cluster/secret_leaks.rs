@@ -226,7 +226,7 @@ fn save_replies(cluster: &Cluster, dir: &Path) {
     let paths = description["paths"].as_object().unwrap().iter().filter(|(_, item)| item.get("get").is_some());
     let mut read = 0;
     // These routes are streams, except the last one, whose purpose is to return a password.
-    let omitted = ["/exec", "/export", "/imports/{namespace}/{name}", "/overview", "/backups/{namespace}/{name}/key"];
+    let omitted = ["/exec", "/forward", "/export", "/imports/{namespace}/{name}", "/overview", "/backups/{namespace}/{name}/key"];
     for path in paths.map(|(path, _)| path).filter(|path| !omitted.iter().any(|end| path.ends_with(end))) {
         for (n, path) in fill_path(cluster, path).into_iter().enumerate() {
             for control in 0..cluster.controls().len() {

@@ -220,6 +220,10 @@ impl Instances {
         self.context.runtime(kind)
     }
 
+    pub(crate) fn desired(&self, instance: InstanceId) -> Option<Desired> {
+        self.state().entries.get(&instance).map(|entry| entry.desired.clone())
+    }
+
     /// Instances that have to run and use autoscaling, with their runtimes.
     pub(crate) fn autoscaled(&self) -> Vec<(InstanceId, Arc<dyn Runtime>)> {
         let state = self.state();

@@ -3,6 +3,7 @@
 mod addresses;
 mod event_loop;
 mod exec;
+mod forward;
 mod incarnation;
 mod leftovers;
 mod logs;

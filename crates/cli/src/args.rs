@@ -72,6 +72,8 @@ pub(crate) enum Command {
     Logs(deployment::logs::Logs),
     /// Run a command in a running instance, and return its exit code
     Exec(deployment::exec::Exec),
+    /// Forward local TCP ports to a deployment, such as a private database
+    PortForward(deployment::port_forward::PortForward),
     /// Run a program as a job, print its output, and return its exit code
     Run(run::Run),
     /// Stop workers or cancel jobs, and keep their data and output

@@ -49,6 +49,7 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Ps(args) => deployment::ps::run(&context.client()?, args).await,
         Command::Logs(args) => deployment::run(context, DeploymentCommand::Logs(args)).await,
         Command::Exec(args) => deployment::run(context, DeploymentCommand::Exec(args)).await,
+        Command::PortForward(args) => deployment::port_forward::run(&context.client()?, args).await,
         Command::Run(args) => run::run(context, args).await,
         Command::Stop(args) => deployment::run(context, DeploymentCommand::Stop(args)).await,
         Command::Start(args) => deployment::run(context, DeploymentCommand::Start(args)).await,

@@ -134,7 +134,6 @@ const ABSENT: &[(&str, &str)] = &[
     ("image", "nodes pull images when they need them, so ring has no command for images"),
     ("images", "nodes pull images when they need them, so ring has no command for images"),
     ("patch", "change the manifest, then run: ring apply FILE"),
-    ("port-forward", "publish the port in the manifest; it is reachable at the address of the node"),
     ("pull", "nodes pull images when they need them, so ring has no command for images"),
     ("push", "push images with your container engine; nodes pull them from its registry"),
     ("set", "change the manifest, then run: ring apply FILE"),

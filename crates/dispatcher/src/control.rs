@@ -86,7 +86,7 @@ impl ControlService for ControlApi {
         else {
             return Err(Status::invalid_argument("the first message must contain the node and the command"));
         };
-        let command = self.sessions.open_exec(node_id(&node)?, start).map_err(|error| Status::from(&error))?;
+        let command = self.sessions.open_exec(node_id(&node)?, start).await.map_err(|error| Status::from(&error))?;
         let (sender, receiver) = mpsc::channel(8);
         tokio::spawn(forward_exec(command, requests, sender));
         Ok(Response::new(ReceiverStream::new(receiver)))

@@ -130,9 +130,11 @@ impl SessionRegistry {
     ///
     /// # Errors
     /// [`AgentRequestError::NotConnected`] when the agent session is not on this control node.
-    pub(super) fn open_exec(&self, node: NodeId, start: ExecStart) -> Result<(ExecEvents, ExecSender), AgentRequestError> {
+    pub(super) async fn open_exec(&self, node: NodeId, start: ExecStart) -> Result<(ExecEvents, ExecSender), AgentRequestError> {
         let room = queue_size(start.window);
-        let (items, guard) = self.open_stream(node, room, |stream| Message::ExecStart(ExecStart { stream, ..start }))?;
+        let (items, guard) = self.add_stream(node, room)?;
+        // The input of other streams can keep the queue of the session full, so the start waits for its turn.
+        guard.send(|stream| Message::ExecStart(ExecStart { stream, ..start })).await?;
         Ok((ExecEvents { items }, ExecSender { route: ExecRoute::Local(guard) }))
     }
 }
@@ -151,7 +153,7 @@ impl ExecClient {
     pub async fn run(&self, node: NodeId, start: ExecStart) -> Result<RunningExec, AgentRequestError> {
         let beginning = async {
             let (mut events, input) = if self.sessions.has_session(node) {
-                self.sessions.open_exec(node, start)?
+                self.sessions.open_exec(node, start).await?
             } else {
                 self.forward(node, start).await?
             };
@@ -163,7 +165,7 @@ impl ExecClient {
                 _ => Err(AgentRequestError::Refused("the agent did not confirm the start of the command".to_owned())),
             }
         };
-        with_timeout(ANSWER_TIMEOUT + FORWARD_EXTRA, beginning).await
+        with_timeout(ANSWER_TIMEOUT + FORWARD_EXTRA, Box::pin(beginning)).await
     }
 
     async fn forward(&self, node: NodeId, start: ExecStart) -> Result<(ExecEvents, ExecSender), AgentRequestError> {

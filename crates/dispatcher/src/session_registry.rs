@@ -98,12 +98,23 @@ impl SessionRegistry {
         room: usize,
         start: impl FnOnce(u64) -> Message,
     ) -> Result<(mpsc::Receiver<SessionItem>, StreamGuard), SessionError> {
+        let (receiver, guard) = self.add_stream(node, room)?;
+        let line = guard.session.upgrade().ok_or(SessionError::NotConnected)?;
+        line.send(start(guard.stream)).map_err(|()| SessionError::Busy)?;
+        Ok((receiver, guard))
+    }
+
+    /// Like [`Self::open_stream`], but the caller sends the first message.
+    pub(super) fn add_stream(
+        &self,
+        node: NodeId,
+        room: usize,
+    ) -> Result<(mpsc::Receiver<SessionItem>, StreamGuard), SessionError> {
         let line = self.lock().get(&node).cloned().ok_or(SessionError::NotConnected)?;
         let stream = self.inner.next.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = mpsc::channel(room);
         line.streams().insert(stream, sender);
         let guard = StreamGuard { session: Arc::downgrade(&line), stream };
-        line.send(start(stream)).map_err(|()| SessionError::Busy)?;
         Ok((receiver, guard))
     }
 

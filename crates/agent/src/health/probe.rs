@@ -110,7 +110,7 @@ async fn connect(subject: &ProbeTarget, port: u16) -> Result<TcpStream, String> 
 
 impl ProbeTarget {
     /// Addresses of a port: at the instance's own address, or on loopback when the instance uses the host's network.
-    fn addresses(&self, port: u16) -> Result<Vec<SocketAddr>, String> {
+    pub(crate) fn addresses(&self, port: u16) -> Result<Vec<SocketAddr>, String> {
         let shares = self.spec.runtime == RuntimeKind::Process || self.spec.network == NetworkMode::Host;
         let address = self.address.as_deref().and_then(|address| address.parse::<IpAddr>().ok());
         if shares {

@@ -312,6 +312,8 @@ impl SessionLoop {
         let answer = if let Some(request) = start.volume.take() {
             let (context, instances) = (Arc::clone(&self.context), Arc::clone(&self.instances));
             self.execs.begin(&start, async move { Ok(crate::volumes::open(context, instances, request)?) })
+        } else if let Some(port) = start.port {
+            self.execs.begin(&start, super::forward::open(Arc::clone(&self.instances), start.instance_id.clone(), port))
         } else {
             self.execs.start(self.runtime_of(&start.instance_id), start)
         };

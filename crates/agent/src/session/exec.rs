@@ -21,6 +21,8 @@ use super::streams::{StreamError, StreamSender, Streams, find_instance, rejectio
 
 /// Maximum number of commands in one session.
 const MAX_COMMANDS: usize = 32;
+/// Maximum number of forwarded connections in one session. Browsers and connection pools open many.
+const MAX_CONNECTIONS: usize = 256;
 /// Number of input messages that can wait for one command. The agent ends the command of a client that sends more.
 const INPUT_WINDOW: u32 = 32;
 /// Maximum size of the input or output in one message.
@@ -31,6 +33,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(8);
 /// The commands of a session. They end with the session.
 pub(super) struct ExecSessions {
     streams: Streams,
+    connections: Streams,
     inputs: BTreeMap<u64, InputSender>,
 }
 
@@ -54,8 +57,10 @@ enum Input {
 impl ExecSessions {
     /// Creates the set. The output of the commands goes to `out`.
     pub(super) fn new(out: mpsc::Sender<AgentMessage>) -> Self {
+        let full = "limit reached: this control node already forwards 256 connections to this node";
+        let connections = Streams::new(out.clone(), MAX_CONNECTIONS, full);
         let streams = Streams::new(out, MAX_COMMANDS, "limit reached: this control node already runs 32 commands on this node");
-        Self { streams, inputs: BTreeMap::new() }
+        Self { streams, connections, inputs: BTreeMap::new() }
     }
 
     /// Starts a command. `runtime` is the runtime of the instance, if it exists. Returns an answer only when the start fails.
@@ -83,7 +88,8 @@ impl ExecSessions {
         let (size, sizes) = watch::channel(start.terminal.map(size));
         let receiver = InputReceiver { events: waiting, size: sizes };
         self.inputs.insert(start.stream, InputSender { events, size });
-        self.streams.begin(start.stream, start.window, |sender| async move { run(sender, open.await?, receiver).await })
+        let streams = if start.port.is_some() { &mut self.connections } else { &mut self.streams };
+        streams.begin(start.stream, start.window, |sender| async move { run(sender, open.await?, receiver).await })
     }
 
     /// Forwards input to a command. Input for a finished command is dropped. Returns the end of a command that got too much
@@ -118,12 +124,14 @@ impl ExecSessions {
     /// Allows the command to send more output messages.
     pub(super) fn credit(&self, stream: u64, messages: u32) {
         self.streams.credit(stream, messages);
+        self.connections.credit(stream, messages);
     }
 
     /// Ends a command, because its client is gone.
     pub(super) fn cancel(&mut self, stream: u64) {
         self.inputs.remove(&stream);
         self.streams.cancel(stream);
+        self.connections.cancel(stream);
     }
 }
 

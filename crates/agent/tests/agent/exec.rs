@@ -26,7 +26,7 @@ fn start(instance: InstanceId, stream: u64) -> Message {
 fn started_with(instance: InstanceId, stream: u64, window: u32) -> Message {
     let command = vec!["it".to_owned()];
     let (instance_id, terminal) = (instance.to_string(), Some(TerminalSize { rows: 24, columns: 80 }));
-    Message::ExecStart(ExecStart { stream, instance_id, command, stdin: true, terminal, window, volume: None })
+    Message::ExecStart(ExecStart { stream, instance_id, command, stdin: true, terminal, window, ..ExecStart::default() })
 }
 
 pub(crate) fn input(stream: u64, event: Input) -> Message {

@@ -9,6 +9,7 @@ mod download;
 mod endpoints;
 mod error;
 mod exec;
+mod forward;
 mod hosts;
 mod ingress;
 mod jobs;
@@ -33,6 +34,7 @@ mod webhooks;
 pub use download::Download;
 pub use error::{ClientError, Failure};
 pub use exec::{ExecReceiver, ExecSender, ExecSession};
+pub use forward::Forward;
 pub use hosts::{BY_HOST, HostError, Hosts};
 pub use long_poll::Seen;
 #[doc(hidden)]

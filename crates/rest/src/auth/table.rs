@@ -126,6 +126,7 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::DELETE, "/deployments/{id}", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}/logs", Permission(Read, Deployments)),
     (Method::GET, "/deployments/{id}/exec", Permission(Write, Deployments)),
+    (Method::GET, "/deployments/{id}/forward", Permission(Write, Deployments)),
     (Method::GET, "/deployments/{id}/events", Permission(Read, Deployments)),
     (Method::GET, "/deployments/{id}/metrics", Permission(Read, Deployments)),
     (Method::GET, "/deployments/{id}/health-checks", Permission(Read, Deployments)),

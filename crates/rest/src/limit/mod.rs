@@ -13,6 +13,9 @@ pub(super) use request_rate::{check_rate, record_limit, token_of};
 use streams::StreamLimiter;
 pub(crate) use streams::StreamPermit;
 
+/// Forwarded connections have their own limit, because one connection pool would use up the streams of a token.
+const FORWARDS_PER_TOKEN: u32 = 256;
+
 /// Limits for one caller. Each control node counts separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallerLimits {
@@ -46,6 +49,7 @@ pub(super) struct CallerLimiter {
     tokens: RateLimiter<TokenId>,
     anonymous: RateLimiter<ClientSubnet>,
     streams: StreamLimiter,
+    forwards: StreamLimiter,
 }
 
 impl CallerLimiter {
@@ -54,8 +58,13 @@ impl CallerLimiter {
         Self {
             tokens: RateLimiter::new(rate(limits.requests_per_second, 2)),
             anonymous: RateLimiter::new(rate(limits.anonymous_per_second, 5)),
-            streams: StreamLimiter::new(limits.streams_per_token),
+            streams: StreamLimiter::new(limits.streams_per_token, "logs, events, dashboards, exec sessions"),
+            forwards: StreamLimiter::new(FORWARDS_PER_TOKEN, "forwarded connections"),
         }
+    }
+
+    pub(super) fn forwards(&self) -> &StreamLimiter {
+        &self.forwards
     }
 
     pub(super) fn streams(&self) -> &StreamLimiter {

@@ -14,6 +14,8 @@ use crate::rejection_metrics::Limit;
 /// Counts the streams of each token.
 pub(crate) struct StreamLimiter {
     limit: usize,
+    /// The kinds of streams that count, for the error.
+    kinds: &'static str,
     open: Arc<Mutex<HashMap<TokenId, usize>>>,
 }
 
@@ -26,9 +28,9 @@ pub(crate) struct StreamPermit {
 
 impl StreamLimiter {
     /// Creates a limiter for `limit` streams of each token. 0 disables the limit.
-    pub(super) fn new(limit: u32) -> Self {
+    pub(super) fn new(limit: u32, kinds: &'static str) -> Self {
         let limit = if limit == 0 { usize::MAX } else { limit as usize };
-        Self { limit, open: Arc::default() }
+        Self { limit, kinds, open: Arc::default() }
     }
 
     /// Counts a new stream of a token.
@@ -40,9 +42,9 @@ impl StreamLimiter {
         let count = open.entry(token).or_default();
         if *count >= self.limit {
             let detail = format!(
-                "this token has {} on this control node (logs, events, dashboards, exec sessions), the highest allowed \
-                 number; end one, or use another token",
-                ring_types::counted(self.limit, "stream")
+                "this token has {} on this control node ({}), the highest allowed number; end one, or use another token",
+                ring_types::counted(self.limit, "stream"),
+                self.kinds
             );
             return Err(ApiError::too_many(Limit::Streams, detail, RETRY_AFTER_SECONDS));
         }
@@ -70,7 +72,7 @@ mod tests {
     #[test]
     fn streams_of_a_token_are_limited_and_released() {
         let token = |n| TokenId(uuid::Uuid::from_u128(n));
-        let streams = StreamLimiter::new(2);
+        let streams = StreamLimiter::new(2, "logs");
         let first = streams.acquire(token(1)).unwrap();
         let _second = streams.acquire(token(1)).unwrap();
         assert!(streams.acquire(token(1)).is_err());

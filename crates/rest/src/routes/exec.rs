@@ -108,12 +108,12 @@ fn start(instance: &Instance, query: &ExecQuery) -> ExecStart {
         stdin: query.stdin,
         terminal: query.terminal.map(|size| TerminalSize { rows: size.rows.into(), columns: size.columns.into() }),
         window: query.window.unwrap_or(WINDOW),
-        volume: None,
+        ..ExecStart::default()
     }
 }
 
 /// The instance for the command, and the number of other running instances.
-fn choose(state: &State, deployment: &Deployment, named: Option<&str>) -> Result<(Arc<Instance>, u32)> {
+pub(super) fn choose(state: &State, deployment: &Deployment, named: Option<&str>) -> Result<(Arc<Instance>, u32)> {
     let mut found: Vec<_> =
         state.instances_of(deployment.id).filter(|i| named.is_none_or(|n| super::logs::matches_instance(i, n))).collect();
     if let (true, Some(named)) = (found.is_empty(), named) {

@@ -14,6 +14,7 @@ mod disks;
 mod events;
 mod exec;
 mod feasibility;
+mod forward;
 mod health_checks;
 mod indexes;
 mod ingress;
@@ -73,6 +74,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         disks::routes(),
         events::routes(),
         exec::routes(),
+        forward::routes(),
         health_checks::routes(),
         indexes::routes(),
         ingress::routes(),

@@ -36,10 +36,14 @@ impl StreamAuthorization {
     /// # Errors
     /// If the token has reached its stream limit.
     pub(super) fn new(app: &App, caller: &Caller, verb: Verb) -> Result<Self> {
-        let slot = app.caller_limiter().streams().acquire(caller.token.id)?;
+        Ok(Self::with_permit(app, caller, verb, app.caller_limiter().streams().acquire(caller.token.id)?))
+    }
+
+    /// Like [`Self::new`], for a stream that counts for another limit.
+    pub(super) fn with_permit(app: &App, caller: &Caller, verb: Verb, slot: StreamPermit) -> Self {
         let grant = StreamGrant { caller: caller.clone(), verb, deployment: None, _slot: slot };
         let changes = app.notifier.subscribe([Topic::Token(caller.token.id), Topic::User(caller.user.id)]);
-        Ok(Self { grant, store: app.store.clone(), changes })
+        Self { grant, store: app.store.clone(), changes }
     }
 
     /// Also requires that this deployment exists.

@@ -12,6 +12,7 @@ mod conditional_reads;
 mod config_restarts;
 mod dashboard;
 mod exec;
+mod forward;
 mod health;
 mod host;
 mod https;

@@ -34,11 +34,11 @@ fn unexpected_reply(expected: Outcome, who: &Caller, route: &Route, answer: &Ans
 /// The status of a permitted read.
 fn usual(who: &Caller, route: &Route) -> u16 {
     match route.path.as_str() {
-        "/deployments/{id}/exec" => 409,                  // It has no running instance.
-        "/deployments/{id}/indexes" => 409,               // It is not a parallel job.
-        "/node/get" => 404,                               // This control node is not a node.
-        "/tokens/{id}" if who.role != Role::Admin => 404, // The token belongs to an administrator.
-        "/volumes/transfers/{id}" => 404,                 // The id is that of a volume.
+        "/deployments/{id}/exec" | "/deployments/{id}/forward" => 409, // It has no running instance.
+        "/deployments/{id}/indexes" => 409,                            // It is not a parallel job.
+        "/node/get" => 404,                                            // This control node is not a node.
+        "/tokens/{id}" if who.role != Role::Admin => 404,              // The token belongs to an administrator.
+        "/volumes/transfers/{id}" => 404,                              // The id is that of a volume.
         "/volumes/{id}/export" | "/imports/{namespace}/{name}" => 426,
         path if path.starts_with("/backups") => 409, // The cluster has no target.
         _ => 200,

@@ -11,6 +11,7 @@ mod list;
 pub(crate) mod logs;
 pub(crate) mod lookup;
 mod metrics;
+pub(crate) mod port_forward;
 mod promote;
 pub(crate) mod ps;
 mod replacement;

@@ -44,6 +44,7 @@ impl Route {
     pub(super) fn queries(&self) -> Vec<&'static str> {
         match self.path.as_str() {
             "/deployments/{id}/exec" => vec!["?command=true"],
+            "/deployments/{id}/forward" => vec!["?port=1"],
             _ if self.follows => vec!["", "?follow=true"],
             _ => vec![""],
         }
