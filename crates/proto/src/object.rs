@@ -21,7 +21,7 @@ message! {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
         schedule, run, order, completed_before, virtual_ip, routed_since, stopped, failed_starts, anonymous_volumes,
-        volume_origin, restarted_digest; membership
+        volume_origin, restarted_digest, exact_image; membership
     }
     FailedStart => FailedStart { node, count, at, message }
     SlotHome => SlotHome { namespace, name, owner, slot, node, folders, volumes, used, updated_at, version }

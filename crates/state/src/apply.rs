@@ -12,6 +12,7 @@ mod canaries;
 mod cluster;
 mod config_restarts;
 mod deployments;
+mod every_node;
 mod failed_starts;
 mod hosts;
 mod incarnation;
@@ -68,6 +69,7 @@ impl State {
         let mut tx = Tx::begin(self, index, entry.at);
         let reply = match tx.run(command) {
             Ok(reply) => {
+                tx.assign_node_slots();
                 tx.trim_events();
                 reply
             }

@@ -68,6 +68,7 @@ impl State {
 
     pub(crate) fn index_deployment(&mut self, old: Option<&Deployment>, new: &Deployment) {
         self.deployment_names.insert((new.spec.namespace.clone(), new.spec.name.clone(), new.id));
+        self.every_node.extend(new.spec.every_node.then_some(new.id));
         self.replacements.extend(new.replaces.map(|replaced| (replaced, new.id)));
         for dependency in &new.spec.depends_on {
             self.dependents.insert((new.spec.namespace.clone(), dependency.deployment.clone(), new.id));
@@ -107,6 +108,7 @@ impl State {
         self.index_routes(old);
         self.index_canary(old);
         self.index_progress.remove(&id);
+        self.every_node.remove(&id);
     }
 
     fn remove_job_keys(&mut self, job: &Deployment) {

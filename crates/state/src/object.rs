@@ -96,7 +96,7 @@ pub struct Deployment {
     pub replaces: Option<DeploymentId>,
     /// Deletion was requested. The instances stop first, then the row is deleted.
     pub deleting: bool,
-    /// Exit status of a job.
+    /// Exit status of a job, or of a worker whose slots have finished.
     pub exit: Option<ExitStatus>,
     /// Digest of the image that the instances run.
     pub image_digest: Option<String>,
@@ -108,7 +108,7 @@ pub struct Deployment {
     pub previous: Option<Arc<PreviousVersion>>,
     /// The dependencies and the concurrency group have allowed the first instance. They are not checked again.
     pub released: bool,
-    /// The number of instances that autoscaling has chosen.
+    /// The number of instances that autoscaling has chosen, or that `replicas: all` needs.
     pub scale: Option<Scale>,
     /// The password of `spec.config.username`. A later version of the deployment with the same registry account receives a copy.
     pub registry_password: Option<RegistryPassword>,
@@ -134,6 +134,9 @@ pub struct Deployment {
     pub volume_origin: Option<DeploymentId>,
     /// The image digest of the version that this one restarts, until an instance reports its own. Requires cluster version 5.
     pub restarted_digest: Option<String>,
+    /// An image without a registry digest is pinned by its id. The hosts of an older version can have different builds of its
+    /// tag. Requires cluster version 5.
+    pub exact_image: bool,
     /// The release of the deployment, and the configs that it has fixed. Requires cluster version 5.
     pub membership: Membership,
     /// Index of the log entry that last changed the object.

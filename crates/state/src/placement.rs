@@ -1,6 +1,30 @@
-//! The stored reasons why instances have no node.
+//! The placement rules of a manifest, and the stored reasons why instances have no node.
 
-use ring_types::DeploymentId;
+use ring_types::{Constraint, DeploymentId, Specification};
+
+use crate::Node;
+
+impl Node {
+    /// Labels from the API override those from the configuration of the agent.
+    pub fn label(&self, key: &str) -> Option<&str> {
+        self.labels.get(key).or_else(|| self.info.labels.get(key)).map(String::as_str)
+    }
+
+    /// `placement.nodes` or a constraint excludes the node.
+    pub fn is_excluded(&self, spec: &Specification) -> bool {
+        self.is_unlisted(spec) || self.violated_constraint(spec).is_some()
+    }
+
+    /// `placement.nodes` lists only other nodes.
+    pub fn is_unlisted(&self, spec: &Specification) -> bool {
+        let named = &spec.placement.nodes;
+        !named.is_empty() && !named.iter().any(|name| name == self.name.as_str())
+    }
+
+    pub fn violated_constraint<'s>(&self, spec: &'s Specification) -> Option<&'s Constraint> {
+        spec.placement.constraints.iter().find(|c| (self.label(&c.label) == Some(c.value.as_str())) != c.equal)
+    }
+}
 
 /// Why instances of a deployment have no node.
 #[derive(Clone, Debug, PartialEq, Eq)]

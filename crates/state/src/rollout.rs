@@ -130,17 +130,26 @@ impl State {
     }
 
     /// The deployment may have one additional instance for a short time. This is not allowed if two instances would write to the same
-    /// volume, if the additional one would lack the data of its slot, or if [`Specification::stop_on_disconnect`] is set.
+    /// volume, if the additional one would lack the data of its slot or split its group, or if
+    /// [`Specification::stop_on_disconnect`] is set.
     pub fn may_surge(&self, deployment: &Deployment) -> bool {
         let spec = &deployment.spec;
         // Before this feature, `stop_on_disconnect` allowed an overlap, and old logs must give the same state.
         let alone = self.has(Feature::PrivateUnnamedVolumes) && spec.stop_on_disconnect.is_some();
-        !alone && !writes_shared_volume(spec, self.cluster_version()) && !self.has_slot_data(deployment)
+        !alone
+            && spec.node_group.is_none()
+            && !writes_shared_volume(spec, self.cluster_version())
+            && !self.has_slot_data(deployment)
     }
 
     /// Whether the new version can replace the old one in a rolling update.
     pub(crate) fn can_roll_out(&self, from: &Specification, to: &Specification) -> bool {
         let workers = from.kind == Kind::Worker && to.kind == Kind::Worker;
+        if from.every_node || to.every_node {
+            // Only the slots of `replicas: all` pair the instances of one node.
+            let is_paired = |spec: &Specification| spec.every_node && !writes_shared_volume(spec, self.cluster_version());
+            return is_paired(from) && is_paired(to);
+        }
         // Members are replaced slot by slot, so their ports on a host never overlap.
         let has_members =
             |spec: &Specification| spec.has_replica_volumes() && !writes_shared_volume(spec, self.cluster_version());
@@ -159,9 +168,12 @@ impl State {
         parent.filter(|_| child.rollout.is_some_and(|rollout| rollout.phase != RolloutPhase::Completed))
     }
 
-    /// Number of instances that can receive requests, see [`Self::serves`].
+    /// Number of instances that can receive requests, see [`Self::serves`]. Completed slots count too, because they
+    /// need no instance.
     pub fn serving_count(&self, deployment: &Deployment) -> u32 {
-        self.instances_of(deployment.id).filter(|i| self.serves(i, deployment)).count() as u32
+        let serving =
+            self.instances_of(deployment.id).filter(|i| self.serves(i, deployment) && self.is_replica(deployment, i.slot));
+        serving.count() as u32 + self.completed_count(deployment)
     }
 
     /// The instance can receive requests, and its node is not lost. For a lost node, the stored state is outdated.
@@ -188,13 +200,16 @@ impl State {
     /// Number of instances that all versions of a name may still start. None without a rolling update. The total may
     /// exceed the number of replicas by the parallelism of the current version. Instances on hold do not count.
     ///
-    /// Also None while two versions run side by side, because each of them then has its own number of instances.
+    /// Also None while two versions run side by side, because each of them then has its own number of instances. With
+    /// `replicas: all`, the slots are the only limit.
     pub fn surge(&self, namespace: &Name, name: &Name) -> Option<u32> {
         let unfinished = |d: &Deployment| d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
         let mut any = false;
         let (mut limit, mut live) = (0_u32, 0);
         for deployment in self.deployments_named(namespace, name) {
-            if deployment.keeps_parent() {
+            if deployment.keeps_parent()
+                || (deployment.spec.every_node && !deployment.deleting && !deployment.has_failed_rollout())
+            {
                 return None;
             }
             any |= unfinished(deployment);

@@ -4,7 +4,7 @@ use ring_types::{Kind, Specification, Timestamp};
 
 use crate::Deployment;
 
-/// The result of autoscaling.
+/// The result of autoscaling, or the number of available nodes for `replicas: all`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scale {
     /// Number of instances.
@@ -17,6 +17,8 @@ impl Deployment {
     /// The requested number of instances. With autoscaling, it is the chosen number within the limits.
     pub fn desired_replicas(&self) -> u32 {
         match (self.spec.kind, &self.spec.autoscale, &self.scale) {
+            // A worker without any node lacks an instance, so no update, release or wait takes it for a success.
+            (Kind::Worker, _, Some(scale)) if self.spec.every_node => scale.replicas.max(1),
             (Kind::Worker, Some(bounds), Some(scale)) => bounds.within(scale.replicas),
             _ => self.spec.wanted(),
         }

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | local named volume | the volume | [`crate::Volume::node`] |
 //! | host folders | a slot of a name, in all versions | a [`SlotHome`] without an owner |
-//! | anonymous volumes | a slot of one version and its restarts | a [`SlotHome`] with an owner |
+//! | anonymous volumes | a slot of one version and its restarts, or of all versions with `keep` | a [`SlotHome`] with an owner |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,7 +35,8 @@ pub struct SlotHome {
     pub slot: u32,
     /// The node. It can be removed from the cluster.
     pub node: NodeId,
-    /// The host folders. Without them and without an owner, the row only remembers the node of a published port.
+    /// The host folders. Without them and without an owner, the row only remembers the node of a published port, or
+    /// of a slot of `replicas: all`.
     pub folders: Vec<String>,
     /// The anonymous volumes: the name of the storage by destination.
     pub volumes: BTreeMap<String, String>,
@@ -114,9 +115,12 @@ impl State {
         !deployment.anonymous_volumes.is_empty() && deployment.spec.stays_with_data()
     }
 
-    /// Each slot of the deployment has its own data, so no other slot can replace it.
+    /// Each slot of the deployment has its own data or its own node, so no other slot can replace it.
     pub fn has_slot_data(&self, deployment: &Deployment) -> bool {
-        self.keeps_anonymous_volumes(deployment) || self.keeps_folders(deployment) || deployment.spec.has_replica_volumes()
+        self.keeps_anonymous_volumes(deployment)
+            || self.keeps_folders(deployment)
+            || deployment.spec.has_replica_volumes()
+            || deployment.spec.every_node
     }
 
     /// The instances of the deployment can run only where their data is.
@@ -141,9 +145,10 @@ impl State {
         self.slot_homes.get(&key)
     }
 
-    /// The only node on which a slot may start, because of its host folders or anonymous volumes.
+    /// The only node on which a slot may start, because of its host folders, its anonymous volumes or `replicas: all`.
     pub fn home_node(&self, deployment: &Deployment, slot: u32) -> Option<NodeId> {
-        self.folder_home(deployment, slot).or_else(|| self.volume_home(deployment, slot)).map(|home| home.node)
+        let assigned = || deployment.spec.every_node.then(|| self.slot_homes.get(&deployment.slot_key(None, slot)))?;
+        self.folder_home(deployment, slot).or_else(|| self.volume_home(deployment, slot)).or_else(assigned).map(|home| home.node)
     }
 
     /// The node with any local data of a slot, named volumes included.

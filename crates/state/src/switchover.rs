@@ -61,7 +61,7 @@ impl State {
     /// Number of instances of the new version that are prepared or already started.
     pub fn prepared_count(&self, child: &Deployment) -> u32 {
         let prepared = |i: &&Arc<Instance>| i.goal == Goal::Run && i.state.is_live() && (i.prepared || !i.hold);
-        self.instances_of(child.id).filter(prepared).filter(|i| !self.is_lost(i)).count() as u32
+        self.instances_of(child.id).filter(prepared).filter(|i| !self.is_lost(i) && self.is_replica(child, i.slot)).count() as u32
     }
 
     /// The old version has to stop now, because the new one is prepared.
@@ -71,7 +71,8 @@ impl State {
 
     /// The old version may stop, because the new one is prepared or already running.
     pub fn can_switch(&self, child: &Deployment) -> bool {
-        self.has_switched(child) || (self.prepared_count(child) >= child.desired_replicas() && self.unstoppable(child).is_none())
+        self.has_switched(child)
+            || (self.prepared_count(child) >= self.required_replicas(child) && self.unstoppable(child).is_none())
     }
 
     /// An old instance that ring cannot stop now. The new version cannot start before its end, so the other old instances have to

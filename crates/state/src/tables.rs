@@ -101,6 +101,7 @@ tables! {
         usage: OrdMap<NodeId, Usage>,
         migrating: OrdSet<InstanceId>,
         open_canaries: OrdSet<DeploymentId>,
+        every_node: OrdSet<DeploymentId>,
         published: OrdSet<(NodeId, u16, InstanceId)>,
         user_names: OrdMap<Name, UserId>,
         token_hashes: OrdMap<[u8; 32], TokenId>,

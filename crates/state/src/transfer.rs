@@ -237,8 +237,8 @@ impl State {
         // A user restores the volumes of a lost node one after the other, and gives up the other data there.
         let is_apart = |node: NodeId| node != transfer.node && (transfer.source().is_some() || !self.is_lost_or_removed(node));
         for user in self.transfer_users(transfer).filter(|user| user.is_current()) {
-            let (owner, deployment) = (user.deployment, name_of(&user.deployment.spec));
-            for slot in user.slots() {
+            for (owner, slot) in user.tied_slots(self) {
+                let deployment = name_of(&owner.spec);
                 if let Some(home) = self.folder_home(owner, slot).filter(|home| is_apart(home.node)) {
                     return Err(reason!(FolderStays, deployment, folder = home.folders.join(", ")));
                 }

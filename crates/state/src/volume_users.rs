@@ -31,6 +31,13 @@ impl<'a> VolumeUser<'a> {
         self.slot.map_or(0..count, |slot| slot..slot.saturating_add(1))
     }
 
+    /// The slots that have to be on the node of the volume: those that need it, and all of their placement group.
+    pub(crate) fn tied_slots(self, state: &'a State) -> impl Iterator<Item = (&'a Deployment, u32)> {
+        let members = state.placed_together(self.deployment).into_iter();
+        let of_group = members.flat_map(|member| (0..member.desired_replicas().max(1)).map(move |slot| (member, slot)));
+        self.slots().map(move |slot| (&**self.deployment, slot)).chain(of_group)
+    }
+
     /// The deployment can start further instances.
     pub fn is_current(self) -> bool {
         !self.deployment.deleting && !self.deployment.has_failed_rollout() && !self.deployment.is_finished_job()
@@ -89,12 +96,12 @@ impl State {
         has_mark && self.deployments_mounting(volume).next().is_none()
     }
 
-    /// The name, and the local volumes that have to be on the same node, because instances mount them together.
+    /// The name, and the local volumes that have to be on the same node, because instances or groups mount them together.
     pub fn volume_group(&self, namespace: &Name, name: &Name) -> BTreeSet<Name> {
         let (mut group, mut open) = (BTreeSet::from([name.clone()]), vec![name.clone()]);
         while let Some(next) = open.pop() {
             for user in self.volume_mounts(namespace, &next).filter(|user| user.is_current()) {
-                let others = user.slots().flat_map(|slot| self.slot_volumes(user.deployment, slot));
+                let others = user.tied_slots(self).flat_map(|(owner, slot)| self.slot_volumes(owner, slot));
                 open.extend(others.map(|volume| volume.name.clone()).filter(|other| group.insert(other.clone())));
             }
         }
@@ -111,9 +118,11 @@ impl State {
         (worker.update_parallelism() as usize).saturating_sub(down)
     }
 
-    /// An instance of any version receives the requests of a slot, as far as ring can see.
+    /// An instance of any version receives the requests of a slot, as far as ring can see, or has completed it.
     pub fn is_served(&self, worker: &Deployment, slot: u32) -> bool {
-        let serves = |d: &Deployment| self.instances_of_slot(d.id, slot).any(|i| self.serves(i, d) && self.is_reachable(i));
+        let serves = |d: &Deployment| {
+            self.instances_of_slot(d.id, slot).any(|i| (self.serves(i, d) && self.is_reachable(i)) || i.completes_slot(&d.spec))
+        };
         self.versions(worker).any(|version| serves(version))
     }
 }

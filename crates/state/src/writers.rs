@@ -24,7 +24,8 @@ impl State {
     pub(crate) fn share_slot_data(&self, one: &Deployment, other: &Deployment) -> bool {
         let same_volumes = one.volume_owner() == other.volume_owner() && self.keeps_anonymous_volumes(one);
         let are_members = one.spec.has_replica_volumes() && other.spec.has_replica_volumes();
-        same_volumes || are_members || (self.keeps_folders(one) && self.keeps_folders(other))
+        let same_node = one.spec.every_node && other.spec.every_node;
+        same_volumes || are_members || same_node || (self.keeps_folders(one) && self.keeps_folders(other))
     }
 
     /// The instances of other versions that have to end before a slot of this worker starts.
@@ -45,9 +46,10 @@ impl State {
         versions.flat_map(move |other| {
             // With `on_node_loss: reschedule`, a single replica may start beside the old one, but only on another node.
             let is_single = worker.spec.most() <= 1 && other.spec.most() <= 1;
-            let conflicts = other.id != worker.id && is_single && has_folders(worker) && has_folders(other);
+            let on_all_nodes = worker.spec.every_node && other.spec.every_node;
+            let conflicts = other.id != worker.id && (on_all_nodes || (is_single && has_folders(worker) && has_folders(other)));
             // An instance on hold is about to take the folder, unless it waits for all instances of the old version.
-            let occupies = |i: &Instance| if other.replaces_at_once() { may_start(i) } else { may_run(i) };
+            let occupies = move |i: &Instance| if other.replaces_at_once() || on_all_nodes { may_start(i) } else { may_run(i) };
             // A lost instance can still run when its node returns.
             let has_returned = |i: &Instance| i.state == InstanceState::Lost && !i.hold && !i.process_ended;
             self.instances_on(node).filter(move |i| i.deployment == other.id && (has_returned(i) || (conflicts && occupies(i))))

@@ -50,7 +50,7 @@ pub enum DeploymentStatus {
     Creating,
     /// A process of the deployment is running.
     Running,
-    /// A job that returned 0.
+    /// A job that returned 0, or a worker that returned 0 and does not restart because of `restart.on`.
     Completed,
     /// A job that did not return 0, or a worker that was not ready in time.
     Failed,

@@ -29,6 +29,9 @@ impl Tx<'_> {
         if spec.autoscale.is_some() {
             return Err(reason!(ScaleAutoscaled, deployment));
         }
+        if spec.every_node {
+            return Err(reason!(ScaleEveryNode, deployment));
+        }
         self.confirm_replicas(&current);
         let scaled = Specification { replicas, ..Specification::clone(&spec) };
         Ok(Reply::Deployments(vec![self.amend(&current, &scaled)]))
@@ -47,11 +50,35 @@ impl Tx<'_> {
         if scaled {
             self.scale(&latest, spec.replicas);
         }
+        self.reopen_completed(current.id);
         if started || scaled || policy_changed {
             DeploymentOutcome { outcome: DeploymentChange::Scaled, ..unchanged }
         } else {
             unchanged
         }
+    }
+
+    /// Withdraws the status of a completed worker that has an open slot again, so that no client reads the former success.
+    pub(super) fn reopen_completed(&mut self, id: DeploymentId) {
+        let is_open = |d: &&Arc<Deployment>| {
+            d.is_finished_worker() && d.status == DeploymentStatus::Completed && !self.state.has_completed(d)
+        };
+        if let Some(worker) = self.state.deployment(id).filter(is_open).cloned() {
+            self.edit_deployment(&worker, |d| (d.status, d.exit) = (DeploymentStatus::Pending, None));
+            self.emit_status_change(&worker);
+        }
+    }
+
+    /// Removes instances that are not live, so that the planner fills their slots again. Returns whether there were any.
+    pub(super) fn clear_ended(&mut self, id: DeploymentId, select: impl Fn(&Instance) -> bool) -> bool {
+        let ended = self.state.instances_of(id).filter(|i| i.goal < Goal::Remove && !i.state.is_live() && select(i));
+        let ended: Vec<_> = ended.cloned().collect();
+        for instance in &ended {
+            let (generation, stop_cause) = (instance.generation.next(), instance.stop_cause.or(Some(StopCause::Cleared)));
+            let freed = Instance { generation, goal: Goal::Remove, stop_cause, ..Instance::clone(instance) };
+            self.put_instance(Instance { restarts: 0, start_failures: 0, ..freed });
+        }
+        !ended.is_empty()
     }
 
     fn resume(&mut self, id: DeploymentId) -> bool {
@@ -73,7 +100,10 @@ impl Tx<'_> {
         if *current.spec == spec {
             return false;
         }
+        // An earlier exit can have a successor, so it must not become the result of its slot.
+        self.clear_ended(current.id, |i| i.finishes_slot(&current.spec) != i.finishes_slot(&spec));
         let has_effect = has_data
+            || (spec.restart_on, spec.keep_anonymous) != (current.spec.restart_on, current.spec.keep_anonymous)
             || spec.has_host_address() != current.spec.has_host_address()
             || (spec.restart, spec.update, &spec.volumes) != (current.spec.restart, current.spec.update, &current.spec.volumes);
         self.replace_spec(current, spec);
@@ -120,16 +150,13 @@ impl Tx<'_> {
         if current.is_rolling_out() {
             return false;
         }
-        let has_failed = current.status.is_final();
-        let stays = |i: &&Arc<Instance>| !i.state.is_live() && (has_failed || i.stays_stopped(&current.spec));
-        let stopped = self.state.instances_of(current.id).filter(|i| i.goal < Goal::Remove).filter(stays);
-        let stopped: Vec<_> = stopped.cloned().collect();
-        for instance in &stopped {
-            let (generation, stop_cause) = (instance.generation.next(), instance.stop_cause.or(Some(StopCause::Cleared)));
-            let freed = Instance { generation, goal: Goal::Remove, stop_cause, ..Instance::clone(instance) };
-            self.put_instance(Instance { restarts: 0, start_failures: 0, ..freed });
-        }
-        if !has_failed && stopped.is_empty() {
+        let has_completed = current.is_finished_worker() && current.status == DeploymentStatus::Completed;
+        let has_failed = current.status.is_final() && !has_completed;
+        let spec = &current.spec;
+        let has_cleared = self.clear_ended(current.id, |i| {
+            !i.completes_slot(spec) && (has_failed || i.stays_stopped(spec) || i.finishes_slot(spec))
+        });
+        if !has_failed && !has_cleared {
             return false;
         }
         let Some(latest) = self.state.deployment(current.id).cloned() else { return false };
@@ -167,6 +194,8 @@ pub(super) fn equal_apart_from_policies(old: &Specification, new: &Specification
 fn with_policies(spec: &Specification, requested: &Specification) -> Specification {
     let mut amended = Specification {
         restart: requested.restart,
+        restart_on: requested.restart_on,
+        keep_anonymous: requested.keep_anonymous,
         update: requested.update,
         reschedule_with_data: requested.reschedule_with_data,
         ..spec.clone()

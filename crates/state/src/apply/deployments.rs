@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, Name, NodeStatus, Span, Specification, UpdateOrder};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Feature, Kind, Name, NodeStatus, Span, Specification, UpdateOrder};
 
-use super::amend::{differs_only_in_place, equal_apart_from_policies};
+use super::amend::differs_only_in_place;
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
@@ -199,7 +199,7 @@ impl Tx<'_> {
         let awaits_volumes = restarts && self.may_have_unknown_volumes(&base);
         let may_roll = pace != Pace::Together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
         let stops_first = self.shares_slot_data(&base, request) || self.is_asked_to_stop_first(&request.spec);
-        let has_several = base.desired_replicas() > 1 && request.spec.wanted() > 1;
+        let has_several = request.spec.every_node || (base.desired_replicas() > 1 && request.spec.wanted() > 1);
         let by_slot = may_roll && stops_first && has_several && self.agents_support_hold();
         let rolls = pace == Pace::OneByOne || !request.spec.health_checks.is_empty() || request.spec.update.is_some();
         let one_by_one = by_slot || (may_roll && rolls && !stops_first);
@@ -280,28 +280,6 @@ impl Tx<'_> {
         versions.any(|old| (old.id == base.id || self.state.startable_count(old.id) > 0) && self.state.share_slot_data(&new, old))
     }
 
-    /// The owner and the destinations of the anonymous volumes that a new version continues to use. A restart keeps those of
-    /// `before`, and a rollback returns to those of the previous version. Any other version starts with new ones.
-    fn inherited_volumes(&self, before: &Deployment, request: &ApplyDeployment) -> (Option<DeploymentId>, Vec<String>) {
-        if !self.state.protects_data() || request.spec.kind == Kind::Job {
-            return (None, Vec::new());
-        }
-        if equal_apart_from_policies(&before.spec, &request.spec, true) {
-            return (Some(before.volume_owner()), before.anonymous_volumes.clone());
-        }
-        let previous = before.previous.as_ref().filter(|previous| equal_apart_from_policies(&previous.spec, &request.spec, true));
-        let owner = previous.and_then(|previous| previous.volume_origin);
-        let homes = self.state.homes_named(&before.spec.namespace, &before.spec.name).filter(|home| home.owner == owner);
-        let homes: Vec<_> = homes.filter(|_| owner.is_some()).collect();
-        // A rollback is urgent, so it must not wait for volumes that the update has already given up.
-        let is_usable = |node| self.state.node(node).is_some_and(|node| node.status == NodeStatus::Ready && node.schedulable);
-        if homes.is_empty() || !homes.iter().all(|home| is_usable(home.node)) {
-            return (None, Vec::new());
-        }
-        let destinations: BTreeSet<_> = homes.iter().flat_map(|home| home.volumes.keys().cloned()).collect();
-        (owner, destinations.into_iter().collect())
-    }
-
     /// The newest deployment of this name that is being deleted. Its successor waits until it has stopped.
     fn deleting_predecessor(&self, namespace: &Name, name: &Name) -> Option<DeploymentId> {
         self.state.deployments_named(namespace, name).max_by_key(|d| (d.created_at, d.version)).map(|d| d.id)
@@ -353,6 +331,7 @@ impl Tx<'_> {
             anonymous_volumes,
             volume_origin,
             restarted_digest,
+            exact_image: self.state.has(Feature::StoredImages),
             membership: before.map(|before| before.inherited_membership(request)).unwrap_or_default(),
             version: self.revision,
         };
@@ -384,7 +363,7 @@ impl Tx<'_> {
     pub(super) fn scale(&mut self, current: &Arc<Deployment>, replicas: u32) {
         let mut all = vec![current.clone()];
         all.extend(self.state.parent_of(current).cloned());
-        for one in all.iter().filter(|one| one.spec.replicas != replicas) {
+        for one in all.iter().filter(|one| one.spec.replicas != replicas && one.spec.every_node == current.spec.every_node) {
             let message = format!("replicas {} to {replicas}", one.spec.replicas);
             let spec = Arc::new(Specification { replicas, ..Specification::clone(&one.spec) });
             self.edit_deployment(one, |d| {

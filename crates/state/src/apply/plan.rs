@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ring_types::{
-    ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Kind, NodeStatus, StartFailure, StopCause, Timestamp,
-    UnknownExit,
+    DeploymentStatus, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Kind, NodeStatus, RestartOn,
+    StartFailure, StopCause, Timestamp, UnknownExit,
 };
 
 use super::{CommandResult, EventSubject, Tx};
@@ -82,6 +82,7 @@ impl Tx<'_> {
             && self.may_create_now(&node, deployment, planned)
             && self.state.home_node(deployment, planned.slot).is_none_or(|home| home == node.id)
             && (planned.hold || self.state.is_only_writer(deployment, planned.slot, node.id))
+            && !self.state.splits_group(deployment, node.id)
             && self.node_fits(&node, deployment, planned)
             && self.volumes_allow(node.id, deployment, planned.slot);
         let Some(gpus) = self.state.select_gpus(&node, deployment, planned.slot).filter(|_| fits) else { return false };
@@ -223,6 +224,9 @@ impl Tx<'_> {
         if let Some(progress) = self.state.index_progress(deployment.id) {
             return self.state.index_may_start(deployment.id, progress, slot);
         }
+        if deployment.spec.every_node {
+            return self.state.may_fill_node_slot(deployment, slot);
+        }
         let limit = deployment.desired_replicas();
         slot < limit || (slot == limit && self.state.has_replacement_slot(deployment))
     }
@@ -231,7 +235,7 @@ impl Tx<'_> {
     fn slot_is_free(&self, deployment: &Deployment, planned: &PlannedInstance) -> bool {
         let mut others = self.state.instances_of_slot(deployment.id, planned.slot);
         match deployment.spec.kind {
-            Kind::Worker => others.all(|i| !i.state.is_live()),
+            Kind::Worker => others.all(|i| !i.state.is_live() && !i.finishes_slot(&deployment.spec)),
             Kind::Job => {
                 planned.attempt <= deployment.spec.attempts()
                     && others.all(|i| i.never_ran() || allows_next_attempt(i, deployment, planned))
@@ -267,7 +271,7 @@ impl Tx<'_> {
         let capacity = node.info.capacity;
         let runtime = node.info.runtimes.iter().any(|r| r.kind == deployment.spec.runtime && r.problem.is_none());
         node.status == NodeStatus::Ready
-            && (node.schedulable || self.state.returns_after_transfer(deployment, slot, node))
+            && (node.schedulable || deployment.spec.every_node || self.state.returns_after_transfer(deployment, slot, node))
             && runtime
             && used.cpu.0.saturating_add(cpu.0) <= capacity.cpu.0.max(used.cpu.0)
             && used.memory.0.saturating_add(memory.0) <= capacity.memory.0.max(used.memory.0)
@@ -277,7 +281,14 @@ impl Tx<'_> {
         // An instance that has ended did not exceed its time limit. The plan was made before the report arrived.
         let outdated = |i: &Instance| cause == Some(StopCause::TimedOut) && i.state >= InstanceState::Exited;
         let Some(instance) = self.state.instance(id).filter(|i| i.goal < goal && !outdated(i)).cloned() else { return false };
+        let has_finished = self.state.deployment(instance.deployment).is_some_and(|d| instance.finishes_slot(&d.spec));
         let may = match cause {
+            // The plan is older than the exit, and the stop would let the program run again.
+            Some(StopCause::Drained | StopCause::Rebalanced | StopCause::Unhealthy | StopCause::StoppedByCheck)
+                if has_finished =>
+            {
+                false
+            }
             // The plan can be older than the claim.
             Some(StopCause::Superseded | StopCause::Deleted) if self.state.runs_to_end(&instance) => false,
             Some(StopCause::Superseded) => self.may_stop_superseded(&instance),
@@ -341,6 +352,11 @@ impl Tx<'_> {
     fn set_status(&mut self, current: &Arc<Deployment>, action: &Action) -> bool {
         let Action::SetStatus { status, reason, message, conditions, exit, .. } = action else { return false };
         if current.is_finished_job() && !is_final_for_jobs(*status) {
+            return false;
+        }
+        // The worker can have got another slot since the plan.
+        let completes_worker = *status == DeploymentStatus::Completed && current.spec.restart_on != RestartOn::Always;
+        if completes_worker && current.spec.kind == Kind::Worker && !self.state.has_completed(current) {
             return false;
         }
         // Another plan can have created an instance in the meantime. The limits would no longer count it.

@@ -64,11 +64,14 @@ impl Tx<'_> {
         };
         let deadline = ApplyOptions::new(false, request.rollout_deadline).deadline;
         let registry_password = previous.registry_password.clone();
-        let spec = with_replicas(&previous.spec, current.spec.replicas, self.state.cluster_version());
+        let replicas = if current.spec.every_node { previous.spec.replicas } else { current.spec.replicas };
+        let spec = with_replicas(&previous.spec, replicas, self.state.cluster_version());
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, spec) };
         let outcome = self.replace_deployment(&current, &successor, Pace::Default, deadline);
         if let Some(digest) = &previous.image_digest {
             self.pin_digest(successor.id, digest);
+        } else if let Some(new) = self.state.deployment(successor.id).filter(|d| d.exact_image).cloned() {
+            self.edit_deployment(&new, |d| d.exact_image = false);
         }
         Ok(Reply::Deployments(vec![outcome]))
     }
@@ -193,7 +196,7 @@ impl Tx<'_> {
 
     fn complete_rollout(&mut self, child: &Arc<Deployment>, parent: &Arc<Deployment>) -> bool {
         let waits = child.is_canary() || child.keeps_parent_until().is_some_and(|until| self.at < until);
-        if waits || self.state.serving_count(child) < child.desired_replicas() {
+        if waits || self.state.serving_count(child) < self.state.required_replicas(child) {
             return false;
         }
         self.set_phase(child, RolloutPhase::Completed);
@@ -278,7 +281,12 @@ impl Tx<'_> {
             InstanceState::Exited => i.goal < Goal::Remove && !is_served(i.slot),
             _ => i.goal == Goal::Run && may_run(i) && !state.serves(i, child),
         };
-        let pending: BTreeSet<u32> = state.instances_of(child.id).filter(is_pending).map(|i| i.slot).collect();
+        let pending: BTreeSet<u32> = state
+            .instances_of(child.id)
+            .filter(is_pending)
+            .map(|i| i.slot)
+            .filter(|slot| state.is_replica(child, *slot))
+            .collect();
         (pending.len() as u32) < child.update_parallelism()
     }
 
@@ -324,5 +332,5 @@ pub(super) fn with_replicas(spec: &Arc<Specification>, replicas: u32, level: Clu
     // From cluster version 4 on, an accepted specification can violate an old rule of `validate`. So only additional violations
     // count.
     let allowed = if level.has(Feature::ToleratedViolations) { ring_types::validate(spec).len() } else { 0 };
-    if ring_types::validate(&scaled).len() <= allowed { Arc::new(scaled) } else { spec.clone() }
+    if !spec.every_node && ring_types::validate(&scaled).len() <= allowed { Arc::new(scaled) } else { spec.clone() }
 }

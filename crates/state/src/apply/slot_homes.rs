@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, Name, NodeId, RuntimeKind};
+use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, Name, NodeId, NodeStatus, RuntimeKind};
 
 use super::Tx;
-use crate::{Deployment, Instance, Row, RowKey, SlotHome, SlotKey, Volume, limits};
+use super::amend::equal_apart_from_policies;
+use crate::{ApplyDeployment, Deployment, Instance, Row, RowKey, SlotHome, SlotKey, Volume, limits};
 
 impl Instance {
     /// A process of the instance may have written to its mounts.
@@ -43,9 +44,40 @@ impl Tx<'_> {
         if has_run {
             self.mark_volumes_used(&deployment, after.slot, after.node);
             self.record_homes(after.deployment, after);
-        } else if has_ended {
+        } else if has_ended && !deployment.spec.every_node {
             self.release_unused(&deployment, after);
         }
+    }
+
+    /// The owner and the destinations of the anonymous volumes that a new version continues to use. A restart keeps those of
+    /// `before`, and a rollback returns to those of the previous version. Any other version starts with new ones, unless one
+    /// of the two has `anonymous_volumes: keep`.
+    pub(super) fn inherited_volumes(
+        &self,
+        before: &Deployment,
+        request: &ApplyDeployment,
+    ) -> (Option<DeploymentId>, Vec<String>) {
+        if !self.state.protects_data() || request.spec.kind == Kind::Job {
+            return (None, Vec::new());
+        }
+        // The field of the old version counts too, because a rollback can return to a manifest from before the field.
+        let keeps = request.spec.keep_anonymous || before.spec.keep_anonymous;
+        // Versions without volumes share no owner, so a volume that only the new image declares cannot block a rolling update.
+        let has_volumes = || !before.anonymous_volumes.is_empty() || self.may_have_unknown_volumes(before);
+        if (keeps && has_volumes()) || equal_apart_from_policies(&before.spec, &request.spec, true) {
+            return (Some(before.volume_owner()), before.anonymous_volumes.clone());
+        }
+        let previous = before.previous.as_ref().filter(|previous| equal_apart_from_policies(&previous.spec, &request.spec, true));
+        let owner = previous.and_then(|previous| previous.volume_origin);
+        let homes = self.state.homes_named(&before.spec.namespace, &before.spec.name).filter(|home| home.owner == owner);
+        let homes: Vec<_> = homes.filter(|_| owner.is_some()).collect();
+        // A rollback is urgent, so it must not wait for volumes that the update has already given up.
+        let is_usable = |node| self.state.node(node).is_some_and(|node| node.status == NodeStatus::Ready && node.schedulable);
+        if homes.is_empty() || !homes.iter().all(|home| is_usable(home.node)) {
+            return (None, Vec::new());
+        }
+        let destinations: BTreeSet<_> = homes.iter().flat_map(|home| home.volumes.keys().cloned()).collect();
+        (owner, destinations.into_iter().collect())
     }
 
     /// Whether nothing serves yet, and the image may declare volumes that no instance has reported.
@@ -123,8 +155,14 @@ impl Tx<'_> {
             if !instance.volumes.is_empty() && self.is_awaited(&deployment, slot) {
                 self.put_home(self.new_home(key.clone(), instance.node));
             }
+            let keeps = self.versions_with_volumes_of(&deployment).any(|version| version.spec.keep_anonymous);
             self.record_home(key, instance, |home| {
-                if !instance.volumes.is_empty() && (instance.goal == Goal::Run || home.volumes.is_empty()) {
+                if keeps {
+                    // Another image can lack a volume that a rollback needs, and a failed update can have written to a new one.
+                    let counts = |path: &String| instance.goal == Goal::Run || !home.volumes.contains_key(path);
+                    let reported: Vec<_> = instance.volumes.clone().into_iter().filter(|(path, _)| counts(path)).collect();
+                    home.volumes.extend(reported);
+                } else if !instance.volumes.is_empty() && (instance.goal == Goal::Run || home.volumes.is_empty()) {
                     home.volumes.clone_from(&instance.volumes);
                 }
             });
@@ -151,7 +189,7 @@ impl Tx<'_> {
         let replicas = deployment.desired_replicas();
         let is_kept = deployment.spec.kind == Kind::Worker && instance.goal == Goal::Run && self.state.has_slot_data(deployment);
         // The volumes of a member are named after its slot.
-        if instance.slot < replicas || !is_kept || deployment.spec.has_replica_volumes() {
+        if instance.slot < replicas || !is_kept || deployment.spec.has_replica_volumes() || deployment.spec.every_node {
             return instance.slot;
         }
         let is_free = |slot: &u32| {
@@ -216,7 +254,7 @@ impl Tx<'_> {
         }
     }
 
-    fn new_home(&self, SlotKey { namespace, name, owner, slot }: SlotKey, node: NodeId) -> SlotHome {
+    pub(super) fn new_home(&self, SlotKey { namespace, name, owner, slot }: SlotKey, node: NodeId) -> SlotHome {
         let (folders, volumes) = (Vec::new(), BTreeMap::new());
         SlotHome {
             namespace,
@@ -232,7 +270,7 @@ impl Tx<'_> {
         }
     }
 
-    fn put_home(&mut self, home: SlotHome) {
+    pub(super) fn put_home(&mut self, home: SlotHome) {
         self.put(Row::SlotHome(Arc::new(SlotHome { updated_at: self.at, version: self.revision, ..home })));
     }
 }

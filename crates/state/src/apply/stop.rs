@@ -42,8 +42,9 @@ impl Tx<'_> {
         } else if current.spec.kind == Kind::Job {
             return Err(reason!(StartJob, deployment = name_of(&current.spec)));
         }
+        let repeats = !empty && self.clear_ended(id, |instance| instance.completes_slot(&current.spec));
         let started = self.amend(&current, &current.spec);
-        Ok(outcome(id, if empty { DeploymentChange::Scaled } else { started.outcome }))
+        Ok(outcome(id, if empty || repeats { DeploymentChange::Scaled } else { started.outcome }))
     }
 
     fn current_version(&self, id: DeploymentId) -> Result<Arc<Deployment>, RefusalReason> {
@@ -58,7 +59,9 @@ impl Tx<'_> {
 
     /// Forgets the data of the slots that wait for it. Host folders and named volumes stay on their nodes.
     fn start_empty(&mut self, deployment: &Arc<Deployment>, only: Option<u32>) -> Result<(), RefusalReason> {
-        let selected = (0..deployment.desired_replicas().max(1)).filter(|slot| only.is_none_or(|only| only == *slot));
+        let mut slots = self.state.wanted_slots(deployment);
+        slots.extend((slots.is_empty() && !deployment.spec.every_node).then_some(0));
+        let selected = slots.into_iter().filter(|slot| only.is_none_or(|only| only == *slot));
         // These slots keep their other volumes and folders.
         let unlocked: Vec<u32> = selected.clone().filter(|slot| self.release_kept_locks(deployment, *slot)).collect();
         for slot in &unlocked {

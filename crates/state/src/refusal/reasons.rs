@@ -182,6 +182,8 @@ reasons! {
     539 CanaryNotReady { deployment, ready, replicas } Conflict
         "deployment '{deployment}': only {ready} of {replicas} instances of its canary are ready; wait for the others, and \
          promote it again";
+    540 ScaleEveryNode { deployment } Invalid
+        "deployment '{deployment}' has replicas: all, so its nodes set the number: change replicas or placement in its manifest";
 
     // Jobs and schedules.
     600 JobRunsOnce { deployment } Invalid

@@ -20,6 +20,9 @@ impl State {
         if version.spec.kind == Kind::Job {
             return version.schedule.is_some() || version.status == DeploymentStatus::Completed;
         }
+        if self.has_completed(version) && !version.is_rolling_out() {
+            return true;
+        }
         let serving = self.serving_count(version);
         let success = self.last_succeeded_release(&release.namespace, &release.name);
         let was_released =

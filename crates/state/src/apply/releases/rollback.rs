@@ -140,7 +140,8 @@ impl Tx<'_> {
     fn wanted_member(&self, target: &Release, member: &ReleaseMember, id: DeploymentId) -> WantedMember {
         let current = self.state.deployment_named(&target.namespace, &member.spec.name);
         let worker = current.filter(|current| current.spec.kind == Kind::Worker && member.spec.kind == Kind::Worker);
-        let replicas_before = worker.map(|worker| self.state.confirmed_replicas(&target.name, worker));
+        let replicas_before =
+            worker.filter(|worker| !worker.spec.every_node).map(|worker| self.state.confirmed_replicas(&target.name, worker));
         let spec = match replicas_before {
             Some(replicas) => with_replicas(&member.spec, replicas, self.state.cluster_version()),
             None => member.spec.clone(),
