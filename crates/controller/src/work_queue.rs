@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ring_planner::{PendingDeployments, Plan, affected};
-use ring_state::State;
+use ring_state::{RowKey, State};
 use ring_store::Update;
 use ring_types::{DeploymentId, Span, Timestamp};
 
@@ -60,8 +60,11 @@ impl WorkQueue {
             Update::Change(change) => {
                 let found = affected(&self.view, &change.keys, &change.state, &mut self.waiting);
                 self.view = change.state;
+                let has_node = change.keys.iter().any(|key| matches!(key, RowKey::Node(_)));
                 for id in found {
-                    if self.is_large(id) {
+                    // During a pause, other deployments would take the capacity of a new node.
+                    let is_urgent = has_node && self.view.deployment(id).is_some_and(|d| d.spec.every_node);
+                    if self.is_large(id) && !is_urgent {
                         self.timers.set_earlier(id, self.paused_until);
                     } else {
                         self.dirty.insert(id);
@@ -103,7 +106,8 @@ impl WorkQueue {
         self.dirty.extend(self.timers.due(now));
         // A sweep only finds missed changes, so it never delays a known one.
         let source = if self.dirty.is_empty() { &mut self.sweep } else { &mut self.dirty };
-        let batch: BTreeSet<_> = source.iter().take(BATCH_SIZE).copied().collect();
+        let first = self.view.every_node_workers().map(|worker| worker.id).filter(|id| source.contains(id));
+        let batch: BTreeSet<_> = first.chain(source.iter().copied()).take(BATCH_SIZE).collect();
         for id in &batch {
             source.remove(id);
             self.timers.remove(*id);
@@ -132,7 +136,7 @@ impl WorkQueue {
 
 #[cfg(test)]
 mod tests {
-    use ring_state::RowKey;
+
     use ring_store::Change;
 
     use super::*;

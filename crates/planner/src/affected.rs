@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_state::{Deployment, Instance, Node, RowKey, State};
+use ring_state::{Deployment, Instance, Node, RowKey, State, may_run};
 use ring_types::{DeploymentId, Name};
 
 use crate::job::queue;
@@ -91,6 +91,8 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
             _ => {}
         }
     }
+    add_node_workers(state, keys, &mut found);
+    add_groups(before, state, keys, &mut found);
     add_waiting_jobs(state, changed.iter().filter_map(|id| state.deployment(*id).or_else(|| before.deployment(*id))), &mut found);
     for id in changed {
         add_same_name(before, state, id, &mut found);
@@ -104,6 +106,37 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
         found.extend(next_migrations(state));
     }
     found
+}
+
+/// Adds the workers with `replicas: all` after a change of a node, and after the end of an instance that a drain waits for.
+fn add_node_workers(state: &State, keys: &[RowKey], found: &mut BTreeSet<DeploymentId>) {
+    let concerns = |key: &RowKey| match key {
+        RowKey::Node(_) => true,
+        RowKey::Instance(id) => state.instance(*id).is_some_and(|i| !may_run(i) && state.is_draining(i.node)),
+        _ => false,
+    };
+    if state.every_node_workers().next().is_some() && keys.iter().any(concerns) {
+        found.extend(state.every_node_workers().map(|worker| worker.id));
+    }
+}
+
+/// Adds the members of placement groups whose node may have changed.
+fn add_groups(before: &State, state: &State, keys: &[RowKey], found: &mut BTreeSet<DeploymentId>) {
+    let of_member = |id: DeploymentId| {
+        let member = state.deployment(id).or_else(|| before.deployment(id))?;
+        member.spec.node_group.as_ref().map(|_| &member.spec.namespace)
+    };
+    let namespaces = keys.iter().filter_map(|key| match key {
+        RowKey::Deployment(id) => of_member(*id),
+        RowKey::Instance(id) if state.instance(*id).is_none_or(|i| !may_run(i)) => of_member(before.instance(*id)?.deployment),
+        RowKey::Volume(id) => before.volume(*id).or_else(|| state.volume(*id)).map(|volume| &volume.namespace),
+        RowKey::SlotHome(key) if state.slot_home(key).is_none() => Some(&key.namespace),
+        _ => None,
+    });
+    for namespace in namespaces.collect::<BTreeSet<_>>() {
+        // A deployment without a group can wait for one, because they share a volume.
+        add_users(state, namespace, |d| !d.is_finished_job() && (d.spec.node_group.is_some() || is_pending(d)), found);
+    }
 }
 
 /// Adds the schedules of changed runs, and the jobs that may have waited for a changed job.

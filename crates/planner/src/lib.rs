@@ -89,7 +89,10 @@ pub fn plan(state: &State, dirty: &BTreeSet<DeploymentId>, when: PlanTime, ids: 
     let mut placer = Placer::new(state);
     let mut wakes = BTreeMap::new();
     let mut remaining = BTreeSet::new();
-    for id in dirty {
+    // Workers with `replicas: all` have no other node, so they get the capacity of a new one first.
+    let (first, others): (Vec<&DeploymentId>, _) =
+        dirty.iter().partition(|id| state.deployment(**id).is_some_and(|d| d.spec.every_node));
+    for id in first.into_iter().chain(others) {
         if out.is_full() {
             remaining.insert(*id);
             continue;

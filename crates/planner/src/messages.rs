@@ -85,7 +85,7 @@ pub(crate) fn no_such_dependency(namespace: &Name, name: &str) -> String {
 
 /// The dependency is a worker, but has to complete.
 pub(crate) fn never_completes(name: &str) -> String {
-    format!("dependency '{name}' is a worker and never completes: set condition to running")
+    format!("dependency '{name}' is a worker and never completes: set condition to running, or give it restart.on: failure")
 }
 
 /// The dependency is a scheduled job.
@@ -129,6 +129,11 @@ pub(crate) fn unknown_exit(reason: UnknownExit) -> &'static str {
 /// Combines the message of the runtime for a failed start with the next step.
 pub(crate) fn start_failure(cause: StartFailure, detail: &str) -> String {
     let advice = match cause {
+        StartFailure::ImageNotFound | StartFailure::ImagePull
+            if detail.contains("ring image push") || detail.contains("stored image") =>
+        {
+            "ring retries with growing delays"
+        }
         StartFailure::ImageNotFound => "check the name and tag of the image; ring retries with growing delays",
         StartFailure::ImagePull => "check registry and credentials; ring retries with growing delays",
         StartFailure::Create => "check command, user and resources; ring retries with growing delays",
@@ -155,6 +160,29 @@ pub(crate) fn restarting(crash: &str, restart: u32, of: u32, pause: Span) -> Str
 pub(crate) fn some_slots_stopped(stopped: u32, of: u32, crash: &str, restarts: u32) -> String {
     let restarts = counted(restarts, "restart");
     format!("{stopped} of {of} stopped after {restarts}: {crash}; apply the deployment again to start them")
+}
+
+/// An instance has failed with `restart.on: never`.
+pub(crate) fn not_restarted(outcome: &ExitOutcome) -> String {
+    format!("{}, and restart.on is never: check the logs, then apply the deployment again", describe_exit(outcome))
+}
+
+/// No node meets the rules of a worker with `replicas: all`.
+pub(crate) fn no_matching_node(spec: &Specification) -> String {
+    format!("no node has the runtime {} and meets the placement rules: correct placement, or add or label a node", spec.runtime)
+}
+
+/// Nodes meet the rules of a worker with `replicas: all`, but none can run it now.
+pub(crate) fn no_available_node() -> String {
+    "all matching nodes are unreachable, cordoned or drained: see `ring node list`".to_owned()
+}
+
+/// The start of the constraints that a placement group implies.
+const GROUP_RULE: &str = "placement group '";
+
+/// A rule of a placement group, as a constraint that all releases can read.
+pub(crate) fn group_rule(group: &str, rule: &str) -> RejectionReason {
+    RejectionReason::Constraint(format!("{GROUP_RULE}{group}' {rule}"))
 }
 
 /// The worker has no replicas.
@@ -281,6 +309,7 @@ fn describe_rejection(one: &RejectedNodes) -> String {
         RejectionReason::NotReady => format!("agent unreachable {on}"),
         RejectionReason::Cordoned => format!("new instances disabled by a cordon {on}"),
         RejectionReason::RuntimeMissing(kind) => format!("runtime {kind} not available {on}"),
+        RejectionReason::Constraint(text) if text.starts_with(GROUP_RULE) => text.clone(),
         RejectionReason::Constraint(text) => format!("constraint {text} not met {on}"),
         RejectionReason::Cpu(gap) => format!("insufficient cpu {on} ({} short)", Cpu(*gap)),
         RejectionReason::Memory(gap) => format!("insufficient memory {on} ({} short)", whole_mebibytes(*gap)),

@@ -69,14 +69,23 @@ fn preview_deployment<'a>(state: &'a State, placer: &mut Placer<'a>, deployment:
     let waits_for = unmet
         .or_else(|| state.finishing_job(deployment).map(|job| messages::waits_for_job(job)))
         .or_else(|| queue::waiting_message(state, deployment))
-        .or_else(|| references::find_missing(state, deployment).map(|missing| missing.to_string()));
+        .or_else(|| references::find_missing(state, deployment).map(|missing| missing.to_string()))
+        .or_else(|| {
+            let lacks_nodes = deployment.spec.every_node && !state.nodes().any(|node| node.matches(&deployment.spec));
+            lacks_nodes.then(|| messages::no_matching_node(&deployment.spec))
+        });
     let views = view::instances(state, deployment.id);
     let mut counts = InstanceCounts::from_views(state, &deployment.spec, &views);
-    let running = || views.iter().filter(|view| view.may_run()).map(|view| view.slot);
+    let running = || {
+        views
+            .iter()
+            .filter(|view| (view.may_run() || view.finished) && state.is_replica(deployment, view.slot))
+            .map(|view| view.slot)
+    };
     let used: BTreeSet<u32> = running().collect();
     let mut replaced = replaced_instances(state, deployment);
     let missing = deployment.phase_replicas().saturating_sub(u32::try_from(running().count()).unwrap_or(u32::MAX)) as usize;
-    let free = (0..deployment.desired_replicas()).filter(|slot| !used.contains(slot)).take(missing);
+    let free = state.wanted_slots(deployment).into_iter().filter(|slot| !used.contains(slot)).take(missing);
     let instances = free.map(|slot| {
         placer.for_slot(deployment, slot, |placer| {
             if deployment.replaces_by_slot() {

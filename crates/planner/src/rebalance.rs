@@ -114,11 +114,12 @@ impl<'a> MovableDeployment<'a> {
 }
 
 /// Returns true for workers whose instances can be replaced on another node. Local data ties them to their nodes, and so does the
-/// published port of a single replica.
+/// published port of a single replica or a placement group.
 fn may_move(state: &State, deployment: &Deployment) -> bool {
     let spec = &deployment.spec;
     spec.kind == Kind::Worker
         && !deployment.deleting
+        && spec.node_group.is_none()
         && !state.is_exclusive(spec)
         && !state.has_local_data(deployment)
         && state.address_node(deployment).is_none()

@@ -49,8 +49,8 @@ fn progress(state: &State, release: &Release, member: &ReleaseMember, id: Deploy
         // A completed job may be deleted, and a finished worker may be replaced.
         return if member.finished { Progress::Finished(id) } else { withdrawn(state, release, member) };
     };
-    if (kind == Kind::Job && deployment.status == DeploymentStatus::Completed) || deployment.schedule.is_some() {
-        return Progress::Finished(id);
+    if deployment.status == DeploymentStatus::Completed || deployment.schedule.is_some() {
+        return if deployment.is_rolling_out() { Progress::Waiting } else { Progress::Finished(id) };
     }
     if deployment.stopped {
         let message = format!("a user stopped {kind} '{name}'");

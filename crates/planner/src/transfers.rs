@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_state::{Node, State, Transfer, TransferWork};
-use ring_types::{Kind, NodeId, NodeStatus, RuntimeKind, Span, Timestamp, TransferKind, TransferPhase};
+use ring_state::{Node, RejectedNodes, State, Transfer, TransferWork};
+use ring_types::{Kind, NodeId, NodeStatus, RuntimeKind, Span, Specification, Timestamp, TransferKind, TransferPhase};
 
 use crate::deployment::view;
 use crate::messages;
-use crate::placement::{InstanceCounts, Placer};
+use crate::placement::{Group, InstanceCounts, Placer};
 
 /// More transfers would only share the disk of a node, and each needs memory.
 const TRANSFERS_PER_NODE: usize = 2;
@@ -30,6 +30,13 @@ pub fn check_destination(state: &State, transfer: &Transfer) -> Result<(), Strin
     }
     let mut placer = Placer::new(state);
     placer.moves_data = true;
+    let mut groups =
+        state.transfer_users(transfer).filter(|user| user.is_current()).filter_map(|user| Group::of(state, user.deployment));
+    if let Some(group) = groups.find(|group| group.data().is_none_or(|(on, _)| on != node.id))
+        && let Some((member, reason)) = placer.obstacle_to_move(&group, node)
+    {
+        return Err(cannot_run(&member.spec, node, &[RejectedNodes { reason, nodes: 1 }]));
+    }
     // The state reserves nothing for a transfer, so the earlier ones are placed first.
     let is_earlier = |other: &&Transfer| {
         other.phase.is_open() && other.node == node.id && other.id != transfer.id && other.created_at <= transfer.created_at
@@ -50,16 +57,17 @@ pub fn check_destination(state: &State, transfer: &Transfer) -> Result<(), Strin
                     && let Err(refused) = placer.place_on(node.id, deployment, counts)
                     && one.id == transfer.id
                 {
-                    let reasons = messages::reasons(&refused.reasons);
-                    return Err(format!(
-                        "deployment '{}/{}' cannot run on node '{}' ({reasons}); correct this, or choose another node",
-                        spec.namespace, spec.name, node.name
-                    ));
+                    return Err(cannot_run(spec, node, &refused.reasons));
                 }
             }
         }
     }
     Ok(())
+}
+
+fn cannot_run(spec: &Specification, node: &Node, reasons: &[RejectedNodes]) -> String {
+    let (namespace, name, node, reasons) = (&spec.namespace, &spec.name, &node.name, messages::reasons(reasons));
+    format!("deployment '{namespace}/{name}' cannot run on node '{node}' ({reasons}); correct this, or choose another node")
 }
 
 /// The order of possible destinations, the best first.

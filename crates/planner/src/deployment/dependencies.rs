@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ring_state::{Deployment, Instance, State};
-use ring_types::{DependencySpec, DeploymentStatus, Feature, Goal, Kind, Name, Prerequisite, Timestamp};
+use ring_state::{Deployment, EventKind, Instance, State};
+use ring_types::{DependencySpec, DeploymentStatus, Feature, Goal, Kind, Name, Prerequisite, RestartOn, Timestamp};
 
 use crate::messages;
 use crate::worker::is_settled;
@@ -51,7 +51,8 @@ pub(crate) fn find_unmet(state: &State, deployment: &Deployment) -> Option<Unmet
     counted.filter_map(|dependency| check_dependency(state, &spec.namespace, dependency)).max()
 }
 
-/// Returns until when jobs have delayed the first instance, also through other deployments. This is `now` while such a job runs.
+/// Returns until when jobs and updates have delayed the first instance, also through other deployments. This is `now` while
+/// such a job or update runs.
 ///
 /// A job that cannot start counts only with its creation, because an update would otherwise wait for it forever.
 pub(crate) fn delayed_until(state: &State, deployment: &Deployment, now: Timestamp) -> Option<Timestamp> {
@@ -69,7 +70,13 @@ pub(crate) fn delayed_until(state: &State, deployment: &Deployment, now: Timesta
             open.push(found);
             let has_started = || state.instances_of(found.id).any(|instance| instance.running_since.is_some());
             let until = match found.spec.kind {
-                Kind::Worker => None,
+                Kind::Worker if found.is_finished_worker() => Some(found.updated_at),
+                Kind::Worker if waits && (is_interrupted(found) || (awaits_end(next, found) && is_ending(state, found))) => {
+                    Some(now)
+                }
+                Kind::Worker => {
+                    state.events(found.id).rfind(|event| event.kind == EventKind::RolloutCompleted).map(|event| event.at)
+                }
                 Kind::Job if found.is_finished_job() => Some(found.updated_at),
                 Kind::Job if waits && has_started() => Some(now),
                 Kind::Job => Some(found.created_at),
@@ -80,6 +87,22 @@ pub(crate) fn delayed_until(state: &State, deployment: &Deployment, now: Timesta
     latest
 }
 
+/// Returns true if the dependent needs the completion of a worker that can complete.
+fn awaits_end(dependent: &Deployment, worker: &Deployment) -> bool {
+    let is_end = |one: &DependencySpec| one.deployment == worker.spec.name.as_str() && one.condition == Prerequisite::Completed;
+    worker.spec.restart_on != RestartOn::Always && dependent.spec.depends_on.iter().any(is_end)
+}
+
+/// Returns true while a worker runs without a crash, and until its status shows the completion.
+fn is_ending(state: &State, worker: &Deployment) -> bool {
+    (worker.restart_count == 0 && state.has_running_instance(worker)) || state.has_completed(worker)
+}
+
+/// Returns true if an update is about to stop all instances that serve now. A migration would lose its database halfway.
+fn is_interrupted(worker: &Deployment) -> bool {
+    worker.is_rolling_out() && !worker.keeps_parent() && (worker.replaces_at_once() || worker.desired_replicas() <= 1)
+}
+
 fn check_dependency(state: &State, namespace: &Name, dependency: &DependencySpec) -> Option<UnmetDependency> {
     let name = &dependency.deployment;
     let found = Name::new(name).ok().and_then(|name| state.deployment_named(namespace, &name));
@@ -87,7 +110,10 @@ fn check_dependency(state: &State, namespace: &Name, dependency: &DependencySpec
     if is_met(state, found, dependency.condition) {
         return None;
     }
-    if found.spec.kind == Kind::Worker && dependency.condition == Prerequisite::Completed {
+    if found.spec.kind == Kind::Worker
+        && found.spec.restart_on == RestartOn::Always
+        && dependency.condition == Prerequisite::Completed
+    {
         return Some(UnmetDependency::Failed(messages::never_completes(name)));
     }
     if found.schedule.is_some() {
@@ -105,11 +131,18 @@ fn check_dependency(state: &State, namespace: &Name, dependency: &DependencySpec
 
 fn is_met(state: &State, found: &Deployment, condition: Prerequisite) -> bool {
     let completed = found.status == DeploymentStatus::Completed;
+    let mut records = state.deployments_named(&found.spec.namespace, &found.spec.name).filter(|d| !d.deleting);
     match condition {
         Prerequisite::Completed => completed,
-        // During a rollout, a ready instance of either version is enough.
-        Prerequisite::Running | Prerequisite::Started => {
-            let mut records = state.deployments_named(&found.spec.namespace, &found.spec.name).filter(|d| !d.deleting);
+        // The process can have ended again.
+        Prerequisite::Started => {
+            let has_started = |i: &Instance| i.goal == Goal::Run && i.started_at.or(i.running_since).is_some();
+            let stays = |d: &Deployment| d.id == found.id || !(d.has_failed_rollout() || is_interrupted(found));
+            completed || records.any(|d| stays(d) && state.instances_of(d.id).any(|i| has_started(i)))
+        }
+        Prerequisite::Running if is_interrupted(found) => false,
+        // During other rollouts, a ready instance of either version is enough.
+        Prerequisite::Running => {
             let stays = |d: &Deployment, i: &Instance| d.status == DeploymentStatus::Running || is_settled(i, state.clock());
             let ready = |d: &Deployment, i: &Instance| i.goal == Goal::Run && i.is_ready(&d.spec) && stays(d, i);
             completed || records.any(|d| state.instances_of(d.id).any(|i| ready(d, i)))

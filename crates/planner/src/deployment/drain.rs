@@ -1,6 +1,7 @@
 //! Stops instances on draining nodes at the deadline of the drain.
 
-use ring_types::{Goal, InstanceState, StopCause};
+use ring_state::{State, may_run};
+use ring_types::{Goal, InstanceState, NodeId, StopCause};
 
 use crate::deployment::{DeploymentPlanner, view};
 
@@ -15,4 +16,10 @@ pub(crate) fn stop_overdue(planner: &mut DeploymentPlanner<'_, '_>, goal: Goal) 
             planner.out.wake_at(drain.deadline);
         }
     }
+}
+
+/// Returns true if a draining node still has instances that end before those of `replicas: all`.
+pub(crate) fn has_other_work(state: &State, node: NodeId) -> bool {
+    let mut running = state.instances_on(node).filter(|instance| may_run(instance) && !state.is_lost(instance));
+    state.is_draining(node) && running.any(|instance| state.deployment(instance.deployment).is_some_and(|d| !d.spec.every_node))
 }

@@ -120,6 +120,13 @@ impl DeploymentPlanner<'_, '_> {
             let wanted = self.views.iter().filter(|view| view.goal == Goal::Run).filter_map(|view| view.record);
             held.extend(wanted.filter(|record| self.state.runs_to_end(record)).map(|record| record.id));
         }
+        if followed && self.deployment.spec.every_node {
+            // The next version does not start on a draining node, so this one stays until the end of the drain.
+            drain::stop_overdue(self, Goal::Remove);
+            let running = self.views.iter().filter(|view| view.state == InstanceState::Running);
+            let is_paired = self.state.deployment_named(namespace, name).is_some_and(|next| next.replaces_by_slot());
+            held.extend(running.filter(|view| is_paired && drain::has_other_work(self.state, view.node)).map(|view| view.id));
+        }
         let cause = if followed && !self.retention_expired() { StopCause::Superseded } else { StopCause::Deleted };
         for view in &mut self.views {
             if view.is_live() && view.is_given_up(self.state) {
@@ -233,7 +240,7 @@ impl DeploymentPlanner<'_, '_> {
     pub(crate) fn has_given_up(&self) -> bool {
         let status = self.deployment.status;
         let too_large = status == DeploymentStatus::InsufficientResources && self.state.is_final(self.deployment);
-        let has_failed = status == DeploymentStatus::Failed || too_large;
+        let has_failed = (status == DeploymentStatus::Failed && !self.deployment.is_finished_worker()) || too_large;
         has_failed && !self.views.iter().any(InstanceView::is_live)
     }
 

@@ -2,7 +2,8 @@
 
 use ring_state::{Action, Deployment, Instance, Migration, State};
 use ring_types::{
-    ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeId, StartFailure, StopCause, Timestamp, UnknownExit,
+    ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeId, Specification, StartFailure, StopCause, Timestamp,
+    UnknownExit,
 };
 
 use crate::plan_builder::PlanBuilder;
@@ -22,12 +23,14 @@ pub(crate) struct InstanceView<'a> {
     pub(crate) record: Option<&'a Instance>,
     /// This plan has cancelled the migration of the instance.
     pub(crate) move_cancelled: bool,
+    /// See [`Instance::finishes_slot`].
+    pub(crate) finished: bool,
     /// This plan deletes the record.
     pub(crate) forgotten: bool,
 }
 
 impl<'a> InstanceView<'a> {
-    pub(crate) fn from_record(record: &'a Instance) -> Self {
+    pub(crate) fn from_record(record: &'a Instance, spec: &Specification) -> Self {
         Self {
             id: record.id,
             slot: record.slot,
@@ -37,6 +40,7 @@ impl<'a> InstanceView<'a> {
             state: record.state,
             stop_cause: record.stop_cause,
             record: Some(record),
+            finished: record.finishes_slot(spec),
             move_cancelled: false,
             forgotten: false,
         }
@@ -45,7 +49,19 @@ impl<'a> InstanceView<'a> {
     /// Creates the view of a new instance.
     pub(crate) fn planned(id: InstanceId, slot: u32, attempt: u32, node: NodeId) -> Self {
         let (goal, state) = (Goal::Run, InstanceState::Assigned);
-        Self { id, slot, attempt, node, goal, state, stop_cause: None, record: None, move_cancelled: false, forgotten: false }
+        Self {
+            id,
+            slot,
+            attempt,
+            node,
+            goal,
+            state,
+            stop_cause: None,
+            record: None,
+            finished: false,
+            move_cancelled: false,
+            forgotten: false,
+        }
     }
 
     pub(crate) fn is_live(&self) -> bool {
@@ -141,19 +157,21 @@ impl<'a> InstanceView<'a> {
 
 /// Returns all instances of a deployment by slot, with the oldest first.
 pub(crate) fn instances(state: &State, deployment: ring_types::DeploymentId) -> Vec<InstanceView<'_>> {
-    sorted(state.instances_of(deployment))
+    state.deployment(deployment).map(|d| sorted(&d.spec, state.instances_of(deployment))).unwrap_or_default()
 }
 
 /// As [`instances`], but without the ended indexes of a parallel job. So the cost of a plan does not grow with their number.
 pub(crate) fn instances_to_plan<'a>(state: &'a State, deployment: &Deployment) -> Vec<InstanceView<'a>> {
     match state.index_progress(deployment.id).filter(|_| !deployment.deleting) {
-        Some(progress) => sorted(progress.open().flat_map(|index| state.instances_of_slot(deployment.id, index))),
+        Some(progress) => {
+            sorted(&deployment.spec, progress.open().flat_map(|index| state.instances_of_slot(deployment.id, index)))
+        }
         None => instances(state, deployment.id),
     }
 }
 
-fn sorted<'a>(records: impl Iterator<Item = &'a std::sync::Arc<Instance>>) -> Vec<InstanceView<'a>> {
-    let mut views: Vec<_> = records.map(|record| InstanceView::from_record(record)).collect();
+fn sorted<'a>(spec: &Specification, records: impl Iterator<Item = &'a std::sync::Arc<Instance>>) -> Vec<InstanceView<'a>> {
+    let mut views: Vec<_> = records.map(|record| InstanceView::from_record(record, spec)).collect();
     views.sort_by_key(|view| (view.slot, view.age()));
     views
 }
@@ -161,7 +179,7 @@ fn sorted<'a>(records: impl Iterator<Item = &'a std::sync::Arc<Instance>>) -> Ve
 /// Moves the goal of an instance forward.
 pub(crate) fn set_goal(view: &mut InstanceView<'_>, goal: Goal, cause: StopCause, out: &mut PlanBuilder) {
     if view.goal < goal && !view.forgotten && out.push(Action::SetGoal { instance: view.id, goal, cause: Some(cause) }) {
-        view.goal = goal;
+        (view.goal, view.finished) = (goal, false);
         view.stop_cause = view.stop_cause.or(Some(cause));
     }
 }
@@ -191,7 +209,7 @@ pub(crate) fn mark_lost(
 /// `all` also deletes records of instances that may still exist on lost nodes. When such a node returns, its agent removes all
 /// instances without an assignment.
 pub(crate) fn forget(state: &State, views: &mut [InstanceView<'_>], all: bool, out: &mut PlanBuilder) {
-    for view in views.iter_mut().filter(|view| !view.forgotten) {
+    for view in views.iter_mut().filter(|view| !view.forgotten && !view.finished) {
         let is_removed = view.goal == Goal::Remove && !view.is_live() && view.is_given_up(state);
         let nothing_left = || all || view.was_withdrawn() || state.node(view.node).is_none();
         if view.state == InstanceState::Removed || (is_removed && nothing_left()) {

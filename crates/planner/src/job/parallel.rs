@@ -75,7 +75,9 @@ pub(super) fn status(
     let mut derived = status_before_start(planner, stop, noted);
     let ran = |view: InstanceView<'_>| view.state >= InstanceState::Running && !never_ran(&view);
     let mut instances = planner.state.instances_of(planner.deployment.id);
-    if planner.deployment.status == DeploymentStatus::Running || instances.any(|record| ran(InstanceView::from_record(record))) {
+    if planner.deployment.status == DeploymentStatus::Running
+        || instances.any(|record| ran(InstanceView::from_record(record, &planner.deployment.spec)))
+    {
         derived.status = DeploymentStatus::Running;
     } else if derived.status == DeploymentStatus::Pending && planner.views.iter().any(InstanceView::is_live) {
         derived.status = DeploymentStatus::Creating;
@@ -86,8 +88,12 @@ pub(super) fn status(
 /// The exit status of the job is that of the first failed index, or else that of the last index that ran.
 fn final_status(planner: &DeploymentPlanner<'_, '_>, progress: &IndexProgress) -> DerivedStatus {
     let total = progress.statuses().len() as u32;
-    let result =
-        |index| planner.state.deciding_instance(planner.deployment, index).map(|record| InstanceView::from_record(record));
+    let result = |index| {
+        planner
+            .state
+            .deciding_instance(planner.deployment, index)
+            .map(|record| InstanceView::from_record(record, &planner.deployment.spec))
+    };
     if is_complete(progress) {
         let exit = (0..total).rev().find_map(result).and_then(|view| view.exit().cloned());
         return DerivedStatus { exit, ..DerivedStatus::without_reason(DeploymentStatus::Completed) };

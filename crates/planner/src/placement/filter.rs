@@ -3,14 +3,9 @@
 use std::sync::Arc;
 
 use ring_state::{Deployment, Node, RejectionReason, Usage, Volume};
-use ring_types::{ClusterVersion, Constraint, Feature, NetworkMode, NodeId, NodeStatus, Port, Protocol, Specification};
+use ring_types::{ClusterVersion, Feature, NetworkMode, NodeId, NodeStatus, Port, Protocol, Specification};
 
 use super::{InstanceCounts, Placer};
-
-/// Returns a label of a node. Labels from the API override those from the configuration of the agent.
-pub(super) fn label<'n>(node: &'n Node, key: &str) -> Option<&'n str> {
-    node.labels.get(key).or_else(|| node.info.labels.get(key)).map(String::as_str)
-}
 
 /// Returns the highest number of instances of all versions of a deployment on one node.
 fn instance_limit(spec: &Specification) -> Option<u32> {
@@ -43,13 +38,14 @@ impl Placer<'_> {
     }
 
     fn cordoned(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
-        (!node.schedulable && !self.state.returns_after_transfer(deployment, self.slot, node))
+        (!node.schedulable && !deployment.spec.every_node && !self.state.returns_after_transfer(deployment, self.slot, node))
             .then_some(RejectionReason::Cordoned)
     }
 
     /// Rejects a node with the highest number of instances of the deployment.
     fn limit_reached(&self, node: NodeId, deployment: &Deployment, counts: &InstanceCounts) -> Option<RejectionReason> {
-        let limit = instance_limit(&deployment.spec)?;
+        // The slots of `replicas: all` already allow only one instance on a node.
+        let limit = instance_limit(&deployment.spec).filter(|_| !deployment.spec.every_node)?;
         let count = counts.on_node(node) + self.other_versions_on(node, deployment);
         (count >= limit).then_some(RejectionReason::Full)
     }
@@ -73,11 +69,11 @@ impl Placer<'_> {
         Some(RejectionReason::Volume { volume: volume.name.to_string(), node: holder })
     }
 
-    /// Rejects a node with disk pressure, unless the deployment has data there and so has no other choice.
+    /// Rejects a node with disk pressure, unless the deployment has data or a slot there and so has no other choice.
     fn disk_full(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
         let slots = if self.state.has_slot_data(deployment) { deployment.desired_replicas().max(1) } else { 1 };
         let has_data = || (0..slots).any(|slot| self.state.data_node(deployment, slot) == Some(node.id));
-        (node.info.disk_pressure && !has_data()).then_some(RejectionReason::Disk)
+        (node.info.disk_pressure && !deployment.spec.every_node && !has_data()).then_some(RejectionReason::Disk)
     }
 
     fn other_writer(&self, node: NodeId, deployment: &Deployment) -> Option<RejectionReason> {
@@ -123,6 +119,19 @@ pub(super) fn required_agent(spec: &Specification) -> ClusterVersion {
                 | Feature::Routes
                 | Feature::StopOnDisconnect
                 | Feature::ReplicaVolumes
+                | Feature::StoredImages
+                | Feature::Uploads
+                | Feature::CreatedFolders
+                | Feature::FileModes
+                | Feature::ProcessOptions
+                | Feature::ExecChecks
+                | Feature::ImageChecks
+                | Feature::Aliases
+                | Feature::StableNames
+                | Feature::EveryNode
+                | Feature::RestartOn
+                | Feature::StartedCondition
+                | Feature::KeepAnonymous
         )
     };
     ClusterVersion::required_for(spec.features().filter(needs_agent))
@@ -132,25 +141,11 @@ fn agent_too_old(node: &Node, spec: &Specification) -> Option<RejectionReason> {
     (node.info.level < required_agent(spec)).then_some(RejectionReason::AgentTooOld)
 }
 
-/// Returns true if the placement rules of the deployment exclude this node.
-pub(super) fn is_excluded(node: &Node, spec: &Specification) -> bool {
-    is_not_named(node, spec) || violated_constraint(node, spec).is_some()
-}
-
 fn violated_rule(node: &Node, spec: &Specification) -> Option<RejectionReason> {
-    if is_not_named(node, spec) {
+    if node.is_unlisted(spec) {
         return Some(RejectionReason::Constraint(format!("node in {}", spec.placement.nodes.join(", "))));
     }
-    violated_constraint(node, spec).map(|constraint| RejectionReason::Constraint(constraint.to_string()))
-}
-
-fn is_not_named(node: &Node, spec: &Specification) -> bool {
-    let named = &spec.placement.nodes;
-    !named.is_empty() && !named.iter().any(|name| name == node.name.as_str())
-}
-
-fn violated_constraint<'s>(node: &Node, spec: &'s Specification) -> Option<&'s Constraint> {
-    spec.placement.constraints.iter().find(|c| (label(node, &c.label) == Some(c.value.as_str())) != c.equal)
+    node.violated_constraint(spec).map(|constraint| RejectionReason::Constraint(constraint.to_string()))
 }
 
 /// The state machine uses the same calculation when it checks the placement.

@@ -1,36 +1,83 @@
-//! Limits the placement of a slot to one node: the one with its data, or the one at which clients expect its published ports.
+//! Limits the placement of a slot to one node: the one with its data or its group, or the one at which clients expect its
+//! published ports.
+
+use std::collections::BTreeSet;
 
 use ring_state::{Deployment, Instance, RejectedNodes, RejectionReason};
 use ring_types::NodeId;
 
-use super::{InstanceCounts, NoFeasibleNode, Placer, score};
+use super::rejections::RejectionCounts;
+use super::{Group, InstanceCounts, NoFeasibleNode, Placer, score};
 
 /// A single replica leaves the node of its published ports after this number of failed starts there.
 const FAILURES_BEFORE_MOVE: u32 = 3;
 
 /// The only node for a slot.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct Home {
     node: NodeId,
-    /// The slot, if its data is the reason.
-    data_of: Option<u32>,
+    /// Why no other node can take the slot, if users need to know.
+    reason: Option<RejectedNodes>,
 }
 
 impl<'a> Placer<'a> {
     /// Calls `query` with only the nodes on which this slot may start.
     pub(crate) fn for_slot<T>(&mut self, deployment: &Deployment, slot: u32, query: impl FnOnce(&mut Self) -> T) -> T {
         let outer_slot = std::mem::replace(&mut self.slot, slot);
-        let own_volume = || self.state.data_node(deployment, slot).filter(|_| deployment.spec.has_replica_volumes());
-        let with_data = self.state.home_node(deployment, slot).or_else(own_volume).map(|node| Home { node, data_of: Some(slot) });
-        let home = with_data.or_else(|| self.address_node(deployment).map(|node| Home { node, data_of: None }));
+        let home = self.find_home(deployment, slot);
         let outer = std::mem::replace(&mut self.home, home);
         let answer = query(self);
         (self.home, self.slot) = (outer, outer_slot);
         answer
     }
 
+    fn find_home(&mut self, deployment: &Deployment, slot: u32) -> Option<Result<Home, NoFeasibleNode>> {
+        let (state, spec) = (self.state, &deployment.spec);
+        let data = state.data_node(deployment, slot);
+        // A deployment that only shares a volume with a group follows it until that volume has a node.
+        if (spec.node_group.is_some() || data.is_none())
+            && let Some(group) = Group::of(state, deployment)
+        {
+            let home = |(node, reason), placer: &Self| Home {
+                node,
+                reason: Some(data.map_or(reason, |on| placer.data_reason(slot, on))),
+            };
+            return Some(self.group_node(&group, data).map(|found| home(found, self)));
+        }
+        Some(Ok(match state.home_node(deployment, slot).or(data.filter(|_| spec.has_replica_volumes())) {
+            Some(node) => Home { node, reason: (!spec.every_node).then(|| self.data_reason(slot, node)) },
+            None => Home { node: self.address_node(deployment)?, reason: None },
+        }))
+    }
+
+    pub(super) fn data_reason(&self, slot: u32, node: NodeId) -> RejectedNodes {
+        let node = self.state.node(node).map(|node| node.name.to_string());
+        RejectedNodes { reason: RejectionReason::Data { slot, node }, nodes: 1 }
+    }
+
+    /// Returns the slots whose homes would accept no instance even after the other versions have stopped there.
+    pub(crate) fn rejected_slots(
+        &mut self,
+        worker: &Deployment,
+        slots: impl Iterator<Item = u32>,
+    ) -> (BTreeSet<u32>, NoFeasibleNode) {
+        let state = self.state;
+        let others = state.deployments_named(&worker.spec.namespace, &worker.spec.name).filter(|other| other.id != worker.id);
+        let others: Vec<&Instance> = others.flat_map(|other| state.instances_of(other.id)).map(AsRef::as_ref).collect();
+        let (mut rejected, mut rejections) = (BTreeSet::new(), RejectionCounts::default());
+        self.without_instances(&others, |placer| {
+            for (slot, node) in slots.filter_map(|slot| Some((slot, state.node(state.home_node(worker, slot)?)?))) {
+                if let Some(reason) = placer.rejection(node, placer.usage(node.id), worker, &InstanceCounts::default()) {
+                    rejections.add(node, reason, &worker.spec);
+                    rejected.insert(slot);
+                }
+            }
+        });
+        (rejected, rejections.into_error())
+    }
+
     pub(super) fn is_allowed(&self, node: NodeId) -> bool {
-        self.home.is_none_or(|home| home.node == node)
+        self.home.as_ref().is_none_or(|home| home.as_ref().is_ok_and(|home| home.node == node))
     }
 
     /// Returns the node of the published ports, if only instances of the same name can keep the deployment from running there.
@@ -57,12 +104,10 @@ impl<'a> Placer<'a> {
         counts: &mut InstanceCounts,
     ) -> Result<NodeId, NoFeasibleNode> {
         self.place_on(home.node, deployment, counts).map_err(|refused| {
-            let Some(slot) = home.data_of else { return refused };
-            let node = self.state.node(home.node).map(|node| node.name.to_string());
-            let data = RejectedNodes { reason: RejectionReason::Data { slot, node }, nodes: 1 };
+            let Some(reason) = home.reason else { return refused };
             let own = refused.reasons.into_iter().filter(|one| one.reason != RejectionReason::NoNodes);
             // A larger node would not help.
-            NoFeasibleNode { reasons: std::iter::once(data).chain(own).collect(), too_large: false }
+            NoFeasibleNode { reasons: std::iter::once(reason).chain(own).collect(), too_large: false }
         })
     }
 }

@@ -3,7 +3,6 @@
 use ring_state::{Deployment, Node};
 use ring_types::{InstanceId, NodeId, Spread};
 
-use super::filter::label;
 use super::rejections::RejectionCounts;
 use super::score::{self, Score};
 use super::{InstanceCounts, NoFeasibleNode, Placer, remove_usage};
@@ -97,7 +96,7 @@ impl<'a> Placer<'a> {
         let target_score = score::score(to, self.usage(to.id), spec, &rest);
         if stay.group != target_score.group {
             let Spread::Label(key) = &spec.placement.spread else { return None };
-            let value = |node: &Node| label(node, key).unwrap_or_default().to_owned();
+            let value = |node: &Node| node.label(key).unwrap_or_default().to_owned();
             let (from, to) = ((value(from), stay.group + 1), (value(to), target_score.group));
             return (target_score.group < stay.group).then(|| Improvement::Label { key: key.clone(), from, to });
         }

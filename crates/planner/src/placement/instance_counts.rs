@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use ring_state::{Node, State};
 use ring_types::{InstanceId, NodeId, Specification, Spread};
 
-use super::filter::label;
 use crate::deployment::view::InstanceView;
 
 /// The live instances of a deployment, by node and by value of the spread label.
@@ -39,7 +38,7 @@ impl InstanceCounts {
     pub(super) fn add(&mut self, node: Option<&Node>, id: NodeId, spec: &Specification) {
         *self.nodes.entry(id).or_default() += 1;
         if let (Some(node), Spread::Label(key)) = (node, &spec.placement.spread) {
-            let value = label(node, key).unwrap_or_default();
+            let value = node.label(key).unwrap_or_default();
             *self.labels.entry(value.to_owned()).or_default() += 1;
         }
     }
@@ -51,7 +50,7 @@ impl InstanceCounts {
             *count = count.saturating_sub(1);
         }
         if let Spread::Label(key) = &spec.placement.spread
-            && let Some(count) = rest.labels.get_mut(label(node, key).unwrap_or_default())
+            && let Some(count) = rest.labels.get_mut(node.label(key).unwrap_or_default())
         {
             *count = count.saturating_sub(1);
         }

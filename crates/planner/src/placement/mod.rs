@@ -5,6 +5,7 @@
 //! Each search continues after the end of the previous one. The result "no suitable node" always covers all nodes.
 
 mod filter;
+mod group;
 mod home;
 mod improvement;
 mod instance_counts;
@@ -20,6 +21,7 @@ use ring_types::{
     ClusterVersion, Constraint, Cpu, DeploymentId, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, Specification, VolumeId,
 };
 
+pub(crate) use group::Group;
 pub(crate) use improvement::Improvement;
 pub(crate) use instance_counts::InstanceCounts;
 use rejections::RejectionCounts;
@@ -60,8 +62,8 @@ pub(crate) struct Placer<'a> {
     ignore_other_versions: bool,
     /// Requires agents that can prepare instances and hold them.
     on_hold: bool,
-    /// The only node for the current slot.
-    home: Option<home::Home>,
+    /// The only node for the current slot, or the reason why its group has none.
+    home: Option<Result<home::Home, NoFeasibleNode>>,
     /// The current slot. Outside of [`Self::for_slot`], it is one without volumes of its own.
     slot: u32,
     /// The data is about to follow the instance, so its current node does not count.
@@ -157,9 +159,14 @@ impl<'a> Placer<'a> {
 
     /// Returns true if this plan has created an instance of the deployment.
     pub(crate) fn has_created(&self, deployment: DeploymentId) -> bool {
+        self.created_on(deployment).is_some()
+    }
+
+    /// Returns a node on which this plan has created an instance of the deployment.
+    fn created_on(&self, deployment: DeploymentId) -> Option<NodeId> {
         // The nil id is the smallest one, so the search starts at the first node of this deployment.
         let first = (deployment, NodeId(uuid::Uuid::nil()));
-        self.created.range(first..).next().is_some_and(|((of, _), _)| *of == deployment)
+        self.created.range(first..).next().and_then(|((of, node), _)| (*of == deployment).then_some(*node))
     }
 
     /// Places an instance and ignores other versions of the deployment in `max_per_node`. See [`Self::place`].
@@ -176,8 +183,8 @@ impl<'a> Placer<'a> {
 
     /// Selects a node for another instance and reserves its resources.
     pub(crate) fn place(&mut self, deployment: &'a Deployment, counts: &mut InstanceCounts) -> Result<NodeId, NoFeasibleNode> {
-        if let Some(home) = self.home {
-            return self.place_at_home(home, deployment, counts);
+        if let Some(home) = self.home.clone() {
+            return self.place_at_home(home?, deployment, counts);
         }
         let class = placement_class(deployment);
         // The usage only grows within a plan, so a failed placement fails again. `release` clears this cache.
@@ -216,7 +223,7 @@ impl<'a> Placer<'a> {
                 break;
             }
             seen += 1;
-            if filter::is_excluded(node, &deployment.spec) {
+            if node.is_excluded(&deployment.spec) {
                 excluded.push(node);
                 continue;
             }

@@ -3,7 +3,7 @@
 use ring_state::{Deployment, FailedStart, Node, State, Usage};
 use ring_types::{NodeId, Span, Specification, Spread};
 
-use super::{InstanceCounts, filter::label};
+use super::InstanceCounts;
 
 /// After this time, a failed start no longer counts against a node.
 const FAILURES_EXPIRE: Span = Span::seconds(600);
@@ -35,7 +35,7 @@ pub(super) struct Score {
 pub(super) fn score(node: &Node, usage: Usage, spec: &Specification, counts: &InstanceCounts) -> Score {
     let group = match &spec.placement.spread {
         Spread::Node => 0,
-        Spread::Label(key) => counts.in_group(label(node, key).unwrap_or_default()),
+        Spread::Label(key) => counts.in_group(node.label(key).unwrap_or_default()),
     };
     Score { group, on_node: counts.on_node(node.id), load: load(node, usage, spec), instances: usage.instances }
 }

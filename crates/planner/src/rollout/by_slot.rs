@@ -59,6 +59,8 @@ impl DeploymentPlanner<'_, '_> {
                 state.slot_writers(worker, one.slot).next().is_none()
                     && !child.is_some_and(|child| is_taken(state, child, one.slot))
             });
+        } else if worker.spec.keep_anonymous {
+            missing.retain(|one| !awaits_volumes(state, worker, one.slot));
         }
     }
 
@@ -90,13 +92,15 @@ impl DeploymentPlanner<'_, '_> {
         let state = self.state;
         let is_prepared =
             |i: &Instance| i.hold && i.prepared && i.goal == Goal::Run && i.state.is_live() && state.is_reachable(i);
-        let prepared: BTreeSet<u32> = state.instances_of(child.id).filter(|i| is_prepared(i)).map(|i| i.slot).collect();
+        let prepared: BTreeSet<u32> =
+            state.instances_of(child.id).filter(|i| is_prepared(i) && state.is_replica(child, i.slot)).map(|i| i.slot).collect();
         if prepared.is_empty() {
             return;
         }
         let versions = state.deployments_named(&child.spec.namespace, &child.spec.name);
         let has_unstoppable = versions.flat_map(|d| state.instances_of(d.id)).any(|i| may_start(i) && !state.is_reachable(i));
-        if has_unstoppable || self.is_new_leader() {
+        // With `replicas: all`, no instance depends on one of another node.
+        if (has_unstoppable && !child.spec.every_node) || self.is_new_leader() {
             return;
         }
         let mut spare = state.spare_members(child);
@@ -112,13 +116,14 @@ impl DeploymentPlanner<'_, '_> {
     /// Returns the ready instances of a failed or cancelled update that keep running. The others stop, until as many slots are
     /// down as the parallelism of the old version allows.
     pub(crate) fn retained_slots(&self, parent: &Deployment) -> Vec<InstanceId> {
-        let (state, update, slots) = (self.state, self.deployment, parent.desired_replicas());
+        let (state, update, slots) = (self.state, self.deployment, self.state.required_replicas(parent));
         if parent.stopped {
             return Vec::new();
         }
         // With data, an instance above the replicas replaces no other one.
         let has_data = state.has_slot_data(parent) || state.has_slot_data(update);
-        let counts = |i: &Instance, version: &Deployment| state.serves(i, version) && (i.slot < slots || !has_data);
+        let counts =
+            |i: &Instance, version: &Deployment| state.serves(i, version) && (state.wants_slot(parent, i.slot) || !has_data);
         let running = self.views.iter().filter(|view| view.goal == Goal::Run).filter_map(|view| view.record);
         let mut retained: Vec<&Instance> = running.filter(|record| counts(record, update)).collect();
         let versions = || state.deployments_named(&parent.spec.namespace, &parent.spec.name);
@@ -131,13 +136,13 @@ impl DeploymentPlanner<'_, '_> {
         };
         if !versions().any(|other| comes_first(other)) {
             let ready_of = |d: &Deployment| state.instances_of(d.id).filter(|i| counts(i, d) && state.is_reachable(i)).count();
-            let ready: usize = versions().map(|version| ready_of(version)).sum();
+            let ready: usize = versions().map(|version| ready_of(version) + state.completed_count(version) as usize).sum();
             // A newer update takes the slots over itself, and an old version that has failed fills none.
             let keeps_all = has_newer_update || state.is_final(parent);
             let may_be_down = if keeps_all { 0 } else { parent.update_parallelism() as usize };
             let stopping = (ready + may_be_down).saturating_sub(slots as usize);
             let others = OtherVersions::of(state, update);
-            retained.sort_by_key(|i| (i.slot >= slots || others.usage(i.slot) == SlotUse::Served, i.slot));
+            retained.sort_by_key(|i| (!state.wants_slot(parent, i.slot) || others.usage(i.slot) == SlotUse::Served, i.slot));
             retained.truncate(retained.len().saturating_sub(stopping));
         }
         retained.into_iter().map(|record| record.id).collect()

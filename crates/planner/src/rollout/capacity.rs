@@ -56,7 +56,8 @@ fn needs_next_instance(state: &State, child: &Deployment, progress: RolloutProgr
 /// Returns what the next instance of `child` needs.
 pub(crate) fn capacity_need<'a>(state: &'a State, child: &Deployment, placer: &mut Placer<'a>) -> CapacityNeed<'a> {
     let counts = InstanceCounts::from_views(state, &child.spec, &view::instances(state, child.id));
-    let is_free = |slot: &u32| !state.instances_of_slot(child.id, *slot).any(|i| i.state.is_live());
+    let is_free =
+        |slot: &u32| !state.instances_of_slot(child.id, *slot).any(|i| i.state.is_live() || i.finishes_slot(&child.spec));
     let versions = OtherVersions::of(state, child);
     let next_slot = (0..child.desired_replicas()).filter(is_free).min_by_key(|slot| versions.usage(*slot)).unwrap_or(0);
     placer.for_slot(child, next_slot, |placer| {

@@ -41,7 +41,7 @@ impl DeploymentPlanner<'_, '_> {
 
     fn may_start(&mut self, held: &Instance) -> bool {
         let (state, deployment) = (self.state, self.deployment);
-        if !state.is_only_writer(deployment, held.slot, held.node) {
+        if !state.is_only_writer(deployment, held.slot, held.node) || !state.is_replica(deployment, held.slot) {
             return false;
         }
         if deployment.replaces_at_once() {

@@ -73,6 +73,9 @@ pub(crate) enum Readiness {
 
 fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times: &EventTimes, now: Timestamp) -> Readiness {
     let spec = &deployment.spec;
+    if instance.completes_slot(spec) {
+        return Readiness::Ready;
+    }
     let is_inactive = instance.goal > Goal::Run || instance.state != InstanceState::Running || instance.process_ended;
     // The health of an instance on an unreachable node is unknown.
     if is_inactive || !state.is_reachable(instance) {
@@ -102,8 +105,9 @@ pub(crate) fn progress(state: &State, deployment: &Deployment, now: Timestamp) -
     let times = EventTimes::from_events(state, deployment, now);
     let mut progress = RolloutProgress::default();
     // With data, a slot above the replicas replaces no other one, and stops in this plan.
-    let slots = if state.has_slot_data(deployment) { deployment.desired_replicas() } else { u32::MAX };
-    for instance in state.instances_of(deployment.id).filter(|instance| may_run(instance) && instance.slot < slots) {
+    let has_data = state.has_slot_data(deployment);
+    let counted = state.instances_of(deployment.id).filter(|i| may_run(i) || i.completes_slot(&deployment.spec));
+    for instance in counted.filter(|instance| !has_data || state.wants_slot(deployment, instance.slot)) {
         match readiness(state, instance, deployment, &times, now) {
             Readiness::Ready => progress.ready += 1,
             Readiness::ReadyAt(at) => {

@@ -1,11 +1,11 @@
 //! Derives the status of a worker.
 
 use ring_state::PlacementFailure;
-use ring_types::{Condition, DeploymentStatus, InstanceState, OnNodeLoss, StartFailure, StopCause, UnknownExit};
+use ring_types::{Condition, DeploymentStatus, ExitStatus, InstanceState, OnNodeLoss, StartFailure, StopCause, UnknownExit};
 
 use super::restarts::crash;
 use super::slots::{self, Slot, SlotState};
-use super::{Findings, has_failed, health, is_lost};
+use super::{Findings, every_node, has_failed, health, is_lost};
 use crate::deployment::view::InstanceView;
 use crate::deployment::{Blocker, DeploymentPlanner};
 use crate::messages;
@@ -86,6 +86,9 @@ fn base_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, noted: 
     if planner.has_given_up() {
         return DerivedStatus::recorded(planner.deployment);
     }
+    if let Some(status) = every_node::status_without_nodes(planner) {
+        return status;
+    }
     if let Some(stopped) = findings.stopped_slots.as_ref().filter(|_| findings.crash_loop) {
         return DerivedStatus::with_reason(DeploymentStatus::CrashLoopBackOff, stopped.crash.reason(), stopped.message());
     }
@@ -101,9 +104,30 @@ fn base_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, noted: 
         }
         _ => {}
     }
-    start_failure(planner, &slots)
+    finished(planner, findings, &slots)
+        .or_else(|| start_failure(planner, &slots))
         .or_else(|| stopped_by_check(planner, findings, &slots))
         .unwrap_or_else(|| progress_status(planner, findings, noted, &slots))
+}
+
+/// Returns the exit status of the first slot that has failed with `restart.on: never`.
+pub(super) fn failed_exit<'a>(planner: &DeploymentPlanner<'a, '_>) -> Option<&'a ExitStatus> {
+    planner.views.iter().filter(|view| view.finished).filter_map(InstanceView::exit).find(|exit| !exit.success())
+}
+
+/// Returns the status if all slots have completed, or if one has failed and does not restart.
+fn finished(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, slots: &[Slot]) -> Option<DerivedStatus> {
+    let exits = || planner.views.iter().filter(|view| view.finished).filter_map(InstanceView::exit);
+    let last = exits().max_by_key(|exit| exit.finished_at)?;
+    let is_over =
+        exits().count() as u32 >= planner.deployment.desired_replicas() && slots.iter().all(|slot| slot.live().is_none());
+    let Some(exit) = failed_exit(planner) else {
+        return is_over
+            .then(|| DerivedStatus { exit: Some(last.clone()), ..DerivedStatus::without_reason(DeploymentStatus::Completed) });
+    };
+    let status = if is_over { DeploymentStatus::Failed } else { current_status(planner, findings, slots) };
+    let derived = DerivedStatus::with_reason(status, status::exit_reason(&exit.outcome), messages::not_restarted(&exit.outcome));
+    Some(DerivedStatus { exit: is_over.then(|| exit.clone()), ..derived })
 }
 
 /// Returns the status if a health check has stopped instances permanently. It is `error` if no other instance is left.

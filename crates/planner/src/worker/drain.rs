@@ -4,7 +4,7 @@
 
 use ring_types::{Goal, InstanceState, StopCause};
 
-use super::slots;
+use super::slots::{self, SlotState};
 use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{DeploymentPlanner, drain};
 use crate::rollout::{Readiness, RolloutRole};
@@ -16,7 +16,11 @@ use crate::rollout::{Readiness, RolloutRole};
 pub(super) fn evict_next(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutRole<'_>) -> bool {
     drain::stop_overdue(planner, Goal::Remove);
     let leaving: Vec<usize> = (0..planner.views.len()).filter(|&index| is_leaving(planner, &planner.views[index])).collect();
-    if leaving.is_empty() || !(matches!(role, RolloutRole::Alone) || planner.state.runs_side_by_side(planner.deployment)) {
+    // A placement group moves as a whole.
+    if leaving.is_empty()
+        || planner.deployment.spec.node_group.is_some()
+        || !(matches!(role, RolloutRole::Alone) || planner.state.runs_side_by_side(planner.deployment))
+    {
         return !leaving.is_empty();
     }
     let used = slots::slots(&planner.views).iter().filter(|slot| slot.in_use()).count() as u32;
@@ -43,6 +47,10 @@ fn is_leaving(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>) -> b
 /// Returns true if all other instances are ready and none is stopping.
 pub(super) fn others_ready(planner: &mut DeploymentPlanner<'_, '_>, leaving: &[usize]) -> bool {
     let mut all = true;
+    // An ended instance stays for its logs, but only a slot that waits for its restart lacks a ready one.
+    let slots = slots::slots(&planner.views);
+    let restarting: Vec<usize> =
+        slots.iter().filter(|slot| slot.state == SlotState::Ended).filter_map(|slot| slot.ended).collect();
     for index in 0..planner.views.len() {
         let view = &planner.views[index];
         if view.forgotten || leaving.contains(&index) {
@@ -50,6 +58,7 @@ pub(super) fn others_ready(planner: &mut DeploymentPlanner<'_, '_>, leaving: &[u
         }
         let gate = match view.record {
             _ if view.goal > Goal::Run && !view.is_live() => continue,
+            _ if view.has_ended() && !restarting.contains(&index) => continue,
             Some(record) => planner.readiness(record),
             None => Readiness::NotReady,
         };

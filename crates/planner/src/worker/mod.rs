@@ -2,6 +2,8 @@
 
 mod derive;
 mod drain;
+mod every_node;
+mod group;
 mod health;
 mod moves;
 mod restarts;
@@ -47,6 +49,7 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     if planner.mark_lost() {
         return;
     }
+    group::follow(planner);
     if planner.deployment.has_failed_rollout() {
         planner.stop_failed_update();
         return;
@@ -59,7 +62,8 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     let progress = planner.set_rollout_size(role);
     let is_child = matches!(role, RolloutRole::Child);
     let settling = !matches!(role, RolloutRole::Alone) && planner.is_new_leader();
-    if is_child && !settling && progress.ready < planner.deployment.phase_replicas() && planner.deadline_exceeded() {
+    let required = || planner.deployment.phase_replicas().min(planner.state.required_replicas(planner.deployment));
+    if is_child && !settling && progress.ready < required() && planner.deadline_exceeded() {
         planner.end_rollout(RolloutEnd::overdue(planner.deployment, progress));
         return;
     }
@@ -105,14 +109,21 @@ fn reconcile(planner: &mut DeploymentPlanner<'_, '_>, role: RolloutRole<'_>) -> 
     planner.release_held();
     replace_lost(planner);
     health::stop_unhealthy(planner);
-    // A drain has priority over a rebalance, and a deployment moves only one instance at a time.
-    if !drain::evict_next(planner, role) {
-        moves::continue_next(planner, role);
+    if planner.deployment.spec.every_node {
+        every_node::leave_nodes(planner);
+    } else {
+        // A drain has priority over a rebalance, and a deployment moves only one instance at a time.
+        if !drain::evict_next(planner, role) {
+            moves::continue_next(planner, role);
+        }
+        slots::remove_surplus(planner, role.surplus_cause());
     }
-    slots::remove_surplus(planner, role.surplus_cause());
     keep_newest_ended(planner);
     view::forget(planner.state, &mut planner.views, false, planner.out);
-    planner.views.retain(|view| !view.forgotten);
+    // The slot of a node that is not available neither restarts nor decides the status.
+    planner
+        .views
+        .retain(|view| !view.forgotten && (!view.has_ended() || planner.state.is_replica(planner.deployment, view.slot)));
     if !has_failed(planner) && !planner.has_given_up() {
         create_missing(planner, &mut findings);
     }
@@ -143,11 +154,11 @@ fn rollout_end(
     progress: RolloutProgress,
     derived: &crate::status::DerivedStatus,
 ) -> Option<RolloutEnd> {
-    if !planner.parent_stays() && progress.ready >= planner.deployment.desired_replicas() {
+    if !planner.parent_stays() && progress.ready >= planner.state.required_replicas(planner.deployment) {
         return Some(RolloutEnd::Completed);
     }
     let stopped = slots::slots(&planner.views).iter().any(|slot| matches!(slot.state, SlotState::Stopped(_)));
-    RolloutEnd::from_status(derived, stopped)
+    RolloutEnd::from_status(derived, stopped || derive::failed_exit(planner).is_some())
 }
 
 /// Removes lost instances, withdrawn instances, and instances that their agent stopped because of `stop_on_disconnect`. New ones
@@ -163,7 +174,7 @@ fn replace_lost(planner: &mut DeploymentPlanner<'_, '_>) {
 
 /// Returns true if the worker has failed, or if an instance is lost with `on_node_loss: fail`.
 fn has_failed(planner: &DeploymentPlanner<'_, '_>) -> bool {
-    planner.deployment.status == DeploymentStatus::Failed
+    (planner.deployment.status == DeploymentStatus::Failed && !planner.deployment.is_finished_worker())
         || (planner.deployment.spec.on_node_loss == OnNodeLoss::Fail && planner.views.iter().any(is_lost))
 }
 
@@ -197,6 +208,20 @@ fn create_missing(planner: &mut DeploymentPlanner<'_, '_>, findings: &mut Findin
     if findings.crash_loop {
         return;
     }
+    let rejected = every_node::set_aside(planner, &mut missing);
+    create_allowed(planner, &slots, missing, findings);
+    if let Some((count, refused)) = rejected {
+        (findings.missing, findings.blocker) = (count, Some(Blocker::Placement(refused)));
+    }
+}
+
+/// Creates those of the missing instances that updates, transfers and dependencies allow now.
+fn create_allowed(
+    planner: &mut DeploymentPlanner<'_, '_>,
+    slots: &[Slot],
+    mut missing: Vec<NewInstance>,
+    findings: &mut Findings,
+) {
     planner.select_slots(&mut missing);
     missing.truncate(planner.max_new.map_or(usize::MAX, |limit| limit as usize));
     let lock = missing.iter().find_map(|one| planner.volume_lock(one.slot));

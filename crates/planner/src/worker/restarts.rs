@@ -178,6 +178,6 @@ fn is_slot_healthy(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> bool {
         SlotState::Ended => false,
         // An instance of this slot is still stopping. The state of its replacement counts.
         SlotState::Free => !slot.stopping,
-        SlotState::Stopped(_) => true,
+        SlotState::Stopped(_) | SlotState::Finished(_) => true,
     }
 }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use ring_types::{Goal, InstanceState, StopCause};
+use ring_types::{ExitStatus, Goal, InstanceState, StopCause};
 
 use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{DeploymentPlanner, NewInstance};
@@ -29,6 +29,8 @@ pub(super) enum SlotState {
     Ended,
     /// A health check stopped this instance permanently.
     Stopped(usize),
+    /// This instance has ended, and `restart.on` allows no other.
+    Finished(usize),
     /// The slot is not in use.
     Free,
 }
@@ -44,7 +46,7 @@ impl Slot {
     /// Returns the ended instance to keep.
     pub(super) fn kept(&self) -> Option<usize> {
         match self.state {
-            SlotState::Stopped(index) => Some(index),
+            SlotState::Stopped(index) | SlotState::Finished(index) => Some(index),
             _ => self.ended,
         }
     }
@@ -70,6 +72,8 @@ pub(super) fn slots(views: &[InstanceView<'_>]) -> Vec<Slot> {
         let should_run = view.goal == Goal::Run;
         if view.was_stopped_by_check() {
             slot.state = SlotState::Stopped(index);
+        } else if view.finished {
+            (slot.state, slot.ended) = (SlotState::Finished(index), None);
         } else if view.has_ended() {
             slot.ended = if should_run || view.was_unhealthy() { Some(index) } else { slot.ended };
         } else if should_run {
@@ -130,7 +134,9 @@ fn removal_rank(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> u8 {
             let ready = view.record.is_some_and(|record| record.is_ready(&planner.deployment.spec));
             1 + u8::from(runs) + u8::from(runs && ready)
         }
-        SlotState::Ended | SlotState::Stopped(_) | SlotState::Free => 0,
+        // A drain can have started a replacement before the exit, and that one must not repeat the work.
+        SlotState::Finished(index) if planner.views[index].exit().is_some_and(ExitStatus::success) => 4,
+        SlotState::Finished(_) | SlotState::Ended | SlotState::Stopped(_) | SlotState::Free => 0,
     }
 }
 
@@ -139,7 +145,8 @@ fn removal_rank(planner: &DeploymentPlanner<'_, '_>, slot: &Slot) -> u8 {
 pub(super) fn free_slots(planner: &DeploymentPlanner<'_, '_>) -> Vec<NewInstance> {
     let views = &planner.views;
     let slots = slots(views);
-    let used = slots.iter().filter(|slot| slot.in_use()).count() as u32;
+    let (state, worker) = (planner.state, planner.deployment);
+    let used = slots.iter().filter(|slot| slot.in_use() && state.is_replica(worker, slot.number)).count() as u32;
     let short = planner.desired.saturating_sub(used) as usize;
     if short == 0 {
         return Vec::new();
@@ -147,7 +154,8 @@ pub(super) fn free_slots(planner: &DeploymentPlanner<'_, '_>) -> Vec<NewInstance
     let occupied: BTreeSet<u32> = slots.iter().filter(|slot| slot.in_use()).map(|slot| slot.number).collect();
     let stopping: BTreeSet<u32> = slots.iter().filter(|slot| slot.stopping).map(|slot| slot.number).collect();
     let others = OtherVersions::of(planner.state, planner.deployment);
-    let mut free: Vec<u32> = (0..slot_limit(planner)).filter(|number| !occupied.contains(number)).collect();
+    let mut free = if worker.spec.every_node { state.wanted_slots(worker) } else { (0..slot_limit(planner)).collect() };
+    free.retain(|number| !occupied.contains(number));
     free.sort_by_key(|number| others.usage(*number));
     let free = free.into_iter().take(short).filter(|number| !stopping.contains(number));
     free.map(|slot| NewInstance { slot, attempt: next_attempt(views, slot), restart: false }).collect()

@@ -1,6 +1,7 @@
 //! Tests that each release ends, and succeeds only when its members work.
 
 mod overlaps;
+mod projects;
 
 use std::sync::Arc;
 
