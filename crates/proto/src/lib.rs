@@ -10,6 +10,7 @@ mod macros;
 mod command;
 mod field;
 mod host;
+mod image;
 mod ingress;
 mod network;
 mod node;

@@ -28,6 +28,8 @@ impl fmt::Debug for ClaimResult {
             .field("volume_ids", &self.volume_ids)
             .field("slot_volumes", &self.slot_volumes)
             .field("used_data", &self.used_data)
+            .field("images", &self.images)
+            .field("other_uploads", &self.other_uploads)
             .finish()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_state::{HistoryKey, Row, RowKey, RowReader, RowWriter, SlotKey, State, Table};
+use ring_state::{HistoryKey, ImageKey, Row, RowKey, RowReader, RowWriter, SlotKey, State, Table};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
@@ -82,6 +82,12 @@ impl RowWriter<Box<HistoryKey>> for KeyEncoder {
     fn write(&mut self, key: &Box<HistoryKey>) {
         let (namespace, name) = (key.namespace.as_str().as_bytes(), key.name.as_str().as_bytes());
         self.0.extend([namespace, &[0], name, &[0], &key.number.to_be_bytes()].concat());
+    }
+}
+
+impl RowWriter<Box<ImageKey>> for KeyEncoder {
+    fn write(&mut self, key: &Box<ImageKey>) {
+        self.0.extend([key.namespace.as_str(), &key.name, &key.digest].join("\0").as_bytes());
     }
 }
 

@@ -15,6 +15,7 @@ mod deployments;
 mod every_node;
 mod failed_starts;
 mod hosts;
+mod images;
 mod incarnation;
 mod ingress;
 mod instances;
@@ -70,6 +71,7 @@ impl State {
         let reply = match tx.run(command) {
             Ok(reply) => {
                 tx.assign_node_slots();
+                tx.pin_stored_images();
                 tx.trim_events();
                 reply
             }
@@ -133,7 +135,7 @@ impl<'a> Tx<'a> {
             Command::DeleteDeployments { ids } => self.delete_deployments(ids),
             Command::Prune { namespace, all } => self.prune(namespace, *all),
             Command::CreateNamespace { name } => self.create_namespace(name),
-            Command::DeleteNamespace { name } => self.delete_namespace(name),
+            Command::DeleteNamespace { name } => self.delete_namespace_with_images(name),
             Command::SetNamespaceSecurity { name, security } => self.set_namespace_security(name, *security),
             Command::SetNamespaceNetwork { name, enabled } => self.set_namespace_network(name, *enabled),
             Command::ConfigureNetwork { enabled, plan } => self.configure_network(*enabled, *plan),
@@ -159,6 +161,7 @@ impl<'a> Tx<'a> {
             Command::RegisterNode { node, boot, info } => self.register_unchecked(*node, *boot, info),
             Command::Transfer(command) => self.apply_transfer_command(command),
             Command::Backup(command) => self.apply_backup_command(command),
+            Command::Image(command) => self.apply_image_command(command),
             Command::Host(command) => self.apply_host_command(command),
             Command::SetNodeStatus { changes } => self.set_node_status(changes),
             Command::LoseRuntime(request) => self.lose_runtime(request),

@@ -11,9 +11,9 @@ use ring_types::{
 
 use crate::{
     Action, ApiToken, AuditRecord, AuditedCommand, BackupCommand, CaConfirm, CaStep, CreateVolume, HookCommand, HostCommand,
-    IngressCommand, InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlainId,
-    PlainObject, Rebalance, RegistryPassword, Rekey, ReleaseCommand, ReplaceDeployment, Role, RunSchedule, TokenRotation,
-    TokenUse, TransferCommand, UserUpdate,
+    ImageCommand, IngressCommand, InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange,
+    NodeUpdate, PlainId, PlainObject, Rebalance, RegistryPassword, Rekey, ReleaseCommand, ReplaceDeployment, Role, RunSchedule,
+    TokenRotation, TokenUse, TransferCommand, UserUpdate,
 };
 
 /// A log entry: a command with the time of the leader.
@@ -244,6 +244,7 @@ pub enum Command {
     Host(HostCommand),
     Transfer(Box<TransferCommand>),
     Backup(Box<BackupCommand>),
+    Image(ImageCommand),
     /// Records which nodes are reachable, as the leader observed them.
     SetNodeStatus {
         /// The changed nodes.

@@ -11,8 +11,8 @@ use self::Rejection::{Anytime, BeforeChange};
 use crate::cluster_version as version;
 use crate::webhook::origin;
 use crate::{
-    ApplyConfig, ApplyDeployment, BackupCommand, Command, HookCommand, HostCommand, IngressCommand, MigrationRequest,
-    PlainCommand, PlainId, PlainObject, ReleaseCommand, RunSchedule, TransferCommand,
+    ApplyConfig, ApplyDeployment, BackupCommand, Command, HookCommand, HostCommand, ImageCommand, IngressCommand,
+    MigrationRequest, PlainCommand, PlainId, PlainObject, ReleaseCommand, RunSchedule, TransferCommand,
 };
 
 /// All releases can apply the command.
@@ -57,6 +57,8 @@ pub(crate) enum AuditedObjects<'c> {
     Global(&'static str, &'c str, &'c dyn Display),
     Namespace(&'c Name),
     Deployments(&'c [DeploymentId]),
+    /// The namespace, name, tag and digest of a stored image.
+    Image(&'c Name, &'c str, Option<&'c str>, &'c str),
     Secret(SecretId),
     Plain(&'c PlainObject),
     PlainById(PlainId),
@@ -140,6 +142,7 @@ impl Command {
             Self::Ingress(command) => return command.properties(),
             Self::Transfer(command) => return command.properties(),
             Self::Backup(command) => return command.properties(),
+            Self::Image(command) => return command.properties(),
             Self::Host(command) => return command.properties(),
             Self::Hook(command) => return command.properties(),
             Self::Plain(command) => return command.properties(),
@@ -212,6 +215,16 @@ impl BackupCommand {
     fn properties(&self) -> Properties<'_> {
         let objects = Global("backup-target", self.target().as_str(), &"");
         Properties { feature: Some(Feature::Backups), access: Unchanged, rejection: Anytime, objects }
+    }
+}
+
+impl ImageCommand {
+    fn properties(&self) -> Properties<'_> {
+        let objects = match self {
+            Self::Push(new) => Objects::Image(&new.namespace, &new.name, new.tag.as_deref(), &new.contents.digest),
+            Self::Delete { namespace, image } => Objects::Image(namespace, image, None, ""),
+        };
+        Properties { feature: Some(Feature::StoredImages), access: Unchanged, rejection: Anytime, objects }
     }
 }
 

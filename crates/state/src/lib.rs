@@ -28,6 +28,7 @@ mod failed_starts;
 mod finished;
 mod gpus;
 mod host;
+mod image;
 mod incarnation;
 mod index;
 mod ingress;
@@ -75,6 +76,7 @@ pub use dependencies::dependency_cycle;
 pub use event::{Event, EventKind, EventLevel};
 pub use failed_starts::{FailedStart, FailedStarts};
 pub use host::{AgentRun, HostCommand, HostFingerprint, KeyDigest, NodeHost, Registration, RejectedCopy, ReplaceNode};
+pub use image::{ImageCommand, ImageKey, ImageUse, PushImage, StoredImage};
 pub use incarnation::{MEMBER_ID_STEP, NewIncarnation};
 pub use ingress::{
     AcmeAccount, Certificate, CertificateFailure, CertificateOrder, IngressCommand, IngressSnapshot, IssuedCertificate,
@@ -149,6 +151,14 @@ pub mod limits {
     pub const TRANSFERS_PER_NAMESPACE: usize = 10_000;
     /// Characters in the error of a transfer or a snapshot. The rest is cut off.
     pub const TRANSFER_MESSAGE: usize = 1_000;
+    /// Stored images of a namespace.
+    pub const IMAGES_PER_NAMESPACE: usize = 2_000;
+    /// The newest images of a name, which stay without a user. A push into the namespace deletes older unused ones.
+    pub const IMAGES_PER_NAME: usize = 5;
+    /// The newest tags of an image, with the same rule.
+    pub const TAGS_PER_IMAGE: usize = 100;
+    /// Layers of a stored image.
+    pub const LAYERS_PER_IMAGE: usize = 256;
     /// Routes in the manifests of a cluster.
     pub const ROUTES: usize = 10_000;
     /// TCP routes of a cluster.

@@ -48,8 +48,9 @@ use crate::network::NetworkIndex;
 use crate::row::{RowReader, RowWriter};
 use crate::{
     Account, ApiToken, AuditEntry, Backlog, BackupTarget, CaRotation, Certificate, Clock, ClusterMeta, ClusterVersionRow,
-    ConfigVersion, DataKey, Delivery, Deployment, Event, HistoryKey, IndexProgress, Instance, JoinToken, Leader, Member,
-    Namespace, Node, PastRequest, RefusalReason, Release, Secret, SlotHome, SlotKey, State, Transfer, Usage, Volume, Webhook,
+    ConfigVersion, DataKey, Delivery, Deployment, Event, HistoryKey, ImageKey, IndexProgress, Instance, JoinToken, Leader,
+    Member, Namespace, Node, PastRequest, RefusalReason, Release, Secret, SlotHome, SlotKey, State, StoredImage, Transfer, Usage,
+    Volume, Webhook,
 };
 
 tables! {
@@ -87,6 +88,8 @@ tables! {
             config_versions: [OrdMap<HistoryKey, Arc<ConfigVersion>>], since Releases;
         27 Transfer(id: TransferId) => Arc<Transfer>, transfers: Map, since Transfers;
         28 BackupTarget(name: Name) => Arc<BackupTarget>, backup_targets: Map, since Backups;
+        29 Image(key: Box<ImageKey> = StoredImage::key) => Arc<StoredImage>, images: [OrdMap<ImageKey, Arc<StoredImage>>],
+            since StoredImages;
     }
 
     // These fields are not stored. `State::from_rows` builds them again.

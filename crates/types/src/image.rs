@@ -85,6 +85,15 @@ pub fn is_digest(text: &str) -> bool {
     text.strip_prefix("sha256:").is_some_and(|hex| hex.len() == 64 && hex.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')))
 }
 
+/// Converts the platform of a node, such as `linux/x86_64`, to the words of an image config.
+pub fn oci_platform(node: &str) -> String {
+    match node.split_once('/') {
+        Some((os, "x86_64")) => format!("{os}/amd64"),
+        Some((os, "aarch64")) => format!("{os}/arm64"),
+        _ => node.to_owned(),
+    }
+}
+
 /// The config or a layer of an image. Digest and size are those of the uncompressed bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Blob {

@@ -11,6 +11,7 @@ mod error;
 mod exec;
 mod forward;
 mod hosts;
+mod images;
 mod ingress;
 mod jobs;
 mod logs;

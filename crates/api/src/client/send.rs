@@ -22,7 +22,8 @@ pub(super) struct Request<'a> {
     pub(super) method: Method,
     /// Path and query.
     pub(super) path: &'a str,
-    body: Option<Vec<u8>>,
+    /// Media type and content.
+    body: Option<(&'static str, Vec<u8>)>,
     key: Option<String>,
 }
 
@@ -32,9 +33,12 @@ impl<'a> Request<'a> {
         Self { method, path, body: None, key }
     }
 
-    pub(super) fn json(mut self, body: &impl Serialize) -> Result<Self, ClientError> {
-        self.body = Some(serde_json::to_vec(body).map_err(|error| ClientError::Setup(error.to_string()))?);
-        Ok(self)
+    pub(super) fn json(self, body: &impl Serialize) -> Result<Self, ClientError> {
+        Ok(self.bytes("application/json", serde_json::to_vec(body).map_err(|error| ClientError::Setup(error.to_string()))?))
+    }
+
+    pub(super) fn bytes(self, media_type: &'static str, body: Vec<u8>) -> Self {
+        Self { body: Some((media_type, body)), ..self }
     }
 }
 
@@ -188,8 +192,8 @@ impl Client {
         if let Some(key) = &request.key {
             builder = builder.header(IDEMPOTENCY_KEY, key);
         }
-        if let Some(body) = &request.body {
-            builder = builder.header(header::CONTENT_TYPE, "application/json").body(body.clone());
+        if let Some((media_type, body)) = &request.body {
+            builder = builder.header(header::CONTENT_TYPE, *media_type).body(body.clone());
         }
         builder
     }

@@ -11,6 +11,7 @@ mod deployment;
 mod disk;
 mod exit;
 mod health_check;
+mod image;
 mod index;
 mod ingress;
 mod instance;
@@ -47,6 +48,7 @@ pub use deployment::{Deployment, DeploymentDetails, Network, PreviousVersion, Ro
 pub use disk::{NodeDisk, PruneImages, PrunedImage, PrunedImages};
 pub use exit::ExitStatus;
 pub use health_check::{HealthCheckResult, HealthCheckStatus};
+pub use image::{BlobUpload, CommitImage, FindMissingBlobs, Image, ImageCommit, NodePlatform};
 pub use index::{IndexCounts, JobIndex};
 pub use ingress::{
     ConfigureIngress, FullIngress, FullIngressSettings, Ingress, IngressChanges, IngressNode, IngressSettings, ListedRoute,

@@ -91,6 +91,9 @@ pub struct VolumeStatus {
     /// The node should have data, but has not confirmed this. Nodes are asked only with `sizes=true`.
     #[serde(default)]
     pub unconfirmed: bool,
+    /// An instance has mounted the volume, or an import or restore has filled it.
+    #[serde(default)]
+    pub used: bool,
     /// Absent without a policy and without an earlier backup.
     pub backup: Option<BackupStatus>,
     /// The mode in the field `backup` of a mount. Absent without a policy.

@@ -134,6 +134,10 @@ fn command_objects(state: &State, named: &AuditedObjects<'_>, in_reply: bool) ->
             let spec = |id: &DeploymentId| state.deployment(*id).map(|one| (&one.spec.namespace, &one.spec.name));
             ids.iter().map(|id| known("deployment", spec(id), id)).collect()
         }
+        AuditedObjects::Image(namespace, name, tag, digest) => {
+            let name = tag.map_or_else(|| name.to_owned(), |tag| format!("{name}:{tag}"));
+            vec![(Some(namespace.clone()), object("image", name, digest, ""))]
+        }
         AuditedObjects::Secret(id) => vec![known("secret", state.secret(id).map(|one| (&one.namespace, &one.name)), &id)],
         AuditedObjects::Plain(new) => vec![plain(new.id(), Some(new))],
         AuditedObjects::PlainById(id) => vec![plain(id, id.find(state).as_ref())],

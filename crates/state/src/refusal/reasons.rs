@@ -330,4 +330,12 @@ reasons! {
     1132 TargetExists { target } Conflict "backup target '{target}' already exists; to change it, add --replace";
     1133 TargetInUse { target, deployment } Conflict
         "deployment '{deployment}' stores backups in target '{target}'; change its manifest first, or add --force";
+
+    1200 ImageMissing { namespace, image } NotFound
+        "namespace '{namespace}' has no image '{image}'; see `ring image list -n {namespace}`";
+    1201 ImageInUse { namespace, image, user } Conflict
+        "image '{image}' is needed by the {user}; delete that deployment first, or choose an unused image from \
+         `ring image list -n {namespace}`";
+    1202 TooManyImages { namespace, limit } LimitReached
+        "namespace '{namespace}' has {limit} images, which is the limit; remove some with `ring image delete`";
 }
