@@ -22,7 +22,10 @@ pub(crate) fn of_container(config: &DockerConfig, container: ContainerInspectRes
 
 /// The mounts of the slot volumes that the image declares. They replace the new volumes that the engine would create.
 pub(crate) fn image_mounts(workload: &Workload) -> impl Iterator<Item = Mount> {
-    let in_spec = |destination: &str| workload.spec.volumes.iter().any(|v| Path::new(&v.destination) == Path::new(destination));
+    let in_spec = |destination: &str| {
+        let tmpfs = workload.spec.container.iter().flat_map(|options| options.tmpfs.keys());
+        workload.spec.volumes.iter().map(|v| &v.destination).chain(tmpfs).any(|own| Path::new(own) == Path::new(destination))
+    };
     workload.data.slot_volumes.iter().filter(move |(destination, _)| !in_spec(destination)).map(|(destination, name)| Mount {
         typ: Some(MountType::VOLUME),
         source: Some(name.clone()),

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bollard::Docker;
 use bollard::container::LogOutput;
 use bollard::errors::Error;
 use bollard::models::{ContainerInspectResponse, ContainerSummary};
@@ -11,12 +12,12 @@ use bollard::query_parameters::{ListContainersOptions, LogsOptions};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use ring_runtime::{FoundInstance, RuntimeError, RuntimeErrorKind, now};
+use ring_runtime_host::locks::Locks;
 use ring_types::{InstanceId, Timestamp};
 use tokio::time::{Instant, sleep};
 
 use crate::client::{Client, status};
 use crate::config::DockerConfig;
-use crate::labels;
 use crate::network::Networks;
 use crate::outages::SharedOutages;
 use crate::probe::ProbeCache;
@@ -24,6 +25,7 @@ use crate::pulls::Pulls;
 use crate::rotation::DuplicateFilter;
 use crate::secret_files::SecretFiles;
 use crate::state::{ObservationContext, observed};
+use crate::{labels, terminal_log};
 
 /// Maximum time that Podman needs to clean up after a process.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,6 +42,8 @@ pub(crate) struct Containers {
     pub(crate) probe_cache: ProbeCache,
     pub(crate) files: SecretFiles,
     pub(crate) pulls: Pulls,
+    /// Held while a stored image is loaded, by its digest.
+    pub(crate) loads: Locks<String>,
     pub(crate) outages: SharedOutages,
 }
 
@@ -75,6 +79,7 @@ impl Containers {
             probe_cache: ProbeCache::default(),
             files: SecretFiles::new(config.files.clone()),
             pulls: Pulls::default(),
+            loads: Locks::default(),
             outages: SharedOutages::default(),
             config,
         }
@@ -84,8 +89,8 @@ impl Containers {
     pub(crate) async fn inspect(&self, instance: InstanceId) -> Result<Option<ContainerInspectResponse>, RuntimeError> {
         // The cached id may be outdated. The second attempt finds the container by its label.
         for _ in 0..2 {
-            let Some(id) = self.id(instance).await? else { return Ok(None) };
-            match self.inspect_container(&id).await? {
+            let Some(id) = &self.id(instance).await? else { return Ok(None) };
+            match self.read_states(|docker| async move { docker.inspect_container(id, None).await }).await? {
                 Ok(container) => return Ok(Some(container)),
                 Err(error) if status(&error) == Some(404) => self.forget(instance),
                 Err(error) => return Err(self.failed(&format!("instance {instance}"), &error)),
@@ -94,12 +99,15 @@ impl Containers {
         Ok(None)
     }
 
-    /// Inspects a container. Between the exit of a process and its cleanup, Podman reports a state that the client library does
+    /// Requests containers. Between the exit of a process and its cleanup, Podman reports a state that the client library does
     /// not support. The request is then repeated until the cleanup has finished.
-    async fn inspect_container(&self, id: &str) -> Result<Result<ContainerInspectResponse, Error>, RuntimeError> {
+    async fn read_states<T, Answer>(&self, call: impl Fn(Docker) -> Answer) -> Result<Result<T, Error>, RuntimeError>
+    where
+        Answer: Future<Output = Result<T, Error>>,
+    {
         let deadline = Instant::now() + CLEANUP_TIMEOUT;
         loop {
-            let request = self.client.request(|docker| async move { docker.inspect_container(id, None).await }).await?;
+            let request = self.client.request(&call).await?;
             match request {
                 Err(Error::JsonDataError { .. }) if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
                 answer => return Ok(answer),
@@ -120,8 +128,8 @@ impl Containers {
     }
 
     pub(crate) async fn list(&self, filters: HashMap<String, Vec<String>>) -> Result<Vec<ContainerSummary>, RuntimeError> {
-        let options = ListContainersOptions { all: true, filters: Some(filters), ..ListContainersOptions::default() };
-        let listed = self.client.request(|docker| async move { docker.list_containers(Some(options)).await }).await?;
+        let options = &ListContainersOptions { all: true, filters: Some(filters), ..ListContainersOptions::default() };
+        let listed = self.read_states(|docker| async move { docker.list_containers(Some(options.clone())).await }).await?;
         listed.map_err(|error| self.failed("the containers of this host", &error))
     }
 
@@ -171,9 +179,14 @@ impl Containers {
         instance: InstanceId,
         options: LogsOptions,
     ) -> Result<BoxStream<'static, Result<LogOutput, Error>>, RuntimeError> {
-        let id = self.id(instance).await?.ok_or_else(|| absent(instance))?;
+        let container = self.inspect(instance).await?.ok_or_else(|| absent(instance))?;
+        let (id, docker) = (container.id.as_deref().unwrap_or_default(), self.client.docker().await?);
         let mut repeats = options.follow.then(DuplicateFilter::default);
-        let output = self.client.docker().await?.logs(&id, Some(options));
+        let output = if has_terminal(&container) {
+            terminal_log::open(&self.client, &docker, id, &options)
+        } else {
+            docker.logs(id, Some(options)).boxed()
+        };
         let new = output.filter(move |output| {
             let repeated =
                 output.as_ref().is_ok_and(|output| repeats.as_mut().is_some_and(|repeats| repeats.is_duplicate(output)));
@@ -194,6 +207,10 @@ impl Containers {
     pub(crate) fn observation_context(&self) -> ObservationContext {
         ObservationContext { now: now(), boot: self.is_local().then(boot_time).flatten(), outages: self.outages.snapshot() }
     }
+}
+
+pub(crate) fn has_terminal(container: &ContainerInspectResponse) -> bool {
+    container.config.as_ref().is_some_and(|config| config.tty == Some(true))
 }
 
 /// Boot time of this host.

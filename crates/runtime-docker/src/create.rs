@@ -11,16 +11,24 @@ use ring_types::{ContainerOptions, NetworkMode, NodeId, Port, RuntimeKind, Speci
 
 use crate::labels;
 
+/// Only the command line of Docker knows this security option. It sends empty lists of protected paths instead.
+const SYSTEM_PATHS: &str = "systempaths";
+
 /// The container of a workload. Its image, network and volumes must exist.
 pub(crate) fn container(workload: &Workload, node: Option<NodeId>, mounts: Vec<Mount>) -> ContainerCreateBody {
-    let spec = &*workload.spec;
+    let (spec, process) = (&*workload.spec, &workload.spec.process);
     ContainerCreateBody {
         image: Some(spec.image.clone()),
-        hostname: workload.hostname.clone().filter(|_| spec.network != NetworkMode::Host),
+        hostname: process.hostname.clone().or_else(|| workload.hostname.clone().filter(|_| spec.network != NetworkMode::Host)),
+        entrypoint: process.entrypoint.clone(),
+        working_dir: process.working_dir.clone(),
+        stop_signal: process.stop_signal.clone(),
+        tty: process.tty.then_some(true),
+        open_stdin: process.stdin_open.then_some(true),
         cmd: (!spec.command.is_empty()).then(|| spec.command.clone()),
         env: Some(workload.environment.iter().map(|(name, value)| format!("{name}={value}")).collect()),
         labels: Some(labels::container_labels(workload, node)),
-        user: user(spec.config.user),
+        user: process.user.clone().or_else(|| user(spec.config.user)),
         exposed_ports: Some(spec.ports.iter().map(target).collect()),
         stop_timeout: i64::try_from(spec.stop_grace.0.div_ceil(1000)).ok(),
         host_config: Some(host_config(spec, mounts)),
@@ -33,7 +41,17 @@ pub(crate) fn container(workload: &Workload, node: Option<NodeId>, mounts: Vec<M
 fn host_config(spec: &Specification, mounts: Vec<Mount>) -> HostConfig {
     let limits = spec.resources.limits;
     let memory = limits.memory.and_then(|memory| i64::try_from(memory.0).ok());
+    let process = &spec.process;
+    let shows_system_paths =
+        spec.runtime == RuntimeKind::Docker && process.security_opt.iter().any(|option| option.starts_with(SYSTEM_PATHS));
     HostConfig {
+        init: process.init.then_some(true),
+        group_add: non_empty(process.group_add.clone()),
+        pid_mode: process.host_pid.then(|| "host".to_owned()),
+        pids_limit: process.pids_limit.map(i64::from),
+        security_opt: non_empty(process.security_opt.iter().filter_map(|option| security_option(option, spec.runtime))),
+        masked_paths: shows_system_paths.then(Vec::new),
+        readonly_paths: shows_system_paths.then(Vec::new),
         network_mode: Some(match spec.network {
             NetworkMode::Bridge => labels::network_name(&spec.namespace),
             NetworkMode::Host => "host".to_owned(),
@@ -48,6 +66,16 @@ fn host_config(spec: &Specification, mounts: Vec<Mount>) -> HostConfig {
         // Only ring restarts instances, never the engine.
         restart_policy: Some(RestartPolicy { name: Some(RestartPolicyNameEnum::NO), maximum_retry_count: None }),
         ..spec.container.as_deref().map(container_options).unwrap_or_default()
+    }
+}
+
+/// The spelling of an option that the engine accepts. None if it needs no entry.
+fn security_option(option: &str, runtime: RuntimeKind) -> Option<String> {
+    match option.split_once('=') {
+        Some((SYSTEM_PATHS, _)) => (runtime == RuntimeKind::Podman).then(|| "unmask=ALL".to_owned()),
+        Some(("no-new-privileges", "false")) if runtime == RuntimeKind::Podman => None,
+        Some((name @ "no-new-privileges", "true")) => Some(name.to_owned()),
+        _ => Some(option.to_owned()),
     }
 }
 
@@ -78,9 +106,9 @@ pub(crate) fn non_empty<T, C: FromIterator<T>>(items: impl IntoIterator<Item = T
     Some(items.collect())
 }
 
-/// Makes the container reachable under the deployment's name in the network of the namespace.
+/// Makes the container reachable under the deployment's name and aliases in the network of the namespace.
 fn networking(spec: &Specification) -> Option<NetworkingConfig> {
-    let alias = EndpointSettings { aliases: Some(vec![spec.name.to_string()]), ..EndpointSettings::default() };
+    let alias = EndpointSettings { aliases: Some(labels::aliases(spec)), ..EndpointSettings::default() };
     let endpoints = HashMap::from([(labels::network_name(&spec.namespace), alias)]);
     (spec.network == NetworkMode::Bridge).then_some(NetworkingConfig { endpoints_config: Some(endpoints) })
 }

@@ -11,10 +11,10 @@ use bollard::query_parameters::{RemoveContainerOptions, StopContainerOptions};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use ring_runtime::{
-    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, NativeHealth, Observed,
-    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest,
+    NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
 };
-use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, StartFailure};
+use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, StartFailure, Timestamp};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{FILES_TIMEOUT, error_message, status};
@@ -22,7 +22,7 @@ use crate::config::DockerConfig;
 use crate::containers::{Containers, absent};
 use crate::prepare::{fetch_image, prepare};
 use crate::start::Starts;
-use crate::state::observed;
+use crate::state::{observed, time};
 use crate::{
     anonymous, events, exec, folders, freeze, health, labels, logs, network, other_nodes, ports, process, stats, volumes,
 };
@@ -153,6 +153,24 @@ impl Runtime for DockerRuntime {
         Ok(found.map_or(Observed::Absent, |container| observed(&container, self.containers.observation_context())))
     }
 
+    async fn has_stopped_since(&self, finished_at: Timestamp) -> bool {
+        // The containers of Podman do not depend on its service.
+        if self.kind() != RuntimeKind::Docker {
+            return false;
+        }
+        let client = &self.containers.client;
+        // Docker accepts no new connection while it stops its containers, but it still answers on the open ones.
+        if client.connect().await.is_err() {
+            return true;
+        }
+        // Docker creates this network at each start, so its time also shows a restart that this run of the agent has not seen.
+        let bridge = client.request(|docker| async move { docker.inspect_network("bridge", None).await }).await;
+        match bridge.ok().and_then(|found| time(found.ok()?.created.as_deref())) {
+            Some(started_at) => started_at >= finished_at,
+            None => self.containers.outages.snapshot().cover(finished_at),
+        }
+    }
+
     async fn health(&self, instance: InstanceId) -> Result<Option<NativeHealth>, RuntimeError> {
         // Podman gets no health check from the driver, and a check of the image does not count.
         if self.kind() != RuntimeKind::Docker {
@@ -160,6 +178,11 @@ impl Runtime for DockerRuntime {
         }
         let found = self.containers.inspect(instance).await?;
         found.map(|container| health::native(&container)).ok_or_else(|| absent(instance))
+    }
+
+    async fn image_check(&self, instance: InstanceId) -> Result<Option<ImageCheck>, RuntimeError> {
+        let found = self.containers.inspect(instance).await?;
+        found.map(|container| health::image::of_container(&container)).ok_or_else(|| absent(instance))
     }
 
     async fn list(&self) -> Result<Vec<FoundInstance>, RuntimeError> {

@@ -46,7 +46,9 @@ pub(crate) async fn exec(
     mut request: ExecRequest,
 ) -> Result<ExecSession, RuntimeError> {
     let purpose = if request.is_probe { Purpose::Probe } else { Purpose::User };
-    if let (Purpose::Probe, Some(script)) = (purpose, request.command.last_mut()) {
+    if let (Purpose::Probe, [shell, option, script]) = (purpose, request.command.as_mut_slice())
+        && matches!((shell.as_str(), option.as_str()), ("sh" | "/bin/sh", "-c"))
+    {
         *script = probe_script(script);
     }
     let container = running(containers, instance).await?;

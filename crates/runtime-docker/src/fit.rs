@@ -1,6 +1,6 @@
-//! Adapts a container to the limits of its engine and to the user of its image.
+//! Adapts a container to the limits of its engine and to the settings of its image.
 
-use bollard::models::{ContainerCreateBody, HostConfig};
+use bollard::models::{ContainerCreateBody, HostConfig, ImageConfig};
 use ring_runtime::{RuntimeError, RuntimeErrorKind};
 use ring_types::{StartFailure, UserConfig};
 
@@ -15,7 +15,7 @@ const MIN_CPU: i64 = 10_000_000;
 /// Minimum memory limit of Docker, in bytes.
 const MIN_MEMORY: i64 = 6 << 20;
 
-/// Sets limits that the engine accepts, the log rotation, and the part of the user that only the image defines.
+/// Sets limits that the engine accepts, the log rotation, and the parts of user and command that only the image defines.
 pub(crate) async fn fit(
     containers: &Containers,
     user: UserConfig,
@@ -29,9 +29,18 @@ pub(crate) async fn fit(
     let host = body.host_config.get_or_insert_default();
     clamp(host, facts.processors);
     host.log_config = rotation::options(&containers.config, facts.log_driver.as_deref());
-    if user.id.is_some() != user.group.is_some() {
-        let image = body.image.as_deref().unwrap_or_default();
-        body.user = Some(merge_user(user, &user_of(containers, image).await?));
+    let image = body.image.as_deref().unwrap_or_default();
+    if body.user.is_none() && user.id.is_some() != user.group.is_some() {
+        body.user = Some(merge_user(user, &config_of(containers, image).await?.user.unwrap_or_default()));
+    }
+    // Podman ignores an empty entrypoint, so the command becomes the entrypoint.
+    if body.entrypoint.as_ref().is_some_and(Vec::is_empty) {
+        let command = match body.cmd.take() {
+            None => config_of(containers, image).await?.cmd.filter(|command| !command.is_empty()),
+            command => command,
+        };
+        let message = "`entrypoint` is empty, and the image has no command: set `command`";
+        body.entrypoint = Some(command.ok_or_else(|| RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Create), message))?);
     }
     Ok(body)
 }
@@ -45,13 +54,12 @@ fn clamp(host: &mut HostConfig, processors: Option<i64>) {
     host.memory_swap = host.memory_swap.map(|limit| limit.max(MIN_MEMORY));
 }
 
-/// The `USER` of an image: empty, `user` or `user:group`.
-async fn user_of(containers: &Containers, image: &str) -> Result<String, RuntimeError> {
+async fn config_of(containers: &Containers, image: &str) -> Result<ImageConfig, RuntimeError> {
     let response = containers.client.request(|docker| async move { docker.inspect_image(image).await }).await?;
     let found = response.map_err(|error| {
         containers.client.error(RuntimeErrorKind::Start(StartFailure::Create), &format!("cannot read image '{image}'"), &error)
     })?;
-    Ok(found.config.and_then(|config| config.user).unwrap_or_default())
+    Ok(found.config.unwrap_or_default())
 }
 
 /// Takes the missing part of the user from the image. An image without a user runs as root.

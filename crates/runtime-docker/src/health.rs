@@ -1,5 +1,6 @@
 //! Health checks that Docker runs by itself: their configuration and their results.
 
+pub(crate) mod image;
 mod timeouts;
 
 use bollard::models::{ContainerInspectResponse, Health, HealthConfig, HealthStatusEnum, HealthcheckResult};
@@ -19,9 +20,16 @@ const END_TIME: Span = Span::seconds(3);
 /// Beginning of the script of a probe: a command without effect. The timeout in milliseconds follows.
 const TIMEOUT_MARK: &str = ": ring-timeout-ms=";
 
-/// The health check of a container. None for Podman: its checks need systemd timers, which a host may not have. The agent runs
-/// the command instead.
+/// The health check of a container. A check of the agent replaces that of the image, so that the command does not run twice.
 pub(crate) fn config(spec: &Specification) -> Option<HealthConfig> {
+    let is_replaced = spec.health_checks.iter().any(|check| matches!(check.kind, Probe::Exec { .. } | Probe::Image));
+    let disabled = || HealthConfig { test: Some(vec!["NONE".to_owned()]), ..HealthConfig::default() };
+    native_config(spec).or_else(|| is_replaced.then(disabled))
+}
+
+/// The check that Docker runs. None for Podman: its checks need systemd timers, which a host may not have. The agent runs
+/// the command instead.
+fn native_config(spec: &Specification) -> Option<HealthConfig> {
     let (_, check) = spec.native_check().filter(|_| spec.runtime == RuntimeKind::Docker)?;
     let Probe::Command { command } = &check.kind else { return None };
     let script = format!("{TIMEOUT_MARK}{}; {}", check.timeout.0, exec::probe_script(command));

@@ -1,6 +1,8 @@
 //! Provides the image of an instance on the host: finds a local image or pulls one.
 
 mod answer;
+mod archive;
+mod load;
 mod pull;
 mod reference;
 mod store;
@@ -10,12 +12,13 @@ use std::time::Duration;
 
 use bollard::models::ImageInspect;
 use ring_runtime::registry::{self, ImageOrigin, Login};
-use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind, is_only_stored};
 use ring_types::{PullPolicy, StartFailure};
 
 use crate::client::{Client, status};
 use crate::config::Engine;
 use crate::pulls::Pulls;
+pub(crate) use load::load;
 use pull::fetch;
 pub(crate) use reference::registry_of;
 use reference::{is_digest, short_name, split};
@@ -34,6 +37,8 @@ pub(crate) struct ImageRequest {
     pub(crate) original_name: String,
     pub(crate) policy: PullPolicy,
     pub(crate) login: Option<Login>,
+    /// No other image may replace the digest of the deployment.
+    pub(crate) is_exact: bool,
 }
 
 impl ImageRequest {
@@ -59,6 +64,8 @@ pub(crate) struct LocalImage {
     origin: ImageOrigin,
     /// The engine finds the image by its name and digest.
     has_name: bool,
+    /// Id in the engine.
+    id: Option<String>,
 }
 
 impl LocalImage {
@@ -68,6 +75,11 @@ impl LocalImage {
         let (name, _) = named.split_once('@').unwrap_or((named, ""));
         let digest = self.digest.as_ref().filter(|_| self.has_name);
         digest.map_or_else(|| named.to_owned(), |digest| format!("{name}@{digest}"))
+    }
+
+    /// The id of an image without a registry. Only the id selects it exactly, because a build can move its tag at any time.
+    pub(crate) fn host_id(&self) -> Option<String> {
+        self.id.clone().filter(|_| !self.has_name)
     }
 
     /// The result of the preparation.
@@ -93,6 +105,7 @@ impl Images<'_> {
         let by_digest = request.is_by_digest();
         let local = match local {
             Some(exact) if by_digest => return Ok(exact),
+            None if request.is_exact => self.find_by_id(split(&request.image).1).await?,
             None if request.original_name != request.image => self.find_built(&request.original_name).await?,
             local => local,
         };
@@ -104,6 +117,17 @@ impl Images<'_> {
             (PullPolicy::Never, None) => Err(registry::missing_local_image(&request.image)),
             (PullPolicy::IfNotPresent | PullPolicy::Always, local) => self.pull(request, local).await,
         }
+    }
+
+    /// The id comes from the report of an agent and not from a user, so it may also select a stored image.
+    async fn find_by_id(self, id: &str) -> Result<Option<LocalImage>, RuntimeError> {
+        let found = self.inspect(id).await?;
+        Ok(found.map(|found| LocalImage {
+            digest: Some(id.to_owned()),
+            origin: ImageOrigin::Host,
+            has_name: false,
+            id: found.id,
+        }))
     }
 
     /// The local image with this name, if it was built on this host. A pulled image has another digest than the required one.
@@ -142,14 +166,19 @@ impl Images<'_> {
         if found.origin == ImageOrigin::Host {
             return Ok(found);
         }
-        Ok(LocalImage { digest: digest.or(found.digest), origin: ImageOrigin::Registry, has_name: true })
+        Ok(LocalImage { digest: digest.or(found.digest), origin: ImageOrigin::Registry, has_name: true, id: found.id })
     }
 
-    /// The local image with this name. None when the host has none.
+    /// The local image with this name. None when the host has none, or only as a stored image.
     pub(crate) async fn local_image(self, image: &str) -> Result<Option<LocalImage>, RuntimeError> {
+        let is_public = |found: &ImageInspect| !is_only_stored(found.repo_tags.iter().chain(&found.repo_digests).flatten());
+        Ok(self.inspect(image).await?.filter(is_public).map(|found| parse_image(self.engine, image, found)))
+    }
+
+    async fn inspect(self, image: &str) -> Result<Option<ImageInspect>, RuntimeError> {
         let client = self.client;
         match client.request(|docker| async move { docker.inspect_image(image).await }).await? {
-            Ok(found) => Ok(Some(parse_image(self.engine, image, found))),
+            Ok(found) => Ok(Some(found)),
             Err(error) if status(&error) == Some(404) => Ok(None),
             // The reference is invalid, so no registry can have the image.
             Err(error) if status(&error) == Some(400) => {
@@ -168,7 +197,7 @@ fn parse_image(engine: Engine, image: &str, found: ImageInspect) -> LocalImage {
     // A repository can have several digests for the image. All are correct, and the requested one is preferred.
     let digest = own.map(|(_, digest)| digest).max_by_key(|digest| *digest == tag);
     let Some(digest) = digest.filter(|_| registry_of(image) != "localhost") else {
-        return LocalImage { digest: found.id, origin: ImageOrigin::Host, has_name: false };
+        return LocalImage { digest: found.id.clone(), origin: ImageOrigin::Host, has_name: false, id: found.id };
     };
     let identity = found.identity.unwrap_or_default();
     let origin = if identity.pull.is_some_and(|pulled| !pulled.is_empty()) {
@@ -181,7 +210,12 @@ fn parse_image(engine: Engine, image: &str, found: ImageInspect) -> LocalImage {
     } else {
         ImageOrigin::Registry
     };
-    LocalImage { digest: Some(digest.to_owned()), origin, has_name: origin == ImageOrigin::Registry || is_digest(tag) }
+    LocalImage {
+        digest: Some(digest.to_owned()),
+        origin,
+        has_name: origin == ImageOrigin::Registry || is_digest(tag),
+        id: found.id,
+    }
 }
 
 #[cfg(test)]

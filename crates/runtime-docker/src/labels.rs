@@ -54,3 +54,8 @@ pub(crate) fn is_container_of(name: &str, spec: &Specification) -> bool {
 pub(crate) fn network_name(namespace: &Name) -> String {
     format!("ring_{namespace}")
 }
+
+/// The names of a container in the network of its namespace.
+pub(crate) fn aliases(spec: &Specification) -> Vec<String> {
+    std::iter::once(spec.name.to_string()).chain(spec.aliases.iter().map(ToString::to_string)).collect()
+}

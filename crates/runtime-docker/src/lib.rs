@@ -39,6 +39,7 @@ mod fit;
 mod folders;
 mod freeze;
 mod health;
+mod http;
 mod image;
 mod labels;
 mod logs;
@@ -57,6 +58,7 @@ mod sockets;
 mod start;
 mod state;
 mod stats;
+mod terminal_log;
 mod volumes;
 
 pub use config::{DockerConfig, Engine};

@@ -19,7 +19,7 @@ use ring_types::{InstanceId, Timestamp};
 use tokio::time::timeout;
 
 use crate::client::REQUEST_TIMEOUT;
-use crate::containers::{Containers, absent};
+use crate::containers::{Containers, absent, has_terminal};
 
 /// The requested output lines.
 pub(crate) async fn lines(
@@ -28,8 +28,9 @@ pub(crate) async fn lines(
     request: LogRequest,
 ) -> Result<BoxStream<'static, Result<LogLine, RuntimeError>>, RuntimeError> {
     // The cached id may belong to a deleted container. Its log would look like a failure of the engine, or like no output.
-    containers.inspect(instance).await?.ok_or_else(|| absent(instance))?;
-    let (request, surplus) = tail::tail_request(&containers, instance, request).await?;
+    let container = Box::new(containers.inspect(instance).await?.ok_or_else(|| absent(instance))?);
+    let is_terminal = has_terminal(&container);
+    let (request, surplus) = tail::tail_request(&containers, instance, &container, request).await?;
     let mut gap = surplus == 0 && truncation::is_truncated(&containers, instance, request.since).await;
     let lines = if request.follow {
         follow::follow(containers, instance, request).await?
@@ -37,7 +38,11 @@ pub(crate) async fn lines(
         existing_lines(containers, instance, request).await?
     };
     let mut skip = LineSkipper::new(surplus);
-    let selected = lines.map_ok(move |line| {
+    let selected = lines.map_ok(move |mut line| {
+        // A terminal adds a carriage return to each line break.
+        if is_terminal && !line.partial && line.line.ends_with(b"\r") {
+            line.line.truncate(line.line.len() - 1);
+        }
         let mut given = Vec::new();
         skip.push(line, |line| given.push(Ok(LogLine { gap: line.gap || std::mem::take(&mut gap), ..line })));
         stream::iter(given)

@@ -44,16 +44,23 @@ fn mount(config: &DockerConfig, workload: &Workload, volume: &MountSpec, files: 
         }
         VolumeKind::Config | VolumeKind::Secret => (MountType::BIND, Some(file(workload, volume, files)?), true),
     };
-    // Engines copy the image's content at the destination into a new volume. This must not happen on a file server.
-    let shared = volume.kind == VolumeKind::Volume && volume.driver == VolumeDriver::Nfs;
+    // Engines copy the image's content at the destination into a new volume. This must not happen on a file server, and
+    // an upload hides this content like a folder of the host.
+    let no_copy = volume.kind == VolumeKind::Volume && (volume.driver == VolumeDriver::Nfs || volume.upload.is_some());
     Ok(Mount {
         typ: Some(typ),
         source,
         target: Some(volume.destination.clone()),
         read_only: Some(read_only),
-        volume_options: shared.then(|| MountVolumeOptions { no_copy: Some(true), ..MountVolumeOptions::default() }),
+        volume_options: no_copy.then(|| MountVolumeOptions { no_copy: Some(true), ..MountVolumeOptions::default() }),
         ..Mount::default()
     })
+}
+
+/// The mount of a file that the driver adds.
+pub(crate) fn read_only_file(source: &Path, destination: String) -> Mount {
+    let source = Some(source.display().to_string());
+    Mount { typ: Some(MountType::BIND), source, target: Some(destination), read_only: Some(true), ..Mount::default() }
 }
 
 fn file(workload: &Workload, volume: &MountSpec, files: &[PathBuf]) -> Result<String, RuntimeError> {

@@ -5,7 +5,6 @@
 //! starts. It is then created again.
 
 pub(crate) mod cluster;
-mod libpod;
 pub(crate) mod transition;
 
 use std::collections::HashMap;

@@ -3,8 +3,8 @@
 use bollard::errors::Error;
 use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::CreateContainerOptions;
-use ring_runtime::registry::login;
-use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::registry::{explain_missing_image, login};
+use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind, Workload, file_mode};
 use ring_types::StartFailure;
 use tokio::join;
 
@@ -13,16 +13,30 @@ use crate::config::Engine;
 use crate::containers::Containers;
 use crate::create;
 use crate::fit::fit;
-use crate::image::{self, ImageRequest, Images};
-use crate::{devices, labels, mounts, network, other_nodes};
+use crate::image::{self, ImageRequest, Images, LocalImage};
+use crate::{devices, health, labels, mounts, network, other_nodes};
 
 /// Label with the registry digest of the container's image.
 const DIGEST: &str = "ring_image_digest";
+/// Label with the digest or id of an image that is not known to be in a registry.
+const HOST_DIGEST: &str = "ring_image_id";
+
+/// An image that the engine has.
+struct ProvidedImage {
+    /// The reference for creating a container.
+    reference: String,
+    prepared: Prepared,
+    may_be_fetched: bool,
+}
 
 /// Creates the container of a workload, unless it exists.
 pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Result<Prepared, RuntimeError> {
     let (config, spec) = (&containers.config, &*workload.spec);
-    let mounts = mounts::mounts(config, workload, &files(containers, workload)?)?;
+    let resolver = network::cluster::resolver_file(config.engine, workload);
+    let files: Vec<_> = workload.files.iter().chain(&resolver).cloned().collect();
+    let paths = file_paths(containers, workload, files.len())?;
+    let mut mounts = mounts::mounts(config, workload, &paths)?;
+    mounts.extend(resolver.zip(paths.last()).map(|(file, path)| mounts::read_only_file(path, file.destination)));
     let client = &containers.client;
     // These requests change nothing, so they run concurrently.
     let (image, images) = (workload.image(), Images { client, pulls: &containers.pulls, engine: config.engine });
@@ -35,12 +49,9 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
         mounts::missing_local_path(workload, &host(containers)).map_or(Ok(()), |message| Err(path_error(message)))?;
     }
     devices::check_engine(containers, workload).await?;
-    let wanted = image_request(containers, workload).await?;
-    let local_image = local_image?;
+    let image = provide_image(containers, workload, local_image?).await?;
     // An unused network may be removed during a long pull, so it is checked again.
-    let fetches = wanted.needs_pull(local_image.as_ref());
-    let image = images.ensure(wanted, local_image).await?;
-    if (!network_exists? || fetches)
+    if (!network_exists? || image.may_be_fetched)
         && let Some(name) = network::name_for(workload)
     {
         let _lock = containers.networks.lock().await;
@@ -48,15 +59,17 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     }
     other_nodes::check_writers(containers, workload, &mounts).await?;
     mounts::ensure_volumes(client, config, workload).await?;
-    containers.files.write(workload.instance, &workload.files).await?;
-    let prepared = image.prepared();
+    containers.files.write(workload.instance, &files, |file| file_mode(spec, &file.destination)).await?;
+    let prepared = image.prepared;
     let mut body = create::container(workload, config.node, mounts);
     network::cluster::attach(&mut body, workload);
     devices::attach(body.host_config.get_or_insert_default(), workload, containers).await?;
-    if let Some(digest) = prepared.image_digest.clone().filter(|_| prepared.from_registry) {
-        body.labels.get_or_insert_default().insert(DIGEST.to_owned(), digest);
+    if let Some(digest) = prepared.image_digest.clone() {
+        let label = if prepared.from_registry { DIGEST } else { HOST_DIGEST };
+        body.labels.get_or_insert_default().insert(label.to_owned(), digest);
     }
-    body.image = Some(image.reference(&spec.image));
+    body.image = Some(image.reference);
+    health::image::attach(containers, spec, &mut body).await?;
     let created = create_container(containers, workload, body).await;
     if matches!(&created, Err(error) if !error.retryable()) {
         containers.files.remove(workload.instance).await?;
@@ -67,7 +80,26 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
 pub(crate) async fn fetch_image(containers: &Containers, workload: &Workload) -> Result<Prepared, RuntimeError> {
     let images = Images { client: &containers.client, pulls: &containers.pulls, engine: containers.config.engine };
     let local_image = images.local_image(&workload.image()).await?;
-    Ok(images.ensure(image_request(containers, workload).await?, local_image).await?.prepared())
+    Ok(provide_image(containers, workload, local_image).await?.prepared)
+}
+
+async fn provide_image(
+    containers: &Containers,
+    workload: &Workload,
+    local: Option<LocalImage>,
+) -> Result<ProvidedImage, RuntimeError> {
+    if let Some(source) = workload.image_source()? {
+        let reference = workload.image().into_owned();
+        image::load(containers, source, &reference).await?;
+        return Ok(ProvidedImage { reference, prepared: source.prepared(), may_be_fetched: true });
+    }
+    let images = Images { client: &containers.client, pulls: &containers.pulls, engine: containers.config.engine };
+    let request = image_request(containers, workload).await?;
+    let (may_be_fetched, is_missing) = (request.needs_pull(local.as_ref()), local.is_none());
+    let explain = |error| if is_missing { explain_missing_image(workload, error) } else { error };
+    let image = images.ensure(request, local).await.map_err(explain)?;
+    let reference = image.host_id().filter(|_| workload.exact_image).unwrap_or_else(|| image.reference(&workload.spec.image));
+    Ok(ProvidedImage { reference, prepared: image.prepared(), may_be_fetched })
 }
 
 async fn image_request(containers: &Containers, workload: &Workload) -> Result<ImageRequest, RuntimeError> {
@@ -75,15 +107,21 @@ async fn image_request(containers: &Containers, workload: &Workload) -> Result<I
     let registry = image::registry_of(&spec.image);
     let login = login(workload, registry, config.engine.client(), config.logins.as_deref()).await?;
     let policy = spec.config.image_pull_policy;
-    Ok(ImageRequest { image: workload.image().into_owned(), original_name: spec.image.clone(), policy, login })
+    Ok(ImageRequest {
+        image: workload.image().into_owned(),
+        original_name: spec.image.clone(),
+        policy,
+        login,
+        is_exact: workload.pinned_id().is_some(),
+    })
 }
 
 /// The result of an earlier preparation, from an existing container.
 fn earlier_result(container: ContainerInspectResponse) -> Prepared {
-    let labels = container.config.and_then(|config| config.labels);
-    let digest = labels.and_then(|mut labels| labels.remove(DIGEST));
+    let mut labels = container.config.and_then(|config| config.labels).unwrap_or_default();
+    let digest = labels.remove(DIGEST);
     let from_registry = digest.is_some();
-    Prepared { image_digest: digest.or(container.image), from_registry }
+    Prepared { image_digest: digest.or_else(|| labels.remove(HOST_DIGEST)).or(container.image), from_registry }
 }
 
 /// Whether the network of the workload exists.
@@ -95,12 +133,12 @@ async fn has_network(containers: &Containers, workload: &Workload) -> Result<boo
 }
 
 /// Paths of the mounted files. A remote engine cannot see files of this host.
-fn files(containers: &Containers, workload: &Workload) -> Result<Vec<std::path::PathBuf>, RuntimeError> {
-    if !workload.files.is_empty() && !containers.is_local() {
+fn file_paths(containers: &Containers, workload: &Workload, count: usize) -> Result<Vec<std::path::PathBuf>, RuntimeError> {
+    if count > 0 && !containers.is_local() {
         let message = "configs and secrets can be mounted only when the engine runs on the same host as the agent";
         return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message));
     }
-    containers.files.paths(workload.instance, workload.files.len())
+    containers.files.paths(workload.instance, count)
 }
 
 async fn create_container(

@@ -34,9 +34,14 @@ impl SecretFiles {
         Ok((0..count).map(|number| dir.join(number.to_string())).collect())
     }
 
-    pub(crate) async fn write(&self, instance: InstanceId, files: &[MountedFile]) -> Result<(), RuntimeError> {
+    pub(crate) async fn write(
+        &self,
+        instance: InstanceId,
+        files: &[MountedFile],
+        mode: impl Fn(&MountedFile) -> u32,
+    ) -> Result<(), RuntimeError> {
         let Some(dir) = self.dir(instance).filter(|_| !files.is_empty()) else { return Ok(()) };
-        let contents: Vec<_> = files.iter().map(|file| file.content.clone()).collect();
+        let contents: Vec<_> = files.iter().map(|file| (file.content.clone(), mode(file))).collect();
         let written = spawn_blocking(move || write(&dir, &contents)).await.unwrap_or_else(|error| Err(io::Error::other(error)));
         written.map_err(|error| failed(&error.to_string()))
     }
@@ -63,13 +68,13 @@ fn failed(message: &str) -> RuntimeError {
     RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), format!("cannot mount configs and secrets: {message}"))
 }
 
-/// Only the owner can open the directory. The files are readable for every user, because a container can run as any user.
-fn write(dir: &Path, contents: &[impl AsRef<[u8]>]) -> io::Result<()> {
+/// Only the owner can open the directory. Each file has its content and its permission bits.
+fn write(dir: &Path, contents: &[(impl AsRef<[u8]>, u32)]) -> io::Result<()> {
     DirBuilder::new().mode(0o700).recursive(true).create(dir)?;
-    for (number, content) in contents.iter().enumerate() {
+    for (number, (content, mode)) in contents.iter().enumerate() {
         let path = dir.join(number.to_string());
         OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?.write_all(content.as_ref())?;
-        fs::set_permissions(&path, Permissions::from_mode(0o444))?;
+        fs::set_permissions(&path, Permissions::from_mode(*mode))?;
     }
     Ok(())
 }
@@ -85,8 +90,8 @@ mod tests {
         let instance: InstanceId = "01890000-0000-7000-8000-0000deadbeef".parse().unwrap();
         let file =
             |content: &'static str| MountedFile { destination: "/etc/app".to_owned(), content: content.into(), secret: true };
-        files.write(instance, &[file("one"), file("two")]).await.unwrap();
-        files.write(instance, &[file("1"), file("2")]).await.unwrap();
+        files.write(instance, &[file("one"), file("two")], |_| 0o755).await.unwrap();
+        files.write(instance, &[file("1"), file("2")], |_| 0o444).await.unwrap();
         let paths = files.paths(instance, 2).unwrap();
         assert_eq!(fs::read_to_string(&paths[1]).unwrap(), "2");
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;

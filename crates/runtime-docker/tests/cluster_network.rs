@@ -1,6 +1,7 @@
 //! Tests of containers in the cluster network, with real engines.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, UdpSocket};
+use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -75,4 +76,42 @@ async fn docker_restores_replaces_and_removes_subnets() {
 async fn podman_replaces_and_removes_subnets() {
     let Some(daemon) = Daemon::podman() else { return };
     check(&daemon, &daemon.runtime(), member("early", 34)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_name_server_of_ring_has_priority_over_a_host_name_in_docker() {
+    let Some(daemon) = Daemon::get() else { return };
+    let Some(pid) = daemon.pid() else { return };
+    let gateway = Ipv4Addr::new(10, 160, 0, 65);
+    let (runtime, mut server, mut client) = (daemon.runtime(), member("names", 66), member("names", 67));
+    Arc::make_mut(&mut server.spec).process.hostname = Some("db".to_owned());
+    Arc::make_mut(&mut client.spec).stable_name = true;
+    client.network.as_mut().unwrap().dns = gateway;
+    launch(&runtime, &server).await;
+    serve_names(&pid, gateway, Ipv4Addr::new(10, 160, 0, 67));
+    launch(&runtime, &client).await;
+    let answer = run(&runtime, client.instance, &["busybox", "ping", "-4", "-c1", "db"]).await;
+    for instance in [server.instance, client.instance] {
+        runtime.stop(instance, Span(0)).await.unwrap();
+        runtime.remove(instance).await.unwrap();
+    }
+    assert!(answer.0.contains("db (10.160.0.67)"), "{answer:?}");
+}
+
+/// Answers each query with `answer`, in the network namespace of a daemon.
+fn serve_names(pid: &str, address: Ipv4Addr, answer: Ipv4Addr) {
+    let namespace = std::fs::File::open(format!("/proc/{pid}/ns/net")).unwrap();
+    let binding = std::thread::spawn(move || {
+        rustix::thread::move_into_link_name_space(namespace.as_fd(), None).unwrap();
+        UdpSocket::bind((address, 53)).unwrap()
+    });
+    let (socket, mut query) = (binding.join().unwrap(), [0; 512]);
+    std::thread::spawn(move || {
+        while let Ok((length, client)) = socket.recv_from(&mut query) {
+            // The flags of a response, and one address record for the name of the question.
+            (query[2], query[3], query[7]) = (0x81, 0x80, 1);
+            let record = [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4];
+            socket.send_to(&[&query[..length], &record, &answer.octets()].concat(), client).unwrap();
+        }
+    });
 }

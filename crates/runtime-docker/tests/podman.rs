@@ -39,6 +39,7 @@ async fn the_driver_and_a_real_podman() {
         ("environment", suite::environment(driver, make).boxed_local()),
         ("hints and list", suite::hints_and_list(driver, make).boxed_local()),
         ("removing", suite::removing(driver, make).boxed_local()),
+        ("process options", suite::options::check(driver, make).boxed_local()),
         ("exec", exec::check(driver, make).boxed_local()),
         ("stats", stats::check(driver, make).boxed_local()),
         ("a limit", stats::memory_limit(driver, make).boxed_local()),

@@ -1,26 +1,32 @@
-//! One lock for each instance.
+//! One lock for each instance or other key.
 
 use std::collections::HashMap;
 use std::fmt;
+use std::hash::Hash;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ring_types::InstanceId;
 
-/// Locks that serialize the preparation, start and removal of an instance.
-#[derive(Default)]
-pub struct Locks(Mutex<HashMap<InstanceId, Arc<tokio::sync::Mutex<()>>>>);
+/// Locks that serialize the operations on one object.
+pub struct Locks<Key = InstanceId>(Mutex<HashMap<Key, Arc<tokio::sync::Mutex<()>>>>);
 
-impl Locks {
-    /// The lock of an instance.
-    pub fn get(&self, instance: InstanceId) -> Arc<tokio::sync::Mutex<()>> {
-        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // Drops unused locks.
-        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
-        Arc::clone(locks.entry(instance).or_default())
+impl<Key> Default for Locks<Key> {
+    fn default() -> Self {
+        Self(Mutex::default())
     }
 }
 
-impl fmt::Debug for Locks {
+impl<Key: Eq + Hash> Locks<Key> {
+    /// The lock of a key.
+    pub fn get(&self, key: Key) -> Arc<tokio::sync::Mutex<()>> {
+        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        // Drops unused locks.
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(locks.entry(key).or_default())
+    }
+}
+
+impl<Key> fmt::Debug for Locks<Key> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Locks").finish_non_exhaustive()
     }

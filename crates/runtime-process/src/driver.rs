@@ -121,7 +121,7 @@ impl Runtime for ProcessRuntime {
         let mounts = mounts::plan(workload, &dir, &self.shared.config.volumes())?;
         workload.check_volume_dirs(&self.shared.config.volumes())?;
         self.shared.config.storage().check(workload)?;
-        let record = prepare::record(workload, mounts);
+        let record = prepare::record(workload, mounts)?;
         if !self.shared.cgroups.enforces(record.limits) {
             tracing::warn!(instance = %workload.instance, "limits are not enforced: {}", self.shared.cgroups.describe());
         }

@@ -32,6 +32,7 @@ mod shim;
 mod start;
 mod stats;
 mod stop;
+mod user;
 mod watch;
 
 pub use driver::{ProcessConfig, ProcessRuntime};

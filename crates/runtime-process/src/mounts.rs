@@ -10,7 +10,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Component, Path, PathBuf};
 
-use ring_runtime::{AnonymousVolumes, RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{AnonymousVolumes, DEFAULT_FILE_MODE, RuntimeError, RuntimeErrorKind, Workload};
 use ring_runtime_host::storage::Storage;
 use ring_types::{InstanceId, MountSpec, Name, Permission, StartFailure, VolumeDriver, VolumeKind};
 use rustix::fs::{StatVfsMountFlags, statvfs};
@@ -181,19 +181,20 @@ pub(crate) fn join(process: ProcessId) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes the files to a tmpfs of this namespace. Every user can read them, because the instance can run as any user.
+/// Writes the files to a tmpfs of this namespace.
 fn write_files(order: &StartOrder, dir: &InstanceDir) -> io::Result<PathBuf> {
     let files = dir.files();
     if order.files.is_empty() {
         return Ok(files);
     }
     crate::prepare::make_dir(&files, 0o700)?;
-    let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
+    let flags = MountFlags::NOSUID | MountFlags::NODEV;
     mount("ring-files", &files, "tmpfs", flags, Some(c"mode=0700"))?;
     for (number, content) in order.files.iter().enumerate() {
         let path = files.join(number.to_string());
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?.write_all(&content.0)?;
-        fs::set_permissions(&path, Permissions::from_mode(0o444))?;
+        let mode = order.record.file_modes.get(number).copied().unwrap_or(DEFAULT_FILE_MODE);
+        fs::set_permissions(&path, Permissions::from_mode(mode))?;
     }
     Ok(files)
 }

@@ -16,6 +16,13 @@ pub(crate) struct Record {
     pub(crate) command: Vec<String>,
     pub(crate) user: Option<u32>,
     pub(crate) group: Option<u32>,
+    /// None selects the directory `work` of the instance.
+    pub(crate) working_dir: Option<PathBuf>,
+    /// None selects SIGTERM.
+    pub(crate) stop_signal: Option<i32>,
+    /// Permission bits, in the order of the workload's files.
+    #[serde(default)]
+    pub(crate) file_modes: Vec<u32>,
     pub(crate) limits: Limits,
     /// Mounts of the instance.
     #[serde(default)]

@@ -79,7 +79,7 @@ async fn supervise(dir: &InstanceDir, order: StartOrder) -> io::Result<()> {
     let _ignored = ignore_signals()?;
     let mut children = signal(SignalKind::child())?;
     let mut logs = LogWriter::open(&dir.logs())?;
-    std::env::set_current_dir(dir.work())?;
+    execute::enter_working_dir(&order.record, &dir.work())?;
     let cgroup = make_cgroup(dir, &order, &mut logs)?;
     if !record::write_new(&dir.starting(), &this_supervisor()?)? {
         answer(&ShimAnswer::Already);

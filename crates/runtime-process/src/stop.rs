@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::driver::Shared;
 use crate::layout::InstanceDir;
 use crate::observe::{State, observe};
-use crate::record::{self, Started, Starting};
+use crate::record::{self, Record, Started, Starting};
 use ring_runtime_host::proc;
 
 /// Time limit for killed processes. Only a process that hangs in the kernel takes longer.
@@ -22,11 +22,15 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Shared {
-    /// Sends SIGTERM, waits for the grace period, and then sends SIGKILL.
+    /// Sends the stop signal, waits for the grace period, and then sends SIGKILL.
     pub(crate) async fn stop(self: &Arc<Self>, instance: InstanceId, grace: Span) -> Result<(), RuntimeError> {
         // Wait for a running start, because no process would receive the signal. A start takes milliseconds.
         self.wait_started(instance).await?;
-        if !self.signal(instance, Signal::TERM).await? || self.wait_stopped(instance, grace.duration()).await? {
+        let path = self.dir(instance).record();
+        // An unreadable record must not prevent the stop.
+        let record = self.blocking(move |_| record::read::<Record>(&path)).await.ok().flatten();
+        let first = record.and_then(|record| Signal::from_named_raw(record.stop_signal?)).unwrap_or(Signal::TERM);
+        if !self.signal(instance, first).await? || self.wait_stopped(instance, grace.duration()).await? {
             return Ok(());
         }
         if !self.signal(instance, Signal::KILL).await? || self.wait_stopped(instance, KILL_TIMEOUT).await? {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::{
-    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, Observed, Prepared,
-    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest, Observed,
+    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -22,6 +22,7 @@ use crate::host::probe::HostProbe;
 use crate::image::rootfs::RootfsProvider;
 use crate::image::{Images, initramfs};
 use crate::instance::observe::InstanceState;
+use crate::instance::record::{self, BootSource, InstanceRecord};
 use crate::instance::{Instances, not_found};
 use crate::lifecycle::adopt::Adopter;
 use crate::lifecycle::devices::DeviceManager;
@@ -255,6 +256,15 @@ impl Runtime for VmRuntime {
 
     async fn exec(&self, instance: InstanceId, request: ExecRequest) -> Result<ExecSession, RuntimeError> {
         exec_and_stats::exec(instance, self.adopter.running(instance).await?, request).await
+    }
+
+    async fn image_check(&self, instance: InstanceId) -> Result<Option<ImageCheck>, RuntimeError> {
+        let path = self.instances.dir(instance).record();
+        let record = blocking(move || record::read::<InstanceRecord>(&path)).await?.ok_or_else(|| not_found(instance))?;
+        Ok(match record.boot {
+            BootSource::Image(image) => image.check.map(|check| *check),
+            BootSource::Disk(_) => None,
+        })
     }
 
     async fn stats(&self, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {

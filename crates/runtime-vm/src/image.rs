@@ -12,6 +12,7 @@ mod init;
 mod layer;
 mod registry;
 pub(crate) mod rootfs;
+mod stored;
 mod token;
 mod unpack;
 
@@ -26,9 +27,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use oci_client::Reference;
-use ring_runtime::registry::{HostClient, ImageOrigin, PullError, login, missing_local_image};
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, by_digest};
-use ring_types::{PullPolicy, StartFailure};
+use ring_runtime::registry::{HostClient, ImageOrigin, PullError, explain_missing_image, login, missing_local_image};
+use ring_runtime::{ImageCheck, ImageSource, RuntimeError, RuntimeErrorKind, Workload, by_digest};
+use ring_types::{Probe, PullPolicy, StartFailure};
 use tempfile::TempDir;
 use tokio::sync::Semaphore;
 
@@ -141,6 +142,26 @@ impl Images {
         Ok(local_image.describe(root))
     }
 
+    /// The cache gets no name for a stored image, because any namespace could use this name.
+    async fn load_stored(&self, image: &str, source: &ImageSource) -> Result<RootImage, RuntimeError> {
+        let digest = source.contents.digest.clone();
+        let _claim = self.cache.lock_image(&digest).await;
+        let cached = match self.cache.find(&digest, &digest) {
+            Some(root) if root.check.is_some() => return Ok(RootImage { from_registry: true, ..root }),
+            cached => cached,
+        };
+        let config = ImageConfig::parse(&stored::fetch_config(source).await?)
+            .map_err(|error| refuse(StartFailure::ImagePull, format!("stored image '{image}': {error}")))?;
+        let disk = if let Some(root) = cached {
+            root.disk
+        } else {
+            let work_dir = self.create_work_dir(image)?;
+            let layers = stored::fetch_layers(source, work_dir.path(), |error| self.file_system_error(image, &error)).await?;
+            self.build(image, &config, &digest, layers, work_dir).await?.disk
+        };
+        Ok(RootImage { disk, digest, from_registry: true, ..root_image(&config) })
+    }
+
     async fn pull(&self, image: &str, remote: &RemoteImage, limit: Duration) -> Result<RootImage, PullError> {
         let own = |error| PullError { error, by_registry: true };
         let described = remote.fetch_manifest(limit).await?;
@@ -208,11 +229,32 @@ impl Images {
         cached.ok_or_else(|| failed(&io::Error::other("the file system was deleted during its creation")))
     }
 
-    /// Asks the source of a cached image for its volumes. None if no source answers: the image must still run without them.
-    async fn fetch_volumes(&self, workload: &Workload, root: &RootImage) -> Option<Vec<String>> {
+    /// Adds the settings that earlier releases did not cache. The image can run without its volumes, but not without a health check
+    /// that the deployment selects.
+    async fn complete(&self, workload: &Workload, mut root: RootImage) -> Result<RootImage, RuntimeError> {
+        let image = &workload.spec.image;
+        let needs_check = root.check.is_none() && workload.spec.health_checks.iter().any(|check| check.kind == Probe::Image);
+        if root.volumes.is_some() && !needs_check {
+            return Ok(root);
+        }
+        if let Some((volumes, check)) = self.fetch_settings(workload, &root).await {
+            (root.volumes, root.check) = (Some(volumes), Some(Box::new(check)));
+            if let Err(error) = self.cache.update(&root) {
+                tracing::warn!(image, %error, "cannot save the settings of an image");
+            }
+        } else if needs_check {
+            let message = format!("image '{image}': its health check is not cached, and neither engine nor registry provides it");
+            return Err(refuse(StartFailure::ImagePull, message));
+        }
+        Ok(root)
+    }
+
+    /// Asks the source of a cached image for its volumes and its health check. None if no source answers.
+    async fn fetch_settings(&self, workload: &Workload, root: &RootImage) -> Option<(Vec<String>, ImageCheck)> {
         let image = workload.image();
-        if let Some(local) = self.engine.find(&image).await.filter(|local| local.digest == root.digest) {
-            return Some(local.volumes);
+        let name = if root.from_registry { &*image } else { &root.digest };
+        if let Some(local) = self.engine.find(name).await.filter(|local| local.digest == root.digest) {
+            return Some((local.volumes, local.check));
         }
         if !root.from_registry || workload.spec.config.image_pull_policy == PullPolicy::Never {
             return None;
@@ -222,7 +264,7 @@ impl Images {
         let login = login(workload, reference.registry(), HostClient::Docker, self.config.logins.as_deref()).await.ok()?;
         let remote = RemoteImage::new(&image, reference, login, &self.config.plain_http).ok()?;
         let manifest = remote.fetch_manifest(SHORT_REGISTRY_TIMEOUT).await.ok()?;
-        ImageConfig::parse(&manifest.config).ok().map(|config| config.run.volumes())
+        ImageConfig::parse(&manifest.config).ok().map(|config| (config.run.volumes(), config.run.check()))
     }
 
     fn file_system_error(&self, image: &str, error: &io::Error) -> RuntimeError {
@@ -230,7 +272,8 @@ impl Images {
         refuse(StartFailure::FileSystem, format!("image '{image}': cannot create its root file system in {dir}: {error}"))
     }
 
-    async fn pull_always(&self, image: &str, remote: &RemoteImage, known: bool) -> Result<RootImage, RuntimeError> {
+    async fn pull_always(&self, workload: &Workload, remote: &RemoteImage, known: bool) -> Result<RootImage, RuntimeError> {
+        let image = &*workload.image();
         let local = self.find_local(image).await;
         let timeout = if local.is_some() { SHORT_REGISTRY_TIMEOUT } else { REGISTRY_TIMEOUT };
         let refused = match self.pull(image, remote, timeout).await {
@@ -243,7 +286,7 @@ impl Images {
                 self.load_local(image, local).await
             }
             Some(_) => Err(refused.with_local_image_advice()),
-            None => Err(refused.error),
+            None => Err(explain_missing_image(workload, refused.error)),
         }
     }
 }
@@ -265,6 +308,9 @@ impl RootfsProvider for Images {
     async fn ensure(&self, workload: &Workload) -> Result<RootImage, RuntimeError> {
         let image = &*workload.image();
         self.cache.open().await.map_err(|error| self.file_system_error(image, &error))?;
+        if let Some(source) = workload.image_source()? {
+            return self.load_stored(&workload.spec.image, source).await;
+        }
         let reference: Reference = image
             .parse()
             .map_err(|error| refuse(StartFailure::ImageNotFound, format!("image '{image}': invalid image name: {error}")))?;
@@ -272,23 +318,23 @@ impl RootfsProvider for Images {
         let login = login(workload, reference.registry(), HostClient::Docker, file).await?;
         let known = login.is_some();
         let remote = || RemoteImage::new(image, reference, login, &self.config.plain_http);
-        let mut root = match workload.spec.config.image_pull_policy {
-            PullPolicy::Always if workload.image_digest.is_none() => self.pull_always(image, &remote()?, known).await,
-            policy => match (self.find_local(image).await, policy) {
-                (Some(local), _) => self.load_local(image, local).await,
-                (None, PullPolicy::Never) => Err(missing_local_image(image)),
-                (None, _) => self.pull(image, &remote()?, REGISTRY_TIMEOUT).await.map_err(|refused| refused.error),
-            },
-        }?;
-        if root.volumes.is_none()
-            && let Some(volumes) = self.fetch_volumes(workload, &root).await
-        {
-            root.volumes = Some(volumes);
-            if let Err(error) = self.cache.update(&root) {
-                tracing::warn!(image, %error, "cannot save the volumes of an image");
+        let local = match workload.spec.config.image_pull_policy {
+            PullPolicy::Always if workload.image_digest.is_none() => {
+                let root = self.pull_always(workload, &remote()?, known).await?;
+                return self.complete(workload, root).await;
             }
-        }
-        Ok(root)
+            _ => match (self.find_local(image).await, workload.pinned_id()) {
+                (None, Some(id)) => self.find_local(id).await,
+                (local, _) => local,
+            },
+        };
+        let missing = |error| explain_missing_image(workload, error);
+        let root = match (local, workload.spec.config.image_pull_policy) {
+            (Some(local), _) => self.load_local(image, local).await?,
+            (None, PullPolicy::Never) => return Err(missing(missing_local_image(image))),
+            (None, _) => self.pull(image, &remote()?, REGISTRY_TIMEOUT).await.map_err(|refused| missing(refused.error))?,
+        };
+        self.complete(workload, root).await
     }
 }
 
@@ -341,5 +387,6 @@ fn root_image(config: &ImageConfig) -> RootImage {
         working_dir: some(run.working_dir),
         stop_signal: some(run.stop_signal),
         volumes: Some(config.run.volumes()),
+        check: Some(Box::new(config.run.check())),
     }
 }

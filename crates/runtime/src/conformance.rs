@@ -4,6 +4,7 @@
 //! [`mounts::check`] also needs a directory on the host.
 
 pub mod exec;
+pub mod images;
 pub mod mounts;
 pub mod options;
 pub mod stats;

@@ -17,7 +17,7 @@ pub(super) fn apply(files: &[SecretFile]) -> Result<(), String> {
     }
     let mut named = Ok(());
     let all = with_hidden_dir(|hidden_dir| {
-        let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
+        let flags = MountFlags::NOSUID | MountFlags::NODEV;
         mount("ring-files", hidden_dir, "tmpfs", flags, Some(c"mode=0700"))?;
         named = files.iter().enumerate().try_for_each(|(number, file)| {
             let at = check_destination(&file.destination)?;

@@ -159,7 +159,8 @@ mod tests {
         let host = Some(socket.display().to_string());
         let client = Arc::new(Client::new(DockerConfig { host, ..DockerConfig::default() }));
         let image = "registry.example/app:1".to_owned();
-        let wanted = ImageRequest { original_name: image.clone(), image, policy: PullPolicy::Always, login: None };
+        let wanted =
+            ImageRequest { is_exact: false, original_name: image.clone(), image, policy: PullPolicy::Always, login: None };
         let digest = fetch(&client, &Pulls::default(), wanted, PROGRESS_TIMEOUT).await.map_err(|refused| refused.error).unwrap();
         assert_eq!(digest.as_deref(), Some("sha256:aa"));
     }

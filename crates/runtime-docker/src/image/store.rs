@@ -69,7 +69,7 @@ impl ImageStore for Containers {
 }
 
 impl Containers {
-    async fn inspect_image(&self, reference: &str) -> Result<Option<ImageInspect>, RuntimeError> {
+    pub(super) async fn inspect_image(&self, reference: &str) -> Result<Option<ImageInspect>, RuntimeError> {
         match self.client.request(|docker| async move { docker.inspect_image(reference).await }).await? {
             Ok(found) => Ok(Some(found)),
             Err(error) if status(&error) == Some(404) => Ok(None),

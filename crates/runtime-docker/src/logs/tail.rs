@@ -3,12 +3,14 @@
 
 use std::sync::Arc;
 
+use bollard::models::ContainerInspectResponse;
 use futures::StreamExt;
 use ring_runtime::{LineCounter, LogRequest, RuntimeError};
 use ring_types::InstanceId;
 
 use super::existing_lines;
-use crate::containers::Containers;
+use crate::config::Engine;
+use crate::containers::{Containers, has_terminal};
 
 /// Above this number, the driver counts the lines itself, because Podman reserves memory for the requested number.
 pub(super) const MAX_LINES: u64 = 1_000_000;
@@ -19,10 +21,13 @@ const GROWTH: u64 = 8;
 pub(super) async fn tail_request(
     containers: &Arc<Containers>,
     instance: InstanceId,
+    container: &ContainerInspectResponse,
     request: LogRequest,
 ) -> Result<(LogRequest, u64), RuntimeError> {
     let Some(requested) = request.tail.filter(|requested| *requested > 0) else { return Ok((request, 0)) };
-    let mut fetch_count = requested.saturating_add(1);
+    // Podman joins the parts of a line to the line before when it counts, and a terminal often splits lines.
+    let needs_all = containers.config.engine == Engine::Podman && has_terminal(container);
+    let mut fetch_count = if needs_all { u64::MAX } else { requested.saturating_add(1) };
     loop {
         let request = LogRequest { tail: Some(fetch_count), ..request };
         let mut output = existing_lines(Arc::clone(containers), instance, LogRequest { follow: false, ..request }).await?;

@@ -2,21 +2,24 @@
 
 use std::collections::HashMap;
 use std::net::Ipv4Addr;
+use std::path::Path;
 
 use bollard::errors::Error;
 use bollard::models::{
     ContainerCreateBody, ContainerInspectResponse, ContainerSummaryStateEnum, EndpointIpamConfig, EndpointSettings, Ipam,
     IpamConfig, NetworkCreateRequest, NetworkDisconnectRequest, NetworkingConfig,
 };
-use ring_runtime::{RuntimeError, Workload};
+use hyper::Method;
+use ring_runtime::{MountedFile, RuntimeError, Workload};
 use ring_types::network::{INTERFACE, Ipv4Net, gateway_of, subnet_of};
-use ring_types::{Name, RuntimeKind};
+use ring_types::{Name, NetworkMode, RuntimeKind};
 use serde_json::json;
 
-use super::{LABEL, bridge, failed, libpod, list, name_for};
+use super::{LABEL, bridge, failed, list, name_for};
 use crate::client::status;
 use crate::config::Engine;
 use crate::containers::Containers;
+use crate::http::libpod;
 
 /// Label of a container with the MTU of its network. The driver needs it to restore the network.
 const MTU: &str = "ring_network_mtu";
@@ -60,6 +63,19 @@ pub(crate) fn attach(body: &mut ContainerCreateBody, workload: &Workload) {
     host.dns_search = Some(attachment.search(&workload.spec.namespace));
 }
 
+/// The resolver settings of a container that expects stable names. Docker's own file has `ndots:0`, so that its name server would
+/// answer a name with the address of a local container that has this host name. With this file, the search domain comes first,
+/// and ring answers. The DNS option `ndots:1` is no alternative, because Docker then forwards no name without a dot.
+pub(crate) fn resolver_file(engine: Engine, workload: &Workload) -> Option<MountedFile> {
+    const PATH: &str = "/etc/resolv.conf";
+    let spec = &workload.spec;
+    let has_own = spec.volumes.iter().any(|mount| Path::new(PATH).starts_with(&mount.destination));
+    let applies = engine == Engine::Docker && spec.stable_name && spec.network == NetworkMode::Bridge && !has_own;
+    let search = workload.network.as_ref().filter(|_| applies)?.search(&spec.namespace).join(" ");
+    let content = format!("search {search}\nnameserver 127.0.0.11\n").into();
+    Some(MountedFile { destination: PATH.to_owned(), content, secret: false })
+}
+
 /// Creates the network of a subnet. The inner error is the answer of the engine.
 pub(super) async fn create(
     containers: &Containers,
@@ -70,7 +86,8 @@ pub(super) async fn create(
     remove_stale(containers, name).await?;
     let client = &containers.client;
     if containers.config.engine == Engine::Podman {
-        return client.request(|_| libpod::post(client, "networks/create", podman_request(name, subnet, mtu))).await;
+        let request = client.request(|_| libpod(client, Method::POST, "networks/create", podman_request(name, subnet, mtu)));
+        return Ok(request.await?.map(drop));
     }
     let request = client.request(|docker| async move {
         let version = docker.version().await?.version.unwrap_or_default();

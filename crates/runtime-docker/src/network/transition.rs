@@ -6,14 +6,16 @@ use std::collections::HashMap;
 use std::io;
 
 use bollard::models::{ContainerInspectResponse, ContainerSummary, EndpointSettings, NetworkConnectRequest};
+use hyper::Method;
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
 use ring_types::{InstanceId, StartFailure};
 use tokio::process::Command;
 
-use super::{cluster, container_networks, failed, libpod};
+use super::{cluster, container_networks, failed};
 use crate::client::{FILES_TIMEOUT, error_message, status};
 use crate::config::Engine;
 use crate::containers::{Containers, absent};
+use crate::http::libpod;
 use crate::labels;
 use crate::state::{command_error, was_started};
 
@@ -34,7 +36,7 @@ pub(crate) async fn connect(containers: &Containers, workload: &Workload) -> Res
     if container.state.as_ref().is_some_and(was_started) || container_networks(&container).contains(name) {
         return Ok(());
     }
-    let alias = EndpointSettings { aliases: Some(vec![workload.spec.name.to_string()]), ..EndpointSettings::default() };
+    let alias = EndpointSettings { aliases: Some(labels::aliases(&workload.spec)), ..EndpointSettings::default() };
     let request = NetworkConnectRequest { container: container.id.unwrap_or_default(), endpoint_config: Some(alias) };
     match containers.client.request(|docker| async move { docker.connect_network(name, request).await }).await? {
         // A missing network was removed with its last container.
@@ -58,7 +60,7 @@ pub(crate) async fn before_start(containers: &Containers, instance: InstanceId, 
     let (subnets, others): (Vec<_>, Vec<_>) = networks.into_iter().partition(|name| cluster::subnet(name).is_some());
     let (Some(_), Some(name)) = (subnets.first(), others.first()) else { return Ok(()) };
     let (client, path) = (&containers.client, format!("containers/{id}/init"));
-    if let Err(error) = client.request_within(FILES_TIMEOUT, |_| libpod::post(client, &path, String::new())).await? {
+    if let Err(error) = client.request_within(FILES_TIMEOUT, |_| libpod(client, Method::POST, &path, String::new())).await? {
         let message = error_message(&error);
         let kind = command_error(&message)
             .map_or_else(|| RuntimeErrorKind::Start(crate::create::cause(&message)), RuntimeErrorKind::Command);

@@ -181,7 +181,7 @@ impl Daemon {
         self.import_as(IMAGE, &[]);
     }
 
-    fn import_as(&self, image: &str, options: &[&str]) {
+    pub(crate) fn import_as(&self, image: &str, options: &[&str]) {
         let dir = tempfile::tempdir().unwrap();
         let bin = dir.path().join("bin");
         std::fs::create_dir(&bin).unwrap();
@@ -254,9 +254,18 @@ fn launch_podman(dir: &Path, host: &str) -> Child {
         .unwrap()
 }
 
-fn busybox() -> PathBuf {
+pub(crate) fn busybox() -> PathBuf {
     let found = ["/usr/bin/busybox", "/bin/busybox"].iter().map(PathBuf::from).find(|path| path.exists());
     found.expect("the tests need a static busybox (package busybox-static)")
+}
+
+/// Runs a workload to its end, removes it, and returns its output.
+pub(crate) async fn output_of(runtime: &DockerRuntime, workload: &Workload) -> Vec<String> {
+    launch_instance(runtime, workload).await;
+    outcome(runtime, workload.instance).await;
+    let output = texts(runtime, workload.instance, LogRequest::default()).await;
+    runtime.remove(workload.instance).await.unwrap();
+    output
 }
 
 /// A new instance id that no other test and no earlier run has used.

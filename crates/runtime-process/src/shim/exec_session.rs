@@ -14,7 +14,7 @@ use tokio::net::unix::pipe::{Receiver, Sender};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::timeout;
 
-use super::execute::{command, exit_code, spawn_inside};
+use super::execute::{command, enter_working_dir, exit_code, spawn_inside};
 use super::terminal::{self, CommandInput, Terminal};
 use super::{ignore_signals, lead_session, orphans, wait_for};
 use crate::cgroup::Cgroup;
@@ -54,7 +54,7 @@ async fn run_command(dir: &InstanceDir) -> io::Result<u8> {
     if order.record.has_mount_namespace() {
         mounts::join(order.process)?;
     }
-    std::env::set_current_dir(dir.work())?;
+    enter_working_dir(&order.record, &dir.work())?;
     let _caught = (ignore_signals()?, STOPS.map(|number| signal(SignalKind::from_raw(number))));
     let mut children = signal(SignalKind::child())?;
     let terminal = order.terminal.map(|size| terminal::open(size, order.record.user, order.record.group)).transpose()?;

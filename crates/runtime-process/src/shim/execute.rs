@@ -26,6 +26,15 @@ pub(super) enum ExecuteResult {
     },
 }
 
+/// Changes the directory of the shim, which its children inherit. A missing directory is not created, because it is on the host.
+pub(super) fn enter_working_dir(record: &Record, work: &Path) -> io::Result<()> {
+    let Some(path) = &record.working_dir else { return std::env::set_current_dir(work) };
+    std::env::set_current_dir(path).map_err(|error| {
+        let cause = without_error_number(&error.to_string()).to_lowercase();
+        io::Error::new(error.kind(), format!("working_dir '{}': {cause}; create it on the node, or mount it", path.display()))
+    })
+}
+
 /// Executes the program with the user and the control group of the instance, in its own process group.
 pub(super) fn execute(order: &StartOrder, work: &Path, cgroup: Option<&Cgroup>) -> ExecuteResult {
     let Some(mut command) = command(&order.record.command, &order.environment, &order.record, work) else {

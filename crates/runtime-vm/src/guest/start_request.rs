@@ -3,22 +3,15 @@
 use std::collections::BTreeMap;
 
 use ring_guest::{SecretFile, ToGuest, WorkloadSpec};
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::{RuntimeError, RuntimeErrorKind, file_mode};
 use ring_types::{InstanceId, StartFailure, UserConfig};
 
 use crate::image::rootfs::RootImage;
 use crate::instance::record::{BootSource, GuestDevices, InstanceRecord};
 use crate::instance::secret_files::{SecretContents, StoredFile};
 
-/// All users can read configs and secrets, but cannot write them.
-const SECRET_FILE_MODE: u32 = 0o444;
-
 /// SIGTERM.
 const TERM: i32 = 15;
-
-/// Names of signals in images, with the numbers of x86 and ARM.
-const SIGNALS: [(&str, i32); 9] =
-    [("HUP", 1), ("INT", 2), ("QUIT", 3), ("KILL", 9), ("USR1", 10), ("USR2", 12), ("TERM", 15), ("CONT", 18), ("WINCH", 28)];
 
 /// Returns the workload specification for an OCI image.
 pub(crate) fn workload_spec(
@@ -32,7 +25,8 @@ pub(crate) fn workload_spec(
         return Err(RuntimeError::new(RuntimeErrorKind::Other, message));
     };
     let contents = secrets.ok_or_else(secrets_lost)?;
-    let argv = argv(image, &record.spec.command);
+    let process = &record.spec.process;
+    let argv = argv(image, process.entrypoint.as_deref(), &record.spec.command);
     if argv.is_empty() {
         let message = format!("image '{}' has no command: set `command` in the deployment", record.spec.image);
         return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Create), message));
@@ -40,12 +34,12 @@ pub(crate) fn workload_spec(
     Ok(WorkloadSpec {
         argv,
         env: environment(image, contents.environment),
-        cwd: image.working_dir.clone().unwrap_or_default(),
-        user: user(record.spec.config.user, image.user.as_deref().unwrap_or_default()),
+        cwd: process.working_dir.as_ref().or(image.working_dir.as_ref()).cloned().unwrap_or_default(),
+        user: process.user.clone().unwrap_or_else(|| user(record.spec.config.user, image.user.as_deref().unwrap_or_default())),
         hostname: hostname(instance, record),
         mounts: devices.mounts.clone(),
         tmpfs: Vec::new(),
-        files: contents.files.into_iter().map(file).collect(),
+        files: contents.files.into_iter().map(|stored| file(record, stored)).collect(),
         network: devices.network.clone(),
     })
 }
@@ -64,10 +58,11 @@ pub(crate) fn secrets_lost() -> RuntimeError {
     RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message)
 }
 
-/// Combines the entry point of the image with its default arguments or those of the deployment, like a container engine.
-fn argv(image: &RootImage, command: &[String]) -> Vec<String> {
-    let arguments = if command.is_empty() { &image.cmd } else { command };
-    image.entrypoint.iter().chain(arguments).cloned().collect()
+/// Combines the entry point with its arguments, like a container engine. The default arguments of the image do not apply to
+/// another entry point.
+fn argv(image: &RootImage, entrypoint: Option<&[String]>, command: &[String]) -> Vec<String> {
+    let arguments = if command.is_empty() && entrypoint.is_none_or(<[_]>::is_empty) { &image.cmd } else { command };
+    entrypoint.unwrap_or(&image.entrypoint).iter().chain(arguments).cloned().collect()
 }
 
 fn environment(image: &RootImage, own: BTreeMap<String, String>) -> Vec<(String, String)> {
@@ -87,7 +82,7 @@ fn user(own: UserConfig, image: &str) -> String {
 
 /// The default is a unique name from the deployment and the instance id. A host name has at most 64 bytes.
 pub(crate) fn hostname(instance: InstanceId, record: &InstanceRecord) -> String {
-    if let Some(name) = &record.hostname {
+    if let Some(name) = record.spec.process.hostname.as_ref().or(record.hostname.as_ref()) {
         return name.clone();
     }
     let id = instance.to_string();
@@ -96,24 +91,16 @@ pub(crate) fn hostname(instance: InstanceId, record: &InstanceRecord) -> String 
     format!("{name}-{end}").replace('_', "-")
 }
 
-fn file(file: StoredFile) -> SecretFile {
-    SecretFile { destination: file.destination, content: file.content.0, mode: SECRET_FILE_MODE, uid: 0, gid: 0 }
+fn file(record: &InstanceRecord, file: StoredFile) -> SecretFile {
+    let mode = file_mode(&record.spec, &file.destination);
+    SecretFile { destination: file.destination, content: file.content.0, mode, uid: 0, gid: 0 }
 }
 
-/// Returns the stop signal of the image, or SIGTERM.
+/// Returns the stop signal of the deployment or of the image, or SIGTERM.
 pub(crate) fn stop_signal(record: &InstanceRecord) -> i32 {
     let BootSource::Image(image) = &record.boot else { return TERM };
-    let Some(named) = image.stop_signal.as_deref() else { return TERM };
-    let bare = named.trim().trim_start_matches("SIG");
-    let known = SIGNALS.iter().find(|(name, _)| *name == bare).map(|(_, number)| *number);
-    known.or_else(|| realtime(bare)).or_else(|| bare.parse().ok().filter(|number| (1..=64).contains(number))).unwrap_or(TERM)
-}
-
-/// Parses `RTMIN+n`, which some init systems use.
-fn realtime(name: &str) -> Option<i32> {
-    let offset = name.strip_prefix("RTMIN")?;
-    let offset: i32 = if offset.is_empty() { 0 } else { offset.strip_prefix('+')?.parse().ok()? };
-    (0..=30).contains(&offset).then_some(34 + offset)
+    let named = record.spec.process.stop_signal.as_deref().or(image.stop_signal.as_deref());
+    named.and_then(ring_types::signal).map_or(TERM, |(number, _)| number)
 }
 
 #[cfg(test)]
@@ -170,6 +157,14 @@ mod tests {
         record.spec.config.user.group = Some(7);
         let told = workload_spec(instance(), &record, &GuestDevices::default(), Some(kept)).unwrap();
         assert_eq!((told.argv, told.user), (words(&["/entry", "migrate"]), "app:7".to_owned()));
+    }
+
+    #[test]
+    fn another_entry_point_discards_the_arguments_of_the_image() {
+        let image = RootImage { entrypoint: words(&["/entry"]), cmd: words(&["serve"]), ..RootImage::default() };
+        assert_eq!(argv(&image, Some(&words(&["/own"])), &[]), ["/own"]);
+        assert_eq!(argv(&image, Some(&[]), &words(&["run"])), ["run"]);
+        assert_eq!(argv(&image, Some(&[]), &[]), ["serve"]);
     }
 
     #[test]

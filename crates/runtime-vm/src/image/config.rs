@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ring_runtime::ImageCheck;
 use serde::Deserialize;
 
 use super::layer::digest_of;
@@ -27,9 +28,15 @@ pub(super) struct RunConfig {
     pub(super) stop_signal: Option<String>,
     /// A set of paths, written as an object with empty values.
     volumes: Option<BTreeMap<String, serde_json::Value>>,
+    #[serde(flatten)]
+    other: serde_json::Value,
 }
 
 impl RunConfig {
+    pub(super) fn check(&self) -> ImageCheck {
+        ImageCheck::from_config(&self.other)
+    }
+
     pub(super) fn volumes(&self) -> Vec<String> {
         self.volumes.iter().flat_map(BTreeMap::keys).cloned().collect()
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bollard::{API_DEFAULT_VERSION, Docker};
 use futures::StreamExt;
+use ring_runtime::{ImageCheck, is_only_stored};
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
@@ -55,6 +56,7 @@ pub(super) struct EngineImage {
     /// Digest of the registry, or the id if there is none.
     pub(super) digest: String,
     pub(super) volumes: Vec<String>,
+    pub(super) check: ImageCheck,
 }
 
 impl EngineImage {
@@ -100,11 +102,15 @@ impl Engine {
             docker.inspect_image(image).await.ok()
         };
         let found = timeout(REQUEST_TIMEOUT, request_future).await.ok()??;
+        if is_only_stored(found.repo_tags.iter().chain(&found.repo_digests).flatten()) {
+            return None;
+        }
+        let check = ImageCheck::from_config(&serde_json::to_value(&found.config).ok()?);
         let id = found.id?;
         let digests = found.repo_digests.unwrap_or_default();
         let display_digest = digests.iter().find_map(|digest| Some(digest.split_once('@')?.1.to_owned()));
         let volumes = found.config.and_then(|config| config.volumes).unwrap_or_default();
-        Some(EngineImage { digest: display_digest.unwrap_or_else(|| id.clone()), id, volumes })
+        Some(EngineImage { digest: display_digest.unwrap_or_else(|| id.clone()), id, volumes, check })
     }
 
     /// Saves an image to a file. Returns its configuration and the positions of its layers in the file.

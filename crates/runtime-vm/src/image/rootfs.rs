@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use async_trait::async_trait;
-use ring_runtime::{RuntimeError, Workload};
+use ring_runtime::{ImageCheck, RuntimeError, Workload};
 use serde::{Deserialize, Serialize};
 
 /// Root file system of an OCI image, and its default process settings.
@@ -31,6 +31,9 @@ pub struct RootImage {
     /// The paths of `VOLUME`, as the image spells them. None means unknown: earlier releases cached images without them.
     #[serde(default)]
     pub volumes: Option<Vec<String>>,
+    /// The `HEALTHCHECK`, which can be empty. None means unknown, as for `volumes`.
+    #[serde(default)]
+    pub check: Option<Box<ImageCheck>>,
 }
 
 /// Provides the root file system for the image of a workload.

@@ -89,10 +89,14 @@ fn prepared(boot: &BootSource) -> Prepared {
     }
 }
 
-/// Checks that the workload contains all mounted configs and secrets.
+/// Checks that the workload contains all mounted configs and secrets, and that its guest can mount them.
 fn check_files(workload: &Workload) -> Result<(), RuntimeError> {
     let files = workload.spec.volumes.iter().filter(|volume| matches!(volume.kind, VolumeKind::Config | VolumeKind::Secret));
     for volume in files {
+        if volume.mode.is_some() && workload.spec.image.starts_with(DISK_IMAGE_PREFIX) {
+            let message = format!("{} '{}': disk images do not support `mode`; remove it", volume.kind, volume.source);
+            return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message));
+        }
         if !workload.files.iter().any(|file| file.destination == volume.destination) {
             let message = format!("{} '{}' for '{}' is missing in the claim", volume.kind, volume.source, volume.destination);
             return Err(RuntimeError::new(RuntimeErrorKind::Start(StartFailure::Config), message));

@@ -11,11 +11,13 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use registry::{Image, Registry, image};
+use ring_runtime::conformance::images::MemoryImage;
 use ring_runtime::{RegistryLogin, RuntimeErrorKind, Workload};
 use ring_runtime_vm::image::{EngineAddress, Images, ImagesConfig};
 use ring_runtime_vm::{RootImage, RootfsProvider};
 use ring_types::{Generation, Kind, Name, PullPolicy, RuntimeKind, Specification, StartFailure};
 use serde_json::json;
+use sha2::{Digest, Sha256};
 
 const ABSENT: RuntimeErrorKind = RuntimeErrorKind::Start(StartFailure::ImageNotFound);
 const NOT_FETCHED: RuntimeErrorKind = RuntimeErrorKind::Start(StartFailure::ImagePull);
@@ -366,4 +368,26 @@ async fn unused_images_are_removed() {
     assert!(!root.disk.exists() && place.is_tidy());
     let again = images.ensure(&job).await.unwrap();
     assert!(Path::new(&again.disk).exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stored_image_is_fetched_once_and_needs_its_source() {
+    let (place, files) = (TestStore::new(), tempfile::tempdir().unwrap());
+    std::fs::write(files.path().join("version"), "one").unwrap();
+    let mut layer = tar::Builder::new(Vec::new());
+    layer.append_path_with_name(files.path().join("version"), "version").unwrap();
+    let settings = json!({ "Healthcheck": { "Test": ["CMD", "check"] } });
+    let stored =
+        Arc::new(MemoryImage::new(&settings, &[&layer.into_inner().unwrap()], |bytes| hex::encode(Sha256::digest(bytes))));
+    let job = Workload { stored_image: Some(stored.source()), ..workload("ring.internal/app", PullPolicy::Never, None) };
+    let images = place.images();
+    for root in join_all((0..3).map(|_| images.ensure(&job))).await.into_iter().map(Result::unwrap) {
+        assert_eq!((debugfs(&root, "cat /version").as_str(), &root.digest), ("one", &stored.contents.digest));
+        assert_eq!(root.check.unwrap().test, ["CMD", "check"]);
+    }
+    assert_eq!(stored.requests(), [1, 1]);
+    for reference in [&*job.image(), &stored.contents.digest] {
+        assert_eq!(images.ensure(&workload(reference, PullPolicy::Never, None)).await.unwrap_err().kind, ABSENT);
+    }
+    assert!(place.is_tidy());
 }

@@ -105,7 +105,10 @@ pub(crate) fn create_volume_dir(path: &Path, spec: &Specification) -> io::Result
         DirBuilder::new().mode(0o711).recursive(true).create(parent)?;
     }
     DirBuilder::new().mode(0o755).create(path)?;
-    let user = spec.config.user;
+    let mut user = spec.config.user;
+    if let Some(text) = &spec.process.user {
+        (user.id, user.group) = (spec.process.user_id(), text.split_once(':').and_then(|(_, group)| group.parse().ok()));
+    }
     if user.id.is_none() && user.group.is_some() {
         // The user of the image is unknown on the host, so the group gets write access.
         fs::set_permissions(path, Permissions::from_mode(0o775))?;

@@ -1,0 +1,43 @@
+//! The health check of an image. A label of the container keeps it, because the engine's own check is disabled.
+
+use bollard::errors::Error;
+use bollard::models::{ContainerCreateBody, ContainerInspectResponse};
+use hyper::Method;
+use ring_runtime::{ImageCheck, RuntimeError};
+use ring_types::{Probe, Specification};
+
+use crate::config::Engine;
+use crate::containers::Containers;
+use crate::http::libpod;
+
+const LABEL: &str = "ring_image_check";
+
+/// Adds the label if the specification selects the check of the image.
+pub(crate) async fn attach(
+    containers: &Containers,
+    spec: &Specification,
+    body: &mut ContainerCreateBody,
+) -> Result<(), RuntimeError> {
+    if !spec.health_checks.iter().any(|check| check.kind == Probe::Image) {
+        return Ok(());
+    }
+    let (client, image) = (&containers.client, body.image.as_deref().unwrap_or_default());
+    let request = client.request(|docker| async move {
+        let config = match client.engine() {
+            Engine::Docker => serde_json::to_value(docker.inspect_image(image).await?.config)?,
+            // The compatible API omits the check.
+            Engine::Podman => {
+                serde_json::from_slice(&libpod(client, Method::GET, &format!("images/{image}/json"), String::new()).await?)?
+            }
+        };
+        Ok::<_, Error>(serde_json::to_string(&ImageCheck::from_config(&config))?)
+    });
+    let check =
+        request.await?.map_err(|error| containers.failed(&format!("cannot read the health check of image '{image}'"), &error))?;
+    body.labels.get_or_insert_default().insert(LABEL.to_owned(), check);
+    Ok(())
+}
+
+pub(crate) fn of_container(container: &ContainerInspectResponse) -> Option<ImageCheck> {
+    serde_json::from_str(container.config.as_ref()?.labels.as_ref()?.get(LABEL)?).ok()
+}
