@@ -1,0 +1,72 @@
+//! Looks for an image in the engine.
+
+use serde::Deserialize;
+
+use super::program::Engine;
+use super::receiver::REPOSITORY;
+use crate::error::{Error, Result};
+
+#[derive(Clone, Debug)]
+pub struct LocalImage {
+    /// The id in the engine. With the containerd store, it is not the digest of the config.
+    pub id: String,
+    pub platform: String,
+    /// The image has a repository digest. The containerd store gives one to each image with a tag.
+    pub from_registry: bool,
+    pub(super) has_tag: bool,
+    pub(super) size: u64,
+    pub(super) layers: Vec<String>,
+    /// The digest that the export must have, if only a tag has led to this image.
+    pub(super) built_digest: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Inspected {
+    id: String,
+    #[serde(default)]
+    os: String,
+    #[serde(default)]
+    architecture: String,
+    #[serde(default)]
+    size: u64,
+    repo_tags: Option<Vec<String>>,
+    repo_digests: Option<Vec<String>>,
+    #[serde(rename = "RootFS")]
+    root_fs: Option<RootFs>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct RootFs {
+    layers: Option<Vec<String>>,
+}
+
+impl Engine {
+    /// Returns the image with this name or id. It never pulls.
+    pub async fn find(&self, reference: &str) -> Result<Option<LocalImage>> {
+        let arguments = ["image", "inspect", "--", reference];
+        let output = match self.run(&arguments).await {
+            Err(Error::Engine { reason, .. }) if is_unknown_image(&reason) => return Ok(None),
+            other => other?,
+        };
+        let [image]: [Inspected; 1] =
+            serde_json::from_slice(&output).map_err(|error| self.error(&arguments, error.to_string()))?;
+        let is_temporary = |name: &str| name.starts_with("127.0.0.1:") && name.contains(REPOSITORY);
+        Ok(Some(LocalImage {
+            id: format!("sha256:{}", image.id.trim_start_matches("sha256:")),
+            platform: format!("{}/{}", image.os, image.architecture),
+            // Podman gives its own builds a digest in the repository `localhost`.
+            from_registry: image.repo_digests.iter().flatten().any(|name| !name.starts_with("localhost/") && !is_temporary(name)),
+            has_tag: image.repo_tags.iter().flatten().any(|name| !is_temporary(name)),
+            size: image.size,
+            layers: image.root_fs.and_then(|root| root.layers).unwrap_or_default(),
+            built_digest: None,
+        }))
+    }
+}
+
+/// The exit code does not distinguish a missing image from a broken engine.
+fn is_unknown_image(reason: &str) -> bool {
+    ["no such image", "image not known"].iter().any(|text| reason.to_lowercase().contains(text))
+}

@@ -1,0 +1,13 @@
+//! The container engine of the workstation.
+
+mod build;
+mod build_options;
+mod export;
+mod inspect;
+mod known_digests;
+mod program;
+mod receiver;
+
+pub use build_options::{Build, BuildSecret, SecretSource, is_remote_context};
+pub use inspect::LocalImage;
+pub use program::Engine;

@@ -1,0 +1,127 @@
+//! Finds `docker` or `podman`, and runs its commands.
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::process::Command;
+
+use crate::error::{Error, Result, reason};
+
+/// Docker Desktop can need several seconds to wake its virtual machine.
+const ANSWER_TIME: Duration = Duration::from_mins(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Builder {
+    /// `docker build` without the buildx plug-in.
+    Classic,
+    Buildx,
+    Podman,
+}
+
+#[derive(Clone, Debug)]
+pub struct Engine {
+    program: OsString,
+    platform: String,
+    pub(super) builder: Builder,
+    /// The engine is Docker with its classic image store, and shares the loopback interface with this process.
+    pub(super) can_push_to_loopback: bool,
+}
+
+impl Engine {
+    /// Uses the program in `RING_BUILD_ENGINE`, or the first of `docker` and `podman` that answers.
+    pub async fn detect() -> Result<Self> {
+        if let Some(program) = std::env::var_os("RING_BUILD_ENGINE").filter(|name| !name.is_empty()) {
+            return Self::with_program(program).await;
+        }
+        match Self::ask("docker".as_ref()).await {
+            Ok(docker) => Ok(docker),
+            Err(docker) => Self::ask("podman".as_ref()).await.map_err(|podman| Error::NoEngine(format!("{docker}; {podman}"))),
+        }
+    }
+
+    pub async fn with_program(program: impl AsRef<OsStr>) -> Result<Self> {
+        Self::ask(program.as_ref()).await.map_err(Error::NoEngine)
+    }
+
+    /// The platform that the engine builds for by default, such as `linux/amd64`.
+    pub fn platform(&self) -> &str {
+        &self.platform
+    }
+
+    async fn ask(program: &OsStr) -> Result<Self, String> {
+        let name = program.display();
+        let asked = tokio::time::timeout(ANSWER_TIME, command(program).args(["info", "--format", "{{json .}}"]).output()).await;
+        let output = asked.map_err(|_| format!("{name}: no answer in time"))?.map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => format!("{name} is not installed"),
+            _ => format!("{name}: {}", reason(&error)),
+        })?;
+        // Some versions of Docker exit with 0 although the daemon is down.
+        let info: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        Self::from_info(program, &info).ok_or_else(|| {
+            format!("{name}: {}", info["ServerErrors"][0].as_str().map_or_else(|| failure(&output), str::to_owned))
+        })
+    }
+
+    /// The reply identifies the engine, because `docker` can be a script that runs Podman.
+    fn from_info(program: &OsStr, info: &Value) -> Option<Self> {
+        let program = program.to_owned();
+        if let Some(architecture) = info["host"]["arch"].as_str() {
+            let platform = format!("{}/{architecture}", info["host"]["os"].as_str()?);
+            return Some(Self { program, platform, builder: Builder::Podman, can_push_to_loopback: false });
+        }
+        let architecture = match info["Architecture"].as_str()? {
+            "" => return None,
+            "x86_64" => "amd64",
+            "aarch64" => "arm64",
+            "armv6l" | "armv7l" => "arm",
+            other => other,
+        };
+        let mut plugins = info["ClientInfo"]["Plugins"].as_array().into_iter().flatten();
+        let uses_buildx = plugins.any(|plugin| plugin["Name"] == "buildx" && plugin["Err"].is_null())
+            && !std::env::var("DOCKER_BUILDKIT").is_ok_and(|value| value == "0" || value == "false");
+        Some(Self {
+            program,
+            platform: format!("{}/{architecture}", info["OSType"].as_str()?),
+            builder: if uses_buildx { Builder::Buildx } else { Builder::Classic },
+            can_push_to_loopback: is_on_this_host(info)
+                && !info["DriverStatus"].to_string().contains("io.containerd.snapshotter"),
+        })
+    }
+
+    pub(super) fn command(&self) -> Command {
+        command(&self.program)
+    }
+
+    /// Runs a command until it ends, and returns its standard output.
+    pub(super) async fn run(&self, arguments: &[&str]) -> Result<Vec<u8>> {
+        let output = self.command().args(arguments).output().await.map_err(|error| self.error(arguments, reason(&error)))?;
+        if output.status.success() { Ok(output.stdout) } else { Err(self.error(arguments, failure(&output))) }
+    }
+
+    pub(super) fn error(&self, arguments: &[&str], reason: String) -> Error {
+        Error::Engine { command: format!("{} {}", self.program.display(), arguments.join(" ")), reason }
+    }
+}
+
+/// Docker Desktop reports the name and kernel of its virtual machine. A rootless daemon has its own loopback interface.
+fn is_on_this_host(info: &Value) -> bool {
+    let host = rustix::system::uname();
+    info["Name"] == *host.nodename().to_string_lossy()
+        && info["KernelVersion"] == *host.release().to_string_lossy()
+        && !info["SecurityOptions"].to_string().contains("rootless")
+        && !std::env::var("DOCKER_HOST").is_ok_and(|address| !address.is_empty() && !address.starts_with("unix://"))
+}
+
+fn command(program: &OsStr) -> Command {
+    let mut command = Command::new(program);
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    command
+}
+
+/// The last line of the error output, because warnings precede the error.
+pub(super) fn failure(output: &Output) -> String {
+    String::from_utf8_lossy(&output.stderr).trim().lines().last().map_or_else(|| output.status.to_string(), str::to_owned)
+}
