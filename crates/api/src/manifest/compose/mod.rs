@@ -1,23 +1,17 @@
-//! Converts Compose files to manifests.
+//! Reads Compose projects as manifests.
 //!
-//! Each service becomes a deployment. The syntax for variables is the same, so variables stay in the manifest. Each key without an
-//! equivalent is reported with the reason.
+//! The loader merges the files of a project into one tree, as `docker compose config` does. Then each service is translated to a
+//! deployment. Each text keeps both its value and its variables, so `ring apply` and `ring convert` differ only in the last step.
 
-mod build;
 mod convert;
-mod converter;
-mod deploy;
-mod devices;
-mod environment;
-mod files;
-mod health;
-mod mounts;
-mod ports;
+mod loader;
+mod model;
 mod project;
-mod reasons;
-mod service;
-#[cfg(test)]
-mod tests;
+mod render;
+mod translate;
 
-pub use convert::convert;
-pub use project::{Conversion, Note, Project};
+pub use super::variables::dotenv::{read_env_file, read_raw_env_file};
+pub use convert::{convert, load};
+pub use loader::{FILE_NAMES, is_compose};
+pub use project::{Conversion, Finding, Loaded, NestedVolume, Note, Options, Project, Source};
+pub use translate::local_volume_name;

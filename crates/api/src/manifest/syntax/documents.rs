@@ -17,7 +17,7 @@ pub(crate) fn is_extension(key: &str) -> bool {
 /// True if the tree is a single deployment without `deployments`.
 pub(crate) fn is_deployment(tree: &Node) -> bool {
     let has = |keys: &[&str]| keys.iter().any(|key| tree.get(key).is_some());
-    !has(&MERGED_MAPS) && has(&["image", "command", "runtime"])
+    !has(&MERGED_MAPS) && has(&["image", "build", "command", "runtime"])
 }
 
 /// The label of a single deployment: its name.

@@ -27,7 +27,9 @@ pub(crate) fn explain_tree(tree: &Node) -> Option<String> {
         return None;
     }
     if tree.get("services").is_some_and(|services| services.entries().is_some()) {
-        return Some("this file is a Compose file, and not a manifest: convert it with ring convert FILE > ring.yaml".to_owned());
+        return Some(
+            "this file is a Compose file, and not a manifest: use ring apply FILE, or ring convert FILE > ring.yaml".to_owned(),
+        );
     }
     if has("apiVersion") && has("kind") {
         return Some(format!("this file is a Kubernetes manifest: write each Deployment and Job as a deployment; {GUIDE}"));

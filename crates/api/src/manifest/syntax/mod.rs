@@ -7,6 +7,7 @@ pub(crate) mod foreign;
 mod json;
 mod limits;
 mod parse;
+pub(crate) mod tagged;
 mod tree;
 mod yaml;
 

@@ -23,31 +23,8 @@ impl Node {
     /// [`ManifestError::Syntax`] with line and column if the YAML is invalid, contains a duplicate key or exceeds a limit. The
     /// limits are 4 MiB, 64 levels and 100,000 values, including those from aliases.
     pub fn from_yaml(text: &str) -> Result<Self, ManifestError> {
-        check_size(text.len())?;
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        // YAML treats a single CR as a line end. The searches for the cause of an error must count the same lines.
-        let text = &*with_lf(text);
-        if let Some(problem) = foreign::explain_text(text).or_else(|| find_json_comment(text)) {
-            return Err(syntax_error(&problem));
-        }
-        let options = serde_yaml::options! {
-            budget: serde_yaml::budget! {
-                max_depth: MAX_DEPTH, max_nodes: MAX_NODES, max_events: 4 * MAX_NODES, max_documents: MAX_DOCUMENTS,
-                max_aliases: MAX_NODES, max_anchors: MAX_NODES, max_merge_keys: MAX_NODES,
-                // Many deployments can share one anchor. The number of values limits the expansion.
-                enforce_alias_anchor_ratio: false
-            },
-            alias_limits: serde_yaml::alias_limits! { max_total_replayed_events: MAX_NODES },
-            strict_booleans: true,
-            leading_zero_numbers_as_strings: true,
-            allow_numeric_underscores: false,
-            // The text of such a number is used, not its value.
-            non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
-            with_snippet: false,
-        };
-        let documents: Vec<Yaml> =
-            serde_yaml::from_multiple_with_options(text, options).map_err(|error| syntax_error(&explain_yaml(&error, text)))?;
-        let mut source = NumberSource { text, numbers: Vec::new().into_iter() };
+        let (text, documents) = yaml_documents::<Yaml>(text)?;
+        let mut source = NumberSource { text: &text, numbers: Vec::new().into_iter() };
         documents::merge(documents.into_iter().map(|Yaml(raw)| Yaml(raw).node(&mut source)).collect())
     }
 
@@ -62,6 +39,35 @@ impl Node {
         let Json(raw) = serde_json::from_slice(&masked).map_err(|error| syntax_error(&explain_json(&error, text)))?;
         Ok(Json(raw).node(&mut NumberSource { text: "", numbers: numbers.into_iter() }))
     }
+}
+
+/// Parses all documents. Their positions refer to the returned text.
+pub(super) fn yaml_documents<F: MapKeys>(text: &str) -> Result<(Cow<'_, str>, Vec<F>), ManifestError> {
+    check_size(text.len())?;
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    // YAML treats a single CR as a line end. The searches for the cause of an error must count the same lines.
+    let text = with_lf(text);
+    if let Some(problem) = foreign::explain_text(&text).or_else(|| find_json_comment(&text)) {
+        return Err(syntax_error(&problem));
+    }
+    let options = serde_yaml::options! {
+        budget: serde_yaml::budget! {
+            max_depth: MAX_DEPTH, max_nodes: MAX_NODES, max_events: 4 * MAX_NODES, max_documents: MAX_DOCUMENTS,
+            max_aliases: MAX_NODES, max_anchors: MAX_NODES, max_merge_keys: MAX_NODES,
+            // Many deployments can share one anchor. The number of values limits the expansion.
+            enforce_alias_anchor_ratio: false
+        },
+        alias_limits: serde_yaml::alias_limits! { max_total_replayed_events: MAX_NODES },
+        strict_booleans: true,
+        leading_zero_numbers_as_strings: true,
+        allow_numeric_underscores: false,
+        // The text of such a number is used, not its value.
+        non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
+        with_snippet: false,
+    };
+    let documents =
+        serde_yaml::from_multiple_with_options(&text, options).map_err(|error| syntax_error(&explain_yaml(&error, &text)))?;
+    Ok((text, documents))
 }
 
 fn with_lf(text: &str) -> Cow<'_, str> {
@@ -84,7 +90,7 @@ struct NumberSource<'a> {
 }
 
 /// A parsed value before its numbers get their original spelling.
-enum ParsedValue<F> {
+pub(super) enum ParsedValue<F> {
     Null,
     Bool(bool),
     Number(String),
@@ -93,14 +99,18 @@ enum ParsedValue<F> {
     Map(Vec<(Key, F)>),
 }
 
-struct Key {
-    text: String,
-    line: u32,
+pub(super) struct Key {
+    pub(super) text: String,
+    pub(super) line: u32,
+}
+
+/// Reads the keys of maps, with or without their lines.
+pub(super) trait MapKeys: for<'de> Deserialize<'de> {
+    fn key<'de, A: MapAccess<'de>>(map: &mut A) -> Result<Option<Key>, A::Error>;
 }
 
 /// A text format: YAML with positions, or JSON without them.
-trait TextFormat: for<'de> Deserialize<'de> {
-    fn key<'de, A: MapAccess<'de>>(map: &mut A) -> Result<Option<Key>, A::Error>;
+trait TextFormat {
     fn node(self, source: &mut NumberSource<'_>) -> Node;
 }
 
@@ -119,44 +129,51 @@ impl<'de> Deserialize<'de> for Json {
     }
 }
 
-impl TextFormat for Yaml {
+impl MapKeys for Yaml {
     fn key<'de, A: MapAccess<'de>>(map: &mut A) -> Result<Option<Key>, A::Error> {
         let key: Option<Spanned<String>> = map.next_key()?;
         Ok(key.map(|key| Key { text: key.value, line: line(key.referenced) }))
     }
+}
 
+impl TextFormat for Yaml {
     fn node(self, source: &mut NumberSource<'_>) -> Node {
         let written = original_text(source.text, self.0.defined);
         Node { line: line(self.0.referenced), value: self.0.value.value(source, written) }
     }
 }
 
-impl TextFormat for Json {
+impl MapKeys for Json {
     fn key<'de, A: MapAccess<'de>>(map: &mut A) -> Result<Option<Key>, A::Error> {
         let key: Option<String> = map.next_key()?;
         Ok(key.map(|text| Key { text, line: 0 }))
     }
+}
 
+impl TextFormat for Json {
     fn node(self, source: &mut NumberSource<'_>) -> Node {
         let written = if let ParsedValue::Number(_) = self.0 { source.numbers.next() } else { None };
         Node { line: 0, value: self.0.value(source, written.as_deref()) }
     }
 }
 
-fn line(location: Location) -> u32 {
+pub(super) fn line(location: Location) -> u32 {
     u32::try_from(location.line()).unwrap_or(0)
 }
 
 /// The original text of a scalar.
-fn original_text(source: &str, location: Location) -> Option<&str> {
+pub(super) fn original_text(source: &str, location: Location) -> Option<&str> {
     let span = location.span();
     let start = usize::try_from(span.byte_offset()?).ok()?;
     let end = start.checked_add(usize::try_from(span.byte_len()?).ok()?)?;
     source.get(start..end)
 }
 
-impl<F: TextFormat> ParsedValue<F> {
-    fn value(self, source: &mut NumberSource<'_>, written: Option<&str>) -> Value {
+impl<F> ParsedValue<F> {
+    fn value(self, source: &mut NumberSource<'_>, written: Option<&str>) -> Value
+    where
+        F: TextFormat,
+    {
         match self {
             Self::Null => Value::Null,
             Self::Bool(value) => match written.filter(|text| *text != value.to_string() && parse_bool(text) == Some(value)) {
@@ -181,7 +198,7 @@ fn is_number(text: &str) -> bool {
         && text.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'-' | b'.'))
 }
 
-impl<'de, F: TextFormat> Deserialize<'de> for ParsedValue<F> {
+impl<'de, F: MapKeys> Deserialize<'de> for ParsedValue<F> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(ValueVisitor(PhantomData))
     }
@@ -189,7 +206,7 @@ impl<'de, F: TextFormat> Deserialize<'de> for ParsedValue<F> {
 
 struct ValueVisitor<F>(PhantomData<F>);
 
-impl<'de, F: TextFormat> Visitor<'de> for ValueVisitor<F> {
+impl<'de, F: MapKeys> Visitor<'de> for ValueVisitor<F> {
     type Value = ParsedValue<F>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

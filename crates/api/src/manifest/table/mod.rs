@@ -9,7 +9,7 @@ pub(crate) mod shape;
 mod values;
 
 pub(crate) use describe::Description;
-pub(crate) use reader::{EXTENSIBLE_SECTIONS, FieldPath, Fields, Reader};
+pub(crate) use reader::{EXTENSIBLE_SECTIONS, FieldPath, Fields, Reader, nearest};
 pub(crate) use rows::{REQUIRED, Table, present, table};
 pub use section::{Field, Section};
 pub(crate) use shape::{Layout, Row, Shape};

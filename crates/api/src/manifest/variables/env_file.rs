@@ -1,4 +1,4 @@
-//! Env files with the syntax of Compose.
+//! Env files of `--env-file` for manifests. Their syntax is close to that of Compose.
 //!
 //! - Valid lines are `NAME=value`, `NAME: value` and `export NAME=value`. A single `NAME` refers to the variable of the
 //!   environment.
@@ -63,10 +63,10 @@ impl Variables {
 }
 
 /// An assignment with its unprocessed value.
-pub(crate) struct Assignment {
-    pub(crate) name: String,
+struct Assignment {
+    name: String,
     /// Line number of the name, from 1.
-    pub(crate) line: usize,
+    line: usize,
     raw_value: String,
     quote: Option<char>,
 }
@@ -76,7 +76,7 @@ impl Assignment {
     ///
     /// # Errors
     /// The value exceeds the maximum size of a manifest.
-    pub(crate) fn value(self, variables: &Variables) -> Result<Result<String, String>, String> {
+    fn value(self, variables: &Variables) -> Result<Result<String, String>, String> {
         if self.quote == Some('\'') {
             return Ok(Ok(self.raw_value.replace("\\'", "'")));
         }
@@ -88,7 +88,7 @@ impl Assignment {
 }
 
 /// The assignments of a file in their order.
-pub(crate) fn assignments(text: &str) -> impl Iterator<Item = Result<Assignment, EnvFileError>> {
+fn assignments(text: &str) -> impl Iterator<Item = Result<Assignment, EnvFileError>> {
     let text = text.replace("\r\n", "\n");
     // In a file with other line ends, a CR in quotes is part of the value.
     let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
@@ -153,7 +153,7 @@ impl Assignment {
 }
 
 /// The message does not contain the line, because it can be part of a secret.
-fn invalid_line() -> String {
+pub(super) fn invalid_line() -> String {
     "invalid line: write NAME=value, put values with several lines in quotes, and start comments with #".to_owned()
 }
 
@@ -167,7 +167,7 @@ fn find_separator(line: &str) -> Option<usize> {
     colon.or(equals)
 }
 
-fn strip_export(name: &str) -> &str {
+pub(super) fn strip_export(name: &str) -> &str {
     name.strip_prefix("export").filter(|rest| rest.starts_with(char::is_whitespace)).map_or(name, str::trim_start)
 }
 
@@ -177,7 +177,7 @@ fn strip_comment(line: &str) -> &str {
     line[..comments.next().map_or(line.len(), |(at, _)| at)].trim()
 }
 
-fn find_closing_quote(text: &str, quote: char) -> Option<usize> {
+pub(super) fn find_closing_quote(text: &str, quote: char) -> Option<usize> {
     let mut escaped = false;
     text.char_indices().find_map(|(at, c)| {
         let closes = c == quote && !escaped;

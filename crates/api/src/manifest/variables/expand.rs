@@ -142,6 +142,8 @@ enum VariableSyntax {
     Shell,
     /// `${NAME}` only, and `$${` is the text `${`.
     BracesOnly,
+    /// As `Shell`, but a variable without a value is empty, and a word can contain pairs of braces.
+    Compose,
 }
 
 /// The replacement of the variables in one text.
@@ -169,6 +171,17 @@ impl<'a> Expander<'a> {
     /// Uses the syntax of env files, where values such as `$2a$10$x` contain no variables.
     pub(crate) fn for_env_file(variables: &'a Variables, budget: usize) -> Self {
         Self { syntax: VariableSyntax::BracesOnly, ..Self::new(variables, budget) }
+    }
+
+    pub(crate) fn for_compose(variables: &'a Variables, budget: usize) -> Self {
+        Self { syntax: VariableSyntax::Compose, ..Self::new(variables, budget) }
+    }
+
+    /// The value and the length of the expression at the start of `text`, which is a dollar sign.
+    pub(crate) fn replace_first(&mut self, text: &str) -> Result<(String, usize), TooLong> {
+        let mut out = String::new();
+        let len = self.expand_reference(&mut out, text, 0)?;
+        Ok((out, len))
     }
 
     pub(crate) fn replace(&mut self, text: &str) -> Result<String, TooLong> {
@@ -200,7 +213,7 @@ impl<'a> Expander<'a> {
         if let Some(inside) = after.strip_prefix('{') {
             return self.expand_braced(out, text, inside, depth);
         }
-        let each = self.syntax == VariableSyntax::Shell;
+        let each = self.syntax != VariableSyntax::BracesOnly;
         if after.starts_with(if each { "$" } else { "${" }) {
             return self.put(out, "$").map(|()| 2);
         }
@@ -213,7 +226,8 @@ impl<'a> Expander<'a> {
     }
 
     fn expand_braced(&mut self, out: &mut String, text: &str, inside: &str, depth: usize) -> Result<usize, TooLong> {
-        let Some(end) = find_closing_brace(inside) else {
+        let paired = if self.syntax == VariableSyntax::Compose { find_closing_brace(inside, "{") } else { None };
+        let Some(end) = paired.or_else(|| find_closing_brace(inside, "${")) else {
             self.leave_unchanged(out, UnresolvedReason::UnclosedBrace, text, text)?;
             return Ok(text.len());
         };
@@ -253,6 +267,7 @@ impl<'a> Expander<'a> {
     fn value(&mut self, out: &mut String, name: &str, written: &str) -> Result<(), TooLong> {
         match self.variables.get(name) {
             Some(value) => self.put(out, value),
+            None if self.syntax == VariableSyntax::Compose => self.leave_unchanged(out, UnresolvedReason::Unset, name, ""),
             None => self.leave_unchanged(out, UnresolvedReason::Unset, name, written),
         }
     }
@@ -287,13 +302,13 @@ impl<'a> Conditional<'a> {
     }
 }
 
-/// The position of the closing brace. The opening brace is before `text`.
-fn find_closing_brace(text: &str) -> Option<usize> {
+/// The position of the closing brace. The opening brace is before `text`, and `opening` starts an inner pair.
+fn find_closing_brace(text: &str, opening: &str) -> Option<usize> {
     let mut open = 1usize;
     let bytes = text.as_bytes();
     for (i, byte) in bytes.iter().enumerate() {
         match byte {
-            b'{' if i > 0 && bytes[i - 1] == b'$' => open += 1,
+            b'{' if bytes[..=i].ends_with(opening.as_bytes()) => open += 1,
             b'}' => {
                 open -= 1;
                 if open == 0 {

@@ -1,12 +1,13 @@
 //! Replaces variables in a tree, with values from the environment and from env files.
 
+pub(crate) mod dotenv;
 mod env_file;
 mod expand;
 mod interpolate;
 mod values;
 
 pub use env_file::EnvFileError;
-pub(crate) use env_file::assignments;
+pub(crate) use expand::Expander;
 #[allow(deprecated)]
 pub use expand::NotReplaced;
 pub use expand::{ExpandError, TooLong, Unset, expand, interpolate_text};

@@ -1,0 +1,60 @@
+//! The options of the container and its process.
+
+use std::collections::BTreeSet;
+
+use super::context::{Context, Service};
+use crate::manifest::compose::model::{Item, Rank, scalars};
+
+pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item) {
+    for key in ["working_dir", "stop_signal", "hostname", "init", "tty", "stdin_open", "read_only", "ulimits", "sysctls"] {
+        out.set(key, &service[key]);
+    }
+    for key in ["cap_add", "cap_drop", "group_add", "security_opt", "extra_hosts"] {
+        let mut seen = BTreeSet::new();
+        let unique = service[key].children().filter(|item| !item.is_empty() && seen.insert(item.as_str()));
+        out.set(key, service[key].with(unique.collect::<Item>()));
+    }
+    if scalars::bytes(service["shm_size"].as_str()) != Some(0) {
+        out.set("shm_size", &service["shm_size"]);
+    }
+    out.set("config.user.privileged", &service["privileged"]);
+    out.set("user", user(&service["user"]));
+    namespaces(cx, service, out);
+    logging(cx, &service["logging"]["driver"], out);
+    if !matches!(service["runtime"].as_str(), "" | "runc" | "io.containerd.runc.v2" | "nvidia") {
+        let reason = "ring uses the default runtime of the engine: make this one the default on the nodes, and remove the key";
+        cx.report.reject(&service["runtime"], reason);
+    }
+}
+
+/// Engines accept empty parts, which result from `${UID}:${GID}` without values.
+fn user(item: &Item) -> Item {
+    match item.as_str().split_once(':') {
+        Some(("", "")) => item.with("0"),
+        Some(("", group)) => item.with(format!("0:{group}")),
+        Some((user, "")) => item.with(user),
+        _ => item.clone(),
+    }
+}
+
+fn namespaces(cx: &Context<'_>, service: &Service<'_>, out: &mut Item) {
+    const SHARED: &str = "two instances cannot share this namespace: run both programs in one service";
+    let (pid, ipc) = (&service["pid"], &service["ipc"]);
+    match pid.as_str() {
+        "" | "host" => out.set("pid", pid),
+        _ => cx.report.reject(pid, SHARED),
+    }
+    match ipc.as_str() {
+        "" | "private" | "shareable" => {}
+        "host" | "none" => cx.report.warn(Rank::Behaviour, ipc, "the instance has its own shared memory: set shm_size for more"),
+        _ => cx.report.reject(ipc, SHARED),
+    }
+}
+
+fn logging(cx: &Context<'_>, driver: &Item, out: &mut Item) {
+    match driver.as_str() {
+        "" | "json-file" | "local" => {}
+        "none" => out.set("logs", Item::map([("archive", Item::plain(false)), ("export", Item::plain(false))])),
+        _ => cx.report.warn(Rank::Tuning, driver, "ring does not use this driver: read the output with ring deployment logs"),
+    }
+}

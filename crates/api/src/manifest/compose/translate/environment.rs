@@ -1,0 +1,111 @@
+//! Environment variables and labels, with their files.
+
+use std::collections::BTreeMap;
+
+use super::context::{Context, Service};
+use crate::manifest::compose::model::paths::resolve;
+use crate::manifest::compose::model::{Data, Item, Rank};
+use crate::manifest::variables::Variables;
+use crate::manifest::variables::dotenv::EnvReader;
+
+type Values = BTreeMap<String, String>;
+
+pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item) {
+    let written = &service["environment"];
+    let own = with_inherited(cx, written);
+    let variables = service.item.file().map_or(&cx.merged.variables, |file| &file.variables);
+    let known = Variables::from_pairs(own.entries().map(|(name, value)| (name, value.as_str()))).overridden_by(variables.clone());
+    let mut reader = EnvReader::new(&known);
+    for file in service["env_file"].children() {
+        if let Err(error) = read_file(cx, file, &mut reader) {
+            cx.report.reject(file, error);
+        }
+    }
+    for name in reader.incomplete.iter().filter(|name| written.find(name).is_none()) {
+        cx.report.incomplete_value(&service["env_file"], name);
+    }
+    // A name without a value also removes the value of a file.
+    let from_files: Values = reader.assignments.into_iter().filter(|(name, _)| written.find(name).is_none()).collect();
+    if cx.keep_variables {
+        refer_to_files(cx, service, &own, &from_files, out);
+        out.set("environment", own);
+    } else {
+        out.set("environment", below(&own, from_files));
+    }
+    out.set("labels", labels(cx, service, variables));
+}
+
+/// A name without a value takes that of the variable, and is absent if the variable has none.
+pub(super) fn with_inherited(cx: &Context<'_>, pairs: &Item) -> Item {
+    let mut found = Vec::new();
+    for (name, value) in pairs.entries() {
+        match value.text().cloned().or_else(|| value.variable(name)) {
+            Some(text) => found.push((name.to_owned(), value.with(text))),
+            None if cx.keep_variables => {
+                let reason = "the manifest omits names without a value: if you need {}, set the variable and convert again";
+                cx.report.warn_about(Rank::Value, value, name, reason);
+            }
+            None => {}
+        }
+    }
+    pairs.with(Data::Map(found))
+}
+
+fn read_file(cx: &Context<'_>, file: &Item, reader: &mut EnvReader<'_>) -> Result<(), String> {
+    let path = resolve(file["path"].or(file));
+    if file["required"].is_false() && !cx.project.exists(&path) {
+        return Ok(());
+    }
+    let text = cx.project.read_text(&path)?;
+    let read = match file["format"].as_str() {
+        "" => reader.read(&text),
+        "raw" => reader.read_raw(&text),
+        _ => return Err("the format is unknown: write raw, or remove it".to_owned()),
+    };
+    read.map_err(|error| format!("{}: {error}", cx.project.spell(&path)))
+}
+
+/// Adds the values that `pairs` does not set.
+fn below(pairs: &Item, values: Values) -> Item {
+    let added = values.into_iter().filter(|(name, _)| pairs.find(name).is_none()).map(|(name, value)| (name, value.into()));
+    let own = pairs.entries().map(|(name, value)| (name.to_owned(), value.with(value.text().cloned().unwrap_or_default())));
+    pairs.with(Data::Map(added.chain(own).collect()))
+}
+
+fn refer_to_files(cx: &Context<'_>, service: &Service<'_>, own: &Item, expected: &Values, out: &mut Item) {
+    let files = &service["env_file"];
+    let reference = |file: &Item| {
+        let (mut long, path) = (file.clone(), cx.project.manifest_path(&file["path"]));
+        long.set("path", &path);
+        if long.entries().count() == 1 { path } else { long }
+    };
+    out.set("env_file", files.children().map(reference).collect::<Item>());
+    // The files of a manifest cannot refer to `environment`, and it cannot remove their values.
+    let mut actual = Values::new();
+    for file in files.children() {
+        let known = Variables::from_pairs(actual.clone()).overridden_by(cx.merged.manifest_variables.clone());
+        let mut reader = EnvReader::new(&known);
+        if read_file(cx, file, &mut reader).is_ok() {
+            actual.extend(reader.assignments);
+        }
+    }
+    for (name, _) in actual.iter().filter(|(name, value)| own.find(name).is_none() && expected.get(*name) != Some(value)) {
+        let reason = "a manifest gives {} another value than Compose: write the final value into the env file";
+        cx.report.warn_about(Rank::Value, files, name, reason);
+    }
+}
+
+fn labels(cx: &Context<'_>, service: &Service<'_>, variables: &Variables) -> Item {
+    // A stored manifest contains these labels, so they must not get the values of variables.
+    let none = Variables::default();
+    let mut reader = EnvReader::new(if cx.keep_variables { &none } else { variables });
+    for file in service["label_file"].children() {
+        if let Err(error) = read_file(cx, file, &mut reader) {
+            cx.report.reject(file, error);
+        }
+    }
+    for name in &reader.incomplete {
+        cx.report.warn_about(Rank::Value, &service["label_file"], name, "a variable in {} is empty: move the label to labels");
+    }
+    below(&service["labels"], reader.assignments.into_iter().collect())
+}

@@ -1,0 +1,118 @@
+//! The names of a service, and the differences between the networks of Compose and a namespace.
+
+use std::collections::BTreeSet;
+
+use super::context::{Context, Service};
+use crate::manifest::compose::model::{Item, Rank};
+
+/// The limit of DNS for one part of a name.
+const MAX_LABEL: usize = 63;
+const OUTSIDE: &str = "containers outside of the project, such as a proxy, cannot connect through {}: add routes or \
+                       network.allow_from to x-ring, or apply both projects with the same -n";
+
+pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item) {
+    let mode = &service["network_mode"];
+    match mode.as_str() {
+        _ if service.uses_host_network() => return out.set("network.mode", mode.with("host")),
+        "" | "bridge" | "default" | "none" => {}
+        other if other.contains(':') => {
+            let reason = "two instances cannot share a network interface: remove the key and connect by the service name, or \
+                          run both programs in one service";
+            cx.report.reject(mode, reason);
+        }
+        other => cx.report.warn_about(Rank::Behaviour, mode, other, OUTSIDE),
+    }
+    out.set("network.resolve", "stable");
+    out.set("network.aliases", aliases(cx, service));
+    for name in networks(service) {
+        check_network(cx, &service["networks"].find(name).unwrap_or(service.item).with(name));
+    }
+    let addresses = service["networks"].children().flat_map(|one| [&one["ipv4_address"], &one["ipv6_address"]]);
+    for address in addresses.filter(|address| !address.is_empty()) {
+        check_address(cx, service, address);
+    }
+}
+
+fn aliases(cx: &Context<'_>, service: &Service<'_>) -> Item {
+    let generated = Item::from(format!("{}-{}-1", cx.merged.name, service.name));
+    let mut all = vec![service["container_name"].or(&generated).clone(), service["hostname"].clone()];
+    // Such names do not resolve to the service in Compose either.
+    all.retain(|name| name.as_str() != "localhost" && name.as_str().split('.').all(|part| (1..=MAX_LABEL).contains(&part.len())));
+    all.extend(service["networks"].children().flat_map(|network| network["aliases"].children()).cloned());
+    for link in cx.services.iter().flat_map(|other| other["links"].children()) {
+        let Some((_, alias)) = link.as_str().split_once(':').filter(|(name, _)| *name == service.name) else { continue };
+        let is_rival = |other: &Item| other.as_str().split_once(':').is_some_and(|(name, a)| a == alias && name != service.name);
+        if cx.services.iter().flat_map(|other| other["links"].children()).any(is_rival) {
+            cx.report.reject(link, format!("'{alias}' names two services, but a name is the same for all clients: rename one"));
+        }
+        all.push(link.with(alias));
+    }
+    let mut seen = BTreeSet::from([String::new(), service.name.to_lowercase()]);
+    all.retain(|alias| seen.insert(alias.as_str().to_lowercase()));
+    for alias in all.extract_if(.., |alias| cx.service(alias.as_str()).is_some()) {
+        let reason = "the name {} resolves only to the service of that name: choose another one";
+        cx.report.warn_about(Rank::Behaviour, &alias, alias.as_str(), reason);
+    }
+    Item::from_iter(all)
+}
+
+/// The networks of the project that a service joins.
+fn networks<'a>(service: &'a Service<'_>) -> BTreeSet<&'a str> {
+    if service["networks"].is_empty() && service["network_mode"].is_empty() {
+        return BTreeSet::from(["default"]);
+    }
+    service["networks"].entries().map(|(name, _)| name).collect()
+}
+
+fn check_network(cx: &Context<'_>, reference: &Item) {
+    let network = cx.definition("networks", reference);
+    if network.is_external {
+        cx.report.warn_about(Rank::Behaviour, network.item, network.name.as_str(), OUTSIDE);
+    }
+    let (driver, ipv6, ranges) = (&network.item["driver"], &network.item["enable_ipv6"], &network.item["ipam"]["config"]);
+    if !matches!(driver.as_str(), "" | "bridge" | "overlay" | "default") {
+        cx.report
+            .reject(driver, "ring does not have this network driver: remove it and publish ports, or use network_mode: host");
+    }
+    if ipv6.is_true() {
+        cx.report.warn(Rank::Behaviour, ipv6, "instances have only IPv4 addresses: use network_mode: host for IPv6");
+    }
+    if !ranges.is_empty() {
+        let reason = "instances get addresses of the cluster network: change settings that contain this subnet";
+        cx.report.warn(Rank::Behaviour, ranges, reason);
+    }
+}
+
+fn check_address(cx: &Context<'_>, owner: &Service<'_>, address: &Item) {
+    let contains = |text: &str| {
+        text.match_indices(address.as_str())
+            .any(|(at, found)| !text[at + found.len()..].starts_with(|c: char| c.is_ascii_digit()))
+    };
+    let fields = cx.services.iter().flat_map(|service| service.item.entries()).filter(|(key, _)| *key != "networks");
+    for user in fields.flat_map(|(_, item)| item.scalars()).filter(|item| contains(item.as_str())) {
+        let reason =
+            format!("ring assigns no fixed address: replace {} with the name {}, or remove it", address.as_str(), owner.name);
+        cx.report.reject(user, reason);
+    }
+    cx.report.warn(Rank::Behaviour, address, "ring assigns no fixed address: let clients use the name of the service");
+}
+
+/// Warns once if Compose prevents a connection that ring allows.
+pub(super) fn report_separation(cx: &Context<'_>) {
+    let defined = &cx.merged.root["networks"];
+    let joined: Vec<_> =
+        cx.services.iter().map(|service| (service, networks(service))).filter(|(_, all)| !all.is_empty()).collect();
+    let pair = joined.iter().find_map(|(a, own)| Some((*a, joined.iter().find(|(_, other)| own.is_disjoint(other))?.0)));
+    let internal = joined.iter().find(|(_, all)| all.iter().all(|name| defined[*name]["internal"].is_true()));
+    let offline = cx.services.iter().find(|one| one["network_mode"].as_str() == "none").or(internal.map(|(service, _)| *service));
+    let mut lost = Vec::new();
+    lost.extend(pair.map(|(a, b)| format!("{} can reach {}", a.name, b.name)));
+    lost.extend(offline.map(|service| format!("{} can reach the internet", service.name)));
+    if let Some(service) = offline.or(pair.map(|(a, _)| a)) {
+        let reason = format!(
+            "all services share one network, so for example {}: use several projects or a firewall to prevent that",
+            lost.join(", and ")
+        );
+        cx.report.warn(Rank::Security, defined.or(&service["network_mode"]).or(service.item), reason);
+    }
+}
