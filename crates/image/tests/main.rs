@@ -3,5 +3,6 @@
 
 mod archives;
 mod control_node;
+mod engines;
 mod transfers;
 mod uploads;
