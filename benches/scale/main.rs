@@ -11,7 +11,7 @@ use ring_benches::fleet::{self, FleetOptions};
 use ring_benches::load::LoadDurations;
 use ring_benches::machine::Machine;
 use ring_benches::table::Table;
-use ring_benches::{etcd::Etcd, failover, ingress, jobs, memory, network, out, search, services, start, swarm, volumes};
+use ring_benches::{etcd::Etcd, failover, images, ingress, jobs, memory, network, out, search, services, start, swarm, volumes};
 use tokio::runtime::Runtime;
 
 /// The agents of the fleet run in this process, so it uses the allocator of `ring`.
@@ -49,6 +49,8 @@ enum Figure {
     Search,
     /// Backup, restore and move of a volume, compared with restic and rsync (needs root)
     Volumes,
+    /// Deployment of a changed image, compared with `docker push` and `docker pull` (needs root and docker-registry)
+    Images,
 }
 
 /// Measure clusters of `ring` processes on this machine
@@ -120,6 +122,9 @@ struct Arguments {
     /// Number of files in the volume
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
     volume_files: u64,
+    /// Megabytes of the image; the temporary folder needs ten times as much
+    #[arg(long, default_value_t = 500)]
+    image_mb: u64,
     /// Run as an instance of the measured service
     #[arg(long, hide = true)]
     serve: bool,
@@ -173,6 +178,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Update => services::update::measure(&service_options(arguments))?.into_iter().collect(),
         Figure::Canary => services::canary::measure(&service_options(arguments), arguments.slices)?,
         Figure::Volumes => volumes::measure(arguments.volume_mib, arguments.volume_files, arguments.rounds)?,
+        Figure::Images => images::measure(arguments.image_mb, arguments.rounds)?.into_iter().collect(),
         Figure::Search => search::measure(arguments.megabytes, arguments.rounds)?.into_iter().collect(),
     })
 }
