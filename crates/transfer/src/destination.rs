@@ -77,7 +77,7 @@ impl Destination {
         self.tree.sync()
     }
 
-    fn existing(&mut self, path: &[u8]) -> Result<Inode> {
+    pub(crate) fn existing(&mut self, path: &[u8]) -> Result<Inode> {
         self.tree.find(path)?.ok_or_else(|| Error::new("the file is missing in the copy"))
     }
 

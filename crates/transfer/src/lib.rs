@@ -1,4 +1,4 @@
-//! Reads and writes the folder of a volume, as a tar archive or as a stream of changes.
+//! Reads and writes the folder of a volume, as a tar archive or as a stream of changes, and merges uploads into it.
 //!
 //! All functions block. A workload may change the folder meanwhile, so they reach each file through descriptors and follow
 //! no link inside the folder. They trust the path of the folder itself, and need a mounted `/proc`.
@@ -13,6 +13,7 @@ mod inode;
 mod size;
 mod stream;
 mod tree;
+pub mod upload;
 
 pub use archive::export::{Exported, export};
 pub use archive::import::import;

@@ -8,3 +8,5 @@ mod invalid_archives;
 mod live_changes;
 mod moves;
 mod random_changes;
+mod random_merges;
+mod uploads;

@@ -32,7 +32,7 @@ fn change(root: &Path, (action, path, other, offset, length): (u8, &str, &str, u
     }
 }
 
-fn config() -> ProptestConfig {
+pub(crate) fn config() -> ProptestConfig {
     let default = ProptestConfig::default();
     let rng_seed = if default.rng_seed == RngSeed::Random { RngSeed::Fixed(1) } else { default.rng_seed };
     ProptestConfig { cases: default.cases / 4, rng_seed, failure_persistence: None, ..default }

@@ -19,23 +19,33 @@ use crate::tree::split;
 
 /// `dir` must exist and be empty. After `Ok`, the files are on the disk. After an error, the caller must delete them.
 pub fn import(dir: &Path, input: impl Read) -> Result<Size, Error> {
-    let mut importer = Importer { destination: Destination::open(dir)?, input: Input::new(input)?, buffer: vec![0; BLOCK] };
+    let mut destination = Destination::open(dir)?;
+    unpack(&mut destination, input, Destination::set_attributes)?;
+    destination.sync()?;
+    measure(dir)
+}
+
+/// Gives a new file the attributes from its header, or rejects the file.
+type Finish = fn(&mut Destination, &[u8], &Attributes) -> Result<()>;
+
+pub(crate) fn unpack(destination: &mut Destination, input: impl Read, finish: Finish) -> Result<()> {
+    let mut importer = Importer { destination, input: Input::new(input)?, buffer: vec![0; BLOCK], finish };
     while let Some((header, records)) = importer.input.next_entry()? {
         let short_name = header.path_bytes();
         let name = records.get("GNU.sparse.name").or(records.get("path")).unwrap_or(&short_name);
         importer.unpack(name, &header, &records).map_err(|error| error.at(&normalise(name)))?;
     }
-    importer.destination.sync()?;
-    measure(dir)
+    Ok(())
 }
 
-struct Importer<R> {
-    destination: Destination,
+struct Importer<'a, R> {
+    destination: &'a mut Destination,
     input: Input<R>,
     buffer: Vec<u8>,
+    finish: Finish,
 }
 
-impl<R: Read> Importer<R> {
+impl<R: Read> Importer<'_, R> {
     fn unpack(&mut self, name: &[u8], header: &Header, records: &Records) -> Result<()> {
         let path = normalise(name);
         let short_target = header.link_name_bytes().unwrap_or_default();
@@ -65,7 +75,7 @@ impl<R: Read> Importer<R> {
                 file.write_all_at(data, block.start).cannot("write the file")?;
             }
         }
-        self.destination.set_attributes(&path, &attributes(header, records)?)
+        (self.finish)(self.destination, &path, &attributes(header, records)?)
     }
 }
 
@@ -84,7 +94,7 @@ fn attributes(header: &Header, records: &Records) -> Result<Attributes> {
 }
 
 /// An absolute path starts at the volume. `..` stays, so that the destination rejects it.
-fn normalise(name: &[u8]) -> Vec<u8> {
+pub(crate) fn normalise(name: &[u8]) -> Vec<u8> {
     let mut path = Vec::new();
     for part in split(name).filter(|part| !matches!(*part, b"" | b".")) {
         path.extend((!path.is_empty()).then_some(b'/'));

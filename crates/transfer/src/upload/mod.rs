@@ -1,0 +1,19 @@
+//! Unpacks uploaded files, and merges them into volumes. `docs/design/0056-uploads.md` explains the rules.
+//!
+//! The caller runs one operation at a time for each volume.
+
+mod base;
+mod entry;
+mod journal;
+mod merge;
+mod mounts;
+mod plan;
+mod stored;
+mod unpacked;
+
+pub use base::Version;
+pub use journal::recover;
+pub use merge::{Merge, MergeError};
+pub use mounts::{MountPoint, create_mount_points, link_file};
+pub use plan::Policy;
+pub use unpacked::{SINGLE_FILE, Unpacked};
