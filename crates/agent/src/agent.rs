@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
+use crate::blobs::Blobs;
 use crate::config::AgentConfig;
 use crate::context::{Context, backoff, boot_id};
 use crate::data::{Folders, Storage, storage};
@@ -35,6 +36,7 @@ use crate::runtimes::RuntimeReports;
 use crate::search::Searches;
 use crate::session::{Connection, Sessions};
 use crate::stats::Sampler;
+use crate::uploads::{self, Uploads};
 use crate::usage::{self, UsageBuffer};
 use crate::volumes::Volumes;
 
@@ -95,6 +97,7 @@ impl Agent {
         parts.spawn(usage::measure_periodically(Arc::clone(&context), Arc::clone(&instances)));
         parts.spawn(host_usage::measure_periodically(Arc::clone(&context)));
         parts.spawn(crate::disk::run(Arc::clone(&context), Arc::clone(&instances)));
+        parts.spawn(uploads::cleaner::run(Arc::clone(&context), Arc::clone(&instances)));
         parts.spawn(maintain_logs(Arc::clone(&context), Arc::clone(&instances)));
         let export = context.export.clone();
         if let Some(export) = export.clone() {
@@ -129,7 +132,7 @@ impl Agent {
     }
 }
 
-fn open_context(
+pub(crate) fn open_context(
     config: &AgentConfig,
     ledger: Ledger,
     connection: watch::Receiver<Connection>,
@@ -163,6 +166,8 @@ fn open_context(
         storage: Storage::open(&config.data_dir),
         folders: Folders::open(&config.data_dir),
         volumes: Volumes::default(),
+        blobs: Blobs::new(config, connection.clone()),
+        uploads: Uploads::new(&config.data_dir),
         freezer: Freezer::open(&config.data_dir, config.timing, stop),
         connection,
         timing: config.timing,

@@ -11,6 +11,7 @@ use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError, Run
 use ring_types::{ClusterVersion, Feature, InstanceId, NodeId, RuntimeKind, StartFailure};
 use tokio::sync::watch;
 
+use crate::blobs::Blobs;
 use crate::config::AgentTiming;
 use crate::data::{Folders, Storage};
 use crate::disk::Disks;
@@ -28,6 +29,7 @@ use crate::path_resolver::PathResolver;
 use crate::search::Searches;
 use crate::session::Connection;
 use crate::stats::Sampler;
+use crate::uploads::Uploads;
 use crate::usage::UsageBuffer;
 use crate::volumes::Volumes;
 
@@ -57,6 +59,8 @@ pub(crate) struct Context {
     pub(crate) storage: Storage,
     pub(crate) folders: Folders,
     pub(crate) volumes: Volumes,
+    pub(crate) blobs: Arc<Blobs>,
+    pub(crate) uploads: Uploads,
     pub(crate) freezer: Arc<Freezer>,
     pub(crate) connection: watch::Receiver<Connection>,
     pub(crate) timing: AgentTiming,

@@ -2,7 +2,9 @@
 
 pub(crate) mod file;
 mod folders;
+mod new_folders;
 pub(crate) mod storage;
 
 pub(crate) use folders::Folders;
+pub(crate) use new_folders::create_folders;
 pub(crate) use storage::Storage;

@@ -30,6 +30,8 @@ pub struct Assignment {
     pub shutdown_delay: Span,
     /// Digest of the image for all instances of the deployment. None until one instance has resolved the tag.
     pub image_digest: Option<String>,
+    /// The digest also applies to an image that only hosts have.
+    pub exact_image: bool,
     /// The agent prepares the instance but does not start it.
     pub hold: bool,
     /// Slot of the instance. In a parallel job, it is the index.
@@ -41,9 +43,16 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// The environment variables that differ between the instances of a deployment, or describe its indexes.
-    pub(crate) fn variables(&self) -> Vec<(String, String)> {
-        let mut variables = Vec::new();
+    /// The environment variables that describe the instance.
+    pub(crate) fn variables(&self, node: &str) -> Vec<(String, String)> {
+        let names = [
+            ("RING_NAMESPACE", self.spec.namespace.as_str()),
+            ("RING_DEPLOYMENT", self.spec.name.as_str()),
+            ("RING_NODE_NAME", node),
+        ];
+        // The manifest has priority, because a program can have its own use for these names.
+        let unset = names.into_iter().filter(|(name, _)| !self.spec.environment.contains_key(*name));
+        let mut variables: Vec<_> = unset.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         if let Some(parallel) = self.spec.parallel {
             variables.push((Parallel::INDEX_VARIABLE.to_owned(), self.slot.to_string()));
             variables.push((Parallel::COUNT_VARIABLE.to_owned(), parallel.completions.to_string()));
@@ -199,7 +208,8 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_job_has_no_additional_variables() {
-        assert_eq!(assignment(InstanceState::Assigned, Goal::Run).variables(), []);
+    fn a_plain_job_gets_only_its_names() {
+        let variables = assignment(InstanceState::Assigned, Goal::Run).variables("node-1");
+        assert_eq!(variables.iter().map(|(_, value)| value).collect::<Vec<_>>(), ["ns", "job", "node-1"]);
     }
 }

@@ -16,6 +16,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use ring_proto::agent::v1 as wire;
 use ring_runtime::Runtime;
@@ -82,6 +83,11 @@ impl Disks {
     /// The latest measurement of each file system.
     pub(crate) fn to_wire(&self) -> Vec<wire::Disk> {
         lock(&self.measurements).to_wire()
+    }
+
+    /// The time for which unused files may stay on the disks now.
+    pub(crate) fn keep_unused(&self) -> Duration {
+        if *self.pressure.borrow() { Duration::ZERO } else { self.rules.keep_unused.duration() }
     }
 
     /// Measures the disks, and returns whether one of them is nearly full.

@@ -44,7 +44,13 @@ impl HostRules {
             return Ok(());
         }
         let added = spec.container.iter().flat_map(|options| &options.cap_add).map(|name| ("cap_add", name.as_str()));
-        let mut requested = added.chain(spec.config.user.privileged.then_some(("config.user.privileged", "ALL")));
+        // These fields give access to the host without a capability, so they would bypass the list.
+        let unconfined = [
+            ("config.user.privileged", spec.config.user.privileged),
+            ("pid", spec.process.host_pid),
+            ("security_opt", spec.process.weakening_options().next().is_some()),
+        ];
+        let mut requested = added.chain(unconfined.into_iter().filter(|(_, is_set)| *is_set).map(|(field, _)| (field, "ALL")));
         let Some((field, name)) = requested.find(|&(_, name)| !is_listed(name)) else { return Ok(()) };
         let message = format!(
             "{field}: this node does not allow the capability {name}; change the field, or add {name} to \
@@ -234,6 +240,12 @@ mod tests {
         HostRules::default().check_capabilities(&spec).unwrap();
         only("cap_net_admin").check_capabilities(&spec).unwrap();
         assert!(only("CHOWN").check_capabilities(&spec).unwrap_err().message.starts_with("cap_add: "));
+        spec.process.security_opt.push("no-new-privileges=true".to_owned());
+        only("NET_ADMIN").check_capabilities(&spec).unwrap();
+        spec.process.security_opt.push("seccomp=unconfined".to_owned());
+        assert!(only("NET_ADMIN").check_capabilities(&spec).unwrap_err().message.starts_with("security_opt: "));
+        spec.process.host_pid = true;
+        assert!(only("NET_ADMIN").check_capabilities(&spec).unwrap_err().message.starts_with("pid: "));
         spec.config.user.privileged = true;
         assert!(only("NET_ADMIN").check_capabilities(&spec).unwrap_err().message.starts_with("config.user.privileged: "));
         only("ALL").check_capabilities(&spec).unwrap();

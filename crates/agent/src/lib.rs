@@ -6,6 +6,7 @@
 
 mod agent;
 mod archive;
+mod blobs;
 mod config;
 mod context;
 mod data;
@@ -23,6 +24,7 @@ mod ingress;
 mod instances;
 mod last_heartbeat;
 mod ledger;
+mod locks;
 mod mailbox;
 mod metrics;
 mod node_info;
@@ -35,6 +37,7 @@ mod session;
 mod stats;
 pub mod step;
 mod task;
+mod uploads;
 mod usage;
 mod volumes;
 

@@ -7,6 +7,7 @@ use ring_runtime::{AnonymousVolumes, MountedFile, RegistryLogin};
 use ring_types::{Health, InstanceId, InstanceState, RuntimeKind, VolumeId};
 use tokio::sync::Notify;
 
+use crate::blobs::StoredImages;
 use crate::desired::Desired;
 use crate::freezer::FreezeState;
 
@@ -27,6 +28,9 @@ pub(crate) struct Grant {
     pub(crate) slot_volumes: AnonymousVolumes,
     /// Destinations whose named volume or host folder must exist.
     pub(crate) used_data: BTreeSet<String>,
+    pub(crate) images: StoredImages,
+    /// The references of the uploads that other deployments of the namespace merge into volumes.
+    pub(crate) other_uploads: BTreeSet<String>,
 }
 
 #[derive(Clone)]

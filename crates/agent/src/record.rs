@@ -66,6 +66,9 @@ pub struct Record {
     /// The instance is known to be a job. False for workers, and in the records of releases without this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub job: bool,
+    /// The instance is a worker that is not restarted after some of its own exits.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_end: bool,
     /// The writable anonymous volumes of a worker.
     #[serde(default, skip_serializing_if = "AnonymousVolumes::is_empty")]
     pub volumes: AnonymousVolumes,

@@ -30,7 +30,7 @@ use crate::config::{AgentConfig, ControlConnector};
 use crate::context::{Context, backoff};
 use crate::instances::Instances;
 use crate::last_heartbeat::since_boot;
-use addresses::Addresses;
+pub(crate) use addresses::Addresses;
 use event_loop::SessionLoop;
 use incarnation::KnownIncarnation;
 use runs::Runs;

@@ -41,6 +41,8 @@ pub(crate) struct InstanceTask {
     exit_watch: Option<AbortOnDropHandle<()>>,
     /// The runtime was asked for the process in this run.
     asked_process: bool,
+    /// The volumes have received the uploads since the last preparation.
+    volumes_updated: bool,
     /// The slot for which this run has remembered the data folders. A running instance can move to a lower slot.
     folders_slot: Option<u32>,
     desired: Desired,
@@ -79,6 +81,7 @@ impl InstanceTask {
             prober: None,
             exit_watch: None,
             asked_process: false,
+            volumes_updated: false,
             folders_slot: None,
             desired: Desired::Unknown,
             record,
@@ -225,6 +228,11 @@ impl InstanceTask {
                 self.context.outbox.ask_claim(self.instance);
                 self.run_state.claim = Claim::Requested;
             }
+            // From this phase on, a restarted agent starts the instance without a preparation. The update can take a while,
+            // so the write needs another decision.
+            Step::Write(record, _) if record.phase == Phase::Starting && self.needs_volume_update() => {
+                self.update_volumes().await?;
+            }
             Step::Write(record, durability) => self.write(*record, durability).await?,
             Step::Prepare => self.prepare().await?,
             Step::Start => self.start().await?,
@@ -299,9 +307,11 @@ impl InstanceTask {
             return Ok(());
         };
         let (context, mailbox) = (Arc::clone(&self.context), Arc::clone(&self.mailbox));
+        let (images, current) = (self.grant.images.clone(), self.current_uploads(&assignment));
+        self.volumes_updated = false;
         // A host path can be on an unresponsive file system. So an update also cancels its check.
         let mut preparing = Box::pin(async {
-            let prepared = data::prepare(&context, &*runtime, &workload, &assignment).await;
+            let prepared = data::prepare(&context, &*runtime, &workload, &assignment, (&images, &current)).await;
             prepared.map_err(|error| Folders::explain(&workload, error))
         });
         let mut slow = Box::pin(tokio::time::sleep(SLOW_PREPARE));

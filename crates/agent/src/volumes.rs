@@ -10,18 +10,18 @@ mod pause;
 mod pipe;
 pub(crate) mod sizes;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::Arc;
 
 use ring_proto::agent::v1::volume_stream::Work;
 use ring_proto::agent::v1::{VolumeData, VolumeStream};
 use ring_runtime::{ExecSession, RuntimeError, StoredVolume};
 use ring_types::Name;
-use tokio::sync::{OwnedRwLockWriteGuard, RwLock, Semaphore};
+use tokio::sync::{OwnedRwLockWriteGuard, Semaphore};
 
 use crate::context::Context;
 use crate::instances::Instances;
+use crate::locks::Locks;
 use job::Job;
 use pipe::Input;
 
@@ -56,20 +56,6 @@ impl Volumes {
     pub(crate) fn lock_for_deletion(&self, volume: &StoredVolume) -> Result<OwnedRwLockWriteGuard<()>, String> {
         let locked = self.storage.get(key(volume)).try_write_owned();
         locked.map_err(|_| "another operation still uses the data: try again after its end".into())
-    }
-}
-
-/// Locks that exist only while they are used.
-#[derive(Default)]
-struct Locks<K>(Mutex<BTreeMap<K, Weak<RwLock<()>>>>);
-
-impl<K: Ord> Locks<K> {
-    fn get(&self, key: K) -> Arc<RwLock<()>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, lock| lock.strong_count() > 0);
-        let lock = all.get(&key).and_then(Weak::upgrade).unwrap_or_default();
-        all.insert(key, Arc::downgrade(&lock));
-        lock
     }
 }
 

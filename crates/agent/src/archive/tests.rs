@@ -68,6 +68,8 @@ impl Node {
             gpus: Vec::new(),
             network: None,
             hostname: None,
+            stored_image: None,
+            exact_image: false,
             data: Default::default(),
         };
         self.runtime.prepare(&workload).await.unwrap();

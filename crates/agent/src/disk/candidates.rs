@@ -6,7 +6,7 @@ use ring_runtime::StoredImage;
 use ring_types::{Span, Timestamp};
 
 use super::locks::last_part;
-use super::records::{EngineRecords, ImageRecord};
+use super::records::{EngineRecords, ImageRecord, is_from_cluster};
 
 /// The newest image of a deployment stays this long without an instance, so that a restart on a full disk needs no pull.
 const RESTART_TIME: Span = Span::seconds(120);
@@ -70,7 +70,9 @@ pub(super) fn candidates(records: &EngineRecords, inventory: &Inventory, keep_un
                 let by_age = if now.since(record.last_used) > keep_unused { Class::Expired } else { Class::Unused };
                 kept.get(image.id.as_str()).copied().unwrap_or(by_age)
             }
-            None if !image.digests.is_empty() && image.names().all(|name| repositories.contains(repository(name))) => {
+            None if (!image.digests.is_empty() || is_from_cluster(image))
+                && image.names().all(|name| repositories.contains(repository(name))) =>
+            {
                 Class::Unrecorded
             }
             None => return None,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_proto::agent::v1::{PruneProgress, PrunedImage};
-use ring_runtime::{ImageStore, RuntimeError, RuntimeErrorKind, by_digest, now};
+use ring_runtime::{ImageStore, RuntimeError, RuntimeErrorKind, local_reference, now};
 use ring_types::{PullPolicy, RuntimeKind, Span, Specification};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
@@ -209,8 +209,7 @@ impl Disks {
         let known = self.records.lock().of(kind).images.clone();
         let mut inventory = Inventory { images: store.images().await?, used: store.used_images().await?, ..Inventory::default() };
         for (spec, digest) in assigned().into_iter().filter(|(spec, _)| spec.runtime == kind) {
-            let pinned = digest.filter(|_| !spec.image.contains('@')).map(|digest| by_digest(&spec.image, &digest));
-            let name = store.normalize(pinned.as_ref().unwrap_or(&spec.image));
+            let name = store.normalize(&local_reference(&spec, digest.as_deref()));
             if spec.config.image_pull_policy != PullPolicy::Never {
                 inventory.pullable.insert(name.clone());
             }

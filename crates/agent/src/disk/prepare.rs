@@ -151,6 +151,7 @@ impl Disks {
 
 fn may_pull(workload: &Workload, local: Option<&StoredImage>) -> bool {
     match workload.spec.config.image_pull_policy {
+        _ if workload.stored_image.is_some() => local.is_none(),
         PullPolicy::Always => local.is_none() || !workload.image().contains('@'),
         PullPolicy::IfNotPresent => local.is_none(),
         PullPolicy::Never => false,

@@ -55,8 +55,13 @@ pub(super) struct Pull {
 impl Pull {
     /// Whether this pull can have created an image that a user could also have built or loaded since.
     pub(super) fn explains(&self, image: &StoredImage) -> bool {
-        !image.digests.is_empty() && image.created <= self.at
+        is_from_cluster(image) || (!image.digests.is_empty() && image.created <= self.at)
     }
+}
+
+/// Whether the engine has loaded the image from the control nodes. Such an image has no digest of a registry.
+pub(super) fn is_from_cluster(image: &StoredImage) -> bool {
+    image.tags.iter().any(|tag| tag.starts_with(ring_types::image::PREFIX))
 }
 
 impl Records {

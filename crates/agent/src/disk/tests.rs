@@ -180,6 +180,8 @@ impl Run {
             gpus: Vec::new(),
             network: None,
             hostname: None,
+            stored_image: None,
+            exact_image: false,
             data: Default::default(),
         };
         self.disks.prepare(&*self.disks.runtimes[0], &workload).await

@@ -1,15 +1,16 @@
-//! Finds the instances that mount a volume.
+//! Finds the instances that mount a volume or an upload.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ring_runtime::StoredVolume;
-use ring_types::{Goal, InstanceId, MountSpec, Permission, RuntimeKind};
+use ring_types::{Goal, InstanceId, InstanceState, MountSpec, Name, Permission, RuntimeKind, Specification};
 
 use super::{InstanceEntry, Instances, State};
 use crate::desired::{Assignment, Desired};
 use crate::freezer::FreezeState;
 use crate::mailbox::{Presence, short_id};
+use crate::uploads::uploads;
 
 impl Instances {
     /// The instances that may run and write to a volume. Fails while they are uncertain, or one of them stops.
@@ -44,6 +45,35 @@ impl Instances {
         let state = self.state();
         let users = state.may_run(runtime).filter(|(_, entry)| matches!(&entry.desired, Desired::Assigned(one) if uses(one)));
         users.map(|(id, _)| *id).collect()
+    }
+
+    /// The specifications of all instances that may need their mounts. None while one of them is unknown.
+    pub(crate) fn specifications(&self) -> Option<Vec<Arc<Specification>>> {
+        let (state, mut found) = (self.state(), Vec::new());
+        for entry in state.entries.values() {
+            match (&entry.desired, entry.mailbox.presence()) {
+                (_, Presence::Removed) | (Desired::Unassigned, Presence::Stopped) => {}
+                (Desired::Assigned(assignment), _) => found.push(Arc::clone(&assignment.spec)),
+                _ => return None,
+            }
+        }
+        state.complete.then_some(found)
+    }
+
+    /// The references of the uploads that the running and starting instances of a namespace merge into volumes.
+    pub(crate) fn current_uploads(&self, namespace: &Name) -> BTreeSet<String> {
+        let mut found = BTreeSet::new();
+        for entry in self.state().entries.values() {
+            if let Desired::Assigned(one) = &entry.desired
+                && one.spec.namespace == *namespace
+                && one.goal == Goal::Run
+                && one.state < InstanceState::Lost
+            {
+                let merged = uploads(&one.spec).into_iter().filter(|(_, mount, _)| !mount.is_plain_upload());
+                found.extend(merged.map(|(_, _, upload)| upload.image.clone()));
+            }
+        }
+        found
     }
 
     pub(crate) fn freeze_state(&self, instance: InstanceId) -> Arc<FreezeState> {

@@ -6,7 +6,7 @@ use std::{fs, io};
 use rand::seq::SliceRandom as _;
 
 #[derive(Debug)]
-pub(super) struct Addresses {
+pub(crate) struct Addresses {
     path: PathBuf,
     /// Addresses from the configuration. They are always tried too.
     configured: Vec<String>,
@@ -17,7 +17,7 @@ pub(super) struct Addresses {
 
 impl Addresses {
     /// Loads the stored addresses and adds the configured ones.
-    pub(super) fn load(dir: &Path, configured: &[String]) -> Self {
+    pub(crate) fn load(dir: &Path, configured: &[String]) -> Self {
         let path = dir.join("control-nodes.json");
         let discovered = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
         let mut addresses = Self { path, configured: configured.to_vec(), discovered, round: Vec::new() };
@@ -48,7 +48,7 @@ impl Addresses {
         }
     }
 
-    fn all(&self) -> Vec<String> {
+    pub(crate) fn all(&self) -> Vec<String> {
         let mut all = self.configured.clone();
         all.extend(self.discovered.iter().filter(|address| !self.configured.contains(address)).cloned());
         all

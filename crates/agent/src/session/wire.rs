@@ -8,12 +8,14 @@ use ring_proto::agent::v1 as wire;
 use ring_proto::state::v1::Goal as WireGoal;
 use ring_runtime::{MountedFile, RegistryLogin, now};
 use ring_state::InstanceReport;
+use ring_types::image::ImageContents;
 use ring_types::{
     ClusterVersion, DeploymentId, ExitOutcome, Feature, Generation, Goal, InstanceId, InstanceState, Name, Revision, Span,
     Specification,
 };
 
 use crate::archive::Origin;
+use crate::blobs::StoredImages;
 use crate::desired::Assignment;
 use crate::instances::AssignmentUpdate;
 use crate::mailbox::{ClaimAnswer, Grant, short_id};
@@ -90,6 +92,7 @@ fn assignment(
         state: state.ok_or_else(|| format!("state {} is not supported by this release", message.state))?,
         shutdown_delay: Span(message.linger_ms),
         image_digest: message.image_digest,
+        exact_image: message.exact_image,
         hold: message.hold,
         slot: message.slot,
         gpus: message.gpus,
@@ -117,9 +120,9 @@ pub(super) fn claim_answer(result: wire::ClaimResult) -> ClaimAnswer {
         let unreadable = || format!("volume '{name}': '{id}' is not a volume id");
         Ok((name.clone(), id.parse().map_err(|_| unreadable())?))
     });
-    let volume_ids = match volume_ids.collect() {
-        Ok(ids) => ids,
-        Err(message) => return ClaimAnswer::Unusable(message),
+    let (volume_ids, images) = match (volume_ids.collect(), images(result.images)) {
+        (Ok(ids), Ok(images)) => (ids, images),
+        (Err(message), _) | (_, Err(message)) => return ClaimAnswer::Unusable(message),
     };
     if result.config_error.is_empty() {
         ClaimAnswer::Granted(Grant {
@@ -128,12 +131,22 @@ pub(super) fn claim_answer(result: wire::ClaimResult) -> ClaimAnswer {
             registry: result.registry.map(login),
             exports: result.exports,
             volume_ids,
+            images,
+            other_uploads: result.other_uploads.into_iter().collect(),
             slot_volumes: result.slot_volumes,
             used_data: result.used_data.into_iter().collect(),
         })
     } else {
         ClaimAnswer::Unusable(result.config_error)
     }
+}
+
+pub(crate) fn images(images: BTreeMap<String, ring_proto::state::v1::ImageContents>) -> Result<StoredImages, String> {
+    let read = |(reference, image)| match ImageContents::from_wire(image) {
+        Ok(contents) => Ok((reference, contents)),
+        Err(error) => Err(format!("image '{reference}': {error}")),
+    };
+    images.into_iter().map(read).collect()
 }
 
 fn mounted(file: wire::MountedFile) -> MountedFile {
@@ -163,6 +176,7 @@ mod tests {
             attempt: 1,
             linger_ms: 0,
             image_digest: None,
+            exact_image: false,
             hold: false,
             gpus: Vec::new(),
             network_address: None,

@@ -32,6 +32,7 @@ pub(crate) fn assignment(state: InstanceState, goal: Goal) -> Assignment {
         goal,
         state,
         shutdown_delay: Span::ZERO,
+        exact_image: false,
         image_digest: None,
         hold: false,
         slot: 0,
@@ -60,6 +61,7 @@ pub(crate) fn record(phase: Phase) -> Record {
         reported: None,
         health: None,
         stop_on_disconnect: None,
+        may_end: false,
         cut_off: false,
         job: true,
         volumes: ring_runtime::AnonymousVolumes::new(),
@@ -417,4 +419,24 @@ fn a_process_runs_when_it_has_stayed_alive_or_is_ready() {
         .sees(running())
         .with(|v| v.stable_at = Some(Span(50_600)))
         .is("report running");
+}
+
+#[test]
+fn the_shutdown_of_the_host_is_not_the_own_end_of_a_worker() {
+    for (boot, expected) in [(BOOT, "write Exited code 7"), ("boot-b", "write Exited unknown: host_restarted")] {
+        let (record, run_state) = (Some(Record { may_end: true, job: false, ..record(Phase::Started) }), RunState::default());
+        Case { desired: Desired::Unknown, record, observed: Some(ended()), run_state, boot, heartbeat_age: Span::ZERO }
+            .is(expected);
+    }
+}
+
+#[test]
+fn an_exact_image_is_pinned_without_a_registry() {
+    for (exact_image, expected) in [(true, "report preparing"), (false, "write Starting")] {
+        let desired = Desired::Assigned(Assignment { exact_image, ..assignment(InstanceState::Claimed, Goal::Run) });
+        let prepared = Some(Prepared { image_digest: Some("sha256:id".into()), from_registry: false });
+        let run_state = RunState { claim: Claim::Granted, prepared, pins_images: true, ..RunState::default() };
+        let record = Some(record(Phase::Claimed));
+        Case { desired, record, observed: None, run_state, boot: BOOT, heartbeat_age: Span::ZERO }.is(expected);
+    }
 }

@@ -3,7 +3,8 @@
 use ring_runtime::{AnonymousVolumes, Observed, Prepared};
 use ring_state::InstanceReport;
 use ring_types::{
-    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Kind, NodeId, Span, StartFailure, Timestamp, UnknownExit,
+    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Kind, NodeId, RestartOn, Span, StartFailure, Timestamp,
+    UnknownExit,
 };
 
 use super::{Durability, Step};
@@ -135,7 +136,7 @@ impl InstanceFacts<'_> {
 
     /// The step that a prepared instance needs before its start. None: it may start.
     pub(super) fn pending_requirement(&self, assignment: &Assignment, prepared: &Prepared) -> Option<Step> {
-        let found = prepared.image_digest.as_ref().filter(|_| prepared.from_registry);
+        let found = prepared.image_digest.as_ref().filter(|_| prepared.from_registry || assignment.exact_image);
         match (&assignment.image_digest, found) {
             // The tag referred to another image here. Prepare again by digest, but only once, to prevent an endless loop.
             (Some(required), Some(found)) if required != found && !self.run_state.recreated => return Some(Step::Remove),
@@ -213,6 +214,7 @@ impl InstanceFacts<'_> {
             health: None,
             stop_on_disconnect: assignment.spec.stop_on_disconnect,
             cut_off: false,
+            may_end: assignment.spec.restart_on != RestartOn::Always,
             job: assignment.spec.kind == Kind::Job,
             volumes: AnonymousVolumes::new(),
             process: None,
@@ -221,19 +223,23 @@ impl InstanceFacts<'_> {
 
     /// The record with newer facts. None when nothing changed.
     pub(super) fn updated_record(&self, record: &Record) -> Option<Record> {
-        let generation = match self.desired {
-            Desired::Assigned(assignment) => assignment.generation.max(record.generation),
-            Desired::Unknown | Desired::Unassigned => record.generation,
+        let (generation, may_end) = match self.desired {
+            Desired::Assigned(assignment) => {
+                (assignment.generation.max(record.generation), assignment.spec.restart_on != RestartOn::Always)
+            }
+            Desired::Unknown | Desired::Unassigned => (record.generation, record.may_end),
         };
         let reported = self.run_state.committed_state.max(record.reported);
         let health = self.run_state.health.as_ref().or(record.health.as_ref());
         let volumes = self.run_state.volumes.as_ref().unwrap_or(&record.volumes);
         let process = self.run_state.process.as_ref().or(record.process.as_ref());
-        let newer = (generation, reported, health, volumes, process)
-            != (record.generation, record.reported, record.health.as_ref(), &record.volumes, record.process.as_ref());
+        let newer = may_end != record.may_end
+            || (generation, reported, health, volumes, process)
+                != (record.generation, record.reported, record.health.as_ref(), &record.volumes, record.process.as_ref());
         newer.then(|| Record {
             generation,
             reported,
+            may_end,
             health: health.cloned(),
             volumes: volumes.clone(),
             process: process.cloned(),
@@ -249,14 +255,16 @@ impl InstanceFacts<'_> {
                 record.phase = Phase::Started;
                 record.started_at = Some(*started_at);
                 record.address.clone_from(address);
-                if record.host_boot.is_empty() {
-                    self.host_boot.clone_into(&mut record.host_boot);
-                }
+                // A restart of the host can lie between the phase `Starting` and the start.
+                self.host_boot.clone_into(&mut record.host_boot);
                 Step::Write(Box::new(record), Durability::Lazy)
             }
             Observed::Exited { outcome, started_at, finished_at } => {
                 record.started_at = started_at.or(record.started_at);
-                self.record_exit(record, outcome.clone(), *finished_at)
+                // Servers exit with 0 at the shutdown of their host, and this must not count as their own end.
+                let is_shutdown = record.may_end && !self.is_same_boot(&record);
+                let outcome = if is_shutdown { ExitOutcome::Unknown(UnknownExit::HostRestarted) } else { outcome.clone() };
+                self.record_exit(record, outcome, *finished_at)
             }
             Observed::Absent | Observed::Created => Step::Inspect,
         }
@@ -279,8 +287,12 @@ impl InstanceFacts<'_> {
 
     /// Records the exit of an instance that may have run and is missing in the runtime.
     pub(super) fn record_vanished(&self, record: &Record) -> Step {
-        let same_boot = record.host_boot.is_empty() || record.host_boot == self.host_boot;
+        let same_boot = self.is_same_boot(record);
         self.record_unknown_exit(record, if same_boot { UnknownExit::InstanceVanished } else { UnknownExit::HostRestarted })
+    }
+
+    fn is_same_boot(&self, record: &Record) -> bool {
+        record.host_boot.is_empty() || record.host_boot == self.host_boot
     }
 
     /// Removes an instance that is not assigned to this node: stop, remove, forget.

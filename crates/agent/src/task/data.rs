@@ -1,16 +1,19 @@
 //! The data of an instance: its workload, the checks before the start, and the anonymous volumes that outlive it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_runtime::{AnonymousVolumes, ExistingData, Prepared, Runtime, RuntimeError, Workload};
+use ring_runtime::{AnonymousVolumes, ExistingData, Prepared, Runtime, RuntimeError, RuntimeErrorKind, Workload};
 use ring_types::{EnvValue, Kind, MountSpec, Specification, VolumeDriver};
 
 use super::InstanceTask;
+use crate::blobs::StoredImages;
 use crate::context::Context;
+use crate::data::create_folders;
 use crate::desired::{Assignment, Desired};
 use crate::mailbox::short_id;
 use crate::record::Phase;
+use crate::uploads::{self, Moment};
 
 impl InstanceTask {
     pub(super) fn workload(&self, assignment: &Assignment) -> Workload {
@@ -20,7 +23,8 @@ impl InstanceTask {
         });
         let mut environment: BTreeMap<_, _> = plain.collect();
         environment.extend(self.grant.environment.clone());
-        environment.extend(assignment.variables());
+        let node = self.context.connection.borrow().node_name.clone();
+        environment.extend(assignment.variables(&node));
         Workload {
             instance: self.instance,
             deployment: assignment.deployment,
@@ -30,16 +34,39 @@ impl InstanceTask {
             files: self.grant.files.clone(),
             registry: self.grant.registry.clone(),
             image_digest: assignment.image_digest.clone(),
+            stored_image: self.context.blobs.image(&assignment.spec.namespace, &assignment.spec.image, &self.grant.images),
+            exact_image: assignment.exact_image,
             volume_ids: self.grant.volume_ids.clone(),
-            data: ExistingData {
-                slot_volumes: self.grant.slot_volumes.clone(),
-                used: self.grant.used_data.clone(),
-                node: self.context.connection.borrow().node_name.clone(),
-            },
+            data: ExistingData { slot_volumes: self.grant.slot_volumes.clone(), used: self.grant.used_data.clone(), node },
             gpus: assignment.gpus.clone(),
             network: None,
             hostname: assignment.spec.member_hostname(assignment.slot),
         }
+    }
+
+    /// The references of the uploads that deployments still have. The claim can be older than the other assignments.
+    pub(super) fn current_uploads(&self, assignment: &Assignment) -> BTreeSet<String> {
+        let all = self.instances.upgrade().filter(|_| assignment.spec.volumes.iter().any(|mount| mount.upload.is_some()));
+        &all.map(|all| all.current_uploads(&assignment.spec.namespace)).unwrap_or_default() | &self.grant.other_uploads
+    }
+
+    pub(super) fn needs_volume_update(&self) -> bool {
+        !self.volumes_updated && self.record.as_ref().is_some_and(|record| record.phase == Phase::Claimed)
+    }
+
+    /// Merges the uploads into the volumes. A stop waits for it, because a move must not copy a volume that still changes.
+    pub(super) async fn update_volumes(&mut self) -> Result<(), RuntimeError> {
+        if let Desired::Assigned(assignment) = &self.desired {
+            let (workload, current, runtime) = (self.workload(assignment), self.current_uploads(assignment), self.runtime()?);
+            match uploads::update_volumes(&self.context, &*runtime, (&workload, &current), Moment::Start).await {
+                Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message }) => {
+                    self.run_state.failure = Some((cause, message));
+                }
+                result => result?,
+            }
+        }
+        self.volumes_updated = true;
+        Ok(())
     }
 
     /// False for workers, and while neither the ledger nor an assignment names the kind.
@@ -100,13 +127,17 @@ pub(super) async fn prepare(
     runtime: &dyn Runtime,
     assigned: &Workload,
     assignment: &Assignment,
+    (images, current_uploads): (&StoredImages, &BTreeSet<String>),
 ) -> Result<(Prepared, AnonymousVolumes), RuntimeError> {
-    let mut workload = context.rules.check_workload(assigned.clone(), &context.path_resolver).await?;
+    create_folders(context, assigned).await?;
+    let checked = context.rules.check_workload(assigned.clone(), &context.path_resolver).await?;
     context.folders.check(assigned, assignment.slot).await?;
+    let mut workload = uploads::provide(context, runtime, &checked, images).await?;
+    uploads::update_volumes(context, runtime, (&checked, current_uploads), Moment::Preparation).await?;
     if let Some(address) = assignment.network_address {
         workload.network = Some(context.attach(workload.instance, address).await?);
     }
-    let prepared = context.disks.prepare(runtime, &workload).await?;
+    let prepared = context.disks.prepare(runtime, &workload).await.map_err(|error| context.uploads.explain(error))?;
     if workload.spec.kind == Kind::Job {
         return Ok((prepared, AnonymousVolumes::new()));
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicU32;
 use std::thread;
 
 use ring_runtime::{FakeCall, FakeRuntime};
@@ -10,50 +9,41 @@ use ring_types::{ExitOutcome, HostPaths, MountSpec, NodeId, Permission, VolumeDr
 use tokio::sync::mpsc;
 
 use super::*;
-use crate::config::AgentTiming;
-use crate::drain_on_stop::DrainOnStop;
-use crate::host_rules::HostRules;
-use crate::host_usage::HostHistory;
-use crate::last_heartbeat::LastHeartbeat;
-use crate::ledger::Ledger;
-use crate::metrics::StatsCache;
-use crate::outbox::Outbox;
 use crate::path_resolver::PathResolver;
-use crate::stats::Sampler;
 use crate::step::cases::{assignment, record};
-use crate::usage::UsageBuffer;
+use crate::{AgentConfig, AgentTiming, ConnectError, ControlConnector, DiskRules, HostRules, Ledger};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
 /// The shared state of an agent that allows only `/mnt`.
 fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathResolver) -> Context {
     let node = NodeId(uuid::Uuid::from_u128(1));
-    Context {
-        disks: crate::disk::Disks::open(dir, crate::DiskRules::default(), Vec::new()),
+    let config = AgentConfig {
+        data_dir: dir.to_owned(),
         node,
-        host_boot: String::new(),
-        ledger: Ledger::open(dir, node).unwrap().0,
-        outbox: Outbox::default(),
-        stats: Sampler::default(),
-        stats_cache: StatsCache::default(),
-        host_usage: HostHistory::default(),
-        searches: crate::search::Searches::default(),
-        export: None,
-        usage: UsageBuffer::default(),
-        drain_on_stop: DrainOnStop::default(),
-        last_heartbeat: LastHeartbeat::open(dir, "", since_boot()),
-        runtimes: BTreeMap::from([(RuntimeKind::Docker, Arc::new(runtime.clone()) as Arc<dyn Runtime>)]),
-        rules: HostRules { paths: Some(HostPaths::new(vec!["/mnt".to_owned()]).unwrap()), ..HostRules::default() },
-        path_resolver,
-        storage: crate::data::Storage::open(dir),
-        folders: Folders::open(dir),
-        volumes: crate::volumes::Volumes::default(),
-        freezer: crate::freezer::Freezer::open(dir, AgentTiming::default(), Default::default()),
-        connection: tokio::sync::watch::Sender::default().subscribe(),
-        timing: AgentTiming::default(),
-        cluster_version: AtomicU32::new(0),
+        control_addresses: Vec::new(),
+        connector: Arc::new(Offline),
+        runtimes: vec![Arc::new(runtime.clone())],
         network: None,
-        ingress: crate::ingress::HostIngress::new(None),
+        ingress: None,
+        labels: BTreeMap::new(),
+        address: String::new(),
+        capacity: None,
+        drain_on_stop: None,
+        rules: HostRules { paths: Some(HostPaths::new(vec!["/mnt".to_owned()]).unwrap()), ..HostRules::default() },
+        disk: DiskRules::default(),
+        timing: AgentTiming::default(),
+    };
+    let (ledger, connection) = (Ledger::open(dir, node).unwrap().0, tokio::sync::watch::Sender::default().subscribe());
+    Context { path_resolver, ..crate::agent::open_context(&config, ledger, connection, None, Default::default()) }
+}
+
+struct Offline;
+
+#[async_trait::async_trait]
+impl ControlConnector for Offline {
+    async fn connect(&self, address: &str) -> Result<tonic::transport::Channel, ConnectError> {
+        Err(ConnectError(format!("{address} is offline")))
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_runtime::{Observed, RuntimeError, RuntimeErrorKind};
-use ring_types::{ExitOutcome, Goal};
+use ring_types::{ExitOutcome, Goal, UnknownExit};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::InstanceTask;
@@ -22,10 +22,19 @@ impl InstanceTask {
     /// Inspects the instance. For a worker, it also reads the volumes and the process if the ledger lacks them.
     pub(super) async fn inspect(&mut self) -> Result<Observed, RuntimeError> {
         let (runtime, instance) = (self.runtime()?, self.instance);
-        let observed = match self.while_reporting(runtime.inspect(instance)).await {
+        let mut observed = match self.while_reporting(runtime.inspect(instance)).await {
             Err(error) if error.kind == RuntimeErrorKind::NotFound => Observed::Absent,
             other => other?,
         };
+        // Servers exit with 0 at the shutdown of their engine, and this must not count as their own end.
+        if let Observed::Exited { outcome: outcome @ (ExitOutcome::Code(_) | ExitOutcome::Signal { .. }), finished_at, .. } =
+            &mut observed
+            && self.record.as_ref().is_some_and(|record| record.may_end && record.phase < Phase::Exited)
+            && self.run_state.stop_requested_at.is_none()
+            && self.while_reporting(runtime.has_stopped_since(*finished_at)).await
+        {
+            *outcome = ExitOutcome::Unknown(UnknownExit::InstanceVanished);
+        }
         let record = self.record.as_ref();
         // An instance with a reported exit may have a successor, whose volumes count for the slot.
         let is_current = record.is_none_or(|record| record.phase < Phase::Exited) && self.desired != Desired::Unassigned;

@@ -15,13 +15,17 @@ use crate::context::Context;
 use crate::session::wire;
 
 pub(super) async fn run(context: &Context, request: Fetch) -> Result<()> {
-    let spec = Arc::new(Specification::from_wire(request.spec.ok_or(UNSUPPORTED)?)?);
+    let mut spec = Specification::from_wire(request.spec.ok_or(UNSUPPORTED)?)?;
+    // The start creates these folders.
+    spec.volumes.retain(|mount| !mount.create);
     let runtime = folder::usable_runtime(context, spec.runtime)?;
     let workload = Workload {
         instance: InstanceId(Uuid::nil()),
         deployment: DeploymentId(Uuid::nil()),
         generation: Generation::default(),
-        spec,
+        stored_image: context.blobs.image(&spec.namespace, &spec.image, &wire::images(request.images)?),
+        exact_image: false,
+        spec: Arc::new(spec),
         environment: BTreeMap::new(),
         files: Vec::new(),
         registry: request.registry.map(wire::login),

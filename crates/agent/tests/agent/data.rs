@@ -289,3 +289,21 @@ async fn an_instance_without_data_does_not_wait() {
     running(&host, 2).await;
     assert!(matches!(host.runtime.observed(old), Observed::Running { .. }));
 }
+
+#[tokio::test]
+async fn a_host_folder_is_created_only_if_it_is_allowed_and_unused() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().canonicalize().unwrap();
+    fs::create_dir(root.join("open")).and_then(|()| std::os::unix::fs::symlink(&root, root.join("open/out"))).unwrap();
+    for (name, is_used, exists) in [("open/a/b", false, true), ("open/used", true, false), ("open/out/a", false, false)] {
+        let mut spec = folder(&root.join(name));
+        spec.volumes[0].create = true;
+        let mut host = Host::of(spec).await;
+        host.rules.paths = Some(ring_types::HostPaths::new(vec![root.join("open").display().to_string()]).unwrap());
+        host.plane.state().claim.used_data.extend(is_used.then(|| "/data".to_owned()));
+        host.start();
+        let instance = host.plane.assign(1);
+        host.plane.reaches(instance, InstanceState::Running).await;
+        assert_eq!((root.join(name).is_dir(), host.runtime.starts(instance) == 1), (exists, exists), "{name}");
+    }
+}

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ring_agent::{
-    Agent, AgentConfig, AgentError, AgentTiming, ConnectError, ControlConnector, HostRules, Ledger, LedgerError, Record,
+    Agent, AgentConfig, AgentError, AgentTiming, ConnectError, ControlConnector, DiskRules, HostRules, Ledger, LedgerError,
+    Record,
 };
 use ring_runtime::{FakeCall, FakeRuntime, Ingress, Runtime};
 use ring_types::{InstanceId, Kind, Name, NodeId, RuntimeKind, Specification};
@@ -37,6 +38,7 @@ pub(crate) struct Host {
     pub(crate) other_runtimes: Vec<Arc<dyn Runtime>>,
     pub(crate) dir: TempDir,
     pub(crate) addresses: Vec<String>,
+    pub(crate) disk: DiskRules,
     pub(crate) rules: HostRules,
     pub(crate) drain_on_stop: Option<Duration>,
     /// Time for which a process must run before it is reported as running.
@@ -73,6 +75,7 @@ impl Host {
             other_runtimes: Vec::new(),
             dir,
             addresses,
+            disk: DiskRules::default(),
             rules: HostRules::default(),
             drain_on_stop: None,
             settle: Duration::ZERO,
@@ -92,7 +95,7 @@ impl Host {
     pub(crate) fn start(&mut self) {
         assert!(self.agent.is_none(), "the agent is already running");
         let config = AgentConfig {
-            disk: ring_agent::DiskRules::default(),
+            disk: self.disk,
             data_dir: self.dir.path().to_owned(),
             node: NODE,
             control_addresses: self.addresses.clone(),

@@ -3,6 +3,7 @@
 
 mod archive;
 mod backups;
+mod blob_store;
 mod claims;
 mod connection;
 mod crashes;
@@ -18,4 +19,6 @@ mod logs;
 mod outages;
 mod plane;
 mod questions;
+mod stored_images;
+mod uploads;
 mod volumes;

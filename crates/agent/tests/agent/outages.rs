@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ring_runtime::{FakeCall, FakeRuntime, FakeScript, Observed};
 use ring_types::{
-    CheckAction, CheckSpec, ExitOutcome, Goal, InstanceId, InstanceState, Kind, NetworkMode, Probe, RuntimeKind, Span,
-    Specification,
+    CheckAction, CheckSpec, ExitOutcome, Goal, InstanceId, InstanceState, Kind, NetworkMode, Probe, RestartOn, RuntimeKind, Span,
+    Specification, UnknownExit,
 };
 use tokio::net::TcpListener;
 
@@ -158,4 +158,19 @@ async fn an_engine_that_starts_after_the_agent_is_found_and_its_instances_are_ad
     host.plane.set_goal(instance, Goal::Stop);
     host.plane.reaches(instance, InstanceState::Exited).await;
     assert!(matches!(host.runtime.observed(instance), Observed::Exited { .. }) && host.runtime.starts(instance) == 1);
+}
+
+#[tokio::test]
+async fn the_shutdown_of_the_engine_is_not_the_own_end_of_a_worker() {
+    for (engine_stopped, expected) in [(false, ExitOutcome::Code(0)), (true, ExitOutcome::Unknown(UnknownExit::InstanceVanished))]
+    {
+        let mut host = Host::of(Specification { kind: Kind::Worker, restart_on: RestartOn::Never, ..job() }).await;
+        host.runtime.script_default(FakeScript { engine_stopped, ..FakeScript::default() });
+        host.start();
+        let instance = host.plane.assign(1);
+        host.plane.reaches(instance, InstanceState::Running).await;
+        host.runtime.finish(instance, ExitOutcome::Code(0));
+        host.plane.reaches(instance, InstanceState::Exited).await;
+        assert_eq!(host.plane.known(instance).outcome, Some(expected));
+    }
 }

@@ -39,6 +39,7 @@ pub(crate) struct Known {
     pub(crate) slot: u32,
     pub(crate) gpus: Vec<String>,
     pub(crate) image_digest: Option<String>,
+    spec: Option<Specification>,
 }
 
 /// Faults to inject.
@@ -79,6 +80,8 @@ pub(crate) struct State {
     /// Further fields of each claim.
     pub(crate) claim: ClaimResult,
     pub(crate) revision: u64,
+    /// Replaces the specification for the next instance.
+    pub(crate) next_spec: Option<Specification>,
     pub(crate) claims_asked: u32,
     pub(crate) log_lines: BTreeMap<u64, Vec<LogLine>>,
     pub(crate) log_messages: BTreeMap<u64, u32>,
@@ -163,6 +166,7 @@ impl Plane {
             hold,
             image_digest,
             slot: 0,
+            spec: state.next_spec.take(),
             gpus: Vec::new(),
         };
         state.instances.insert(instance, known);
@@ -220,13 +224,14 @@ impl Plane {
             instance_id: instance.to_string(),
             generation: known.generation,
             deployment_id: Uuid::from_u128(77).to_string(),
-            spec: Some(self.spec.to_wire()),
+            spec: Some(known.spec.as_ref().unwrap_or(&self.spec).to_wire()),
             goal: ring_proto::state::v1::Goal::from(known.goal) as i32,
             state: u32::from(known.state.number()),
             slot: known.slot,
             attempt: 1,
             linger_ms: 0,
             image_digest: known.image_digest.clone(),
+            exact_image: false,
             hold: known.hold,
             gpus: known.gpus.clone(),
             network_address: None,

@@ -88,6 +88,10 @@ async fn a_member_gets_the_volume_and_the_name_of_its_slot() {
     host.start();
     host.plane.reaches(WRITER, InstanceState::Running).await;
     let workload = host.runtime.workload(WRITER).unwrap();
+    assert_eq!(
+        ["RING_NAMESPACE", "RING_DEPLOYMENT", "RING_NODE_NAME"].map(|name| &workload.environment[name]),
+        ["ns", "job", "node-1"]
+    );
     assert_eq!(workload.spec.volumes, [mount(VolumeKind::Volume, "data-2")]);
     assert_eq!((workload.hostname.as_deref(), &*workload.environment["RING_SLOT"]), (Some("job-2"), "2"));
 }

@@ -29,6 +29,11 @@ pub(super) struct Journal {
     pub(super) next: Option<Base>,
 }
 
+/// Whether [`recover`] has work. False for a volume that the agent cannot read.
+pub fn is_interrupted(volume: &Path) -> bool {
+    volume.join(STAGE).symlink_metadata().is_ok()
+}
+
 /// Completes or discards the merge that a crash has interrupted in a volume. It needs no upload.
 pub fn recover(volume: &Path) -> Result<(), Error> {
     let mut volume = Tree::open(volume)?;

@@ -12,7 +12,7 @@ mod stored;
 mod unpacked;
 
 pub use base::Version;
-pub use journal::recover;
+pub use journal::{is_interrupted, recover};
 pub use merge::{Merge, MergeError};
 pub use mounts::{MountPoint, create_mount_points, link_file};
 pub use plan::Policy;

@@ -1,0 +1,47 @@
+//! Creates the missing host folders of bind mounts with `create: true`.
+
+use std::io;
+use std::path::{Component, Path};
+
+use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
+use ring_transfer::upload::{MountPoint, create_mount_points};
+use ring_types::{StartFailure, VolumeKind};
+
+use crate::context::Context;
+
+/// Leaves a path missing if the host rules forbid it, or if the slot has had data there. Later checks report both.
+pub(crate) async fn create_folders(context: &Context, workload: &Workload) -> Result<(), RuntimeError> {
+    for mount in &workload.spec.volumes {
+        let path = Path::new(&mount.source);
+        // A folder in the place of a socket would keep its server from starting.
+        let is_socket = path.extension().is_some_and(|extension| extension == "sock" || extension == "socket");
+        if mount.kind == VolumeKind::Bind && mount.create && !is_socket && !workload.data.used.contains(&mount.destination) {
+            create(context, path).await.map_err(|cause| {
+                let message = format!(
+                    "bind mount of '{}' at '{}': {cause}; create the folder on the node",
+                    mount.source, mount.destination
+                );
+                RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+            })?;
+        }
+    }
+    Ok(())
+}
+
+async fn create(context: &Context, path: &Path) -> Result<(), String> {
+    for parent in path.ancestors() {
+        let real = match context.path_resolver.resolve(parent).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Ok(real) if parent != path => real,
+            _ => break,
+        };
+        let point = MountPoint { path: path.components().skip(parent.components().count()).collect(), is_file: false };
+        let is_allowed = context.rules.paths.as_ref().is_none_or(|paths| paths.allow(&real.join(&point.path).to_string_lossy()));
+        if !is_allowed || point.path.components().any(|part| part == Component::ParentDir) {
+            break;
+        }
+        let created = tokio::task::spawn_blocking(move || create_mount_points(&real, &[point])).await;
+        return created.map_err(|error| error.to_string())?.map_err(|error| error.to_string());
+    }
+    Ok(())
+}

@@ -1,0 +1,108 @@
+//! Downloads and unpacks each upload once for a namespace.
+
+use std::cell::Cell;
+use std::io::{self, Read};
+
+use bytes::{Buf as _, Bytes};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use ring_runtime::{BlobStream, ImageSource, RuntimeError};
+use ring_transfer::upload::Unpacked;
+use ring_types::image::{Blob, StoredRef};
+use ring_types::{MountSpec, Name};
+use serde::Deserialize;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+
+use super::{Uploads, blocking, failed};
+
+/// Bytes in the config of an upload.
+const MAX_CONFIG: u64 = 8 << 20;
+
+#[derive(Deserialize)]
+struct Config {
+    #[serde(default)]
+    exclude: Vec<String>,
+}
+
+/// The hexadecimal digest in the reference of an upload.
+pub(super) fn digest(reference: &str) -> Option<String> {
+    Some(StoredRef::parse(reference)?.digest?.split_once(':')?.1.to_owned())
+}
+
+impl Uploads {
+    /// The place for the upload of a mount. Namespaces share no files, so that a digest gives no access to a foreign upload.
+    pub(super) fn find(&self, namespace: &Name, mount: &MountSpec) -> Result<Unpacked, RuntimeError> {
+        let digest = mount.upload.as_ref().and_then(|upload| digest(&upload.image));
+        let digest = digest.ok_or_else(|| failed(mount, "its image has no digest: apply the manifest with `upload: PATH`"))?;
+        Ok(Unpacked(self.unpacked.join(format!("{namespace}.{digest}"))))
+    }
+
+    pub(super) async fn download(&self, unpacked: &Unpacked, image: ImageSource, mount: &MountSpec) -> Result<(), RuntimeError> {
+        let lock = self.locks.get(unpacked.0.clone()).write_owned().await;
+        if unpacked.is_complete() {
+            return Ok(());
+        }
+        // The files keep their owners, so only this folder protects them from the users of the host.
+        let created = tokio::fs::DirBuilder::new().mode(0o700).recursive(true).create(&self.unpacked).await;
+        created.map_err(|error| failed(mount, format_args!("cannot create {}: {error}", self.unpacked.display())))?;
+        let transfer = Transfer { image, tokio: Handle::current(), cancelled: CancellationToken::new(), error: Cell::new(None) };
+        let (_cancel, unpacked, mount) = (transfer.cancelled.clone().drop_guard(), unpacked.clone(), mount.clone());
+        blocking(move || {
+            // The thread keeps the lock, because it outlives a cancelled preparation.
+            let _lock = lock;
+            transfer.fill(&unpacked).map_err(|cause| {
+                // The cleaner repeats a failed deletion.
+                let _ = unpacked.delete();
+                transfer.error.take().unwrap_or_else(|| failed(&mount, cause))
+            })
+        })
+        .await?
+    }
+}
+
+/// Carries the blobs of an image to a thread.
+struct Transfer {
+    image: ImageSource,
+    tokio: Handle,
+    cancelled: CancellationToken,
+    /// The error of a download. It decides about a retry, so it must keep its kind.
+    error: Cell<Option<RuntimeError>>,
+}
+
+impl Transfer {
+    fn fill(&self, unpacked: &Unpacked) -> Result<(), String> {
+        let contents = &self.image.contents;
+        let config = serde_json::from_reader(self.open(&contents.config).take(MAX_CONFIG));
+        let config: Config = config.map_err(|error| format!("the config of its image is invalid: {error}"))?;
+        let layers = contents.layers.iter().map(|layer| (self.open(layer), layer.size));
+        unpacked.fill(layers, &config.exclude).map_err(|error| error.to_string())
+    }
+
+    fn open(&self, blob: &Blob) -> Reader<'_> {
+        let (blobs, blob) = (self.image.blobs.clone(), blob.clone());
+        let parts = stream::once(async move { blobs.open(&blob).await }).try_flatten().fuse().boxed();
+        Reader { transfer: self, parts, unread: Bytes::new() }
+    }
+}
+
+struct Reader<'a> {
+    transfer: &'a Transfer,
+    parts: BlobStream,
+    unread: Bytes,
+}
+
+impl Read for Reader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.unread.is_empty() {
+            match self.transfer.tokio.block_on(self.transfer.cancelled.run_until_cancelled(self.parts.try_next())) {
+                Some(Ok(Some(bytes))) => self.unread = bytes,
+                Some(Ok(None)) => break,
+                ended => {
+                    self.transfer.error.set(ended.and_then(Result::err));
+                    return Err(io::Error::other("the download has ended early"));
+                }
+            }
+        }
+        (&mut self.unread).reader().read(buffer)
+    }
+}
