@@ -27,6 +27,7 @@ impl Placer<'_> {
             .or_else(|| agent_too_old(node, spec))
             .or_else(|| (self.on_hold && !node.supports_hold()).then_some(RejectionReason::AgentTooOld))
             .or_else(|| violated_rule(node, spec))
+            .or_else(|| self.other_platform(node, deployment))
             .or_else(|| self.ingress_port(node, spec))
             .or_else(|| self.volume_elsewhere(node.id, deployment).filter(|_| !self.moves_data))
             .or_else(|| self.cordoned(node, deployment))
@@ -35,6 +36,11 @@ impl Placer<'_> {
             .or_else(|| insufficient_capacity(node, usage, spec))
             .or_else(|| self.limit_reached(node.id, deployment, counts))
             .or_else(|| self.port_taken(node.id, spec))
+    }
+
+    fn other_platform(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
+        let image = self.state.image_of(deployment).filter(|image| !image.runs_on(&node.info.platform))?;
+        Some(RejectionReason::Constraint(format!("platform {} (the image was built for it)", image.platform)))
     }
 
     fn cordoned(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {

@@ -42,6 +42,8 @@ struct PlacementClass {
     memory: Memory,
     gpus: u32,
     agent_version: ClusterVersion,
+    /// The platform of a stored image.
+    platform: Option<String>,
 }
 
 /// Places the instances of one plan. Each placement takes the previous ones into account.
@@ -186,7 +188,7 @@ impl<'a> Placer<'a> {
         if let Some(home) = self.home.clone() {
             return self.place_at_home(home?, deployment, counts);
         }
-        let class = placement_class(deployment);
+        let class = placement_class(self.state, deployment);
         // The usage only grows within a plan, so a failed placement fails again. `release` clears this cache.
         if let Some(refused) = class.as_ref().and_then(|class| self.failures.get(class)) {
             return Err(refused.clone());
@@ -318,7 +320,7 @@ pub(crate) fn mix_bits(number: u64) -> u64 {
 }
 
 /// Returns None if the filters depend on more than these properties.
-fn placement_class(deployment: &Deployment) -> Option<PlacementClass> {
+fn placement_class(state: &State, deployment: &Deployment) -> Option<PlacementClass> {
     let spec = &deployment.spec;
     if spec.named_volumes().next().is_some()
         || spec.has_replica_volumes()
@@ -341,5 +343,6 @@ fn placement_class(deployment: &Deployment) -> Option<PlacementClass> {
         memory,
         gpus: spec.gpus(),
         agent_version: filter::required_agent(spec),
+        platform: state.image_of(deployment).map(|image| image.platform.clone()),
     })
 }

@@ -26,6 +26,7 @@ mod ingress;
 mod jobs;
 mod kept_volumes;
 mod members;
+mod node_support;
 mod nodes;
 mod outdated;
 mod parallel;
