@@ -12,6 +12,7 @@
 //! * clients that apply, scale, update, roll back and delete deployments with dependencies
 //! * schedules, parallel jobs and concurrency groups, in separate histories with long outages and clock jumps
 //! * releases with canaries, in separate histories with an election at each step
+//! * `replicas: all` and placement groups, in separate histories with joins and changes of labels
 //! * databases on hosts with broken engines and disks, and hosts that are cloned, wiped, restored or pruned, in separate histories
 //!
 //! Each step compares the invariants with the real executions on the simulated hosts. At the end there are no more faults, and
@@ -31,6 +32,7 @@ mod host;
 mod jobs;
 mod mutate;
 mod network;
+mod placement;
 mod readiness;
 mod recovery;
 mod releases;
@@ -42,5 +44,6 @@ mod secrets;
 
 pub use broken::{HostHistory, run_broken_hosts};
 pub use jobs::{Delivery, JobHistory, Scenario, run_jobs};
+pub use placement::run_placement;
 pub use releases::{Course, ReleaseHistory, ReleaseScenario, run_releases};
 pub use run::{Mutation, Options, Summary, Violation, run};

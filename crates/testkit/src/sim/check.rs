@@ -125,6 +125,7 @@ impl Sim {
         self.check_scales(before, after, keys)?;
         self.check_schedules(before, after, keys)?;
         self.check_limits(before, after, keys)?;
+        super::placement::check_placements(before, after, keys)?;
         for key in keys {
             match key {
                 RowKey::Instance(id) => {

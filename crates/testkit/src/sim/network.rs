@@ -131,6 +131,7 @@ pub(crate) fn grant(view: &State, instance: InstanceId) -> Option<Grant> {
 pub(crate) fn assignment(view: &State, instance: &Instance) -> Option<Assignment> {
     let deployment = view.deployment(instance.deployment)?;
     Some(Assignment {
+        exact_image: false,
         instance: instance.id,
         deployment: deployment.id,
         generation: instance.generation,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ring_state::{Deployment, Instance, RolloutPhase, RowKey, State};
 use ring_types::{Goal, InstanceState, Name, StopCause, UpdateParallelism};
 
+use super::placement::has_completed;
 use super::releases::{is_side_by_side, is_withdrawn};
 use super::run::Sim;
 
@@ -60,9 +61,17 @@ fn completed(after: &State, old: &Deployment, new: &Deployment) -> Checked {
     if phase(old) != Some(RolloutPhase::Progressing) || phase(new) != Some(RolloutPhase::Completed) {
         return Ok(());
     }
-    let (serve, wanted) =
-        (after.instances_of(new.id).filter(|i| i.serves(&new.spec)).count(), super::scaling::expected_replicas(new));
-    if serve >= wanted as usize { Ok(()) } else { Err(format!("an update is completed with {serve} of {wanted} ready")) }
+    let (serve, wanted) = (
+        after.instances_of(new.id).filter(|i| i.serves(&new.spec) || has_completed(i, &new.spec)).count(),
+        super::scaling::expected_replicas(new),
+    );
+    // A node that accepts no version of `replicas: all` does not delay the update.
+    let unplaced = old.placement_failure.as_ref().filter(|_| new.spec.every_node).map_or(0, |failure| failure.missing);
+    if serve >= wanted.saturating_sub(unplaced) as usize {
+        Ok(())
+    } else {
+        Err(format!("an update is completed with {serve} of {wanted} ready"))
+    }
 }
 
 fn named(deployment: &Deployment) -> (Name, Name) {
@@ -105,7 +114,8 @@ fn parallelism(deployment: &Deployment) -> u32 {
 /// instance, so the earlier state counts too.
 fn check_instance_count(before: &State, state: &State, name: &(Name, Name)) -> Checked {
     check_exclusive(state, name)?;
-    let one_by_one = |d: &Deployment| d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
+    let one_by_one =
+        |d: &Deployment| !d.spec.every_node && d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
     // The checks of releases limit the instances of a canary.
     if !all(state, name).any(one_by_one) || all(before, name).chain(all(state, name)).any(is_side_by_side) {
         return Ok(());
@@ -163,6 +173,10 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
     if !told || !before.serves(old, was) || going || deployment.is_replaced_run() || is_withdrawn(deployment) {
         return Ok(());
     }
+    // The instance of one node replaces none of another node.
+    if deployment.spec.every_node && failed(deployment) {
+        return Ok(());
+    }
     let name = named(deployment);
     let parent = if deployment.deleting || failed(deployment) {
         deployment.parent.and_then(|id| after.deployment(id)).filter(|p| !p.deleting && !p.status.is_final())
@@ -192,7 +206,9 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
         let served = before.instance(i.id).is_some_and(|i| before.serves(i, d));
         served && i.goal > Goal::Run && !matches!(i.stop_cause, Some(StopCause::Superseded | StopCause::MakesRoom))
     };
-    let left = |d: &Deployment| after.instances_of(d.id).filter(|i| after.serves(i, d) || ended(i, d)).count();
+    let left = |d: &Deployment| {
+        after.instances_of(d.id).filter(|i| after.serves(i, d) || ended(i, d) || has_completed(i, &d.spec)).count()
+    };
     let serving: usize = all(after, &name).map(left).sum();
     if serving >= least as usize {
         return Ok(());

@@ -18,6 +18,8 @@ pub(crate) fn expected_replicas(deployment: &Deployment) -> u32 {
     match (deployment.spec.autoscale, deployment.scale) {
         (Some(bounds), Some(scale)) if deployment.spec.kind == Kind::Worker => scale.replicas.max(bounds.min).min(bounds.max),
         (Some(bounds), None) if deployment.spec.kind == Kind::Worker => deployment.spec.replicas.max(bounds.min).min(bounds.max),
+        // The histories of `placement` compare this number with the nodes at their end.
+        (None, Some(scale)) if deployment.spec.every_node => scale.replicas,
         _ => deployment.spec.replicas,
     }
 }

@@ -13,6 +13,7 @@
 
 mod broken_hosts;
 mod jobs;
+mod placement;
 mod releases;
 
 use ring_testkit::sim::{Mutation, Options, Summary, Violation, run};
