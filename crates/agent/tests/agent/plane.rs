@@ -39,7 +39,7 @@ pub(crate) struct Known {
     pub(crate) slot: u32,
     pub(crate) gpus: Vec<String>,
     pub(crate) image_digest: Option<String>,
-    spec: Option<Specification>,
+    pub(crate) spec: Option<Specification>,
 }
 
 /// Faults to inject.
