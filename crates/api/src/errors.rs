@@ -76,7 +76,7 @@ codes! {
     InstanceNotRunning = "instance.not_running", 409: "Commands can run only in running instances.",
         "Check the instance with `ring deployment inspect`, and its output with `ring deployment logs`.";
     JoinTokenNotFound = "join_token.not_found", 404: "The join token does not exist.", "See `ring cluster token list`.";
-    LimitReached = "limit.reached", 409: "The cluster contains the maximum number of these objects.", "Delete some of them. See the documentation of the limits.";
+    LimitReached = "limit.reached", 409: "The cluster contains the maximum number or size of these objects.", "Delete some of them. See the documentation of the limits.";
     LogsUnreachable = "logs.unreachable", 503: "The node with the output is not reachable.",
         "Try again when `ring node list` shows the node as ready.";
     ManifestSyntax = "manifest.syntax", 400: "The manifest is not valid YAML or JSON, or exceeds a limit.", "Correct the line in the message.";
@@ -100,7 +100,7 @@ codes! {
     ObjectNotFound = "object.not_found", 404: "The object does not exist. It may have been deleted in the meantime.",
         "List the objects of this type.";
     ObjectState = "object.state", 409: "The state of the object does not allow this action.", "Correct this cause, then try again.";
-    RequestBody = "request.body", 400: "The body is not valid JSON for this path.", "Compare it with `/openapi.json`.";
+    RequestBody = "request.body", 400: "The body is not valid JSON for this path, or not a valid part of an image.", "Compare it with `/openapi.json`.";
     RequestHttps = "request.https", 400: "The port uses HTTPS, but the request came as plain HTTP. Its content was sent unencrypted.",
         "Use `https://` in the address. `ring login` shows what else is required. Change a token or password that was sent.";
     RequestIdempotencyKey = "request.idempotency_key", 400: "The header `Idempotency-Key` is empty or too long.",
@@ -127,7 +127,7 @@ codes! {
     ServerInternal = "server.internal", 500: "Internal error of the control node.",
         "Check its log and report the problem.";
     ServerStopping = "server.stopping", 503: "The control node is stopping.", "Use another control node.";
-    ServerStorage = "server.storage", 503: "The control node has a disk error and is shutting down.",
+    ServerStorage = "server.storage", 503: "The control node has a disk error and is shutting down, or cannot read or write a stored image.",
         "Use another control node, and check the log of this one.";
     TokenNotFound = "token.not_found", 404: "The token does not exist, or the user has no access to it.", "See `ring token list`.";
     UserNotFound = "user.not_found", 404: "The user does not exist.", "See `ring user list`.";

@@ -74,7 +74,12 @@ impl Repository {
 
     /// The file belongs to root, and has mode 0644. After an error, a thread holds `input` until its read returns.
     pub fn store_stream(&mut self, file_name: &str, input: impl Read + Send + 'static) -> Result<Draft> {
-        self.upload(None, |packer, draft| stream::store(packer, draft, file_name, input))
+        self.store_streams(vec![(file_name, input)])
+    }
+
+    /// As [`Self::store_stream`], for files with different names. It reads them one after the other.
+    pub fn store_streams(&mut self, inputs: Vec<(&str, impl Read + Send + 'static)>) -> Result<Draft> {
+        self.upload(None, |packer, draft| stream::store(packer, draft, inputs))
     }
 
     fn upload(&mut self, index: Option<Index>, fill: impl FnOnce(&mut Packer, &mut Draft) -> Result<Node>) -> Result<Draft> {

@@ -31,6 +31,7 @@ pub use sections::agent::AgentSection;
 pub use sections::context::{ApiSection, ContextSection};
 pub use sections::control::{MembersSection, SchedulerSection, UpgradeSection, WebhooksSection};
 pub use sections::dashboard::DashboardSection;
+pub use sections::image_store::ImageStoreSection;
 pub use sections::images::ImagesSection;
 pub use sections::ingress::{DEV_NODE_VARIABLE, IngressSection};
 pub use sections::logs::LogsSection;

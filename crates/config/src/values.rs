@@ -1,6 +1,6 @@
 //! Deserializers for configuration values with more than one notation.
 
-use ring_types::{Name, Span};
+use ring_types::{Memory, Name, Span};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
@@ -14,6 +14,20 @@ pub(crate) fn span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<
     }
     match Written::deserialize(deserializer)? {
         Written::Seconds(seconds) => Ok(Some(Span::seconds(seconds))),
+        Written::Text(text) => text.parse().map(Some).map_err(Error::custom),
+    }
+}
+
+/// A size with a unit, or a number of bytes.
+pub(crate) fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Memory>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Written {
+        Bytes(u64),
+        Text(String),
+    }
+    match Written::deserialize(deserializer).map_err(|_| Error::custom("write bytes, or a size such as \"512Mi\""))? {
+        Written::Bytes(bytes) => Ok(Some(Memory(bytes))),
         Written::Text(text) => text.parse().map(Some).map_err(Error::custom),
     }
 }

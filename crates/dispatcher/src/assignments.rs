@@ -139,6 +139,7 @@ fn assignment(state: &State, instance: &Instance, jobs: &mut BTreeSet<Deployment
         attempt: instance.attempt,
         linger_ms: instance.shutdown_delay(&deployment.spec).0,
         image_digest: state.pinned_image_digest(instance.deployment).map(str::to_owned),
+        exact_image: deployment.exact_image,
         hold: instance.hold,
         gpus: instance.gpus.clone(),
         network_address: instance.network_address.map(u32::from),

@@ -48,6 +48,7 @@ pub use logs::{LogClient, LogError, LogRequest, LogStream};
 pub use members::{control_addresses, current_members};
 pub use peer_auth::{PeerAuthorizer, is_removal_of, new_incarnation};
 pub use peers::Peers;
+pub use provision::stored_images;
 pub use security::SecurityPolicy;
 pub use service::{AgentApi, SessionContext};
 pub use session_registry::SessionRegistry;

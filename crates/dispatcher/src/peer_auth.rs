@@ -108,7 +108,7 @@ impl PeerAuthorizer {
     ///
     /// # Errors
     /// As [`Self::authorize_host`], and `permission_denied` for hosts that are not nodes.
-    pub(super) fn authorize_node<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+    pub fn authorize_node<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let identity = self.authorize_host(request)?;
         identity.node.ok_or_else(|| Status::permission_denied(format!("{identity} is not a node")))
     }

@@ -29,7 +29,7 @@ impl Peers {
     ///
     /// # Errors
     /// [`DialError`] when the member is unknown or unreachable.
-    pub(super) async fn channel(&self, member: MemberId) -> Result<Channel, DialError> {
+    pub async fn channel(&self, member: MemberId) -> Result<Channel, DialError> {
         let address = self.address(member)?;
         if let Some(channel) = self.cached(member, &address) {
             return Ok(channel);
@@ -39,8 +39,13 @@ impl Peers {
         Ok(channel)
     }
 
+    /// Opens a connection that no other request shares.
+    pub async fn dial(&self, member: MemberId) -> Result<Channel, DialError> {
+        self.dialer.dial(&self.address(member)?, ExpectedMember::Member(member)).await
+    }
+
     /// Returns all members except this one.
-    pub(super) fn others(&self) -> Vec<MemberId> {
+    pub fn others(&self) -> Vec<MemberId> {
         let me = self.store.status().id;
         current_members(&self.store.local_state()).map(|m| m.id).filter(|id| *id != me).collect()
     }

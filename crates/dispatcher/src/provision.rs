@@ -1,13 +1,15 @@
 //! Adds the data to a granted claim that is not in the specification: values of secrets, files, registry credentials and
 //! volumes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ring_ca::pki::SecretKey;
 use ring_ca::{registry_credentials, secrets};
+use ring_proto::Wire as _;
 use ring_proto::agent::v1::{ClaimResult, MountedFile};
+use ring_proto::state::v1::ImageContents;
 use ring_state::{Deployment, Instance, State};
-use ring_types::{EnvValue, InstanceId, MountSpec, Specification, VolumeDriver, VolumeKind};
+use ring_types::{DeploymentStatus, EnvValue, InstanceId, MountSpec, Specification, VolumeDriver, VolumeKind};
 
 use super::SecurityPolicy;
 
@@ -34,7 +36,10 @@ pub(super) fn complete_claim(
 pub(super) fn estimate_size(result: &ClaimResult) -> usize {
     let variables = result.secret_environment.iter().map(|(name, value)| name.len() + value.len());
     let files = result.files.iter().map(|file| file.destination.len() + file.content.len());
-    variables.chain(files).sum::<usize>() + result.config_error.len() + 256
+    let images = result.images.values().map(|image| 512 + 96 * image.layers.len());
+    variables.chain(files).chain(images).chain(result.other_uploads.iter().map(String::len)).sum::<usize>()
+        + result.config_error.len()
+        + 256
 }
 
 fn add_data(
@@ -52,8 +57,32 @@ fn add_data(
         volume_ids: volume_ids(state, instance, spec)?,
         slot_volumes: state.volume_home(deployment, instance.slot).map(|home| home.volumes.clone()).unwrap_or_default(),
         used_data: used_data(state, instance, deployment),
+        images: stored_images(state, deployment)?,
+        other_uploads: other_uploads(state, spec),
         ..granted
     })
+}
+
+/// Returns the stored image and the uploads of a deployment, by their text in the specification.
+pub fn stored_images(state: &State, deployment: &Deployment) -> Result<BTreeMap<String, ImageContents>, String> {
+    let namespace = &deployment.spec.namespace;
+    let unknown =
+        |text| format!("namespace '{namespace}' has no image {text}: run `ring image push`, or apply the manifest again");
+    let needed = state.needed_images(deployment);
+    needed.map(|(text, image)| Ok((text.to_owned(), image.ok_or_else(|| unknown(text))?.contents.to_wire()))).collect()
+}
+
+/// Returns the uploads that other deployments apply to named volumes. A restart must not undo them in a shared volume.
+fn other_uploads(state: &State, spec: &Specification) -> Vec<String> {
+    fn of(spec: &Specification) -> impl Iterator<Item = &String> {
+        spec.volumes.iter().filter(|mount| !mount.source.is_empty()).filter_map(|mount| Some(&mount.upload.as_ref()?.image))
+    }
+    if of(spec).next().is_none() {
+        return Vec::new();
+    }
+    let others = state.deployments_in(&spec.namespace).filter(|other| other.spec.name != spec.name && other.run.is_none());
+    let active = others.filter(|other| !other.deleting && other.status != DeploymentStatus::Failed);
+    active.flat_map(|other| of(&other.spec)).collect::<BTreeSet<_>>().into_iter().cloned().collect()
 }
 
 /// Returns the destinations of the named volumes and host folders that earlier instances have used.

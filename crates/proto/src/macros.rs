@@ -112,11 +112,10 @@ macro_rules! oneof {
             #[cfg(test)]
             impl $crate::testing::Sample for $type {
                 fn sample(source: &mut $crate::testing::Source<'_>) -> Self {
-                    use $crate::testing::Sample;
                     let makers: &[fn(&mut $crate::testing::Source<'_>) -> Self] = &[
-                        $(|source| Self::$value(Sample::sample(source)),)*
-                        $(|_source| Self::$record { $($field: Sample::sample(_source)),* },)*
-                        $(|source| Self::$tuple($({ stringify!($part); Sample::sample(source) }),*),)*
+                        $(|source| Self::$value($crate::testing::Sample::sample(source)),)*
+                        $(|_source| Self::$record { $($field: $crate::testing::Sample::sample(_source)),* },)*
+                        $(|source| Self::$tuple($({ stringify!($part); $crate::testing::Sample::sample(source) }),*),)*
                     ];
                     source.one_of(makers)(source)
                 }

@@ -28,6 +28,8 @@ pub struct AppParts {
     pub node: Option<NodeId>,
     /// Reads the state and commits commands.
     pub store: Store,
+    /// The blobs of stored images.
+    pub blobs: ring_blobs::Blobs,
     /// Notifies streams about changes.
     pub notifier: ChangeNotifier,
     /// Encrypts the data keys, and derives API tokens.

@@ -207,6 +207,19 @@ impl From<ProposeError> for ApiError {
     }
 }
 
+impl From<ring_blobs::Error> for ApiError {
+    fn from(error: ring_blobs::Error) -> Self {
+        use ring_blobs::Error;
+        let detail = error.to_string();
+        match error {
+            Error::Invalid(_) => Self::new(ErrorCode::RequestBody, detail),
+            Error::NoSpace(_) => Self::new(ErrorCode::LimitReached, detail),
+            Error::Missing(_) | Error::TooFewCopies(_) => Self::new(ErrorCode::ObjectState, detail),
+            Error::Unavailable(_) | Error::File { .. } => Self::unavailable(ErrorCode::ServerStorage, detail, &[]),
+        }
+    }
+}
+
 impl From<ReadError> for ApiError {
     fn from(error: ReadError) -> Self {
         let detail = error.to_string();

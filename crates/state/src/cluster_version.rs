@@ -147,7 +147,12 @@ impl State {
     /// Rejects a command that requires a higher cluster version. Returns None if the command is allowed. Such a command never
     /// enters the log, so the refusal is not stored.
     pub fn check_version(&self, command: &Command) -> Option<Refusal> {
-        let missing = command.required_feature().filter(|feature| !self.has(*feature))?;
+        self.check_feature(command.required_feature()?)
+    }
+
+    /// The refusal for a feature that the cluster version lacks.
+    pub fn check_feature(&self, feature: Feature) -> Option<Refusal> {
+        let missing = Some(feature).filter(|feature| !self.has(*feature))?;
         let message = format!(
             "{} requires cluster level {}, but the cluster has level {}: install this release on every control node; \
              `ring cluster status` lists those without it",

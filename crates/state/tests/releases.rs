@@ -3,6 +3,7 @@
 mod configs;
 mod history;
 mod rollbacks;
+mod stored_images;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,6 @@
 //! The access of transfers to the state, the agents and the secret key.
 
+use ring_blobs::Blobs;
 use ring_ca::pki::SecretKey;
 use ring_dispatcher::{AgentClient, ExecClient, Peers, SessionRegistry};
 use ring_state::{Command, Refusal, Reply};
@@ -16,13 +17,14 @@ pub struct Cluster {
     pub execs: ExecClient,
     pub agents: AgentClient,
     pub secret: SecretKey,
+    pub blobs: Blobs,
 }
 
 impl Cluster {
-    pub fn new(store: &Store, sessions: &SessionRegistry, peers: &Peers, secret: &SecretKey) -> Self {
+    pub fn new(store: &Store, sessions: &SessionRegistry, peers: &Peers, secret: &SecretKey, blobs: Blobs) -> Self {
         let (execs, agents) =
             (ExecClient::new(sessions.clone(), peers.clone()), AgentClient::new(sessions.clone(), peers.clone()));
-        Self { store: store.clone(), execs, agents, secret: secret.clone() }
+        Self { store: store.clone(), execs, agents, secret: secret.clone(), blobs }
     }
 
     /// Returns the refusal, if the state machine has rejected the command.

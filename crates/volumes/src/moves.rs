@@ -78,7 +78,9 @@ async fn fetch_images(run: &Run) -> Result<()> {
         run.set_message(format!("prepares '{name}' on the destination"));
         let fetching = async {
             let registry = registry_credentials::login(&run.cluster.secret, &state, deployment)?;
-            let fetch = Fetch { spec: Some(deployment.spec.to_wire()), image_digest: deployment.image_digest.clone(), registry };
+            let images = ring_dispatcher::stored_images(&state, deployment)?;
+            let fetch =
+                Fetch { spec: Some(deployment.spec.to_wire()), image_digest: deployment.image_digest.clone(), registry, images };
             Stream::open(&run.cluster, transfer.node, volume.clone(), Work::Fetch(fetch)).await?.finish().await
         };
         fetching.await.map_err(|error| format!("deployment '{name}' could not start after the move: {error}"))?;

@@ -1,4 +1,4 @@
-//! Stores snapshots of the cluster in a backup target.
+//! Stores snapshots of the cluster, with the blobs of its images, in a backup target.
 
 use std::io::{self, BufWriter, Write as _};
 use std::sync::Arc;
@@ -36,16 +36,24 @@ fn store(cluster: &Cluster, target: &BackupTarget, progress: Arc<Progress>) -> R
     let place = BucketKeys::open(&cluster.secret, target)?.for_location(target.location.clone());
     let path = BackupLocation::CLUSTER_REPOSITORY;
     let mut repository = Repository::open_or_create(&place, path, &cluster.secret.backup_password(path), progress)?;
-    let (reader, writer) = io::pipe()?;
-    let store = cluster.store.clone();
+    let ((state, writer), (images, image_writer)) = (io::pipe()?, io::pipe()?);
+    let (store, blobs, runtime) = (cluster.store.clone(), cluster.blobs.clone(), tokio::runtime::Handle::current());
     let writing = std::thread::spawn(move || {
         let mut out = BufWriter::new(writer);
-        store.backup(store.now(), env!("CARGO_PKG_VERSION"), &mut out).and_then(|()| out.flush())
+        store.backup(store.now(), env!("CARGO_PKG_VERSION"), &mut out).and_then(|()| out.flush())?;
+        drop(out);
+        // The blobs come last, so that they include each push before the snapshot.
+        blobs.back_up(&runtime, BufWriter::new(image_writer))
     });
-    let draft = repository.store_stream(BackupLocation::SNAPSHOT_FILE, reader)?;
+    let draft = repository.store_streams(vec![(BackupLocation::SNAPSHOT_FILE, state), (ring_blobs::BACKUP_FILE, images)])?;
     // A failed writer also closes the pipe, so the end of the stream proves nothing.
-    writing.join().map_err(|_| "internal error in the export of the state")??;
+    let missing = writing.join().map_err(|_| "internal error in the export of the state")??;
     repository.commit(draft, &[])?;
+    // The retention could delete the last snapshot that has such an image.
+    if let Some(image) = missing.first() {
+        let next = "push it again or delete it, and see `ring image list` for others";
+        return Err(format!("the snapshot is stored, but without the missing image '{image}'; {next}").into());
+    }
     if let Some(plan) = &target.snapshot_plan {
         let Retention { last, hourly, daily, weekly, monthly } = plan.keep;
         repository.forget(Keep { last, hourly, daily, weekly, monthly })?;

@@ -1,12 +1,10 @@
 //! The archive for the output of removed instances on this host.
 
 use ring_types::{Memory, Span};
-use serde::de::Error;
-use serde::{Deserialize, Deserializer};
 
 use crate::key::key;
 use crate::section::section;
-use crate::values::span;
+use crate::values::{size, span};
 
 section! {
     /// `[server.logs]`
@@ -21,19 +19,6 @@ section! {
         max_size: Option<Memory> =>
             key("compressed size of this output on the node; `0` switches the archive off and deletes it", r#""5Gi""#)
                 .default("1Gi");
-    }
-}
-
-fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Memory>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Written {
-        Bytes(u64),
-        Text(String),
-    }
-    match Written::deserialize(deserializer).map_err(|_| Error::custom("write bytes, or a size such as \"512Mi\""))? {
-        Written::Bytes(bytes) => Ok(Some(Memory(bytes))),
-        Written::Text(text) => text.parse().map(Some).map_err(Error::custom),
     }
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod agent;
 pub(crate) mod context;
 pub(crate) mod control;
 pub(crate) mod dashboard;
+pub(crate) mod image_store;
 pub(crate) mod images;
 pub(crate) mod ingress;
 pub(crate) mod logs;

@@ -3,6 +3,7 @@
 use super::agent::AgentSection;
 use super::control::{MembersSection, SchedulerSection, UpgradeSection, WebhooksSection};
 use super::dashboard::DashboardSection;
+use super::image_store::ImageStoreSection;
 use super::images::ImagesSection;
 use super::ingress::IngressSection;
 use super::logs::LogsSection;
@@ -21,6 +22,7 @@ section! {
         upgrade: UpgradeSection => Nested;
         agent: AgentSection => Nested;
         images: ImagesSection => Nested;
+        image_store: ImageStoreSection => Nested;
         logs: LogsSection => Nested;
         runtime: RuntimeSection => Nested;
         network: NetworkSection => Nested;

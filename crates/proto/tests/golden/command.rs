@@ -323,6 +323,7 @@ fn nodes() -> Vec<Command> {
         Command::Host(crate::host::registration()),
         ring_state::TransferCommand::Forget { id: crate::transfer::ID }.into(),
         ring_state::BackupCommand::ResumeTarget { name: name("offsite") }.into(),
+        Command::Image(crate::image::delete()),
         Command::SetNodeStatus { changes: changes.collect() },
         Command::UpdateNode(NodeUpdate {
             node: NODE,

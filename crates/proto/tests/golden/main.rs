@@ -9,6 +9,7 @@
 mod command;
 mod data;
 mod host;
+mod image;
 mod ingress;
 mod jobs;
 mod names;
@@ -145,6 +146,14 @@ fn transfers_keep_their_bytes() {
     for command in transfer::backup_commands() {
         check_wire(&names::backup(&command), &command);
     }
+}
+
+#[test]
+fn stored_images_keep_their_bytes() {
+    for command in image::commands() {
+        check_wire(&names::image(&command), &command);
+    }
+    check_wire("spec_service", &image::service());
 }
 
 #[test]
@@ -330,6 +339,7 @@ fn names_of_variant_examples() -> Vec<String> {
         transfer::commands().iter().map(names::transfer).collect(),
         transfer::works().iter().map(names::work).collect(),
         transfer::backup_commands().iter().map(names::backup).collect(),
+        image::commands().iter().map(names::image).collect(),
         plain::commands().iter().map(names::plain).collect(),
         release::commands().iter().map(names::release).collect(),
         reply::examples().iter().map(names::reply).collect(),
@@ -353,6 +363,7 @@ fn examples_cover_all_kinds_and_files() {
         "entry",
         "spec_full",
         "spec_plain",
+        "spec_service",
         "apply_carrying",
         "deployment_carrying",
         "volume_nfs",

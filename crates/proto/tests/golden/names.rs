@@ -1,8 +1,8 @@
 //! Names of the examples. The matches are exhaustive: each new variant needs a name here, and each name needs an example.
 
 use ring_state::{
-    Action, BackupCommand, Command, HookCommand, HostCommand, IngressCommand, PlainCommand, ReleaseCommand, Reply, Table,
-    TransferCommand, TransferWork,
+    Action, BackupCommand, Command, HookCommand, HostCommand, ImageCommand, IngressCommand, PlainCommand, ReleaseCommand, Reply,
+    Table, TransferCommand, TransferWork,
 };
 
 macro_rules! names {
@@ -26,7 +26,7 @@ names! {
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
         PromoteDeployment, RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
-        StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release, Transfer, Backup,
+        StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release, Transfer, Backup, Image,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
     host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume }
@@ -35,6 +35,7 @@ names! {
     transfer(TransferCommand) { Start, Advance, Report, NoteStored, Fail, NoteClean, Forget }
     work(TransferWork) { Move, Import, Backup, Restore }
     backup(BackupCommand) { PutTarget, DeleteTarget, ResumeTarget, RequestSnapshot, StopSnapshots, RecordSnapshot, NoteLate }
+    image(ImageCommand) { Push, Delete }
     plain(PlainCommand) { Put, Delete }
     action(Action) {
         CreateInstance, SetGoal, LoseInstance, ForgetInstance, SetStatus, NotePlacement, ForgiveRestarts, ForgetDeployment,
@@ -65,5 +66,5 @@ macro_rules! enums {
 enums! {
     CanaryStep CaPhase CheckAction Condition DependencyCondition DeploymentStatus EventKind EventLevel Goal HookKind InstanceState JoinRole Kind MemberState
     NetworkMode NodeStatus OnNodeLoss Permission Protocol PullPolicy RefusalCode Role RolloutPhase RuntimeKind SecurityLevel StartFailure StopCause UnknownExit
-    VolumeDriver VolumeKind Overlap RouteProtocol ReleaseStatus OnReleaseFailure BackupMode TransferPhase
+    VolumeDriver VolumeKind Overlap RouteProtocol ReleaseStatus OnReleaseFailure BackupMode TransferPhase UploadChanges
 }

@@ -23,7 +23,15 @@ use crate::{
 const VERSION: Revision = Revision(300);
 
 pub(crate) fn examples() -> Vec<Row> {
-    [objects(), crate::webhook::rows(), vec![crate::data::home()], crate::release::rows(), crate::transfer::rows()].concat()
+    [
+        objects(),
+        crate::webhook::rows(),
+        vec![crate::data::home()],
+        crate::release::rows(),
+        crate::transfer::rows(),
+        vec![crate::image::row()],
+    ]
+    .concat()
 }
 
 pub(crate) fn meta() -> ClusterMeta {
@@ -271,6 +279,7 @@ pub(crate) fn deployment() -> Deployment {
         anonymous_volumes: Vec::new(),
         volume_origin: None,
         restarted_digest: None,
+        exact_image: false,
         membership: Default::default(),
     }
 }

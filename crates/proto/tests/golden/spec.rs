@@ -75,6 +75,7 @@ pub(crate) fn full() -> Specification {
         routes: Vec::new(),
         update: None,
         logs: ring_types::LogPolicy::default(),
+        ..plain()
     }
 }
 

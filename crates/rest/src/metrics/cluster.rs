@@ -16,7 +16,7 @@ pub(super) fn write(table: &mut Table, app: &App, state: &State) {
 }
 
 fn write_control_node(table: &mut Table, app: &App) {
-    let status = app.store.status();
+    let (status, images) = (app.store.status(), app.blobs.usage());
     let is_leader = app.store.leadership().borrow().is_me;
     for (metric, value) in [
         (Metric::RaftTerm, status.term),
@@ -31,6 +31,10 @@ fn write_control_node(table: &mut Table, app: &App) {
         (Metric::LeaderContactAge, app.heartbeats.leader_contact_age().as_millis() as u64),
         (Metric::AgentSessions, app.sessions.sessions() as u64),
         (Metric::AgentReportsRefused, app.foreign_reports.total()),
+        (Metric::ImageStoreBytes, images.bytes),
+        (Metric::ImageStoreQuota, images.quota),
+        (Metric::ImageStoreMissing, images.missing),
+        (Metric::ImageStoreDamaged, images.damaged),
         (Metric::RuntimeLastRefresh, app.metrics().refresher.last_refresh().0 as u64 / 1000),
     ] {
         table.integer(metric, &[], value);

@@ -38,6 +38,10 @@ metrics! {
     RequestsRefused = "ring_requests_refused_total", Counter, &["limit"], "Rejected requests and connections, by limit";
     RuntimeLastRefresh = "ring_runtime_last_refresh_seconds", Gauge, &[],
         "End of the last round of requests to the agents, as Unix time, or 0";
+    ImageStoreBytes = "ring_image_store_bytes", Gauge, &[], "Compressed size of the stored images on this control node";
+    ImageStoreQuota = "ring_image_store_quota_bytes", Gauge, &[], "Limit of ring_image_store_bytes";
+    ImageStoreMissing = "ring_image_store_missing_blobs", Gauge, &[], "Blobs of stored images that this control node lacks";
+    ImageStoreDamaged = "ring_image_store_damaged_blobs_total", Counter, &[], "Damaged blobs that this control node has found";
     // Cluster
     Deployments = "ring_deployments", Gauge, &["status"], "Deployments, including ended jobs; schedules count as pending";
     DeploymentsByStatus = "ring_deployments_by_status", Gauge, &["status"], "The same values as ring_deployments";

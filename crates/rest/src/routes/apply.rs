@@ -1,5 +1,6 @@
 //! `POST /deployments`: applies a manifest completely, or rejects it with all violations.
 
+mod images;
 mod outdated;
 mod plan;
 mod release;
@@ -72,11 +73,14 @@ async fn apply_deployments(
     let view = if dry_run { StateView::current(&app).await? } else { view };
     let manifest = parse_manifest(&body, &caller, &view.state)?;
     let release = ReleaseOptions::parse(&query, &manifest, &caller)?;
-    // The permissions and the reply of a release depend on its history.
-    let view = if release.is_some() && !dry_run { StateView::current(&app).await? } else { view };
+    // The permissions and the reply of a release depend on its history, and the local copy can still have a deleted image.
+    let view =
+        if (release.is_some() || images::are_used(&manifest)) && !dry_run { StateView::current(&app).await? } else { view };
     check_permissions(&caller, &manifest, &view.state)?;
     release.iter().try_for_each(|release| release.check_permissions(&caller, &view.state))?;
     auth::check_security_levels(&app, manifest.deployments.iter().map(|entry| (entry.label.as_str(), &entry.spec)), &view.state)?;
+    // A client plans before it builds and uploads.
+    images::check(&manifest, &view.state, |reference| !dry_run || reference.digest.is_none())?;
     let build =
         |state: &State| command((&app.secret, app.rollout_deadline), state, &request, (&manifest, release.as_ref()), force);
     if dry_run {

@@ -117,6 +117,7 @@ async fn promote_member(Shared(app): Shared<App>, request: RequestContext, Id(id
     responses((status = 200, body = RevisionReply), (status = 409, body = ring_api::problem::Problem)))]
 async fn remove_member(Shared(app): Shared<App>, request: RequestContext, Id(id): Id<u64>) -> Result<Json<RevisionReply>> {
     let id = find_active(&app, MemberId(id)).await?;
+    app.blobs.evacuate(id).await?;
     // The Raft group shrinks first. If the next step fails, the remaining record of the member is harmless.
     match app.store.remove(id).await {
         Ok(()) | Err(ring_store::MemberError::NotMember(_)) => {}

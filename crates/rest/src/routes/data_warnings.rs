@@ -1,7 +1,7 @@
 //! Warnings about the data of a deployment: which anonymous volumes a new version discards, and what ties it to its nodes.
 
 use ring_state::{Deployment, State};
-use ring_types::{Kind, Specification, VolumeKind};
+use ring_types::{Kind, MountSpec, Specification, VolumeKind};
 
 /// Warns that a deployment can start without its data. `before` is the state before the request.
 pub(super) fn discarded(before: &State, new: &Deployment) -> Option<String> {
@@ -34,9 +34,9 @@ fn discarded_volumes(before: &State, new: &Deployment) -> Option<String> {
         let advice = unmounted(spec, &old.anonymous_volumes).map(|path| format!("; {}", advice(spec, path))).unwrap_or_default();
         return Some(format!("this version discards the data in the anonymous volume {paths}{way_back}{advice}"));
     }
-    let declared = spec.volumes.iter().filter(|mount| mount.kind == VolumeKind::Volume && mount.source.is_empty());
+    let declared = anonymous_mounts(spec);
     let path = new.anonymous_volumes.first().or(declared.map(|mount| &mount.destination).next());
-    let path = path.filter(|_| spec.kind == Kind::Worker)?;
+    let path = path.filter(|_| spec.kind == Kind::Worker && !spec.keep_anonymous)?;
     Some(format!("{path} is an anonymous volume, so each update discards its data; {}", advice(spec, path)))
 }
 
@@ -52,10 +52,14 @@ pub(super) fn starts_empty(before: &State, new: &Deployment) -> Option<String> {
 
 /// `paths` are the anonymous volumes of other versions, because only an instance can report those of an image.
 fn empty_volume(spec: &Specification, mut paths: Vec<String>) -> Option<String> {
-    let declared = spec.volumes.iter().filter(|mount| mount.kind == VolumeKind::Volume && mount.source.is_empty());
+    let declared = anonymous_mounts(spec);
     paths.extend(declared.map(|mount| mount.destination.clone()));
     let path = unmounted(spec, &paths)?;
     Some(format!("the restored version starts with a new, empty anonymous volume {path}, without its earlier data"))
+}
+
+fn anonymous_mounts(spec: &Specification) -> impl Iterator<Item = &MountSpec> {
+    spec.volumes.iter().filter(|mount| mount.kind == VolumeKind::Volume && mount.source.is_empty() && mount.upload.is_none())
 }
 
 /// The first of these paths that has no named volume or host folder in `spec`.
@@ -65,7 +69,7 @@ fn unmounted<'a>(spec: &Specification, paths: &'a [String]) -> Option<&'a String
 
 fn advice(spec: &Specification, path: &str) -> String {
     // Only one replica may write to a named volume.
-    let (source, limit) = if spec.most() > 1 {
+    let (source, limit) = if spec.most() > 1 || spec.every_node {
         (format!("/srv/{}", spec.name), " and placement: {max_per_node: 1}")
     } else {
         (format!("{}-data", spec.name), "")
@@ -75,6 +79,9 @@ fn advice(spec: &Specification, path: &str) -> String {
 
 /// Explains for `ring diff` why an existing deployment stays on its nodes.
 pub(super) fn ties(spec: &Specification) -> Option<String> {
+    if spec.every_node {
+        return None;
+    }
     if let Some(folder) = spec.data_folders().next().filter(|_| spec.stays_with_data()) {
         let updates = if spec.kind == Kind::Worker { ", and an update stops its old instance first" } else { "" };
         let next = "if all nodes share this folder, set shared: true on the mount";

@@ -2,7 +2,7 @@
 
 use ring_api::manifest::{ParsedDeployment, ParsedManifest};
 use ring_state::{State, dependency_cycle};
-use ring_types::{DependencySpec, Kind, Name, Prerequisite, Rule, Specification, Violation};
+use ring_types::{DependencySpec, Kind, Name, Prerequisite, RestartOn, Rule, Specification, Violation};
 
 /// Cycles that include existing deployments, and dependencies that can never be fulfilled.
 pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violation> {
@@ -18,14 +18,17 @@ pub(super) fn violations(manifest: &ParsedManifest, state: &State) -> Vec<Violat
     found
 }
 
-/// Dependencies on the completion of a worker. A worker never completes.
+/// Dependencies on the completion of a worker that restarts after each exit.
 fn never_completed(manifest: &ParsedManifest, entry: &ParsedDeployment, state: &State) -> Vec<Violation> {
     let waits = entry.spec.depends_on.iter().enumerate().filter(|(_, d)| d.condition == Prerequisite::Completed);
-    let endless =
-        waits.filter(|(_, dependency)| spec_of(manifest, entry, dependency, state).is_some_and(|spec| spec.kind == Kind::Worker));
+    let endless = waits.filter(|(_, dependency)| {
+        spec_of(manifest, entry, dependency, state)
+            .is_some_and(|spec| spec.kind == Kind::Worker && spec.restart_on == RestartOn::Always)
+    });
     let warnings = endless.map(|(i, dependency)| {
         let name = &dependency.deployment;
-        let message = format!("'{name}' is a worker, which never completes: set condition to running");
+        let message =
+            format!("'{name}' is a worker, which never completes: set condition to running, or its restart.on to failure");
         let path = format!("deployments.{}.depends_on[{i}].condition", entry.label);
         Violation::new(path, "deployment.depends_on.condition", Rule::Worker, message)
     });

@@ -16,6 +16,7 @@ mod exec;
 mod feasibility;
 mod forward;
 mod health_checks;
+mod images;
 mod indexes;
 mod ingress;
 mod join_tokens;
@@ -76,6 +77,7 @@ fn groups() -> Vec<UtoipaMethodRouter<App>> {
         exec::routes(),
         forward::routes(),
         health_checks::routes(),
+        images::routes(),
         indexes::routes(),
         ingress::routes(),
         join_tokens::routes(),

@@ -33,8 +33,8 @@ async fn scale_deployment(
 ) -> Result<Json<ObjectReply<model::Deployment>>> {
     let (state, replicas) = (app.store.read().await?, body.replicas);
     let spec = find(&state, &caller, id)?.spec.clone();
-    // The commit rejects jobs and autoscaling, and returns the first result of a repeated request.
-    if spec.kind == Kind::Worker && spec.autoscale.is_none() && state.past_request(request.0).is_none() {
+    // The commit rejects jobs, autoscaling and `replicas: all`, and returns the first result of a repeated request.
+    if spec.kind == Kind::Worker && spec.autoscale.is_none() && !spec.every_node && state.past_request(request.0).is_none() {
         check(&app, &state, &Specification { replicas, ..Specification::clone(&spec) })?;
     }
     let (done, state) = app.commit_and_read(&request, Command::ScaleDeployment { id, replicas }).await?;

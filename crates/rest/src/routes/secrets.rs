@@ -3,12 +3,13 @@
 use ring_api::model::{self, PutSecret};
 use ring_api::query;
 use ring_ca::{ids, secrets};
-use ring_state::{Command, Secret, State};
+use ring_state::{AuditObject, Command, Secret, State};
 use ring_store::Committed;
 use ring_types::{Name, Rule, SecretId};
 
 use super::resource::{Change, Served};
 use super::resource_openapi::Descriptions;
+use crate::audit;
 use crate::error::{ApiError, Result};
 
 /// Largest value in bytes.
@@ -20,7 +21,7 @@ impl Served for model::Secret {
     const DESCRIPTIONS: Descriptions = Descriptions {
         list: "Lists the visible secrets, without their values.",
         get: "One secret, without its value.",
-        create: "Creates a secret or replaces its value.",
+        create: "Creates a secret or replaces its value. An equal value changes nothing.",
         create_errors: &[],
         delete: "Deletes a secret. A secret that a deployment uses needs `force=true`.",
         delete_flags: &["force"],
@@ -45,6 +46,9 @@ impl Served for model::Secret {
             let message = format!("the value has {} bytes, at most {MAX_VALUE} are allowed", value.len());
             return Err(ApiError::violation("value", "secret.value", Rule::TooLarge, message));
         }
+        if let Some(done) = keep_equal(change, &namespace, &name, &value).await? {
+            return Ok(done);
+        }
         // The encryption authenticates the id, so a new value needs the id of the existing secret.
         let known = change.state.secret_named(&namespace, &name).map(|secret| secret.id);
         let id = known.unwrap_or_else(|| SecretId(ids::derive(change.request.0, "secret")));
@@ -58,4 +62,19 @@ impl Served for model::Secret {
     async fn delete(change: &Change, id: SecretId, query: &str) -> Result<Committed> {
         change.commit(Command::DeleteSecret { id, force: query::flag(query, "force")? }).await
     }
+}
+
+/// Records a request whose value is already stored. Clients update deployments when `updated_at` changes, so that time stays.
+async fn keep_equal(change: &Change, namespace: &Name, name: &Name, value: &[u8]) -> Result<Option<Committed>> {
+    if change.state.secret_named(namespace, name).is_none() {
+        return Ok(None);
+    }
+    // The local copy can have an older value.
+    let state = change.app.store.read().await?;
+    let is_equal = secrets::open(&change.app.secret, &state, namespace, name.as_str()).is_ok_and(|stored| stored == value);
+    let Some(secret) = state.secret_named(namespace, name).filter(|_| is_equal) else { return Ok(None) };
+    let object =
+        AuditObject { kind: "secret".into(), name: name.to_string(), id: secret.id.to_string(), outcome: "unchanged".into() };
+    let records = vec![audit::allowed_record(&change.request.1, Some(namespace), Some(object))];
+    Ok(Some(change.app.store.propose(change.request.0, Command::RecordAudit { records }).await?))
 }

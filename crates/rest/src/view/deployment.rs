@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ring_api::manifest::to_manifest;
 use ring_api::model;
 use ring_state::{Deployment, Event, EventKind, EventLevel, Instance, RolloutPhase, State};
-use ring_types::{InstanceState, NodeId};
+use ring_types::{InstanceState, NodeId, RestartOn};
 
 use super::jobs;
 
@@ -42,7 +42,7 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         image_digest: deployment.image_digest.clone().or_else(|| own_digest(state, deployment)),
         command: spec.command.clone(),
         replicas: running,
-        ready_replicas: Some(ready),
+        ready_replicas: Some(ready_replicas(state, deployment, ready)),
         desired_replicas: deployment.desired_replicas(),
         ports: spec.ports.clone(),
         labels: spec.labels.clone(),
@@ -88,6 +88,12 @@ fn previous_version(found: &Deployment) -> Option<model::PreviousVersion> {
     previous.manifest = to_manifest(&target.spec).as_object().cloned().unwrap_or_default();
     previous.image_digest.clone_from(&target.image_digest);
     Some(previous)
+}
+
+/// Corrects the number of `serving` instances. A completed slot counts, and `replicas: all` omits the nodes that it does not desire.
+pub(super) fn ready_replicas(state: &State, deployment: &Deployment, serving: u32) -> u32 {
+    let spec = &deployment.spec;
+    if spec.every_node || spec.restart_on != RestartOn::Always { state.serving_count(deployment) } else { serving }
 }
 
 /// Counts running and ready instances. In a parallel job, only open indexes can have them.

@@ -114,7 +114,7 @@ fn row(state: &State, deployment: &Deployment) -> OverviewRow {
         status: deployment.status,
         reason: text(jobs::reason(deployment)),
         message: text(&deployment.message),
-        ready,
+        ready: super::deployment::ready_replicas(state, deployment, ready),
         desired: deployment.desired_replicas(),
         restarts: deployment.restart_count,
         exit_code: deployment.exit.as_ref().and_then(ExitStatus::code),

@@ -31,6 +31,7 @@ pub(crate) fn transfer(state: &State, stored: &Transfer) -> model::Transfer {
 pub(crate) fn volume_status(state: &State, volume: &Volume, has_data: Option<bool>, now: Timestamp) -> model::VolumeStatus {
     let mut view = model::VolumeStatus::default();
     (view.namespace, view.name) = (volume.namespace.to_string(), volume.name.to_string());
+    view.used = volume.used;
     view.backup = Backups::of_volume(state, volume).map(|backups| backup_status(state, &backups, now));
     if volume.used && !state.is_replaced(volume) {
         view.lost = has_data == Some(false) || volume.node.is_some_and(|node| state.is_lost_or_removed(node));

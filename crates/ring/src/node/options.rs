@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ring_cli::{NodeSettings, password_file};
-use ring_config::{DashboardSection, SecuritySection, ServerSection, TlsMode, WebhooksSection, read_secret_key};
+use ring_config::{
+    DashboardSection, ImageStoreSection, SecuritySection, ServerSection, TlsMode, WebhooksSection, read_secret_key,
+};
 use ring_server::node::{
-    ApiSettings, ApiTlsMode, CallerLimits, ConnectionLimits, DashboardFile, DashboardSettings, SecurityPolicy, Settings,
-    WebhookOptions,
+    ApiSettings, ApiTlsMode, BlobOptions, CallerLimits, ConnectionLimits, DashboardFile, DashboardSettings, SecurityPolicy,
+    Settings, WebhookOptions,
 };
 use ring_server::pki::SecretKey;
 use ring_types::{HostPaths, Span};
@@ -48,6 +50,7 @@ pub(super) fn settings(settings: &NodeSettings) -> anyhow::Result<Settings> {
     found.controllers.hold_version = settings.config.server.upgrade.hold;
     webhooks(&mut found.webhooks, &settings.config.server.webhooks)?;
     found.security = security(&settings.config.server.security)?;
+    found.blobs = image_store(&settings.config.server.image_store)?;
     if let Some(grace) = variable("RING_NODE_GRACE") {
         found.controllers.leases.lost_after = grace.parse::<Span>().context("RING_NODE_GRACE")?;
     }
@@ -81,9 +84,26 @@ pub(super) fn invalid_settings(server: &ServerSection) -> Vec<String> {
         remove_dead_after(server.members.remove_dead_after).err(),
         webhooks(&mut Settings::default().webhooks, &server.webhooks).err(),
         security(&server.security).err(),
+        image_store(&server.image_store).err(),
         dashboard_address.and_then(Result::err),
     ];
     errors.into_iter().flatten().map(|error| format!("{error:#}")).collect()
+}
+
+fn image_store(section: &ImageStoreSection) -> anyhow::Result<BlobOptions> {
+    if section.directory.as_ref().is_some_and(|path| !path.is_absolute()) {
+        bail!("server.image_store.directory: expected an absolute path, such as /srv/ring-images");
+    }
+    if section.max_transfers == Some(0) {
+        bail!("server.image_store.max_transfers: expected at least 1");
+    }
+    let default = BlobOptions::default();
+    Ok(BlobOptions {
+        directory: section.directory.clone().unwrap_or(default.directory),
+        quota: section.quota.map_or(default.quota, |size| size.0),
+        min_free: section.min_free.map_or(default.min_free, |size| size.0),
+        max_transfers: section.max_transfers.map_or(default.max_transfers, usize::from),
+    })
 }
 
 /// With a shorter time, an upgrade or a restart would remove a member.

@@ -16,6 +16,8 @@ use super::reset::with_source;
 use super::stored_snapshot::download;
 
 const REJOIN_CONTROL_NODES: &str = "They can join again with their data: ring cluster token create --role control --replace NODE";
+const RETRY_IMAGES: &str =
+    "remove the folders `identity` and `store` and restore again, or start the control node and push the missing images";
 
 /// An error message and the next step.
 type Failure = (String, Option<&'static str>);
@@ -68,7 +70,7 @@ fn report(summary: &BackupSummary) -> SnapshotReport {
 /// Creates a cluster on this host from a snapshot.
 pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCode {
     exit_code(restore_snapshot(settings, args).map(|restored| {
-        let RestoreResult { summary, generation, member, continues_node } = restored;
+        let RestoreResult { summary, generation, member, continues_node, .. } = restored;
         print_note(&format!(
             "Restored cluster {} as of {} (log index {}). It continues with generation {generation}, and this host is control \
              node {} at {}.",
@@ -112,13 +114,23 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<R
         certificate_lifetime: node.certificate_lifetime,
     };
     // The temporary file must exist until the restore has read it.
-    let downloaded;
+    let mut downloaded = None;
     if args.file.is_none() {
         let key = secret_key(&options).map_err(|error| failure(&error))?;
-        downloaded = download(&args.location, args.backup.as_deref(), &key).map_err(plain)?;
-        options.file = downloaded.path().into();
+        let found = download(&args.location, args.backup.as_deref(), &key).map_err(plain)?;
+        options.file = downloaded.insert(found).file.path().into();
     }
-    restore_cluster(&options).map_err(|error| failure(&error))
+    let restored = restore_cluster(&options).map_err(|error| failure(&error))?;
+    if restored.images > 0 {
+        let failed = |error| (format!("the cluster is restored, but not all its images: {error:#}"), Some(RETRY_IMAGES));
+        match downloaded {
+            Some(download) => download.restore_images(&options.data_dir, node.blobs).map_err(failed)?,
+            None => print_note(
+                "A snapshot file has no image contents. Push the images again that `ring image list` shows as missing.",
+            ),
+        }
+    }
+    Ok(restored)
 }
 
 /// The key that the restore will use.

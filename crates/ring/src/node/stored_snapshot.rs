@@ -1,11 +1,13 @@
 //! Downloads a cluster snapshot from a folder or bucket, for `ring cluster snapshot restore`.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use ring_backup::{Backup, Repository, Target};
 use ring_cli::output::print_note;
 use ring_cli::{BucketKeys, LocationArgs};
+use ring_server::node::{BlobOptions, IMAGES_FILE, restore_images};
 use ring_server::pki::SecretKey;
 use ring_types::{BackupLocation, Timestamp};
 use tempfile::NamedTempFile;
@@ -13,8 +15,30 @@ use tempfile::NamedTempFile;
 /// Number of snapshots that an error lists, because no command can list them without a cluster.
 const LISTED: usize = 10;
 
-/// Only its owner can read the file. It is outside the data directory, so a failure leaves that directory unchanged.
-pub(super) fn download(args: &LocationArgs, id: Option<&str>, key: &SecretKey) -> Result<NamedTempFile> {
+pub(super) struct Download {
+    /// Only its owner can read the file. It is outside the data directory, so a failure leaves that directory unchanged.
+    pub(super) file: NamedTempFile,
+    repository: Repository,
+    backup: Backup,
+}
+
+impl Download {
+    /// Streams the blobs into the image store, because they may not fit into a temporary file.
+    pub(super) fn restore_images(&self, data_dir: &Path, options: BlobOptions) -> Result<()> {
+        let (reader, writer) = std::io::pipe()?;
+        std::thread::scope(|scope| {
+            let storing = scope.spawn(|| restore_images(data_dir, options, reader));
+            let read = self.repository.read_file(&self.backup.id, IMAGES_FILE, writer);
+            // A failure at one end of the pipe also ends the other, so either error can be the cause.
+            match (storing.join().map_err(|_| anyhow!("internal error in the image store"))?, read) {
+                (Err(stored), Err(read)) => bail!("{stored}; {read}"),
+                (stored, read) => Ok(stored.map(|()| read)??),
+            }
+        })
+    }
+}
+
+pub(super) fn download(args: &LocationArgs, id: Option<&str>, key: &SecretKey) -> Result<Download> {
     let (location, path) = (args.location(), BackupLocation::CLUSTER_REPOSITORY);
     let unreadable = || format!("cannot read the cluster snapshots in {location}");
     let empty = || format!("{location} has no cluster snapshot: use the path, or the bucket and prefix, of the backup target");
@@ -29,7 +53,7 @@ pub(super) fn download(args: &LocationArgs, id: Option<&str>, key: &SecretKey) -
         let others = if all.len() > 1 { format!("\n{}", choices(&all)) } else { String::new() };
         bail!("cannot download snapshot {}: {error}{others}", describe(backup));
     }
-    Ok(file)
+    Ok(Download { file, repository, backup: backup.clone() })
 }
 
 fn target(args: &LocationArgs) -> Result<Target> {

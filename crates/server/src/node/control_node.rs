@@ -5,20 +5,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ring_blobs::{BlobApi, Blobs, Disk};
 use ring_ca::pki::{CertificateIssuer, HostFiles, HostRecord, IssueError, MemberRecord, PkiError, SecretKey};
 use ring_ca::tls::{Dialer, HostTls, accept, run_renewal};
 use ring_controller::{ControllerOptions, Controllers, Heartbeats};
 use ring_dispatcher::{
     AgentApi, AgentClient, ChangeNotifier, ClaimWindow, ControlApi, ExecClient, ForeignReports, HeartbeatForwarder, LogClient,
-    PeerAuthorizer, Peers, SessionContext, SessionRegistry, control_addresses,
+    PeerAuthorizer, Peers, SessionContext, SessionRegistry,
 };
 use ring_proto::agent::v1::agent_service_server::AgentServiceServer;
 use ring_proto::cluster::v1::cluster_service_server::ClusterServiceServer;
 use ring_proto::cluster::v1::control_service_server::ControlServiceServer;
 use ring_proto::cluster::v1::join_service_server::JoinServiceServer;
 use ring_rest::{ApiListener, ApiNotice, App, AppParts, AuditRecorder, HttpServer, LastUsedRecorder};
-use ring_state::RowKey;
-use ring_store::{PeerConnector, Store, Update};
+use ring_store::{PeerConnector, Store};
 use ring_webhooks::HttpDeliverer;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
 
+use super::address_file::store_addresses;
 use super::heartbeat_sink::ControllerHeartbeats;
 use super::host::Settings;
 use super::raft_connector::RaftConnector;
@@ -94,6 +95,7 @@ impl ControlNodeBuilder {
     pub(super) fn start(self, store: Store, ports: Ports) -> Result<ControlNode, NodeError> {
         let member = self.record.member.clone().ok_or_else(|| NodeError::UnexpectedReply("no member".to_owned()))?;
         self.check_secret(&store)?;
+        let disk = Disk::open(self.files.data_dir(), self.settings.blobs.clone())?;
         let stop = CancellationToken::new();
         let received_heartbeats = Heartbeats::new();
         let peers = Peers::new(store.clone(), self.dialer.clone());
@@ -102,6 +104,7 @@ impl ControlNodeBuilder {
         let sessions = SessionRegistry::default();
         let notifier = ChangeNotifier::start(&store);
         let components = Components {
+            blobs: Blobs::new(disk, store.clone(), peers.clone(), stop.clone()),
             store: store.clone(),
             notifier,
             member: member.clone(),
@@ -124,8 +127,10 @@ impl ControlNodeBuilder {
         let controllers = Controllers::start(store.clone(), received_heartbeats, rekeyer, deliverer, options);
         let certificates = ring_acme::run(store.clone(), self.secret.clone());
         tasks.spawn(run_until_stopped(certificates, stop.clone(), "the ACME client"));
-        let transfers = ring_volumes::Cluster::new(&store, &components.sessions, &components.peers, &self.secret);
+        let transfers =
+            ring_volumes::Cluster::new(&store, &components.sessions, &components.peers, &self.secret, components.blobs.clone());
         tasks.spawn(run_until_stopped(ring_volumes::run(transfers), stop.clone(), "the transfers"));
+        tasks.spawn(run_until_stopped(components.blobs.maintain(), stop.clone(), "the image store"));
         let words = api_listener.notice(&member);
         tracing::info!(
             member = %member.id, cluster = %self.record.cluster, address = %member.address, %api, scheme = words.scheme,
@@ -181,6 +186,7 @@ impl ControlNodeBuilder {
         });
         let control =
             ControlApi::new(guard.clone(), components.store.clone(), components.heartbeats.clone(), components.sessions.clone());
+        let (blobs, peer_blobs) = BlobApi::services(components.blobs.clone(), guard.clone());
         let server = Server::builder()
             .http2_keepalive_interval(Some(KEEP_ALIVE))
             .http2_keepalive_timeout(Some(KEEP_ALIVE))
@@ -194,6 +200,8 @@ impl ControlNodeBuilder {
             )))
             .add_service(ControlServiceServer::new(control))
             .add_service(AgentServiceServer::new(AgentApi::new(session)))
+            .add_service(blobs)
+            .add_service(peer_blobs)
             .add_service(InterceptedService::new(components.store.raft_service(), guard.member_interceptor()));
         let (incoming, stop) = (accept(listener, self.tls.clone()), components.stop.clone());
         tasks.spawn(async move {
@@ -223,6 +231,7 @@ impl ControlNodeBuilder {
             member: components.member.id,
             name: components.member.name.clone(),
             node: self.record.node,
+            blobs: components.blobs.clone(),
             store: components.store.clone(),
             notifier: components.notifier.clone(),
             secret: self.secret.clone(),
@@ -358,30 +367,6 @@ fn spawn_recorders(
     served
 }
 
-/// Stores the addresses of the control nodes on disk. The next start needs them if all earlier addresses are outdated.
-async fn store_addresses(store: &Store, files: &HostFiles) {
-    let mut watch = store.watch();
-    let mut state = watch.state;
-    loop {
-        let addresses = control_addresses(&state);
-        if !addresses.is_empty()
-            && let Err(error) = files.write_addresses(&addresses)
-        {
-            tracing::warn!("could not store the addresses of the control nodes: {error}");
-        }
-        state = loop {
-            match watch.changes.next().await {
-                None => return,
-                Some(Update::Lagged { state }) => break state,
-                Some(Update::Change(change)) if change.keys.iter().any(|key| matches!(key, RowKey::Member(_))) => {
-                    break change.state;
-                }
-                Some(Update::Change(_)) => {}
-            }
-        };
-    }
-}
-
 /// Runs a task that may complete early. Returns `name` only when the control node stops.
 async fn run_until_stopped(part: impl Future<Output = ()> + Send, stop: CancellationToken, name: &'static str) -> &'static str {
     let _done = stop.run_until_cancelled(part).await;
@@ -397,6 +382,7 @@ async fn wait_after_stop(stop: &CancellationToken, time: Duration) {
 
 /// The components that several tasks share.
 struct Components {
+    blobs: Blobs,
     store: Store,
     notifier: ChangeNotifier,
     member: MemberRecord,

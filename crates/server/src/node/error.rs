@@ -13,6 +13,9 @@ use crate::services::EnrolError;
 /// The reason why a host cannot create, join or run a part of a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
+    /// The directory of stored images is unreadable.
+    #[error(transparent)]
+    Images(#[from] ring_blobs::Error),
     /// The data directory already belongs to a cluster.
     #[error("{} already belongs to a cluster (as '{name}'): start the host with `ring server start` or `ring agent start`, or use another --data-dir", dir.display())]
     AlreadyJoined {

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use ring_blobs::BlobOptions;
 use ring_ca::pki::{DEFAULT_LIFETIME, HostFiles, SecretKey, host_name};
 use ring_controller::ControllerOptions;
 use ring_dispatcher::SecurityPolicy;
@@ -36,6 +37,8 @@ pub struct Settings {
     pub api: ApiSettings,
     /// Limits for the access of instances to hosts.
     pub security: SecurityPolicy,
+    /// Directory and limits of stored images.
+    pub blobs: BlobOptions,
 }
 
 impl Default for Settings {
@@ -51,6 +54,7 @@ impl Default for Settings {
             webhooks: WebhookOptions::default(),
             api: ApiSettings::default(),
             security: SecurityPolicy::default(),
+            blobs: BlobOptions::default(),
         }
     }
 }

@@ -3,6 +3,7 @@
 //! [`init`] creates a cluster, and [`join`] joins one. Both write files into the data directory. [`ControlNode::start`] and
 //! [`AgentHost::load`] need only these files.
 
+mod address_file;
 mod agent_host;
 mod control_node;
 mod copy_check;
@@ -35,6 +36,7 @@ pub use join::{FormerNode, JoinOptions, JoinResult, join};
 pub use password_reset::reset_password;
 pub use recovery::{Recovery, RecoveryPlan};
 pub use restore::{RestoreOptions, RestoreResult, restore};
+pub use ring_blobs::{BACKUP_FILE as IMAGES_FILE, BlobOptions, restore as restore_images};
 pub use ring_ca::pki::host_name;
 pub use ring_controller::{ControllerOptions, DeliveryOptions};
 pub use ring_dispatcher::SecurityPolicy;

@@ -54,6 +54,8 @@ pub struct RestoreResult {
     pub member: MemberRecord,
     /// True if the host continues as a node of the snapshot. It has the name of the control node.
     pub continues_node: bool,
+    /// Number of stored images. The snapshot does not contain their blobs.
+    pub images: usize,
 }
 
 /// Creates a cluster with this host as the only control node from a snapshot. All checks happen before the first write. The
@@ -99,10 +101,10 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
         commands.extend(admission(enrol, key.map(|key| key.digest())));
         set_foreign_ledger_aside(&options.data_dir, node)?;
     }
-    let (summary, generation) = (backup.summary.clone(), record.generation);
+    let (summary, generation, images) = (backup.summary.clone(), record.generation, backup.state.images().count());
     restore_backup(&store_config(&options.data_dir, &record), backup, commands, wall_clock())?;
     files.write_record(&record)?;
-    Ok(RestoreResult { summary, generation, member, continues_node: former.is_some() })
+    Ok(RestoreResult { summary, generation, member, continues_node: former.is_some(), images })
 }
 
 /// Returns the node of the snapshot that this host continues.

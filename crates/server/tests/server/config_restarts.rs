@@ -40,3 +40,15 @@ async fn an_apply_restarts_the_worker_also_during_an_update() {
     assert_eq!(apply(&admin, &host, "third", "unchanged").await, third);
     control.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_equal_value_leaves_a_secret_unchanged() {
+    let control = TestControlNode::first().await;
+    let admin = control.admin().await;
+    let put =
+        async |value| admin.post("/secrets", &json!({ "namespace": "ns", "name": "key", "value": value })).await.expect(200);
+    let (first, equal, other) = (put("a").await, put("a").await, put("b").await);
+    assert_eq!((&first["updated_at"], &first["version"]), (&equal["updated_at"], &equal["version"]));
+    assert_ne!(first["version"], other["version"]);
+    assert_eq!(control.store.local_state().audit().filter(|line| line.record.note.action == "secret.put").count(), 3);
+}

@@ -16,6 +16,7 @@ mod forward;
 mod health;
 mod host;
 mod https;
+mod images;
 mod ingress;
 mod job_guide;
 mod limits;

@@ -203,7 +203,7 @@ fn hosts() -> Vec<Case> {
             5,
             Unchanged,
             Anytime,
-            "image shop/web:1",
+            "shop: image web:1",
         ),
         (enrol_node(), 1, Unchanged, Anytime, "node n1 admitted"),
         (Command::EnrolMember(enrol_member), 1, Unchanged, Anytime, ""),

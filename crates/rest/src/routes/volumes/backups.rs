@@ -211,6 +211,7 @@ async fn list(
         None => best.map(|node| node.id).ok_or_else(|| failed("no current agent is ready; see `ring node list`"))?,
     };
     let cluster = ring_volumes::Cluster {
+        blobs: app.blobs.clone(),
         store: app.store.clone(),
         execs: app.execs.clone(),
         agents: app.agents.clone(),

@@ -75,6 +75,8 @@ impl AccessRule {
             // The password also opens the backups of a deleted namespace with the same name.
             ("GET", "/backups/{namespace}/{name}/key") => may("cluster", true),
             _ if path.starts_with("/backups") => may("volumes", method != "GET"),
+            // A stored image is the program of a deployment.
+            _ if path.contains("/images") || path.contains("/blobs") => may("deployments", method != "GET"),
             // A schedule is a deployment.
             _ if path.starts_with("/schedules") => may("deployments", method != "GET"),
             _ => may(path.split('/').nth(1).unwrap_or_default(), method != "GET"),

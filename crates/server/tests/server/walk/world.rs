@@ -287,6 +287,8 @@ fn body(method: &str, path: &str) -> Option<Value> {
         ("GET" | "DELETE", _) => None,
         (_, "/deployments") => Some(job(HERE, "standing")),
         (_, "/deployments/{id}/scale") => Some(json!({ "replicas": 1 })),
+        (_, "/namespaces/{name}/blobs") => Some(json!({ "digests": [] })),
+        (_, "/namespaces/{name}/images") => Some(json!({ "name": "web", "digest": "" })),
         (_, "/namespaces") => Some(json!({ "name": HERE })),
         (_, "/cluster/tokens") => Some(json!({ "role": "agent" })),
         (_, "/network" | "/namespaces/{name}/network") => Some(json!({ "enabled": false })),
