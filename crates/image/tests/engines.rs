@@ -118,6 +118,8 @@ async fn builds_and_pushes(station: &Workstation) {
     assert_eq!(station.deploy(&build).await.sent_layers, 1);
     assert!(!station.engine.find("web:1").await.unwrap().unwrap().from_registry);
     assert!(station.engine.find("web:2").await.unwrap().is_none());
+    station.run("volume create shop_db");
+    assert_eq!(station.engine.volumes().await.unwrap(), ["shop_db"]);
 
     let (red, blue) = (station.options("COPY . /app\nENV COLOUR=red"), station.options("ENV COLOUR=blue"));
     let pushed = tokio::join!(station.deploy(&red), station.deploy(&blue));

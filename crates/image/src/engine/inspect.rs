@@ -1,4 +1,4 @@
-//! Looks for an image in the engine.
+//! Looks for images and volumes in the engine.
 
 use serde::Deserialize;
 
@@ -43,6 +43,11 @@ struct RootFs {
 }
 
 impl Engine {
+    /// Returns the names of all volumes.
+    pub async fn volumes(&self) -> Result<Vec<String>> {
+        Ok(String::from_utf8_lossy(&self.run(&["volume", "ls", "--quiet"]).await?).lines().map(str::to_owned).collect())
+    }
+
     /// Returns the image with this name or id. It never pulls.
     pub async fn find(&self, reference: &str) -> Result<Option<LocalImage>> {
         let arguments = ["image", "inspect", "--", reference];
