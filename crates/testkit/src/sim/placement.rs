@@ -40,10 +40,10 @@ impl Sim {
             self.advance(self.now + pause as i64)?;
         }
         self.end_chaos();
+        // All late messages arrive during this time, including drains and labels.
+        self.advance(self.now + 16_000)?;
         self.end_drains();
         self.set_role(0, "app")?;
-        // All late messages arrive during this time.
-        self.advance(self.now + 16_000)?;
         WORKERS.iter().try_for_each(|worker| self.apply_worker(worker, "image:last"))?;
         self.wait_recovered()?;
         check_exporters(self.control.tip())
@@ -130,6 +130,6 @@ fn check_exporters(state: &State) -> Checked {
         let versions = state.instances_on(node.id).filter(|i| i.state.is_live()).filter_map(|i| state.deployment(i.deployment));
         let images: Vec<_> = versions.filter(|d| d.spec.every_node).map(|d| d.spec.image.as_str()).collect();
         let expected = usize::from(node.labels.get(ROLE).is_none_or(|role| role != EDGE));
-        ensure(images == vec!["image:last"; expected], || format!("{} runs the exporters {images:?}", node.name))
+        ensure(images == vec!["image:last"; expected], || format!("the exporters {images:?} run on {node:?}"))
     })
 }
