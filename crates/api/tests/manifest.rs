@@ -317,12 +317,17 @@ fn servers_of_earlier_releases_get_no_short_forms() {
     assert_eq!(sent, expected);
 }
 
+/// The command line removes these maps, so its tests cover them.
+const CLIENT_SECTIONS: [&str; 4] = ["Secret", "Build", "Build secret", "Env file"];
+
 #[test]
 fn every_field_has_a_row() {
     let tested: BTreeSet<_> = rows().map(|(section, field, ..)| (*section, *field)).collect();
     let elsewhere = ["Manifest", "Release", "Namespace", "Config"];
-    for section in SECTIONS.iter().filter(|section| !elsewhere.contains(&section.title)) {
-        for field in section.fields {
+    for section in
+        SECTIONS.iter().filter(|section| !elsewhere.contains(&section.title) && !CLIENT_SECTIONS.contains(&section.title))
+    {
+        for field in section.fields.iter().filter(|field| !["build", "env_file"].contains(&field.name)) {
             assert!(tested.contains(&(section.title, field.name)), "{}.{} has no row", section.title, field.name);
         }
     }
@@ -374,7 +379,7 @@ fn violations(text: &str) -> Vec<Violation> {
 
 #[test]
 fn an_unknown_field_is_named_with_its_line_and_the_nearest_one_everywhere() {
-    for section in SECTIONS {
+    for section in SECTIONS.iter().filter(|section| !CLIENT_SECTIONS.contains(&section.title)) {
         let last = section.fields.last().unwrap().name;
         let stray = format!("{last}x");
         let text = with_stray(section, &stray);

@@ -1,4 +1,4 @@
-//! Converts mounts of relative paths to configs, because nodes do not have the files of the client.
+//! Converts mounts of relative paths to configs or uploads, because nodes do not have the files of the client.
 
 use ring_types::{Rule, Violation};
 
@@ -7,13 +7,26 @@ use super::syntax::{Entry, Node, Value, documents};
 use super::table::{FieldPath, Reader};
 
 /// End of the name of a generated config.
-const SUFFIX: &str = "-local-files";
+pub const LOCAL_FILES_SUFFIX: &str = "-local-files";
 
 /// Replaces each read-only bind mount of a relative path with one config mount for each file, and returns the violations.
 ///
 /// `list` returns the paths of the files relative to the given path, which is one empty path for a file. The manifest needs its
 /// defaults. [`super::take_in_files_as_bytes`] reads the files afterwards.
 pub fn convert_local_mounts(tree: &mut Node, mut list: impl FnMut(&str) -> Result<Vec<String>, String>) -> Vec<Violation> {
+    convert_relative_mounts(tree, |source| list(source).map(Listing::Files))
+}
+
+/// The content of a relative path.
+pub enum Listing {
+    /// The paths of the files, relative to it.
+    Files(Vec<String>),
+    /// A config cannot hold the files.
+    TooLarge,
+}
+
+/// As [`convert_local_mounts`], but a large path becomes an upload.
+pub fn convert_relative_mounts(tree: &mut Node, mut list: impl FnMut(&str) -> Result<Listing, String>) -> Vec<Violation> {
     let mut reader = Reader::default();
     let mut configs = Vec::new();
     if documents::is_deployment(tree) {
@@ -39,9 +52,9 @@ fn convert(
     reader: &mut Reader,
     label: &str,
     deployment: &mut Node,
-    list: &mut impl FnMut(&str) -> Result<Vec<String>, String>,
+    list: &mut impl FnMut(&str) -> Result<Listing, String>,
 ) -> Option<Entry> {
-    let name = format!("{}{SUFFIX}", text(deployment, "name").unwrap_or(label));
+    let name = format!("{}{LOCAL_FILES_SUFFIX}", text(deployment, "name").unwrap_or(label));
     let (namespace, line) = (deployment.get("namespace")?.value.clone(), deployment.line);
     let Value::List(mounts) = &mut deployment.get_mut("volumes")?.value else { return None };
     let (mut files, mut added) = (Vec::new(), Vec::new());
@@ -50,17 +63,20 @@ fn convert(
         let (Some(source), Some(destination)) = (relative_source(&long), text(&long, "destination")) else { continue };
         let at = FieldPath::new(format!("deployments.{label}.volumes[{i}].source"), "deployment.volumes.source");
         if text(&long, "permission") != Some("ro") {
-            let message =
-                "a relative path cannot be writable: add :ro to upload it, or use a volume or an absolute path on the node";
+            let message = "a relative path cannot be writable: add :ro to upload it, or use a volume with upload, or an absolute path on the node";
             reader.fail(&at, long.line, Rule::Absolute, message);
             continue;
         }
-        let Some(paths) = reader.ok_or_fail(list(source), &long, &at) else { continue };
+        let Some(listing) = reader.ok_or_fail(list(source), &long, &at) else { continue };
+        let Listing::Files(paths) = listing else {
+            *mount = replace_source(&long, &[("type", "volume"), ("upload", source)]);
+            continue;
+        };
         for (number, path) in paths.iter().enumerate() {
             // Destinations are unique in a deployment, so they are the keys.
             let key = join(destination, path);
             files.push(entry(&key, Value::Text(join(source, path)), long.line));
-            let converted = config_mount(&long, &name, &key);
+            let converted = replace_source(&long, &[("type", "config"), ("source", &name), ("key", &key), ("destination", &key)]);
             // The other mounts keep their positions for error messages.
             if number == 0 {
                 *mount = converted;
@@ -75,7 +91,7 @@ fn convert(
     }
     let fields = [("name", Value::Text(name)), ("namespace", namespace), ("files", Value::Map(files))];
     let fields = fields.into_iter().map(|(key, value)| entry(key, value, line)).collect();
-    Some(entry(&format!("{label}{SUFFIX}"), Value::Map(fields), line))
+    Some(entry(&format!("{label}{LOCAL_FILES_SUFFIX}"), Value::Map(fields), line))
 }
 
 fn relative_source(mount: &Node) -> Option<&str> {
@@ -83,10 +99,11 @@ fn relative_source(mount: &Node) -> Option<&str> {
     (text(mount, "type")? == "bind" && !source.is_empty() && !source.starts_with(['/', '~', '$'])).then_some(source)
 }
 
-/// The mount of one file, with the remaining fields of the bind mount.
-fn config_mount(bind: &Node, config: &str, destination: &str) -> Node {
+/// A mount with these fields, and the remaining fields of the bind mount.
+fn replace_source(bind: &Node, new: &[(&str, &str)]) -> Node {
     let mut fields = bind.entries().unwrap_or_default().to_vec();
-    for (key, value) in [("type", "config"), ("source", config), ("key", destination), ("destination", destination)] {
+    fields.retain(|field| field.key != "source");
+    for &(key, value) in new {
         fields.retain(|field| field.key != key);
         fields.push(entry(key, Value::Text(value.to_owned()), bind.line));
     }

@@ -5,6 +5,8 @@
 //!
 //! Each field is one row of a table. The parser, the JSON schema, the reference and `to_manifest` follow from these rows.
 
+#[doc(hidden)]
+pub mod client_fields;
 mod compat;
 pub mod compose;
 mod defaults;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ring_types::{Rule, Violation};
 
 use super::entries::{ParsedDeployment, ParsedManifest};
-use super::fields::{MANIFEST, read_deployment};
+use super::fields::{ClientOnly, MANIFEST, read_deployment};
 use super::syntax::{ManifestError, Node, documents, foreign};
 use super::table::{FieldPath, Reader};
 
@@ -50,8 +50,9 @@ impl ParsedManifest {
             let entry = read_deployment(reader, documents::label(tree), None, tree)?;
             return Some(Self { deployments: vec![entry], ..Self::default() });
         }
-        let mut manifest = Self::default();
-        let fields = MANIFEST.read(reader, tree, &FieldPath::new("", "manifest"), &mut manifest)?;
+        let mut read = (Self::default(), ClientOnly);
+        let fields = MANIFEST.read(reader, tree, &FieldPath::new("", "manifest"), &mut read)?;
+        let (manifest, _) = read;
         if ["deployments", "configs", "namespaces"].iter().all(|field| fields.get(field).is_none()) {
             let at = FieldPath::new("deployments", "manifest.deployments");
             reader.fail(&at, 0, Rule::Required, "a manifest needs deployments, configs or namespaces");

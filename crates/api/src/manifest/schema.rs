@@ -19,13 +19,13 @@ pub fn schema() -> Value {
     let mut definitions = Target::File.definitions();
     let variable = json!({ "type": "string", "pattern": "\\$", "description": "A text with a variable, such as $NAME." });
     definitions.insert("variable".to_owned(), variable);
-    let requires = |names: [&str; 3]| -> Value { names.iter().map(|name| json!({ "required": [name] })).collect() };
+    let requires = |names: &[&str]| -> Value { names.iter().map(|name| json!({ "required": [name] })).collect() };
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Manifest of ring",
         "if": {
-            "anyOf": requires(["image", "command", "runtime"]),
-            "not": { "anyOf": requires(["deployments", "configs", "namespaces"]) }
+            "anyOf": requires(&["image", "build", "command", "runtime"]),
+            "not": { "anyOf": requires(&["deployments", "configs", "namespaces"]) }
         },
         "then": { "$ref": "#/$defs/deployment", "required": ["name"] },
         "else": { "$ref": "#/$defs/manifest" },

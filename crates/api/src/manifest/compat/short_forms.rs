@@ -123,7 +123,7 @@ fn restart(text: &str) -> Result<LongForm, String> {
 }
 
 /// Converts a list of `NAME=value` to a map.
-fn write_out_environment(reader: &mut Reader, node: &mut Node, at: &FieldPath) {
+pub(crate) fn write_out_environment(reader: &mut Reader, node: &mut Node, at: &FieldPath) {
     let Value::List(items) = &node.value else { return };
     let (mut entries, mut names) = (Vec::new(), BTreeSet::new());
     for (i, item) in items.iter().enumerate() {

@@ -153,7 +153,7 @@ pub(super) fn shm_size(reader: &mut Reader, node: &Node, at: &FieldPath) -> Opti
     reader.ok_or_fail(amount.parse::<Memory>().or_else(|_| text.parse::<Memory>()), node, at).map(Some)
 }
 
-pub(super) fn sysctls(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Texts> {
+pub(super) fn assignments(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Texts> {
     pairs(reader, node, at, &['='])
 }
 

@@ -6,6 +6,8 @@ use ring_types::spec_limits::{MAX_CONTAINER_ENTRIES, MAX_DEPENDENCIES, MAX_GPUS,
 use ring_types::{ContainerOptions, Kind, Name, OnNodeLoss, Parallel, ProcessOptions, RuntimeKind, Specification};
 use serde_json::Value as Json;
 
+use super::build::BUILD;
+use super::client_only::{ClientOnly, ENV_FILES};
 use super::command::read_command;
 use super::container::{self, DEVICE, GPU_REQUEST, LIMIT, ULIMIT};
 use super::environment::{ENVIRONMENT, LABELS};
@@ -20,7 +22,9 @@ use super::placement::{AUTOSCALE, PLACEMENT, PlacementFields, RESOURCES, Replica
 use super::process;
 use super::route::ROUTE;
 use crate::manifest::table::Shape::{Boolean, Either, Words};
-use crate::manifest::table::shape::{ABSOLUTE_PATH, ASSIGNMENT, DURATION, NAME, SIZE, TEXT, TEXT_OR_EMPTY, integer, list, map};
+use crate::manifest::table::shape::{
+    ABSOLUTE_PATH, ASSIGNMENT, DURATION, NAME, PATH, SIZE, TEXT, TEXT_OR_EMPTY, integer, list, map,
+};
 use crate::manifest::table::{Shape, switch, table, unless_default};
 
 /// The fields of a deployment as they are written.
@@ -35,6 +39,7 @@ pub(crate) struct DeploymentFields {
     pub(super) on_node_loss: Option<OnNodeLoss>,
     pub(super) parallel: ParallelFields,
     pub(super) container: ContainerOptions,
+    client_only: ClientOnly,
     /// All other fields. It has a placeholder for the namespace and the name, so that an invalid name does not prevent the other
     /// checks.
     pub(super) spec: Specification,
@@ -45,7 +50,7 @@ switch!(pid: "private", "host");
 
 table! {
     DEPLOYMENT: DeploymentFields = DeploymentFields {
-        name, namespace, config, network, replicas, placement, restart, on_node_loss,
+        name, namespace, config, network, replicas, placement, restart, on_node_loss, client_only,
         parallel: ParallelFields { completions, parallelism, max_failed },
         container: ContainerOptions {
             gpus, devices, cap_add, cap_drop, ulimits, shm_size, sysctls, extra_hosts, tmpfs, read_only,
@@ -70,9 +75,11 @@ table! {
     "namespace": NAME, "`default`",
         "Created if it does not exist. This requires the permission `namespaces:write`. `ring apply` takes the default from \
          `-n` or the context.", namespace;
-    "image": TEXT, "required, except for `process`",
+    "image": TEXT, "required, except with `build` or `process`",
         "Image reference. `ring.internal/NAME:TAG` is an image that the cluster [stores](../how-to/images.md) for the namespace. \
          The runtime `process` uses none.", image, write unless_default, since StoredImages if has_stored_image;
+    "build": Either(&[BUILD.shape(), PATH]), "none",
+        "Only for the command line. With this field, `image` is the tag of the result in the local engine.", client_only;
     "runtime": Words(RuntimeKind::WORDS), "`docker`",
         "The software that runs the instances. With `process`, each instance is a process on the node.", runtime;
     "kind": Words(Kind::WORDS), "`worker`", "ring keeps a worker running. A job runs once.", kind;
@@ -97,6 +104,7 @@ table! {
         "With `host`, the instance sees the processes of the node, as a `process` always does. Not for micro-VMs.",
         host_pid, read pid::read, write pid::write, since ProcessOptions;
     "environment": ENVIRONMENT, "none", "Names cannot contain `=` or NUL. Numbers and booleans keep their spelling.", environment;
+    "env_file": ENV_FILES, "none", "Only for the command line. Further variables; `environment` has priority.", client_only;
     "ports": list(&[PORT.shape(), TEXT.such_as(&["8080:80"])]), "none", "", ports;
     "routes": list(&[ROUTE.shape()]).at_most(MAX_ROUTES), "none", "Only for workers.", routes, since Routes;
     "volumes": list(&[MOUNT.shape(), TEXT.such_as(&["/srv/app:/app:ro"])]), "none", "", volumes;
@@ -159,7 +167,7 @@ table! {
         shm_size, read container::shm_size, since ContainerOptions;
     "sysctls": Either(&[TEXT_MAP, list(&[ASSIGNMENT]).at_most(MAX_CONTAINER_ENTRIES)]), "none",
         "Kernel parameters of the container, such as `net.*`, `fs.mqueue.*` and `kernel.shm*`. Network mode `host` allows no \
-         `net.*`.", sysctls, read container::sysctls, since ContainerOptions;
+         `net.*`.", sysctls, read container::assignments, since ContainerOptions;
     "extra_hosts": Either(&[TEXT_MAP, list(&[HOST]).at_most(MAX_CONTAINER_ENTRIES)]), "none",
         "Entries for `/etc/hosts`. Each name has one IP address, or `host-gateway` for the node.",
         extra_hosts, read container::extra_hosts, since ContainerOptions;
@@ -211,6 +219,7 @@ impl DeploymentFields {
             on_node_loss: None,
             parallel: ParallelFields::default(),
             container: ContainerOptions::default(),
+            client_only: ClientOnly,
             spec,
         }
     }
@@ -236,6 +245,7 @@ impl From<&Specification> for DeploymentFields {
             on_node_loss: (!is_default).then_some(spec.on_node_loss),
             parallel: spec.parallel.map(ParallelFields::from).unwrap_or_default(),
             container: spec.container.as_deref().cloned().unwrap_or_default(),
+            client_only: ClientOnly,
             spec: spec.clone(),
         }
     }

@@ -1,8 +1,9 @@
 //! The top level of a manifest, and the list of all tables.
 
+use super::client_only::{ClientOnly, ENV_FILE, ENV_FILES, SECRET};
 use super::{
-    backup, config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, logs, mount,
-    network, placement, release, route, upload,
+    backup, build, config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, logs,
+    mount, network, placement, release, route, upload,
 };
 use crate::manifest::entries::ParsedManifest;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
@@ -11,16 +12,19 @@ use crate::manifest::table::shape::{NAME, map};
 use crate::manifest::table::{Layout, Section, table};
 
 table! {
-    input MANIFEST: ParsedManifest = ParsedManifest { release, namespaces, configs, deployments },
+    input MANIFEST: (ParsedManifest, ClientOnly) = (ParsedManifest { release, namespaces, configs, deployments }, client_only),
     "Manifest",
     "The keys of the maps are labels for the reader. An object is identified by its namespace and name. A single deployment \
      without `deployments:` is also valid. Several YAML documents are merged. In the manifest, namespaces, configs and \
      deployments, fields that start with `x-` are ignored.";
     "release": Either(&[release::RELEASE.shape(), NAME]), "none", "Each apply becomes an entry in a history.", release, since Releases;
+    "env_file": ENV_FILES, "none",
+        "Only for the command line. Values for the variables of this file; the environment and `-e` have priority.", client_only;
     "namespaces": map("label", &[config::NAMESPACE.shape(), Nothing]), "none",
         "Created first. Existing namespaces do not change.", namespaces, read config::namespaces;
     "configs": map("label", &[config::CONFIG.shape()]), "none",
         "Created or updated before the deployments.", configs, read config::configs;
+    "secrets": map("label", &[SECRET.shape()]), "none", "Only for the command line.", client_only;
     "deployments": map("label", &[deployment_table::DEPLOYMENT.shape()]).at_most(MAX_DEPLOYMENTS), "none",
         "Workers and jobs.", deployments, read deployment::deployments;
 }
@@ -39,7 +43,11 @@ sections!(
     release::RELEASE,
     config::NAMESPACE,
     config::CONFIG,
+    SECRET,
     deployment_table::DEPLOYMENT,
+    build::BUILD,
+    build::BUILD_SECRET,
+    ENV_FILE,
     environment::SECRET_REF,
     network::PORT,
     route::ROUTE,

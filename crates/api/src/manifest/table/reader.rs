@@ -49,6 +49,11 @@ impl FieldPath {
         Self::new(path, &self.code)
     }
 
+    pub(crate) fn violation(&self, line: u32, rule: Rule, message: impl Display) -> Violation {
+        let message = if line == 0 { message.to_string() } else { format!("{message} (line {line})") };
+        Violation::new(&self.path, &self.code, rule, message)
+    }
+
     pub(crate) fn index(&self, index: usize) -> Self {
         Self { path: format!("{}[{index}]", self.path), code: self.code.clone(), range: None }
     }
@@ -87,8 +92,7 @@ impl Reader {
             self.unreported += 1;
             return;
         }
-        let message = if line == 0 { message.to_string() } else { format!("{message} (line {line})") };
-        self.violations.push(Violation::new(&at.path, &at.code, rule, message));
+        self.violations.push(at.violation(line, rule, message));
     }
 
     /// Adds a violation for a required field that is absent.
