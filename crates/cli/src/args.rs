@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
-    apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor,
+    apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, image,
     ingress, init, login, namespace, namespaced, network, node, release, resource, route, run, schedule, schema, snapshot, token,
     user, webhook,
 };
@@ -60,11 +60,11 @@ pub(crate) struct StatusArgs {
 /// All top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Apply manifests: create and update their objects
+    /// Apply manifests or a Compose project: create and update their objects
     Apply(apply::ApplyArgs),
-    /// Show what manifests would change
+    /// Show what manifests or a Compose project would change
     Diff(diff::DiffArgs),
-    /// Delete the objects of manifests
+    /// Delete the objects of manifests or of a Compose project; named volumes stay
     Delete(delete::DeleteArgs),
     /// List running deployments with their instances
     Ps(deployment::ps::Ps),
@@ -137,6 +137,9 @@ pub(crate) enum Command {
     Schedule(schedule::ScheduleCommand),
     #[command(flatten)]
     Resource(resource::ResourceGroup),
+    /// Store images in the cluster, without a registry
+    #[command(subcommand)]
+    Image(image::ImageCommand),
     /// Back up volumes and the cluster to buckets or folders
     #[command(subcommand)]
     Backup(backup::BackupCommand),

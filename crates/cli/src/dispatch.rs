@@ -4,7 +4,7 @@ use crate::args::{Command, StatusArgs};
 use crate::commands::deployment::DeploymentCommand;
 use crate::commands::node::NodeCommandArgs;
 use crate::commands::{
-    apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor,
+    apply, backup, certificate, cluster, completions, context, convert, dashboard, delete, deployment, dev, diff, doctor, image,
     ingress, init, login, namespace, network, node, release, route, run, schedule, schema, token, user, webhook,
 };
 use crate::context::Context;
@@ -62,6 +62,7 @@ async fn dispatch(context: &Context, command: Command, host: Option<&dyn HostChe
         Command::Release(command) => release::run(&context.client()?, command).await,
         Command::Schedule(command) => schedule::run(&context.client()?, command).await,
         Command::Resource(group) => group.run(context).await,
+        Command::Image(command) => image::run(context, command).await,
         Command::Backup(command) => backup::run(&context.client()?, command).await,
         Command::Namespace(command) => namespace::run(context, command).await,
         Command::User(command) => user::run(context, command).await,

@@ -47,6 +47,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("drain", "node drain NODE"),
     ("events", "deployment events NAME"),
     ("help", "--help"),
+    ("images", "image list"),
     ("info", "status"),
     ("ingress list", "ingress status"),
     ("ingress ls", "ingress status"),
@@ -78,6 +79,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("promote", "release promote NAME"),
     ("replace", "apply --force FILE"),
     ("rerun", "deployment rerun NAME"),
+    ("push", "image push IMAGE"),
     ("restart", "deployment restart NAME"),
     ("rollback", "deployment rollback NAME"),
     ("rollout history", "deployment events NAME"),
@@ -128,14 +130,11 @@ const KINDS: &[(&str, &str, &str)] = &[
 
 /// Commands of other tools that ring does not need, with the reason.
 const ABSENT: &[(&str, &str)] = &[
-    ("build", "build images with your container engine; nodes pull them from its registry"),
+    ("build", "write build in the manifest or the Compose file, then run: ring apply FILE"),
     ("cp", "copy a file with: ring exec NAME cat PATH > FILE"),
     ("edit", "change the manifest, then run: ring apply FILE"),
-    ("image", "nodes pull images when they need them, so ring has no command for images"),
-    ("images", "nodes pull images when they need them, so ring has no command for images"),
     ("patch", "change the manifest, then run: ring apply FILE"),
-    ("pull", "nodes pull images when they need them, so ring has no command for images"),
-    ("push", "push images with your container engine; nodes pull them from its registry"),
+    ("pull", "nodes pull images when they need them; store a local one with: ring image push IMAGE"),
     ("set", "change the manifest, then run: ring apply FILE"),
 ];
 
@@ -151,15 +150,10 @@ const OPTIONS: &[(&str, &str, &str)] = &[
     ("ps", "--filter", "filter with: ring deployment list --status STATUS -l KEY=VALUE"),
     ("ps", "--format", "select the format with -o, for example: ring ps -o json"),
     ("ps", "-f", "filter with: ring deployment list --status STATUS -l KEY=VALUE"),
-    ("run", "--entrypoint", "ring passes COMMAND to the entrypoint of the image; use an image without an entrypoint"),
     ("run", "--publish", "publish ports in a manifest, then run: ring apply FILE"),
-    ("run", "--volume", "mount volumes in a manifest, then run: ring apply FILE"),
-    ("run", "--workdir", "change the directory in the command: ring run IMAGE sh -c 'cd DIR && COMMAND'"),
     ("run", "-i", "a job has no input; start a worker with ring apply, then run: ring exec -it NAME sh"),
     ("run", "-p", "publish ports in a manifest, then run: ring apply FILE"),
     ("run", "-t", "a job has no terminal; start a worker with ring apply, then run: ring exec -it NAME sh"),
-    ("run", "-v", "mount volumes in a manifest, then run: ring apply FILE"),
-    ("run", "-w", "change the directory in the command: ring run IMAGE sh -c 'cd DIR && COMMAND'"),
     ("scale", "--replicas", "write the number after the name: ring scale NAME=REPLICAS"),
     ("stop", "--time", "set the time between SIGTERM and SIGKILL with stop_grace in the manifest"),
     ("stop", "-t", "set the time between SIGTERM and SIGKILL with stop_grace in the manifest"),

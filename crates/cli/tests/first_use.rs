@@ -74,13 +74,12 @@ fn other_relative_paths_are_rejected() {
     for folder in ["empty", "linked"] {
         std::fs::create_dir(home.0.path().join(folder)).unwrap();
     }
-    let large = home.file("large", &"x".repeat((1 << 20) + 1));
-    std::os::unix::fs::symlink(large, home.0.path().join("linked/a")).unwrap();
+    let outside = home.file("outside", "x");
+    std::os::unix::fs::symlink(outside, home.0.path().join("linked/a")).unwrap();
     for (mount, reason) in [
         ("./empty:/a", "add :ro"),
         ("./empty:/a:ro", "no files"),
         ("./missing:/a:ro", "relative to the manifest"),
-        ("./large:/a:ro", "the limit is"),
         ("./linked:/a:ro", "not a regular file"),
     ] {
         home.file("web.yaml", &format!("name: web\nimage: x\nvolumes: ['{mount}']"));
@@ -92,7 +91,6 @@ fn other_relative_paths_are_rejected() {
 #[test]
 fn habits_from_other_tools_get_the_next_step() {
     let home = Home::new();
-    home.file("compose.yaml", "services: {web: {image: x}}");
     home.file("job.hcl", "job \"web\" {\n}\n");
     for (line, step) in [
         ("delete pod web", "ring rm web"),
@@ -100,12 +98,12 @@ fn habits_from_other_tools_get_the_next_step() {
         ("-n shop ps --filter status=running", "ring deployment list"),
         ("logs -p web", "--all"),
         ("exec -u root web sh", "config.user"),
-        ("run -w /app alpine", "cd DIR"),
-        ("run --entrypoint sh alpine", "entrypoint of the image"),
+        ("run -v ./out:/out alpine", "PATH:DESTINATION:ro"),
         ("apply --dry-run=client web.yaml", "--dry-run --offline"),
         ("agent -dev", "ring dev"),
         ("system prune", "ring namespace prune"),
-        ("apply compose.yaml", "ring convert"),
+        ("apply", "neither a Compose file nor ring.yaml"),
+        ("push app", "ring image push"),
         ("apply job.hcl", "coming-from.md"),
         ("convert job.hcl", "needs a Compose file"),
     ] {

@@ -14,6 +14,7 @@ mod manifests;
 mod names;
 mod network;
 mod plans;
+mod projects;
 mod reference;
 mod releases;
 mod resources;

@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::audit::AuditArgs;
 use super::authority::{self, CaCommand};
 use super::backup::backup_problems;
+use super::image::missing_lines;
 use super::node_info::problem_lines;
 use super::snapshot::{self, SnapshotCommand};
 use super::watch::show_list;
@@ -154,20 +155,24 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
 pub(crate) async fn status(client: &Client, output: OutputArgs) -> Result<Reply, CliError> {
     let status = client.cluster().await?;
     // The status also has to appear without a quorum, and for users who may not read nodes.
-    let (nodes, (backup_problems, unread_backups)) = if status.quorum {
+    let (nodes, (backup_problems, unread_backups), images) = if status.quorum {
         let client = client.clone().with_patience(single_attempt(PROBLEMS_TIMEOUT));
-        tokio::join!(client.nodes_with_details(), backup_problems(&client))
+        tokio::join!(client.nodes_with_details(), backup_problems(&client), client.images(None))
     } else {
-        (Ok(Vec::new()), (Vec::new(), None))
+        (Ok(Vec::new()), (Vec::new(), None), Ok(Vec::new()))
     };
     let unread = nodes
         .as_ref()
         .err()
         .filter(|error| error.retryable())
         .map(|error| format!("cannot read the problems of the nodes: {error}"));
-    Ok(Reply::view(StatusView { status, nodes: nodes.unwrap_or_default(), backup_problems }, output.format)
+    let unread_images =
+        images.as_ref().err().filter(|error| error.retryable()).map(|error| format!("cannot read the stored images: {error}"));
+    let image_problems = missing_lines(&images.unwrap_or_default());
+    Ok(Reply::view(StatusView { status, nodes: nodes.unwrap_or_default(), backup_problems, image_problems }, output.format)
         .warn(unread)
-        .warn(unread_backups))
+        .warn(unread_backups)
+        .warn(unread_images))
 }
 
 async fn find(client: &Client, reference: &str) -> Result<Member, CliError> {
@@ -261,7 +266,7 @@ fn describe_level(status: &ClusterStatus) -> String {
 /// The view of `ring cluster status`, for tests.
 #[cfg(test)]
 pub(crate) fn status_view(status: ClusterStatus) -> impl View {
-    StatusView { status, nodes: Vec::new(), backup_problems: Vec::new() }
+    StatusView { status, nodes: Vec::new(), backup_problems: Vec::new(), image_problems: Vec::new() }
 }
 
 /// The cluster status: properties, followed by a table of the control nodes.
@@ -269,6 +274,7 @@ struct StatusView {
     status: ClusterStatus,
     nodes: Vec<NodeDetails>,
     backup_problems: Vec<String>,
+    image_problems: Vec<String>,
 }
 
 /// The status in JSON and YAML.
@@ -280,6 +286,8 @@ struct StatusObject<'a> {
     node_problems: BTreeMap<&'a str, &'a [NodeProblem]>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     backup_problems: &'a [String],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    image_problems: &'a [String],
 }
 
 impl View for StatusView {
@@ -288,8 +296,8 @@ impl View for StatusView {
         if matches!(format, Format::Json | Format::Yaml) {
             let affected = self.nodes.iter().filter(|details| !details.problems.is_empty());
             let node_problems = affected.map(|details| (details.node.name.as_str(), details.problems.as_slice())).collect();
-            return ObjectView(StatusObject { status, node_problems, backup_problems: &self.backup_problems })
-                .render(format, terminal);
+            let Self { backup_problems, image_problems, .. } = self;
+            return ObjectView(StatusObject { status, node_problems, backup_problems, image_problems }).render(format, terminal);
         }
         let name = |id: MemberId| status.members.iter().find(|m| m.id == id).map_or("?", |m| m.name.as_str());
         let leader = status.leader.map_or_else(|| "none".to_owned(), |id| format!("{} ({id})", name(id)));
@@ -314,7 +322,7 @@ impl View for StatusView {
         lines.extend(level.map(|level| format!("{:<12}  {level}", "level")));
         lines.extend(voter_warning(&status.members).map(|advice| format!("{:<12}  {advice}", "votes")));
         lines.extend(self.nodes.iter().flat_map(problem_lines).map(|line| format!("{:<12}  {line}", "problem")));
-        lines.extend(self.backup_problems.iter().map(|line| format!("{:<12}  {line}", "problem")));
+        lines.extend(self.backup_problems.iter().chain(&self.image_problems).map(|line| format!("{:<12}  {line}", "problem")));
         lines.push(String::new());
         lines.push(ListView(status.members.clone()).render(format, terminal)?);
         Ok(lines.join("\n"))

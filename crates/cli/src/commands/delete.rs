@@ -5,12 +5,16 @@ use std::collections::BTreeSet;
 use clap::Args;
 use ring_api::client::Client;
 use ring_api::errors::ErrorCode;
-use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::compose::Loaded;
+use ring_api::model::{Config, Secret};
 use ring_api::query::DeploymentQuery;
-use ring_types::DeploymentStatus;
+use ring_api::resource::Resource;
+use ring_types::{DeploymentStatus, Name, VolumeKind};
 
-use super::apply::files::ManifestArgs;
-use super::apply::load::{self, MissingVariables};
+use super::apply::files::{Inputs, ManifestArgs};
+use super::apply::load::{self, MissingVariables, Needs};
+use super::apply::loaded::{FullName, LoadedManifest};
+use super::apply::project::check_namespace;
 use super::namespaced::collect_failures;
 use super::poll::poll;
 use crate::context::Context;
@@ -25,16 +29,71 @@ pub(crate) struct DeleteArgs {
     manifests: ManifestArgs,
 }
 
-/// Deletes deployments, then configs, then namespaces, because the later ones are in use by the earlier ones. A failure does not
-/// stop the other deletions.
-pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<Reply, CliError> {
-    let loaded = load::load(context, &args.manifests, MissingVariables::error_if(args.manifests.strict_env))
-        .map_err(|error| suggest_rm(error, &args.manifests))?;
-    let (client, manifest) = (context.client()?, loaded.manifest);
-    let mut failures = delete_deployments(&client, &manifest).await?;
-    failures.extend(delete_configs(&client, &manifest).await?);
-    failures.extend(delete_namespaces(&client, &manifest).await?);
-    collect_failures(manifest.deployments.len() + manifest.configs.len() + manifest.namespaces.len(), failures)
+struct Objects {
+    deployments: Vec<FullName>,
+    configs: Vec<FullName>,
+    secrets: Vec<FullName>,
+    namespaces: Vec<Name>,
+    has_volumes: bool,
+}
+
+impl Objects {
+    fn of_manifest(loaded: &LoadedManifest) -> Self {
+        let manifest = &loaded.manifest;
+        let mut mounts = manifest.deployments.iter().flat_map(|entry| &entry.spec.volumes);
+        Self {
+            deployments: manifest.deployments.iter().map(|entry| FullName::of(&entry.spec)).collect(),
+            configs: manifest
+                .configs
+                .iter()
+                .map(|one| FullName { namespace: one.namespace.clone(), name: one.name.clone() })
+                .collect(),
+            secrets: loaded.secret_names().cloned().collect(),
+            namespaces: manifest.namespaces.iter().map(|entry| entry.name.clone()).collect(),
+            has_volumes: mounts.any(|mount| mount.kind == VolumeKind::Volume && !mount.source.is_empty()),
+        }
+    }
+
+    /// Needs only the names, so a project can be deleted despite its errors.
+    fn of_project(project: &Loaded) -> Self {
+        let json = project.manifest.to_json();
+        let full_name = |name: &str| Some(FullName { namespace: project.namespace.clone(), name: Name::new(name).ok()? });
+        let entries = |section: &str| json[section].as_object().into_iter().flatten();
+        let names =
+            |section| entries(section).filter_map(|(label, one)| full_name(one["name"].as_str().unwrap_or(label))).collect();
+        let mut mounts = entries("deployments").filter_map(|(_, one)| one["volumes"].as_array()).flatten();
+        Self {
+            deployments: project.services.iter().filter_map(|name| full_name(name)).collect(),
+            configs: names("configs"),
+            secrets: names("secrets"),
+            namespaces: Vec::new(),
+            has_volumes: mounts.any(|mount| mount["type"] == "volume" && !mount["source"].is_null()),
+        }
+    }
+}
+
+/// Deletes deployments, then configs and secrets, then namespaces, because the later ones are in use by the earlier ones. A
+/// failure does not stop the other deletions.
+pub(crate) async fn run(context: &Context, DeleteArgs { manifests: args }: DeleteArgs) -> Result<Reply, CliError> {
+    let objects = match args.read().map_err(|error| suggest_rm(error, &args))? {
+        Inputs::Manifests(files) => {
+            let missing = MissingVariables::error_if(args.strict_env);
+            Objects::of_manifest(&load::from_manifests(context, &args, &files, missing, Needs::Names)?)
+        }
+        Inputs::Compose(project) => {
+            check_namespace(context, &context.client()?, &project).await?;
+            Objects::of_project(&project.loaded)
+        }
+    };
+    let (client, Objects { deployments, configs, secrets, namespaces, has_volumes }) = (context.client()?, objects);
+    let mut failures = delete_deployments(&client, &deployments).await?;
+    failures.extend(delete_named::<Config>(&client, &configs).await?);
+    failures.extend(delete_named::<Secret>(&client, &secrets).await?);
+    failures.extend(delete_namespaces(&client, &namespaces).await?);
+    if has_volumes {
+        print_note("named volumes keep their data; show them with: ring volume list");
+    }
+    collect_failures(deployments.len() + configs.len() + secrets.len() + namespaces.len(), failures)
 }
 
 /// A missing file can be the name or the kind of an object.
@@ -64,18 +123,18 @@ fn report(object: &str, deleted: Result<(), CliError>) -> Result<Option<CliError
     }
 }
 
-async fn delete_deployments(client: &Client, manifest: &ParsedManifest) -> Result<Vec<CliError>, CliError> {
-    let namespaces: BTreeSet<_> = manifest.deployments.iter().map(|entry| entry.spec.namespace.to_string()).collect();
+async fn delete_deployments(client: &Client, names: &[FullName]) -> Result<Vec<CliError>, CliError> {
+    let namespaces: BTreeSet<_> = names.iter().map(|name| name.namespace.to_string()).collect();
     if namespaces.is_empty() {
         return Ok(Vec::new());
     }
     let query = DeploymentQuery { namespaces: namespaces.into_iter().collect(), ..Default::default() };
     let existing = client.deployments(&query).await?;
     let mut failures = Vec::new();
-    for spec in manifest.deployments.iter().map(|entry| &entry.spec) {
-        let object = format!("deployment {}/{}", spec.namespace, spec.name);
+    for name in names {
+        let object = format!("deployment {name}");
         // During an update, there are two versions.
-        let versions = existing.iter().filter(|one| one.namespace == spec.namespace.as_str() && one.name == spec.name.as_str());
+        let versions = existing.iter().filter(|one| name.is(&one.namespace, &one.name));
         let versions: Vec<_> = versions.collect();
         if versions.is_empty() {
             print_note(&format!("{object} does not exist"));
@@ -92,18 +151,17 @@ async fn delete_deployments(client: &Client, manifest: &ParsedManifest) -> Resul
     Ok(failures)
 }
 
-async fn delete_configs(client: &Client, manifest: &ParsedManifest) -> Result<Vec<CliError>, CliError> {
-    if manifest.configs.is_empty() {
+async fn delete_named<T: Resource>(client: &Client, names: &[FullName]) -> Result<Vec<CliError>, CliError> {
+    if names.is_empty() {
         return Ok(Vec::new());
     }
-    let existing = client.configs(None).await?;
+    let existing = client.list::<T>(None).await?;
     let mut failures = Vec::new();
-    for entry in &manifest.configs {
-        let object = format!("config {}/{}", entry.namespace, entry.name);
-        let found = existing.iter().find(|one| one.namespace == entry.namespace.as_str() && one.name == entry.name.as_str());
-        match found {
-            Some(config) => {
-                let deleted = client.delete_config(config.id, false).await;
+    for name in names {
+        let object = format!("{} {name}", T::NOUN);
+        match existing.iter().find(|one| name.is(one.names().0, one.names().1)) {
+            Some(found) => {
+                let deleted = client.delete::<T>(found.id(), false).await;
                 failures.extend(report(&object, deleted.map(drop).map_err(CliError::from))?);
             }
             None => print_note(&format!("{object} does not exist")),
@@ -113,9 +171,9 @@ async fn delete_configs(client: &Client, manifest: &ParsedManifest) -> Result<Ve
 }
 
 /// Deletes the namespaces when their instances have stopped. A namespace with other objects stays.
-async fn delete_namespaces(client: &Client, manifest: &ParsedManifest) -> Result<Vec<CliError>, CliError> {
+async fn delete_namespaces(client: &Client, names: &[Name]) -> Result<Vec<CliError>, CliError> {
     let mut failures = Vec::new();
-    for name in manifest.namespaces.iter().map(|entry| entry.name.as_str()) {
+    for name in names.iter().map(Name::as_str) {
         let (namespaces, statuses) = (vec![name.to_owned()], vec![DeploymentStatus::Deleted]);
         let stopping = DeploymentQuery { namespaces, statuses, ..Default::default() };
         poll(

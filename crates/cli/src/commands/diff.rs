@@ -5,7 +5,9 @@ use ring_api::client::ApplyOptions;
 use ring_api::model::{AppliedRelease, ReleaseEffect};
 
 use super::apply::files::ManifestArgs;
-use super::apply::load;
+use super::apply::load::{self, MissingVariables, Needs};
+use super::apply::prepare::{self, Builds};
+use super::apply::project;
 use super::apply::release::{self, ReleaseArgs};
 use super::plan::{PlanView, warnings};
 use crate::context::Context;
@@ -31,14 +33,20 @@ pub(crate) struct DiffArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: DiffArgs) -> Result<Reply, CliError> {
-    let mut loaded = load::load(context, &args.manifests, load::MissingVariables::error_if(args.manifests.strict_env))?;
+    let mut loaded =
+        load::load(context, &args.manifests, MissingVariables::error_if(args.manifests.strict_env), Needs::NoBuilds)?;
     for line in &loaded.warnings {
         print_warning(line);
     }
     let mut options = ApplyOptions::default();
     options.force = args.force;
     let options = args.release.prepare(&mut loaded, options)?;
-    let mut details = release::plan(&context.client()?, &loaded, &options).await?;
+    let client = context.client()?;
+    if let Some(project) = &loaded.project {
+        project::check_namespace(context, &client, project).await?;
+    }
+    prepare::for_plan(&client, &mut loaded, &options, Builds::Run).await?;
+    let mut details = release::plan(&client, &loaded, &options).await?;
     let changes_release =
         |release: &AppliedRelease| release.created || release.left.iter().any(|one| one.effect == ReleaseEffect::Removed);
     let changes = details.plan.changes_anything() || details.release.as_ref().is_some_and(changes_release);

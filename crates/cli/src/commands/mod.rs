@@ -20,6 +20,9 @@ mod drain;
 mod drain_volumes;
 #[cfg(test)]
 pub(crate) mod fixtures;
+pub(crate) mod image;
+mod image_names;
+mod image_progress;
 pub(crate) mod ingress;
 pub(crate) mod init;
 pub(crate) mod login;

@@ -5,12 +5,14 @@ use std::path::Path;
 use std::pin::pin;
 
 use clap::Args;
-use ring_api::client::Client;
+use ring_api::client::{ApplyOptions, Client};
 use ring_api::model::Deployment;
 use ring_api::query::DeploymentQuery;
 use ring_types::{DeploymentStatus, Name, RuntimeKind};
 use serde_json::{Value, json};
 
+use super::apply::load;
+use super::apply::prepare::{self, Builds};
 use super::wait::{JobOutput, Until, Wait, WaitTarget};
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
@@ -30,6 +32,15 @@ pub(crate) struct Run {
     /// Environment variable; without a value, it gets the value of this environment; can be repeated
     #[arg(short, long = "env", value_name = "KEY[=VALUE]", value_parser = parse_variable)]
     environment: Vec<(String, String)>,
+    /// Program that replaces the entrypoint and the command of the image; '' stands for none
+    #[arg(long, value_name = "PROGRAM")]
+    entrypoint: Option<String>,
+    /// Working directory of the program
+    #[arg(short, long, value_name = "DIRECTORY")]
+    workdir: Option<String>,
+    /// Mount of a volume, of an absolute path of the node, or with :ro of a relative path of this machine; can be repeated
+    #[arg(short, long = "volume", value_name = "SOURCE:DESTINATION[:ro]", value_parser = parse_mount)]
+    volumes: Vec<Value>,
     /// Delete the job and its stored output when it has ended
     #[arg(long, conflicts_with = "detach")]
     rm: bool,
@@ -57,6 +68,34 @@ pub(super) fn parse_variable(text: &str) -> Result<(String, String), String> {
     }
 }
 
+/// A relative path becomes an upload, because a config would outlive the job.
+fn parse_mount(text: &str) -> Result<Value, String> {
+    let is_relative = |source: &str| !source.starts_with(['/', '~']) && (source.starts_with('.') || source.contains('/'));
+    match text.split(':').collect::<Vec<_>>()[..] {
+        [path, destination, "ro"] if is_relative(path) => {
+            Ok(json!({ "type": "volume", "upload": path, "destination": destination, "permission": "ro" }))
+        }
+        [path, ..] if is_relative(path) => {
+            Err("the job cannot write to this machine: write PATH:DESTINATION:ro, or use a named volume".to_owned())
+        }
+        _ => Ok(text.into()),
+    }
+}
+
+/// The manifest with the long forms of its mounts, after their upload.
+async fn request(client: &Client, args: &Run, namespace: &Name, name: &str) -> Result<Value, CliError> {
+    let written = manifest(args, namespace, name);
+    if args.volumes.is_empty() {
+        return Ok(written);
+    }
+    let mut loaded = load::from_options(&written, namespace).map_err(|error| {
+        let error = load::in_file("the options of the job", error);
+        CliError::Failed { message: error.to_string(), details: error.details(), hint: Some("see: ring run --help".to_owned()) }
+    })?;
+    prepare::for_apply(client, &mut loaded, &ApplyOptions::default(), Builds::Run).await?;
+    Ok(loaded.json)
+}
+
 pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError> {
     check_image(&args)?;
     let client = context.client()?;
@@ -64,7 +103,7 @@ pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError>
     let namespace = context.namespace(args.namespace.as_ref());
     let full_name = format!("{namespace}/{name}");
     check_unused(&client, &namespace, &name).await?;
-    let reply = client.apply(&manifest(&args, &namespace, &name), false).await?;
+    let reply = client.apply(&request(&client, &args, &namespace, &name).await?, false).await?;
     reply.deployments.iter().flat_map(|applied| &applied.warnings).for_each(|warning| print_warning(warning));
     let Some(applied) = reply.deployments.first() else {
         return Err(CliError::Usage(
@@ -146,6 +185,15 @@ fn manifest(args: &Run, namespace: &Name, name: &str) -> Value {
     }
     if !command.is_empty() {
         job["command"] = command.into();
+    }
+    if let Some(program) = &args.entrypoint {
+        job["entrypoint"] = if program.is_empty() { json!([]) } else { json!([program]) };
+    }
+    if let Some(directory) = &args.workdir {
+        job["working_dir"] = directory.as_str().into();
+    }
+    if !args.volumes.is_empty() {
+        job["volumes"] = args.volumes.clone().into();
     }
     json!({ "deployments": { name: job } })
 }

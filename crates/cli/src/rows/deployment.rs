@@ -47,7 +47,7 @@ impl View for DeploymentView {
     }
 }
 
-/// The fields of a deployment and its mounts that the released model lacks, by path.
+/// The fields of a deployment that the released model lacks or cannot express, by path.
 fn only_in_manifest(details: &DeploymentDetails) -> BTreeMap<String, &Value> {
     let Some(manifest) = &details.manifest else { return BTreeMap::new() };
     let known = serde_json::json!(details.deployment);
@@ -56,6 +56,18 @@ fn only_in_manifest(details: &DeploymentDetails) -> BTreeMap<String, &Value> {
     for (i, mount) in manifest.get("volumes").and_then(Value::as_array).into_iter().flatten().enumerate() {
         let further = mount.as_object().into_iter().flatten().filter(|(key, _)| known["volumes"][i].get(key).is_none());
         found.extend(further.map(|(key, value)| (format!("volumes[{i}].{key}"), value)));
+    }
+    for field in ["network", "placement", "restart"] {
+        let entries = manifest.get(field).and_then(Value::as_object).into_iter().flatten();
+        let further = entries.filter(|(key, _)| known[field].get(key).is_none() && known.get(key).is_none());
+        found.extend(further.map(|(key, value)| (format!("{field}.{key}"), value)));
+    }
+    // The model has only a count, and substitutes for newer checks and conditions.
+    found.extend(manifest.get("replicas").filter(|value| value.is_string()).map(|all| ("manifest.replicas".to_owned(), all)));
+    let is_newer = |item: &Value| item["type"] == "image" || item["command"].is_array() || item["condition"] == "started";
+    for field in ["health_checks", "depends_on"] {
+        let list = manifest.get(field).filter(|list| list.as_array().is_some_and(|items| items.iter().any(is_newer)));
+        found.extend(list.map(|list| (format!("manifest.{field}"), list)));
     }
     found
 }
@@ -109,7 +121,7 @@ impl Row for Deployment {
     }
 }
 
-/// Ready and requested instances. A finished job shows its exit code instead, and a parallel job its completed indexes.
+/// Ready and requested instances. A finished deployment shows its exit code instead, and a parallel job its completed indexes.
 pub(super) fn replicas(deployment: &Deployment) -> String {
     if deployment.is_scheduled() {
         return String::new();
@@ -117,7 +129,11 @@ pub(super) fn replicas(deployment: &Deployment) -> String {
     if let Some(indexes) = deployment.indexes {
         return format!("{}/{} done", indexes.completed, indexes.total());
     }
-    let exit = deployment.exit_status.as_ref().filter(|_| deployment.kind == Kind::Job && !is_live(deployment.status));
+    let has_ended = match deployment.kind {
+        Kind::Job => !is_live(deployment.status),
+        Kind::Worker => matches!(deployment.status, DeploymentStatus::Completed | DeploymentStatus::Failed),
+    };
+    let exit = deployment.exit_status.as_ref().filter(|_| has_ended);
     match exit.map(|exit| exit.code) {
         Some(Some(code)) => format!("exit {code}"),
         Some(None) => "exit ?".to_owned(),

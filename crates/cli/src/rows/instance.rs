@@ -39,7 +39,7 @@ impl Row for InstanceRow<'_> {
         let (deployment, instance) = (self.deployment, self.instance);
         vec![
             deployment.full_name().into(),
-            instance.map_or_else(|| status(deployment), |instance| instance_status(deployment.kind, instance)),
+            instance.map_or_else(|| status(deployment), |instance| instance_status(deployment, instance)),
             ready(deployment, instance).into(),
             instance.map(|instance| id_end(instance.id, SHORT_ID)).unwrap_or_default().into(),
             instance.and_then(|instance| instance.node.as_deref()).unwrap_or_default().into(),
@@ -60,9 +60,10 @@ fn ready(deployment: &Deployment, instance: Option<&Instance>) -> String {
     if has_exited && deployment.indexes.is_none() { String::new() } else { replicas(deployment) }
 }
 
-fn instance_status(kind: Kind, instance: &Instance) -> Cell {
+fn instance_status(deployment: &Deployment, instance: &Instance) -> Cell {
+    let (kind, has_completed) = (deployment.kind, deployment.status == ring_types::DeploymentStatus::Completed);
     match (&instance.exit_status, instance.status) {
-        (Some(exit), _) if kind == Kind::Worker => worker_end(exit, instance.stop_cause),
+        (Some(exit), _) if kind == Kind::Worker && !has_completed => worker_end(exit, instance.stop_cause),
         (Some(exit), _) => Cell::status(&exit_text(exit)),
         (None, InstanceState::Running) if kind == Kind::Worker && !instance.ready => Cell::status("not ready"),
         (None, state) => Cell::status(state.as_str()),

@@ -144,6 +144,8 @@ impl Home {
     pub(crate) fn command(&self, hosts: &str, args: &[&str]) -> Command {
         let mut command = Command::new(program());
         command.env_clear().env("RING_CONFIG_DIR", self.0.path()).env("RING_HOST", hosts).env("HOME", self.0.path());
+        // No test may reach the engine of this host.
+        command.env("RING_BUILD_ENGINE", self.0.path().join("engine"));
         command.current_dir(self.0.path()).args(args).stdin(Stdio::null());
         command
     }

@@ -3,40 +3,103 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use ring_api::manifest::Node;
+use ring_api::manifest::compose::{FILE_NAMES, is_compose};
 use ring_types::Name;
 
+use super::compose::{self, ComposeFiles, Selection};
+use super::input::{Input, is_stdin};
+use super::loaded::ComposeProject;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 
 /// File extensions of manifests in a directory.
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
+const DEFAULT_MANIFEST: &str = "ring.yaml";
 
 /// The manifests of a command. All of them together are one request.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ManifestArgs {
-    /// Manifest files, YAML or JSON, or directories with manifests; '-' reads standard input. All of them are one request
-    #[arg(value_name = "FILE", required_unless_present = "files")]
+    /// Manifests or Compose files, or directories with them; '-' reads standard input. All of them are one request [default: the
+    /// Compose file or ring.yaml in the current directory]
+    #[arg(value_name = "FILE")]
     pub(crate) paths: Vec<PathBuf>,
-    /// Manifest file or directory, like FILE; can be repeated
+    /// File or directory, like FILE; can be repeated
     #[arg(short, long = "file", value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// File with values of variables; the environment has priority
-    #[arg(short, long, value_name = "ENVFILE")]
-    pub(super) env_file: Option<PathBuf>,
+    /// File with values of variables; can be repeated. Later files and the environment have priority
+    #[arg(short, long = "env-file", value_name = "ENVFILE")]
+    pub(super) env_files: Vec<PathBuf>,
+    /// Also use the services of this Compose profile; can be repeated
+    #[arg(long = "profile", value_name = "NAME")]
+    profiles: Vec<String>,
     /// Fail if a variable has no value
     #[arg(long)]
     pub(crate) strict_env: bool,
-    /// Namespace of the objects that name none [default: the namespace of the context]
+    /// Namespace of the objects that name none [default: the name of a Compose project, else the namespace of the context]
     #[arg(short, long, value_name = "NAMESPACE", add = names(NamesOf::Namespaces))]
     pub(super) namespace: Option<Name>,
 }
 
+pub(crate) enum Inputs {
+    Manifests(Vec<Input>),
+    Compose(ComposeProject),
+}
+
 impl ManifestArgs {
+    /// Reads the files. Their content decides whether they are a Compose project.
+    pub(crate) fn read(&self) -> Result<Inputs, CliError> {
+        if let Some(folder) = self.project_folder() {
+            check_single_source(folder)?;
+            return self.read_project(ComposeFiles::in_folder(folder)?);
+        }
+        let files: Vec<_> = self.files()?.iter().map(|path| Input::read(path)).collect::<Result<_, _>>()?;
+        let Some(project) = files.iter().find(|file| is_compose(&file.text)) else {
+            if !self.profiles.is_empty() {
+                return Err(CliError::Usage("--profile needs a Compose file: omit it for manifests".to_owned()));
+            }
+            return Ok(Inputs::Manifests(files));
+        };
+        let is_manifest =
+            |tree: Node| ["deployments", "namespaces", "image", "runtime"].iter().any(|key| tree.get(key).is_some());
+        if let Some(other) = files.iter().find(|file| Node::from_yaml(&file.text).is_ok_and(is_manifest)) {
+            let message = format!("{} is a Compose file, and {} is a manifest", project.name, other.name);
+            return Err(CliError::failed(message, "use one command for each, or write the fields of ring in x-ring"));
+        }
+        // The alphabet is no order for files that override each other.
+        if let Some(folder) = self.files.iter().chain(&self.paths).find(|path| files.len() > 1 && path.is_dir()) {
+            let message = format!("the order of the Compose files with directory '{}' is unknown", folder.display());
+            return Err(CliError::failed(message, "name the files of one project: -f FILE -f OVERRIDE"));
+        }
+        self.read_project(ComposeFiles::of(files))
+    }
+
+    fn project_folder(&self) -> Option<&Path> {
+        match self.files.iter().chain(&self.paths).collect::<Vec<_>>().as_slice() {
+            [] => Some(Path::new(".")).filter(|folder| compose::has_project(folder) || compose::is_selected_by_variable()),
+            [path] => Some(path.as_path()).filter(|folder| compose::has_project(folder)),
+            _ => None,
+        }
+    }
+
+    fn read_project(&self, files: ComposeFiles) -> Result<Inputs, CliError> {
+        let (profiles, env_files, namespace) = (&self.profiles, &self.env_files, self.namespace.as_ref());
+        let loaded = files.load(&Selection { profiles, env_files, namespace, keep_variables: false })?;
+        let has_implicit_namespace = loaded.named_by_folder && namespace.is_none();
+        Ok(Inputs::Compose(ComposeProject { loaded, folder: files.folder, has_implicit_namespace }))
+    }
+
     /// All files, with the manifests of directories in alphabetical order.
-    pub(super) fn files(&self) -> Result<Vec<PathBuf>, CliError> {
+    fn files(&self) -> Result<Vec<PathBuf>, CliError> {
         let mut found = Vec::new();
         for path in self.files.iter().chain(&self.paths) {
             if path.is_dir() { found.extend(manifests_in(path)?) } else { found.push(path.clone()) }
+        }
+        if found.is_empty() {
+            // A Compose file is here if its syntax is wrong.
+            let mut defaults = [DEFAULT_MANIFEST].into_iter().chain(FILE_NAMES).map(PathBuf::from);
+            let message = format!("this directory has neither a Compose file nor {DEFAULT_MANIFEST}: name a FILE");
+            found.push(defaults.find(|path| path.exists()).ok_or(CliError::Usage(message))?);
         }
         if found.iter().filter(|path| is_stdin(path)).count() > 1 {
             return Err(CliError::Usage("'-' appears twice: standard input can be read only once".to_owned()));
@@ -45,9 +108,13 @@ impl ManifestArgs {
     }
 }
 
-/// Returns whether the path stands for standard input.
-pub(super) fn is_stdin(path: &Path) -> bool {
-    path.as_os_str() == "-"
+/// A folder with a project and its converted manifest does not show which of them is current.
+fn check_single_source(folder: &Path) -> Result<(), CliError> {
+    if folder.join(DEFAULT_MANIFEST).exists() {
+        let message = format!("directory '{}' has a Compose file and {DEFAULT_MANIFEST}", folder.display());
+        return Err(CliError::failed(message, "name one of these files"));
+    }
+    Ok(())
 }
 
 /// The manifests of a directory, without its subdirectories and hidden files.
@@ -77,7 +144,7 @@ mod tests {
 
     fn args(paths: &[&Path]) -> ManifestArgs {
         let paths = paths.iter().map(|path| path.to_path_buf()).collect();
-        ManifestArgs { paths, files: vec!["first.yaml".into()], env_file: None, strict_env: false, namespace: None }
+        ManifestArgs { paths, files: vec!["first.yaml".into()], ..ManifestArgs::default() }
     }
 
     #[test]

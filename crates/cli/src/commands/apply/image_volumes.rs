@@ -4,7 +4,7 @@ use ring_api::client::Client;
 use ring_api::model::{ApplyOutcome, ApplyReply, Deployment};
 use ring_types::{Kind, RuntimeKind};
 
-use super::loaded::LoadedManifest;
+use super::loaded::{FullName, LoadedManifest};
 use crate::output::print_warning;
 
 /// Every warning about anonymous volumes contains these words.
@@ -13,7 +13,10 @@ const MARKER: &str = "anonymous volume";
 /// Plans the manifest again, and prints the warnings about anonymous volumes that the reply could not have. A failed request is
 /// ignored, because the manifest is applied.
 pub(super) async fn warn(client: &Client, loaded: &LoadedManifest, reply: &ApplyReply, started: &[Deployment]) {
-    let has_image = |one: &&Deployment| one.kind == Kind::Worker && one.runtime != RuntimeKind::Process && one.replicas > 0;
+    let keeps =
+        |one: &Deployment| loaded.specs().any(|spec| spec.keep_anonymous && FullName::of(spec).is(&one.namespace, &one.name));
+    let has_image =
+        |one: &&Deployment| !keeps(one) && one.kind == Kind::Worker && one.runtime != RuntimeKind::Process && one.replicas > 0;
     let is_new = |id| {
         let mut all = reply.deployments.iter().filter(|applied| applied.id == id && applied.outcome != ApplyOutcome::Unchanged);
         all.find(|applied| !applied.warnings.iter().any(|warning| warning.contains(MARKER)))

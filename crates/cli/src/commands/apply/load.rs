@@ -1,21 +1,25 @@
 //! Reads manifest files and converts them to one request.
 
-use std::ffi::OsStr;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use ring_api::MAX_BODY;
+use ring_api::manifest::client_fields::{convert_relative_mounts, take_client_fields, take_env_files, take_variables};
 use ring_api::manifest::{
-    Defaults, ManifestError, Node, ParsedManifest, Variables, convert_local_mounts, expand, interpolate, set_defaults,
+    Defaults, Interpolated, ManifestError, Node, ParsedManifest, Variables, expand, interpolate, set_defaults,
     take_in_files_as_bytes,
 };
 use ring_types::Name;
 
-use super::files::{ManifestArgs, is_stdin};
-use super::loaded::LoadedManifest;
+pub(crate) use super::sources::Needs;
+
+use super::files::{Inputs, ManifestArgs};
+use super::input::{self, Input, check_size};
+use super::loaded::{ComposeProject, LoadedManifest};
 use super::local_files;
 use super::merge::{self, LoadedFile};
+use super::sources::Resolver;
+use crate::amounts::counted;
 use crate::context::Context;
+use crate::env::is_ci;
 use crate::error::CliError;
 use crate::text;
 
@@ -31,78 +35,101 @@ pub(crate) enum MissingVariables {
 impl MissingVariables {
     /// Returns `Error` on request and in CI, where a warning would only be seen after the job.
     pub(crate) fn error_if(enabled: bool) -> Self {
-        if enabled || is_ci(std::env::var_os("CI").as_deref()) { Self::Error } else { Self::Warning }
+        if enabled || is_ci() { Self::Error } else { Self::Warning }
     }
 }
 
-fn is_ci(variable: Option<&OsStr>) -> bool {
-    variable.is_some_and(|value| !value.is_empty() && value != "0" && !value.eq_ignore_ascii_case("false"))
+/// Loads the manifests or the Compose project of a command line.
+pub(crate) fn load(
+    context: &Context,
+    args: &ManifestArgs,
+    missing: MissingVariables,
+    needs: Needs,
+) -> Result<LoadedManifest, CliError> {
+    match args.read()? {
+        Inputs::Manifests(files) => from_manifests(context, args, &files, missing, needs),
+        Inputs::Compose(project) => from_project(project, args, needs),
+    }
 }
 
-/// Loads all manifests of a command line.
-pub(crate) fn load(context: &Context, args: &ManifestArgs, missing: MissingVariables) -> Result<LoadedManifest, CliError> {
-    let (files, variables) = (args.files()?, variables(args.env_file.as_deref())?);
-    let namespace = context.namespace(args.namespace.as_ref());
-    let load = |file: &PathBuf| load_file(file, &namespace, &variables, missing);
+pub(crate) fn from_manifests(
+    context: &Context,
+    args: &ManifestArgs,
+    files: &[Input],
+    missing: MissingVariables,
+    needs: Needs,
+) -> Result<LoadedManifest, CliError> {
+    let (variables, namespace) = (variables(&args.env_files)?, context.namespace(args.namespace.as_ref()));
+    let load = |file: &Input| {
+        let source = Source { folder: &file.folder, namespace: &namespace, variables: &variables, missing, needs };
+        let manifest = from_text(&file.text, source).map_err(|error| in_file(&file.name, error))?;
+        Ok(LoadedFile { name: file.name.clone(), manifest })
+    };
     let merged = merge::collect(files.iter().map(load).collect()).and_then(merge::merge);
-    merged.map_err(|error| with_env_file(error, args.env_file.as_deref()))
+    merged.map_err(|error| with_env_files(error, &args.env_files))
+}
+
+fn from_project(project: ComposeProject, args: &ManifestArgs, needs: Needs) -> Result<LoadedManifest, CliError> {
+    let compose = &project.loaded;
+    let (namespace, variables) = (&compose.namespace, &compose.variables);
+    let source = Source { folder: &project.folder, namespace, variables, missing: MissingVariables::Error, needs };
+    let warnings = compose.warnings.iter().map(ToString::to_string).collect();
+    let unset =
+        compose.warnings.iter().filter(|warning| args.strict_env && warning.reason.starts_with("variables without a value"));
+    let mut errors: Vec<_> = compose.errors.iter().chain(unset).map(ToString::to_string).collect();
+    // A service with errors is incomplete, so its violations would mislead.
+    if errors.is_empty() {
+        errors = match from_tree(compose.manifest.clone(), source, Interpolated { warnings, violations: Vec::new() }) {
+            Ok(loaded) => return Ok(LoadedManifest { project: Some(project), ..loaded }),
+            Err(ManifestError::Invalid(violations)) => violations.iter().map(|one| compose.locate(one).to_string()).collect(),
+            Err(ManifestError::Syntax { message }) => vec![message],
+        };
+    }
+    Err(CliError::Failed {
+        message: format!("{}: {}", compose.files.join(", "), counted(errors.len(), "error")),
+        details: errors,
+        hint: Some("edit the project, or put the changes for ring into a second file: ring apply -f FILE -f CHANGES".to_owned()),
+    })
+}
+
+/// Loads a manifest that a command has created from its options. Paths are relative to the current directory.
+pub(crate) fn from_options(json: &serde_json::Value, namespace: &Name) -> Result<LoadedManifest, ManifestError> {
+    let (variables, missing) = (&Variables::default(), MissingVariables::Error);
+    let source = Source { folder: Path::new("."), namespace, variables, missing, needs: Needs::Everything };
+    from_tree(Node::from_json(json.to_string().as_bytes())?, source, Interpolated::default())
+}
+
+pub(crate) fn in_file(file: &str, error: ManifestError) -> CliError {
+    match error {
+        ManifestError::Syntax { message } => CliError::Syntax { file: file.to_owned(), message },
+        ManifestError::Invalid(violations) => CliError::Invalid { file: file.to_owned(), violations },
+    }
 }
 
 /// The hint for a wrong manifest ends with a command that checks it. That command needs the same variables.
-fn with_env_file(error: CliError, env_file: Option<&Path>) -> CliError {
-    let (CliError::Syntax { .. } | CliError::Invalid { .. }, Some(path), Some(step)) = (&error, env_file, error.next_step())
-    else {
+fn with_env_files(error: CliError, env_files: &[PathBuf]) -> CliError {
+    let (CliError::Syntax { .. } | CliError::Invalid { .. }, [_, ..], Some(step)) = (&error, env_files, error.next_step()) else {
         return error;
     };
-    let path = path.to_str().filter(|path| !path.contains(char::is_whitespace)).unwrap_or("ENVFILE");
-    CliError::Failed { message: error.to_string(), details: error.details(), hint: Some(format!("{step} -e {path}")) }
+    let paths =
+        env_files.iter().map(|path| path.to_str().filter(|path| !path.contains(char::is_whitespace)).unwrap_or("ENVFILE"));
+    let hint = paths.fold(step, |step, path| format!("{step} -e {path}"));
+    CliError::Failed { message: error.to_string(), details: error.details(), hint: Some(hint) }
 }
 
-fn load_file(file: &Path, namespace: &Name, variables: &Variables, missing: MissingVariables) -> Result<LoadedFile, CliError> {
-    let (name, text, folder) = if is_stdin(file) {
-        let name = "standard input".to_owned();
-        let bytes = read_limited(std::io::stdin().lock()).map_err(|error| CliError::Input("standard input", error))?;
-        let text = decode_limited(bytes).map_err(|message| CliError::Syntax { file: name.clone(), message })?;
-        (name, text, Path::new("."))
-    } else {
-        (file.display().to_string(), read(file)?, file.parent().unwrap_or(Path::new(".")))
-    };
-    let source = Source { file: &name, text: &text, folder, namespace };
-    let manifest = from_text(&source, variables, missing)?;
-    Ok(LoadedFile { name, manifest })
-}
-
-fn read(path: &Path) -> Result<String, CliError> {
-    let bytes =
-        std::fs::File::open(path).and_then(read_limited).map_err(|source| CliError::Read { path: path.to_owned(), source })?;
-    decode_limited(bytes).map_err(|message| CliError::Syntax { file: path.display().to_string(), message })
-}
-
-/// Reads at most one byte more than the limit, because the input may be endless.
-fn read_limited(from: impl Read) -> std::io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    from.take(MAX_BODY as u64 + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
-fn decode_limited(bytes: Vec<u8>) -> Result<String, String> {
-    check_size(bytes).and_then(text::decode)
-}
-
-fn check_size(bytes: Vec<u8>) -> Result<Vec<u8>, String> {
-    if bytes.len() <= MAX_BODY {
-        return Ok(bytes);
-    }
-    Err(format!("it has more than {MAX_BODY} bytes, which is the limit"))
-}
-
-fn variables(env_file: Option<&Path>) -> Result<Variables, CliError> {
+/// A later file has priority over an earlier one, and can refer to its values.
+fn variables(env_files: &[PathBuf]) -> Result<Variables, CliError> {
     let environment = Variables::from_environment();
-    let Some(path) = env_file else { return Ok(environment) };
-    // A syntax error has the advice to check the file as a manifest.
-    let invalid = |message| CliError::Config { path: path.to_owned(), message };
-    let text = read(path).map_err(|error| if let CliError::Syntax { message, .. } = error { invalid(message) } else { error })?;
-    environment.with_env_file(&text).map_err(|error| invalid(error.to_string()))
+    let (mut variables, mut joined) = (environment.clone(), String::new());
+    for path in env_files {
+        let (text, earlier_lines) = (input::read_env_file(path)?, joined.lines().count());
+        joined.extend([&text, "\n"]);
+        variables = environment.clone().with_env_file(&joined).map_err(|mut error| {
+            error.line = error.line.saturating_sub(earlier_lines);
+            CliError::Config { path: path.clone(), message: error.to_string() }
+        })?;
+    }
+    Ok(variables)
 }
 
 /// The content of a file that a config includes. Only the replacement of variables needs text.
@@ -118,47 +145,57 @@ fn included_content(bytes: Vec<u8>, replace: bool, variables: &Variables, missin
     if fatal.is_empty() { Ok(text.into_bytes()) } else { Err(fatal.join("; ")) }
 }
 
-/// A manifest file before its conversion.
+/// The surroundings of a manifest.
+#[derive(Clone, Copy)]
 struct Source<'a> {
-    /// Name of the file, for messages.
-    file: &'a str,
-    text: &'a str,
     /// The directory of relative paths.
     folder: &'a Path,
     /// Namespace of the objects that name none.
     namespace: &'a Name,
+    variables: &'a Variables,
+    missing: MissingVariables,
+    needs: Needs,
 }
 
-fn from_text(source: &Source<'_>, variables: &Variables, missing: MissingVariables) -> Result<LoadedManifest, CliError> {
-    let Source { file, text, folder, namespace } = *source;
-    let failed = |error| match error {
-        ManifestError::Syntax { message } => CliError::Syntax { file: file.to_owned(), message },
-        ManifestError::Invalid(violations) => CliError::Invalid { file: file.to_owned(), violations },
-    };
-    let mut tree = Node::from_yaml(text).map_err(failed)?;
-    let mut found = interpolate(&mut tree, variables, missing == MissingVariables::Error);
+fn from_text(text: &str, source: Source<'_>) -> Result<LoadedManifest, ManifestError> {
+    let mut tree = Node::from_yaml(text)?;
+    let read = |path: &str| input::read_text(&source.folder.join(path));
+    let variables = take_variables(&mut tree, source.variables, &read).map_err(ManifestError::Invalid)?;
+    let mut found = interpolate(&mut tree, &variables, source.missing == MissingVariables::Error);
+    let read_if_needed = |path: &str| if source.needs == Needs::Names { Ok(String::new()) } else { read(path) };
+    found.violations.extend(take_env_files(&mut tree, &variables, &read_if_needed));
+    from_tree(tree, Source { variables: &variables, ..source }, found)
+}
+
+/// The variables of the tree must be replaced. `found` has the problems of the earlier steps.
+fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Result<LoadedManifest, ManifestError> {
+    let Source { folder, namespace, variables, missing, needs } = source;
     set_defaults(&mut tree, &Defaults { namespace: namespace.clone() });
-    let rejected = convert_local_mounts(&mut tree, |path| local_files::list(folder, path, &mut found.warnings));
-    found.violations.extend(rejected);
+    found.violations.extend(convert_relative_mounts(&mut tree, |path| local_files::list(folder, path)));
+    let programs = local_files::Programs::find(&tree, folder);
+    let (fields, violations) = take_client_fields(&mut tree, namespace);
+    found.violations.extend(violations);
     let files = take_in_files_as_bytes(&mut tree, |path, replace| {
-        let bytes = std::fs::File::open(folder.join(path)).and_then(read_limited);
+        let bytes = input::read_bytes(&folder.join(path));
         let bytes = bytes.map_err(|error| format!("cannot read '{path}': {error}"))?;
         included_content(bytes, replace, variables, missing).map_err(|error| format!("cannot include '{path}': {error}"))
     });
     found.violations.extend(files.err().unwrap_or_default());
     match ParsedManifest::from_tree(&tree) {
         Ok(manifest) if found.violations.is_empty() => {
-            Ok(LoadedManifest { manifest, json: request_json(&tree), warnings: found.warnings })
+            let mut local = Resolver { folder, variables, needs }.resolve(fields, &manifest).map_err(ManifestError::Invalid)?;
+            local.programs = programs.mounts(&manifest);
+            Ok(LoadedManifest { manifest, json: request_json(&tree), warnings: found.warnings, local, project: None })
         }
         // A missing variable can also make a name invalid. Each path appears once.
         Err(ManifestError::Invalid(more)) => {
             let known = |path: &String| found.violations.iter().any(|v| v.property_path == *path);
             let more: Vec<_> = more.into_iter().filter(|violation| !known(&violation.property_path)).collect();
             found.violations.extend(more);
-            Err(failed(ManifestError::Invalid(found.violations)))
+            Err(ManifestError::Invalid(found.violations))
         }
-        Ok(_) => Err(failed(ManifestError::Invalid(found.violations))),
-        Err(error) => Err(failed(error)),
+        Ok(_) => Err(ManifestError::Invalid(found.violations)),
+        Err(error) => Err(error),
     }
 }
 
@@ -192,14 +229,6 @@ pub(super) fn redacted_yaml(json: &serde_json::Value) -> Result<String, CliError
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn ci_is_detected_from_the_environment() {
-        for (value, ci) in [("true", true), ("1", true), ("woodpecker", true), ("", false), ("0", false), ("False", false)] {
-            assert_eq!(is_ci(Some(OsStr::new(value))), ci, "{value}");
-        }
-        assert!(!is_ci(None));
-    }
 
     #[test]
     fn only_objects_without_a_namespace_get_one() {

@@ -1,14 +1,108 @@
 //! The result of reading manifest files.
 
+use std::fmt;
+use std::path::PathBuf;
+
 use ring_api::manifest::ParsedManifest;
+use ring_api::manifest::compose::Loaded;
+use ring_image::Build;
+use ring_types::{MountSpec, Name, Specification, UploadChanges};
+use serde_json::Value;
 
 /// A manifest that has passed all checks of the client.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct LoadedManifest {
     pub(crate) manifest: ParsedManifest,
-    /// The body of the request.
-    pub(crate) json: serde_json::Value,
+    /// The body of the request. It has placeholders for builds and uploads until it is prepared.
+    pub(crate) json: Value,
     pub(crate) warnings: Vec<String>,
+    pub(super) local: LocalSources,
+    pub(crate) project: Option<ComposeProject>,
+}
+
+#[derive(Debug)]
+pub(crate) struct ComposeProject {
+    pub(crate) loaded: Loaded,
+    pub(super) folder: PathBuf,
+    /// Only the name of the folder has selected the namespace.
+    pub(super) has_implicit_namespace: bool,
+}
+
+/// Identifies a deployment or a secret. A label does not, because a merge can change it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FullName {
+    pub(crate) namespace: Name,
+    pub(crate) name: Name,
+}
+
+impl FullName {
+    pub(crate) fn of(spec: &Specification) -> Self {
+        Self { namespace: spec.namespace.clone(), name: spec.name.clone() }
+    }
+
+    pub(crate) fn is(&self, namespace: &str, name: &str) -> bool {
+        self.namespace.as_str() == namespace && self.name.as_str() == name
+    }
+}
+
+impl fmt::Display for FullName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+/// The parts of a manifest that come from the workstation.
+#[derive(Debug, Default)]
+pub(super) struct LocalSources {
+    /// Each build follows those that it needs.
+    pub(super) builds: Vec<LocalBuild>,
+    pub(super) uploads: Vec<LocalUpload>,
+    pub(super) secrets: Vec<LocalSecret>,
+    /// The config mounts that stand for executable files, each with its index.
+    pub(super) programs: Vec<(FullName, usize)>,
+}
+
+impl LocalSources {
+    pub(super) fn append(&mut self, Self { builds, uploads, secrets, programs }: Self) {
+        self.builds.extend(builds);
+        self.uploads.extend(uploads);
+        self.secrets.extend(secrets);
+        self.programs.extend(programs);
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct LocalBuild {
+    pub(super) deployment: FullName,
+    /// Without tags, so that equal builds compare equal.
+    pub(super) build: Build,
+    /// The name of the result in the local engine.
+    pub(super) tag: String,
+    /// The field `image` beside `build`.
+    pub(super) written_image: Option<String>,
+}
+
+#[derive(Debug)]
+pub(super) struct LocalUpload {
+    pub(super) deployment: FullName,
+    pub(super) index: usize,
+    pub(super) mount: MountSpec,
+    /// The path as the manifest has it.
+    pub(super) written: String,
+    pub(super) path: PathBuf,
+    pub(super) exclude: Vec<String>,
+    pub(super) changes: Option<UploadChanges>,
+}
+
+pub(super) struct LocalSecret {
+    pub(super) name: FullName,
+    pub(super) value: Vec<u8>,
+}
+
+impl fmt::Debug for LocalSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LocalSecret").field("name", &self.name).finish_non_exhaustive()
+    }
 }
 
 impl LoadedManifest {
@@ -16,5 +110,46 @@ impl LoadedManifest {
     pub(crate) fn queue_order(&self) -> Vec<&str> {
         let grouped = self.manifest.deployments.iter().filter(|entry| entry.spec.concurrency.is_some());
         grouped.map(|entry| entry.label.as_str()).collect()
+    }
+
+    pub(super) fn specs(&self) -> impl Iterator<Item = &Specification> {
+        self.manifest.deployments.iter().map(|entry| &entry.spec)
+    }
+
+    pub(crate) fn secret_names(&self) -> impl Iterator<Item = &FullName> {
+        self.local.secrets.iter().map(|secret| &secret.name)
+    }
+
+    pub(super) fn set_image(&mut self, deployment: &FullName, image: &str) {
+        self.edit(deployment, |spec, json| {
+            image.clone_into(&mut spec.image);
+            json["image"] = image.into();
+        });
+    }
+
+    pub(super) fn set_label(&mut self, deployment: &FullName, key: &str, value: &str) {
+        self.edit(deployment, |spec, json| {
+            spec.labels.insert(key.to_owned(), value.to_owned());
+            json["labels"] = serde_json::json!(spec.labels);
+        });
+    }
+
+    /// Sets or removes a field of a mount in the request.
+    pub(super) fn set_in_mount(&mut self, deployment: &FullName, index: usize, key: &str, value: Option<Value>) {
+        self.edit(deployment, |_, json| {
+            if let Some(mount) = json["volumes"].get_mut(index).and_then(Value::as_object_mut) {
+                mount.remove(key);
+                mount.extend(value.map(|value| (key.to_owned(), value)));
+            }
+        });
+    }
+
+    fn edit(&mut self, deployment: &FullName, change: impl FnOnce(&mut Specification, &mut Value)) {
+        let mut entries = self.manifest.deployments.iter_mut();
+        let Some(entry) = entries.find(|one| deployment.is(one.spec.namespace.as_str(), one.spec.name.as_str())) else { return };
+        // A manifest can be a single deployment without `deployments` around it.
+        let json =
+            if self.json.get("deployments").is_some() { &mut self.json["deployments"][&entry.label] } else { &mut self.json };
+        change(&mut entry.spec, json);
     }
 }

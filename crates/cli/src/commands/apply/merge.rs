@@ -81,11 +81,12 @@ pub(super) fn merge(mut files: Vec<LoadedFile>) -> Result<LoadedManifest, CliErr
     let written = files.iter().flat_map(|file| &file.manifest.manifest.deployments);
     let positions: BTreeMap<_, usize> = written.map(identity).zip(0..).collect();
     manifest.deployments.sort_by_key(|entry| positions.get(&identity(entry)).copied());
-    let warnings = files.into_iter().flat_map(|file| {
-        let name = file.name;
-        file.manifest.warnings.into_iter().map(move |warning| format!("{name}: {warning}"))
-    });
-    Ok(LoadedManifest { manifest, json, warnings: warnings.collect() })
+    let mut loaded = LoadedManifest { manifest, json, ..LoadedManifest::default() };
+    for LoadedFile { name, manifest } in files {
+        loaded.warnings.extend(manifest.warnings.iter().map(|warning| format!("{name}: {warning}")));
+        loaded.local.append(manifest.local);
+    }
+    Ok(loaded)
 }
 
 #[derive(Default)]
@@ -95,7 +96,7 @@ struct Merged<'a> {
     namespaces: Map<String, Value>,
     configs: Map<String, Value>,
     deployments: Map<String, Value>,
-    /// The file of each config and deployment, by type and full name.
+    /// The file of each secret, config and deployment, by type and full name.
     sources: BTreeMap<(&'static str, String), &'a str>,
 }
 
@@ -110,6 +111,9 @@ impl<'a> Merged<'a> {
         for entry in &manifest.namespaces {
             // Each file can name the namespaces that it uses.
             self.namespaces.insert(entry.name.to_string(), Value::Null);
+        }
+        for secret in file.manifest.secret_names() {
+            self.claim("secret", secret.to_string(), &file.name)?;
         }
         for entry in &manifest.configs {
             self.claim("config", format!("{}/{}", entry.namespace, entry.name), &file.name)?;
@@ -177,7 +181,10 @@ mod tests {
     fn file(name: &str, text: &str) -> LoadedFile {
         let tree = Node::from_yaml(text).unwrap();
         let (manifest, json) = (ParsedManifest::from_tree(&tree).unwrap(), tree.to_json());
-        LoadedFile { name: name.to_owned(), manifest: LoadedManifest { manifest, json, warnings: vec!["check it".to_owned()] } }
+        LoadedFile {
+            name: name.to_owned(),
+            manifest: LoadedManifest { manifest, json, warnings: vec!["check it".to_owned()], ..LoadedManifest::default() },
+        }
     }
 
     const WEB: &str = "namespaces: {shop: }\ndeployments: {web: {name: web, namespace: shop, image: 'w:1', replicas: 2}}";

@@ -1,15 +1,21 @@
 //! `ring apply`: applies manifests and waits for their deployments.
 
+pub(crate) mod compose;
 pub(crate) mod files;
 mod image_tags;
 mod image_volumes;
+pub(crate) mod input;
 pub(crate) mod load;
-mod loaded;
+pub(crate) mod loaded;
 mod local_files;
 mod merge;
+mod ports;
+pub(crate) mod prepare;
+pub(crate) mod project;
 pub(crate) mod release;
 mod result;
 mod routes;
+mod sources;
 mod unchanged;
 
 use std::collections::BTreeSet;
@@ -21,11 +27,14 @@ use ring_api::model::{AppliedRelease, ApplyDetails, ApplyOutcome, ApplyReply, De
 use ring_types::{Kind, Span};
 
 use files::ManifestArgs;
+use load::Needs;
 use loaded::LoadedManifest;
+use prepare::Builds;
 use release::ReleaseArgs;
 use result::{PrintLine, full_name, has_result, line_printer, print_result};
 use unchanged::DeploymentGroups;
 
+use super::image_progress::until_interrupt;
 use super::plan::{PlanView, outcome_summary, warnings};
 use super::scheduled::next_run_line;
 use super::wait::{JobOutput, ReleaseEnd, ReleaseWait, START_TIMEOUT, Until, Wait, WaitTarget, start_warnings, summary};
@@ -54,6 +63,9 @@ pub(crate) struct ApplyArgs {
     /// Show the manifest as it is sent, with variables replaced
     #[arg(long)]
     verbose: bool,
+    /// Keep the deployed images instead of building new ones
+    #[arg(long)]
+    no_build: bool,
     /// Replace deployments immediately, without a rolling update
     #[arg(long)]
     force: bool,
@@ -89,38 +101,72 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
         return Err(CliError::Usage("--logs and -o both write to standard output: omit one of them".to_owned()));
     }
     let missing = load::MissingVariables::error_if(args.manifests.strict_env || args.wait);
-    let mut loaded = load::load(context, &args.manifests, missing)?;
+    let (builds, needs) = if args.no_build { (Builds::KeepDeployed, Needs::NoBuilds) } else { (Builds::Run, Needs::Everything) };
+    let mut loaded = load::load(context, &args.manifests, missing, needs)?;
     for line in &loaded.warnings {
         print_warning(line);
     }
     let mut options = ApplyOptions::default();
     (options.force, options.note, options.if_release) = (args.force, args.note.clone(), args.if_release);
     let options = args.release.prepare(&mut loaded, options)?;
-    if args.verbose {
-        print_note(&load::redacted_yaml(&loaded.json)?);
-    }
     if args.offline {
+        prepare::offline(&mut loaded).await?;
+        print_request(&args, &loaded)?;
         return Ok(offline_reply(&loaded.manifest));
     }
     let client = context.client()?;
+    if let Some(project) = &loaded.project {
+        project::check_namespace(context, &client, project).await?;
+    }
     if args.dry_run {
+        prepare::for_plan(&client, &mut loaded, &options, builds).await?;
+        print_request(&args, &loaded)?;
         return dry_run(&client, &loaded, &options, format.unwrap_or_default()).await;
     }
-    let reruns_first = args.rerun && loaded.manifest.release.is_some();
-    let reruns = if reruns_first { release::rerun_jobs(&client, &loaded, &options).await? } else { Vec::new() };
-    let mut details = release::apply(&client, &loaded, &options).await?;
-    for applied in details.reply.deployments.iter_mut().filter(|applied| reruns.contains(&applied.id)) {
-        applied.outcome = ApplyOutcome::Replaced;
-    }
+    prepare::for_apply(&client, &mut loaded, &options, builds).await?;
+    // The preparation has taken over Ctrl-C, so the signal no longer ends the process.
+    let handles_interrupt = prepare::has_local_work(&loaded);
+    let sending = Box::pin(send(&client, &args, &mut loaded, &options));
+    let details = if handles_interrupt { until_interrupt("the manifest may be applied", sending).await } else { sending.await }?;
+    loaded.project.iter().try_for_each(|project| project::remember(context, project))?;
     let (reply, print_line) = (&details.reply, line_printer(format));
     print_applied(&loaded.manifest, reply, print_line)?;
+    loaded.secret_names().try_for_each(|name| print_line(&format!("secret {name} applied")))?;
     details.release.iter().flat_map(release::applied_lines).try_for_each(|line| print_line(&line))?;
     print_next_runs(&client, &loaded.manifest, reply, print_line).await?;
     routes::print_routes(&client, &loaded.manifest, print_line).await?;
     let (end, result) = wait(&client, &args, &loaded.manifest, &details, print_line).await?;
     image_volumes::warn(&client, &loaded, reply, &end.deployments).await;
+    if loaded.project.is_some() {
+        ports::print_ports(&client, &end.deployments, print_line).await?;
+    }
     print_result(format, &details, &end)?;
     result
+}
+
+fn print_request(args: &ApplyArgs, loaded: &LoadedManifest) -> Result<(), CliError> {
+    if args.verbose {
+        print_note(&load::redacted_yaml(&loaded.json)?);
+    }
+    Ok(())
+}
+
+/// Makes all changes that affect deployments.
+async fn send(
+    client: &Client,
+    args: &ApplyArgs,
+    loaded: &mut LoadedManifest,
+    options: &ApplyOptions,
+) -> Result<ApplyDetails, CliError> {
+    prepare::write_secrets(client, loaded, options).await?;
+    print_request(args, loaded)?;
+    let reruns_first = args.rerun && loaded.manifest.release.is_some();
+    let reruns = if reruns_first { release::rerun_jobs(client, loaded, options).await? } else { Vec::new() };
+    let mut details = release::apply(client, loaded, options).await?;
+    for applied in details.reply.deployments.iter_mut().filter(|applied| reruns.contains(&applied.id)) {
+        applied.outcome = ApplyOutcome::Replaced;
+    }
+    Ok(details)
 }
 
 /// The last known state of the deployments, and the result of the command.

@@ -98,19 +98,33 @@ pub(super) async fn rerun_jobs(
 }
 
 pub(super) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyDetails, CliError> {
-    let details = client.apply_with(&loaded.json, &loaded.queue_order(), options).await.map_err(explain_old_server)?;
+    let mut details = client.apply_with(&loaded.json, &loaded.queue_order(), options).await.map_err(explain_old_server)?;
     if loaded.manifest.release.is_some() && details.release.is_none() {
         return Err(unsupported("it has applied the manifest without a release"));
     }
+    omit_other_profiles(loaded, details.release.as_mut());
     Ok(details)
 }
 
 pub(crate) async fn plan(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<PlanDetails, CliError> {
-    let details = client.plan_with(&loaded.json, &loaded.queue_order(), options).await.map_err(explain_old_server)?;
+    let mut details = client.plan_with(&loaded.json, &loaded.queue_order(), options).await.map_err(explain_old_server)?;
     if loaded.manifest.release.is_some() && details.release.is_none() {
         return Err(unsupported("its plan lacks the release"));
     }
+    omit_other_profiles(loaded, details.release.as_mut());
+    // The server cannot know that an apply stores these secrets first.
+    for secret in loaded.secret_names() {
+        let missing = format!("secret '{}' does not exist in namespace '{}'", secret.name, secret.namespace);
+        details.plan.deployments.iter_mut().for_each(|one| one.warnings.retain(|warning| !warning.contains(&missing)));
+    }
     Ok(details)
+}
+
+/// The services of other profiles have not left the Compose file.
+fn omit_other_profiles(loaded: &LoadedManifest, release: Option<&mut AppliedRelease>) {
+    if let (Some(project), Some(release)) = (&loaded.project, release) {
+        release.left.retain(|one| one.effect != ReleaseEffect::Kept || !project.loaded.inactive.contains(&one.name));
+    }
 }
 
 /// The line about the release, and one for each object that has left the manifest.

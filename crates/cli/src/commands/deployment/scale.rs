@@ -38,7 +38,9 @@ pub(crate) async fn run(client: &Client, args: Scale) -> Result<Reply, CliError>
         });
         let details = client.deployment_details(worker.id).await?;
         let mut specification = details.manifest.unwrap_or_else(|| reply_to_manifest(&details.deployment));
-        specification.insert("replicas".to_owned(), replicas.into());
+        if specification.insert("replicas".to_owned(), replicas.into()).is_some_and(|before| before == "all") {
+            return Err(needs_manifest(&full_name, "replicas: all runs one instance on each matching node"));
+        }
         if deployments.insert(full_name.clone(), specification.into()).is_some() {
             return Err(CliError::Usage(format!("deployment '{full_name}' appears twice: name it once")));
         }

@@ -17,7 +17,9 @@ pub(super) async fn has_failed_dependency(client: &Client, deployment: &Deployme
             let found = client.deployments(&DeploymentQuery { namespaces, name, ..Default::default() }).await?;
             // A missing deployment can still be applied.
             let Some(found) = found.into_iter().find(Deployment::stands) else { continue };
-            let never_completes = found.kind == Kind::Worker && dependency.condition == DependencyCondition::Completed;
+            let never_completes = found.kind == Kind::Worker
+                && dependency.condition == DependencyCondition::Completed
+                && always_restarts(client, &found).await?;
             if never_completes || found.is_scheduled() || (needs_new_command(&found) && !may_change_result(&found)) {
                 return Ok(true);
             }
@@ -27,6 +29,11 @@ pub(super) async fn has_failed_dependency(client: &Client, deployment: &Deployme
         }
     }
     Ok(false)
+}
+
+async fn always_restarts(client: &Client, worker: &Deployment) -> Result<bool, ClientError> {
+    let manifest = client.deployment_details(worker.id).await?.manifest.unwrap_or_default();
+    Ok(manifest.get("restart").and_then(|restart| restart.get("on")).is_none_or(|on| on == "always"))
 }
 
 /// Returns whether a deployment waits for one of `others` that has a problem with its start.
@@ -45,6 +52,6 @@ pub(super) fn reports_failed_dependency(deployment: &Deployment) -> bool {
 }
 
 /// Returns whether a node may return and report a different exit status.
-fn may_change_result(deployment: &Deployment) -> bool {
+pub(crate) fn may_change_result(deployment: &Deployment) -> bool {
     deployment.kind == Kind::Job && matches!(deployment.reason.as_deref(), Some("node_lost" | "cluster_restored"))
 }

@@ -10,7 +10,7 @@ use ring_types::{Condition, DeploymentStatus, Kind, StopCause};
 pub(crate) enum Until {
     /// The deployment has started or crashed, or needs an action of the user to start.
     Started,
-    /// A job has completed. All replicas of a worker are ready, no update is in progress, and no old instance is left.
+    /// A job has completed. All replicas of a worker are ready or have completed, no update is in progress, and no old instance is left.
     Done,
     /// The deployment has this status.
     Status(DeploymentStatus),
@@ -56,7 +56,28 @@ pub(crate) fn needs_new_command(deployment: &Deployment) -> bool {
 
 /// Returns whether the deployment has a failure with its own cause. A stop, a deletion and a failed dependency have none.
 pub(super) fn has_own_cause(deployment: &Deployment) -> bool {
-    needs_new_command(deployment) && !deployment.is_stopped() && deployment.status != DeploymentStatus::Deleted
+    (needs_new_command(deployment) || has_no_matching_node(deployment))
+        && !deployment.is_stopped()
+        && deployment.status != DeploymentStatus::Deleted
+}
+
+/// Only a worker with `replicas: all` has this reason.
+pub(super) fn has_no_matching_node(deployment: &Deployment) -> bool {
+    deployment.reason.as_deref() == Some("no_matching_node")
+}
+
+/// Returns whether each slot is ready or has completed, and no update is in progress.
+pub(super) fn is_worker_done(worker: &Deployment) -> bool {
+    // `ready_replicas` includes completed slots, but `replicas` does not.
+    let has_completed =
+        |one: &&Instance| one.stop_cause.is_none() && one.exit_status.as_ref().is_some_and(|exit| exit.code == Some(0));
+    let slots = worker.replicas + worker.instances.iter().filter(has_completed).count() as u32;
+    let is_settled = match worker.status {
+        DeploymentStatus::Completed => true,
+        DeploymentStatus::Running => worker.ready_replicas.unwrap_or(worker.replicas).min(slots) >= worker.desired_replicas,
+        _ => false,
+    };
+    is_settled && !worker.conditions.contains(&Condition::RollingOut)
 }
 
 pub(super) fn check_goal(until: Until, deployment: &Deployment) -> GoalState {
@@ -75,9 +96,9 @@ pub(super) fn check_goal(until: Until, deployment: &Deployment) -> GoalState {
         Until::Started if matches!(status, Pending | Creating) => GoalState::Pending,
         Until::Started => GoalState::Reached,
         Until::Done => match deployment.kind {
-            _ if needs_new_command(deployment) => GoalState::Failed,
+            _ if needs_new_command(deployment) || has_no_matching_node(deployment) => GoalState::Failed,
             Kind::Job if status == Completed => GoalState::Reached,
-            Kind::Worker if deployment.is_ready() => GoalState::Reached,
+            Kind::Worker if is_worker_done(deployment) => GoalState::Reached,
             _ => GoalState::Pending,
         },
         Until::Status(requested) if requested == status => GoalState::Reached,
@@ -108,7 +129,7 @@ pub(super) fn has_crashed(instance: &Instance) -> bool {
 
 /// Returns whether a worker is not ready and has a crashed instance.
 pub(super) fn is_crashing(deployment: &Deployment) -> bool {
-    deployment.kind == Kind::Worker && !deployment.is_ready() && deployment.instances.iter().any(has_crashed)
+    deployment.kind == Kind::Worker && !is_worker_done(deployment) && deployment.instances.iter().any(has_crashed)
 }
 
 /// Returns whether the start of a deployment needs a warning.
@@ -208,6 +229,8 @@ mod tests {
             (S::CrashLoopBackOff, "exit_code", GoalState::Failed),
             (S::Failed, "node_lost", GoalState::Failed),
             (S::Error, "stopped_by_check", GoalState::Failed),
+            (S::InsufficientResources, "no_matching_node", GoalState::Failed),
+            (S::Completed, "", GoalState::Reached),
             (S::Error, "other", GoalState::Pending),
             (S::Running, "exit_code", GoalState::Pending),
             (S::ImagePullBackOff, "image_not_found", GoalState::Pending),

@@ -25,6 +25,7 @@ use ring_api::model::{Canary, Deployment};
 use ring_types::{DeploymentId, DeploymentStatus, Span};
 use tokio::time::{Instant, timeout};
 
+pub(crate) use dependencies::may_change_result;
 pub(crate) use goal::{Until, needs_new_command};
 pub(crate) use job_output::JobOutput;
 pub(crate) use release::{ReleaseEnd, ReleaseWait};

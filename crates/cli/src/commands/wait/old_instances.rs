@@ -8,6 +8,7 @@ use ring_api::model::{Deployment, RolloutPhase};
 use ring_types::{Condition, DeploymentId, Kind, Span};
 use tokio::time::Instant;
 
+use super::goal::is_worker_done;
 use crate::resolve::Named;
 use crate::text::first_names;
 
@@ -66,7 +67,7 @@ pub(super) fn find(all: &[Deployment]) -> OldByWorker {
 
 /// The old instances of a worker that is ready, and so waits only for them.
 pub(super) fn awaited<'a>(worker: &Deployment, old: &'a OldByWorker) -> Option<&'a OldInstances> {
-    old.get(&worker.id).filter(|_| worker.is_ready())
+    old.get(&worker.id).filter(|_| is_worker_done(worker))
 }
 
 /// Detects old instances that do not stop. It measures the time, because the token of a pipeline may not read nodes.

@@ -7,7 +7,7 @@ use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus};
 use ring_api::query::{HealthCheckQuery, LogQuery};
 use ring_types::{DeploymentStatus, InstanceId, Kind};
 
-use super::goal::{has_crashed, has_start_problem, is_successful, last_crash, needs_user_action};
+use super::goal::{has_crashed, has_no_matching_node, has_start_problem, is_successful, last_crash, needs_user_action};
 use super::indexes;
 use crate::commands::scheduled::start_hint;
 use crate::error::CliError;
@@ -217,6 +217,7 @@ fn hint(deployment: &Deployment) -> String {
     match deployment.status {
         _ if deployment.is_scheduled() => start_hint(deployment),
         _ if deployment.is_stopped() => format!("start it with: ring start {name}"),
+        _ if has_no_matching_node(deployment) => "compare its placement and runtime with: ring node list -o wide".to_owned(),
         _ if last_crash(deployment).is_some() => format!("show the complete output with: ring logs {version}"),
         DeploymentStatus::Failed if deployment.reason.as_deref() == Some("cancelled") => {
             format!("run it again with: ring deployment rerun {name}")
@@ -241,8 +242,14 @@ fn hint(deployment: &Deployment) -> String {
         DeploymentStatus::Pending if needs_user_action(deployment) => {
             "it starts automatically when its dependency is applied again and succeeds".to_owned()
         }
+        DeploymentStatus::ImagePullBackOff if deployment.image.starts_with(ring_types::image::PREFIX) => {
+            format!("push or apply the image again; see: ring image list -n {}", deployment.namespace)
+        }
         DeploymentStatus::ImagePullBackOff => {
-            format!("check the image name '{}' and the registry credentials in `config`", deployment.image)
+            format!(
+                "check the image name '{}' and the registry credentials in `config`; a local image needs: ring image push",
+                deployment.image
+            )
         }
         DeploymentStatus::ConfigError => {
             let namespace = &deployment.namespace;

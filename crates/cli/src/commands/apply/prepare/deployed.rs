@@ -1,0 +1,89 @@
+//! The state of the namespaces of a manifest before the apply.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ring_api::client::{Client, ClientError};
+use ring_api::model::Deployment;
+use ring_api::query::DeploymentQuery;
+use ring_types::{MountSpec, Name, VolumeKind};
+use serde_json::Value;
+
+use crate::commands::apply::loaded::{FullName, LoadedManifest};
+use crate::commands::image_progress::explain_old_server;
+use crate::error::CliError;
+
+#[derive(Default)]
+pub(super) struct Deployed {
+    /// The platforms of the nodes, the most frequent first.
+    pub(super) platforms: Vec<String>,
+    /// The current version of each name.
+    pub(super) deployments: Vec<Deployment>,
+    /// The deployed mounts of the deployments that have an upload in the manifest.
+    mounts: BTreeMap<FullName, Value>,
+    /// Whether each volume has data, by namespace and name.
+    volumes: BTreeMap<(String, String), bool>,
+}
+
+/// `None` if the token lacks the permission.
+pub(super) fn if_permitted<T>(result: Result<T, ClientError>) -> Result<Option<T>, CliError> {
+    match result {
+        Err(error) if error.status() == Some(403) => Ok(None),
+        other => Ok(Some(other?)),
+    }
+}
+
+impl Deployed {
+    pub(super) async fn read(client: &Client, loaded: &LoadedManifest) -> Result<Self, CliError> {
+        let platforms = client.node_platforms().await.map_err(explain_old_server)?;
+        let mut found = Self { platforms: platforms.into_iter().map(|one| one.platform).collect(), ..Self::default() };
+        for namespace in loaded.specs().map(|spec| spec.namespace.as_str()).collect::<BTreeSet<_>>() {
+            let query = DeploymentQuery { namespaces: vec![namespace.to_owned()], ..DeploymentQuery::default() };
+            let deployments = client.deployments(&query).await?;
+            if loaded.project.is_some() || !loaded.local.uploads.is_empty() {
+                found.read_volumes(client, namespace, &deployments).await?;
+            }
+            found.deployments.extend(deployments.into_iter().filter(Deployment::stands));
+        }
+        for name in loaded.local.uploads.iter().map(|upload| &upload.deployment).collect::<BTreeSet<_>>() {
+            let Some(id) = found.deployment(name).map(|one| one.id) else { continue };
+            let mut manifest = client.deployment_details(id).await?.manifest.unwrap_or_default();
+            found.mounts.insert(name.clone(), manifest.remove("volumes").unwrap_or_default());
+        }
+        Ok(found)
+    }
+
+    async fn read_volumes(&mut self, client: &Client, namespace: &str, deployments: &[Deployment]) -> Result<(), CliError> {
+        // The statuses lack NFS volumes, and not every token may read them. So the mounts give the first answer.
+        for deployment in deployments {
+            let has_run = deployment.instances.iter().any(|instance| instance.started_at.is_some());
+            for mount in deployment.volumes.iter().filter(|mount| mount.kind == VolumeKind::Volume && !mount.source.is_empty()) {
+                *self.volumes.entry((namespace.to_owned(), mount.source.clone())).or_default() |= has_run;
+            }
+        }
+        let statuses = if_permitted(client.volume_statuses(Some(namespace)).await)?.unwrap_or_default();
+        self.volumes.extend(statuses.into_iter().map(|volume| ((volume.namespace, volume.name), volume.used)));
+        Ok(())
+    }
+
+    pub(super) fn deployment(&self, name: &FullName) -> Option<&Deployment> {
+        self.deployments.iter().find(|one| name.is(&one.namespace, &one.name))
+    }
+
+    /// The deployed field `upload` of the same volume, or of the same destination for a mount without one.
+    pub(super) fn upload(&self, deployment: &FullName, mount: &MountSpec) -> Option<&Value> {
+        let is_same = |old: &&Value| {
+            old["source"].as_str().unwrap_or_default() == mount.source
+                && (!mount.source.is_empty() || old["destination"] == mount.destination)
+        };
+        self.mounts.get(deployment)?.as_array()?.iter().filter(is_same).find_map(|old| old.get("upload"))
+    }
+
+    pub(super) fn has_volume(&self, namespace: &Name, name: &str) -> bool {
+        self.volumes.contains_key(&(namespace.to_string(), name.to_owned()))
+    }
+
+    pub(super) fn used_volumes(&self, namespace: &Name) -> impl Iterator<Item = &str> {
+        let used = self.volumes.iter().filter(|((of, _), is_used)| **is_used && of == namespace.as_str());
+        used.map(|((_, name), _)| name.as_str())
+    }
+}

@@ -1,0 +1,127 @@
+//! Rejects a Compose project that would start without its data, or prune a service of its file.
+
+use std::path::Path;
+
+use ring_api::client::{ApplyOptions, Client};
+use ring_api::manifest::compose::{Loaded, local_volume_name};
+use ring_api::model::{Config, Secret, Volume};
+use ring_api::resource::Resource;
+use ring_types::{Specification, VolumeKind};
+
+use super::deployed::{Deployed, if_permitted};
+use crate::commands::apply::loaded::{FullName, LoadedManifest, LocalUpload};
+use crate::error::{CliError, Exit};
+
+pub(super) async fn check(
+    client: &Client,
+    loaded: &LoadedManifest,
+    deployed: &Deployed,
+    options: &ApplyOptions,
+) -> Result<(), CliError> {
+    for upload in loaded.local.uploads.iter().filter(|upload| upload.mount.source == local_volume_name(&upload.written)) {
+        check_outer_volumes(upload, deployed)?;
+        check_inner_volumes(upload, loaded, deployed)?;
+    }
+    let Some(project) = loaded.project.as_ref().map(|project| &project.loaded) else { return Ok(()) };
+    loaded.specs().try_for_each(|spec| check_replaced_volumes(spec, deployed))?;
+    if let Some(other) = deployed.deployments.iter().find(|one| options.prune && project.inactive.contains(&one.name)) {
+        return Err(CliError::failed(
+            format!("--prune would delete service '{}', which is still in the file but has another profile", other.name),
+            format!("add its --profile, or delete it with: ring rm {}/{}", other.namespace, other.name),
+        ));
+    }
+    let is_mounted = |name: &&String| {
+        let mut mounts = deployed.deployments.iter().flat_map(|one| &one.volumes);
+        mounts.any(|mount| mount.kind == VolumeKind::Volume && mount.source == **name)
+    };
+    let volumes: Vec<_> = project.external_volumes.iter().filter(|name| !is_mounted(name)).cloned().collect();
+    let step = "copy its data with: ring volume import; or start empty after: ring volume create";
+    // A mount creates a missing volume, whereas a missing secret or config only delays the start.
+    if !check_external::<Volume>(client, project, &volumes, step).await? {
+        let message = format!("this token cannot check that the external volume '{}' exists", volumes[0]);
+        return Err(CliError::wait_ended(Exit::Denied, message, "use a token with the scope volumes:read"));
+    }
+    check_external::<Secret>(client, project, &project.external_secrets, "create it with: ring secret create").await?;
+    check_external::<Config>(client, project, &project.external_configs, "apply a manifest with the config").await.map(drop)
+}
+
+/// Returns false if the token may not read the objects.
+async fn check_external<T: Resource>(client: &Client, project: &Loaded, names: &[String], step: &str) -> Result<bool, CliError> {
+    if names.is_empty() {
+        return Ok(true);
+    }
+    let namespace = project.namespace.as_str();
+    let Some(existing) = if_permitted(client.list::<T>(Some(namespace)).await)? else { return Ok(false) };
+    let Some(name) = names.iter().find(|name| existing.iter().all(|one| one.names().1 != *name)) else { return Ok(true) };
+    let message = format!("the external {} '{name}' does not exist in namespace '{namespace}'", T::NOUN);
+    Err(CliError::failed(message, format!("{step} {name} -n {namespace}")))
+}
+
+/// With Compose, a new mount of `./data/pg` shows the files that instances wrote through `./data`.
+fn check_outer_volumes(upload: &LocalUpload, deployed: &Deployed) -> Result<(), CliError> {
+    let (namespace, volume) = (&upload.deployment.namespace, &upload.mount.source);
+    let parents = Path::new(&upload.written).ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
+    let mut names = parents.map(|parent| local_volume_name(&parent.to_string_lossy()));
+    match names.find(|name| deployed.used_volumes(namespace).any(|used| used == name)) {
+        Some(outer) if !deployed.has_volume(namespace, volume) => {
+            Err(hidden_data(upload, &outer, &format!("ring volume create {volume} -n {namespace}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// With Compose, `./data` still shows the files of `./data/pg` after the end of that mount.
+fn check_inner_volumes(upload: &LocalUpload, loaded: &LoadedManifest, deployed: &Deployed) -> Result<(), CliError> {
+    let (namespace, volume) = (&upload.deployment.namespace, &upload.mount.source);
+    // Only the name shows the path of a former mount: one hyphen stands for a slash, and two for a hyphen.
+    let prefix = format!("{volume}-");
+    let is_inner = |name: &&str| name.strip_prefix(&prefix).is_some_and(|rest| !rest.starts_with('-'));
+    let has_left = |name: &&str| loaded.specs().flat_map(|spec| &spec.volumes).all(|mount| mount.source != *name);
+    for inner in deployed.used_volumes(namespace).filter(is_inner).filter(has_left) {
+        if !deployed.has_volume(namespace, volume) {
+            return Err(hidden_data(upload, inner, &format!("ring volume create {volume} -n {namespace}")));
+        }
+        let mounts = deployed.deployment(&upload.deployment).map(|one| one.volumes.as_slice()).unwrap_or_default();
+        let was_nested =
+            mounts.iter().any(|old| old.source == inner && Path::new(&old.destination).starts_with(&upload.mount.destination));
+        if was_nested && mounts.iter().any(|old| old.source == *volume) {
+            return Err(hidden_data(upload, inner, &format!("ring rm {}", upload.deployment)));
+        }
+    }
+    Ok(())
+}
+
+/// With Compose, the files of the instances follow a renamed folder, and remain in one that becomes read-only.
+fn check_replaced_volumes(spec: &Specification, deployed: &Deployed) -> Result<(), CliError> {
+    let (name, root) = (FullName::of(spec), local_volume_name("."));
+    let is_folder = |volume: &str| volume.split(['-', '_']).next() == Some(&root);
+    let has_data = |volume: &str| deployed.used_volumes(&spec.namespace).any(|used| used == volume);
+    let mounts = deployed.deployment(&name).into_iter().flat_map(|one| &one.volumes);
+    for old in mounts.filter(|old| is_folder(&old.source) && has_data(&old.source)) {
+        let Some(new) = spec.volumes.iter().find(|new| new.destination == old.destination) else { continue };
+        if new.kind == VolumeKind::Volume && !deployed.has_volume(&spec.namespace, &new.source) {
+            let volume = format!("{}/{}", spec.namespace, old.source);
+            return Err(CliError::failed(
+                format!(
+                    "{} of {name} would leave volume {volume}, which alone has the files that instances wrote",
+                    old.destination
+                ),
+                format!("keep the earlier mount; or save these files with ring volume export {volume}, then run: ring rm {name}"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn hidden_data(upload: &LocalUpload, other: &str, confirmation: &str) -> CliError {
+    let LocalUpload { written, deployment, mount, .. } = upload;
+    CliError::failed(
+        format!(
+            "'{written}' of {deployment} is the volume '{}', which lacks the files that volume '{other}' has for this path",
+            mount.source
+        ),
+        format!(
+            "keep the earlier mounts, or copy the files with ring volume export and import; to start without them: {confirmation}"
+        ),
+    )
+}

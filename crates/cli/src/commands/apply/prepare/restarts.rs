@@ -1,0 +1,56 @@
+//! Labels that make an otherwise unchanged deployment a new version. The release then starts it after its dependencies.
+
+use ring_api::client::Client;
+use ring_api::model::{Deployment, PutSecret};
+use ring_types::{DeploymentStatus, Kind, Specification};
+
+use super::deployed::Deployed;
+use crate::commands::apply::loaded::{FullName, LoadedManifest};
+use crate::error::CliError;
+
+/// The last change of a used secret. A hash would let readers of the deployment guess the value, and a key rotation changes the
+/// version.
+const SECRETS_CHANGED: &str = "ring.secrets-changed";
+/// How often an apply has repeated a failed job of a Compose project. The cluster starts failed workers itself.
+const REPEATS: &str = "ring.repeats";
+
+/// Takes over the deployed labels, and counts another start for each failed job of a Compose project.
+pub(super) fn keep_labels(loaded: &mut LoadedManifest, deployed: &Deployed) {
+    let mut labels = Vec::new();
+    for spec in loaded.specs() {
+        let name = FullName::of(spec);
+        let Some(current) = deployed.deployment(&name) else { continue };
+        let changed = current.labels.get(SECRETS_CHANGED).filter(|_| loaded.secret_names().any(|secret| uses(spec, secret)));
+        labels.extend(changed.map(|time| (name.clone(), SECRETS_CHANGED, time.clone())));
+        let earlier: u32 = current.labels.get(REPEATS).and_then(|count| count.parse().ok()).unwrap_or_default();
+        let repeats = earlier.saturating_add((loaded.project.is_some() && has_failed(current)).into());
+        labels.extend((repeats > 0).then(|| (name, REPEATS, repeats.to_string())));
+    }
+    for (name, key, value) in labels {
+        loaded.set_label(&name, key, &value);
+    }
+}
+
+/// A job on a lost node can still run, or have succeeded.
+fn has_failed(job: &Deployment) -> bool {
+    job.kind == Kind::Job && job.status == DeploymentStatus::Failed && !crate::commands::wait::may_change_result(job)
+}
+
+fn uses(spec: &Specification, secret: &FullName) -> bool {
+    spec.namespace == secret.namespace && spec.secret_refs().contains(&secret.name.as_str())
+}
+
+/// The server keeps the time of a secret that gets the same value again.
+pub(super) async fn write_secrets(client: &Client, loaded: &mut LoadedManifest) -> Result<(), CliError> {
+    let mut times = Vec::new();
+    for secret in &loaded.local.secrets {
+        let request = PutSecret::new(secret.name.namespace.as_str(), secret.name.name.as_str(), secret.value.clone());
+        times.push((&secret.name, client.put_secret(&request).await?.object.updated_at));
+    }
+    let newest = |spec| times.iter().filter(|(name, _)| uses(spec, name)).filter_map(|(_, time)| *time).max();
+    let labels: Vec<_> = loaded.specs().filter_map(|spec| Some((FullName::of(spec), newest(spec)?))).collect();
+    for (name, time) in labels {
+        loaded.set_label(&name, SECRETS_CHANGED, &time.to_string());
+    }
+    Ok(())
+}

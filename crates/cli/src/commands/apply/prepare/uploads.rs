@@ -1,0 +1,151 @@
+//! Decides which local folders a request needs, and stores them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use ring_api::client::Client;
+use ring_image::{Error, Target, Upload};
+use ring_types::image::PREFIX;
+use ring_types::{Name, UploadChanges};
+use serde_json::{Value, json};
+
+use super::databases::DatabaseFiles;
+use super::deployed::Deployed;
+use crate::commands::apply::loaded::{LoadedManifest, LocalUpload};
+use crate::commands::image_names::name_part;
+use crate::commands::image_progress::{image_error, sent_summary, with_progress};
+use crate::error::CliError;
+use crate::output::{print_note, print_warning};
+
+#[derive(Default)]
+pub(super) struct Uploads {
+    /// By path and exclusions, so that all mounts of a folder get the same content.
+    scanned: BTreeMap<(PathBuf, Vec<String>), Upload>,
+    /// The written path and the files, by namespace, name and digest of the image.
+    needed: BTreeMap<(Name, String, String), (String, Upload)>,
+    notes: BTreeSet<String>,
+    warnings: BTreeSet<String>,
+    /// Compose mounts an empty folder for a missing path.
+    accepts_missing: bool,
+}
+
+impl Uploads {
+    /// Replaces the placeholders of the request.
+    pub(super) async fn scan(loaded: &mut LoadedManifest, deployed: &Deployed) -> Result<Self, CliError> {
+        let (mut uploads, mut fields) = (Self { accepts_missing: loaded.project.is_some(), ..Self::default() }, Vec::new());
+        for upload in &loaded.local.uploads {
+            let earlier = deployed.upload(&upload.deployment, &upload.mount);
+            let field = if upload.mount.source.is_empty() {
+                uploads.for_plain_mount(upload, earlier).await?
+            } else {
+                uploads.for_volume(upload, earlier, deployed).await?
+            };
+            fields.push((upload.deployment.clone(), upload.index, field.or_else(|| earlier.cloned())));
+        }
+        for (deployment, index, field) in fields {
+            loaded.set_in_mount(&deployment, index, "upload", field);
+        }
+        uploads.warnings.iter().for_each(|line| print_warning(line));
+        uploads.notes.iter().for_each(|line| print_note(line));
+        Ok(uploads)
+    }
+
+    /// Returns the field `upload`. `None` keeps the deployed field, or its absence.
+    async fn for_plain_mount(&mut self, upload: &LocalUpload, earlier: Option<&Value>) -> Result<Option<Value>, CliError> {
+        let (name, path) = (format!("{}-{}", upload.deployment.name, upload.mount.destination), &upload.written);
+        let effect = match self.read(upload).await {
+            Ok(files) => return Ok(Some(self.add(upload, &name, files, upload.changes.unwrap_or_default()))),
+            Err(Error::NoSuchPath(_)) if earlier.is_some() => "the deployed files stay",
+            Err(Error::NoSuchPath(_)) if self.accepts_missing => "an empty volume takes its place",
+            Err(error) => return Err(read_error(upload, error)),
+        };
+        self.warnings.insert(format!("'{path}' does not exist, so {effect}"));
+        Ok(None)
+    }
+
+    /// As [`Self::for_plain_mount`], for a named volume.
+    async fn for_volume(
+        &mut self,
+        upload: &LocalUpload,
+        earlier: Option<&Value>,
+        deployed: &Deployed,
+    ) -> Result<Option<Value>, CliError> {
+        let (namespace, source, path) = (&upload.deployment.namespace, &upload.mount.source, &upload.written);
+        let is_own = |name: &str| name == source || (upload.mount.per_replica && name.strip_suffix("-0") == Some(source));
+        // Only the field tells the node that a mount is one file, so such a mount cannot lose it.
+        let can_keep = deployed.used_volumes(namespace).any(is_own) && (earlier.is_some() || !upload.path.is_file());
+        let database = DatabaseFiles::find(&upload.path, &upload.exclude);
+        // The rest of a deleted local database must not become a change that deletes the deployed one.
+        let is_data = database.is_database() || earlier.is_some_and(|field| field["changes"] == UploadChanges::Ignore.as_str());
+        let changes = upload.changes.unwrap_or(if is_data { UploadChanges::Ignore } else { UploadChanges::Merge });
+        let stays = format!("volume {namespace}/{source} keeps its data");
+        if can_keep && changes == UploadChanges::Ignore {
+            self.notes.extend(upload.path.exists().then(|| format!("{stays}, so '{path}' is not used (changes: ignore)")));
+            return Ok(None);
+        }
+        if let Some(sign) = database.running_server() {
+            return Err(CliError::failed(
+                format!("{}: its database seems to run, because {sign}", subject(upload)),
+                "a copy would be damaged: stop the server cleanly (docker compose stop), or move the database away to start without it",
+            ));
+        }
+        match self.read(upload).await {
+            Ok(files) if !files.is_empty() => return Ok(Some(self.add(upload, source, files, changes))),
+            Ok(_) | Err(Error::NoSuchPath(_)) => {
+                self.notes.extend(earlier.map(|_| format!("'{path}' is missing or empty, so {stays}")));
+            }
+            Err(error @ Error::Read { .. }) if can_keep => {
+                self.warnings.extend([format!("'{path}' is not used, and {stays}: {error}")]);
+            }
+            Err(error) => return Err(read_error(upload, error)),
+        }
+        Ok(None)
+    }
+
+    async fn read(&mut self, upload: &LocalUpload) -> Result<Upload, Error> {
+        let key = (upload.path.clone(), upload.exclude.clone());
+        if let Some(files) = self.scanned.get(&key) {
+            return Ok(files.clone());
+        }
+        let files = with_progress(&format!("{}: reading", upload.written), async |_| Upload::scan(&key.0, &key.1).await).await?;
+        let skipped =
+            |path: &PathBuf| format!("'{}': sockets, pipes and devices are omitted, such as {}", upload.written, path.display());
+        self.warnings.extend(files.skipped().first().map(skipped));
+        Ok(self.scanned.entry(key).or_insert(files).clone())
+    }
+
+    fn add(&mut self, upload: &LocalUpload, name: &str, files: Upload, changes: UploadChanges) -> Value {
+        let (name, digest) = (format!("upload/{}", name_part(name)), files.digest().to_owned());
+        let field = json!({ "image": format!("{PREFIX}{name}@{digest}"), "file": files.is_file(), "changes": changes });
+        self.needed.insert((upload.deployment.namespace.clone(), name, digest), (upload.written.clone(), files));
+        field
+    }
+
+    /// Also pushes unchanged uploads, because this repairs one that the cluster has lost.
+    pub(super) async fn push(&self, client: &Client) -> Result<(), CliError> {
+        for ((namespace, name, _), (path, files)) in &self.needed {
+            let pushed =
+                with_progress(path, async |reporter| files.push(Target { client, namespace, name, tag: None, reporter }).await);
+            let pushed = pushed.await.map_err(|error| image_error(&format!("cannot upload '{path}'"), error))?;
+            if pushed.sent_layers > 0 {
+                print_note(&format!("{path}: {}", sent_summary(&pushed)));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn subject(upload: &LocalUpload) -> String {
+    format!("cannot upload '{}' to {} of {}", upload.written, upload.mount.destination, upload.deployment)
+}
+
+fn read_error(upload: &LocalUpload, error: Error) -> CliError {
+    let hint = match error {
+        Error::NoSuchPath(_) => "create it, or correct the path",
+        Error::Read { .. } => {
+            "repeat the command as a user who can read the files (sudo -E), or move them away to start without them"
+        }
+        _ => return image_error(&subject(upload), error),
+    };
+    CliError::failed(format!("{}: {error}", subject(upload)), hint)
+}

@@ -1,0 +1,114 @@
+//! Tests of the files, variables and namespace of a project.
+
+use serde_json::json;
+
+use super::workstation::Workstation;
+use crate::support::finish;
+
+const DATABASE: &str = "services: {db: {image: postgres, volumes: ['data:/data']}}\nvolumes: {data: {}}";
+
+#[test]
+fn files_profiles_and_env_files_select_the_variant() {
+    let station = Workstation::with(&[
+        ("compose.yaml", "name: shop\nservices: {web: {image: 'web:${TAG}'}, debug: {image: debug, profiles: [tools]}}"),
+        ("compose.override.yaml", "services: {web: {image: 'override:${TAG}'}}"),
+        ("live.yaml", "services: {web: {image: 'live:${TAG}'}}"),
+        (".env", "TAG=1"),
+        ("a.env", "TAG=2"),
+        ("b.env", "TAG=3"),
+        ("native.yaml", "deployments: {}"),
+    ]);
+    for (arguments, image) in [
+        ("", "override:1"),
+        ("compose.yaml", "override:1"),
+        ("-f compose.yaml -f live.yaml", "live:1"),
+        (". -e a.env -e b.env", "override:3"),
+    ] {
+        let sent = station.apply(arguments).0;
+        assert!(sent["web"]["image"] == image && sent["debug"].is_null(), "{arguments}: {sent}");
+    }
+    assert_eq!(station.apply("--profile tools").0["debug"]["namespace"], "shop");
+    station.fails("apply --prune", "would delete service 'debug'");
+    station.fails("apply compose.yaml native.yaml", "native.yaml is a manifest");
+    station.fails("apply --profile tools native.yaml", "needs a Compose file");
+    station.write("empty.env", "");
+    station.write("labels.yaml", "name: shop\nservices: {web: {image: web, labels: {a: '${TAG}'}}}");
+    station.fails("apply --strict-env -e empty.env labels.yaml", "TAG");
+    let mut command = station.home.command(&station.server.address, &["apply", "--dry-run", "--offline", "-"]);
+    command.stdin(std::fs::File::open(station.path("compose.yaml")).unwrap());
+    assert_eq!(finish(command).out, "deployment shop/web valid (not sent)\n");
+}
+
+#[test]
+fn a_converted_project_has_the_same_environment_and_contains_no_secret() {
+    let station = Workstation::with(&[
+        ("shop/compose.yaml", "services: {a: {image: i, env_file: a.env, environment: [OPTIONAL, 'PW=${PW}']}}"),
+        ("shop/.env", "DOMAIN=example.test\nPW=hush1"),
+        ("shop/a.env", "PASSWORD=hush2\nURL=http://${DOMAIN}/a"),
+    ]);
+    let expected = json!({ "PASSWORD": "hush2", "PW": "hush1", "URL": "http://example.test/a" });
+    assert_eq!(station.apply("shop").0["a"]["environment"], expected);
+    let manifest = station.succeeds("convert shop").out;
+    assert!(!manifest.contains("hush"), "{manifest}");
+    station.write("shop/ring.yaml", &manifest);
+    assert_eq!(station.apply("shop/ring.yaml").0["a"]["environment"], expected);
+    station.fails("apply shop", "has a Compose file and ring.yaml");
+}
+
+#[test]
+fn a_second_folder_with_the_same_name_needs_a_confirmation() {
+    let station = Workstation::with(&[
+        ("a/blog/compose.yaml", DATABASE),
+        ("b/blog/compose.yaml", DATABASE),
+        ("wiki/compose.yaml", DATABASE),
+    ]);
+    assert_eq!(station.apply("wiki").0["db"]["namespace"], "wiki");
+    assert_eq!(station.apply("a/blog").0["db"]["namespace"], "blog");
+    for line in ["apply b/blog", "delete b/blog"] {
+        assert_eq!(station.fails(line, "a/blog").code, 5);
+    }
+    assert_eq!(station.apply("b/blog -n blog").0, station.apply("b/blog").0);
+    // Another workstation can compare only the services.
+    std::fs::remove_file(station.path("projects.toml")).unwrap();
+    station.write("b/blog/compose.yaml", &DATABASE.replace("postgres", "mysql"));
+    station.fails("apply b/blog", "other services or images: db");
+    station.apply("a/blog");
+}
+
+#[test]
+fn a_project_does_not_leave_its_data_in_the_default_namespace() {
+    let station = Workstation::with(&[("shop/compose.yaml", DATABASE)]);
+    station.apply("shop -n default");
+    station.fails("apply shop", "'default/db' may have its data");
+    assert_eq!(station.apply("shop -n shop").0["db"]["namespace"], "shop");
+}
+
+#[test]
+fn a_missing_external_volume_is_not_created() {
+    let station = Workstation::with(&[("shop/compose.yaml", &DATABASE.replace("{}", "{external: true}"))]);
+    assert_eq!(station.fails("apply shop", "the external volume 'data' does not exist").code, 1);
+}
+
+#[test]
+fn errors_prevent_only_an_apply() {
+    let station = Workstation::with(&[("shop/compose.yaml", DATABASE)]);
+    station.apply("shop");
+    station.write("shop/compose.yaml", &DATABASE.replace("image: postgres", "build: ./missing"));
+    assert!(station.fails("apply shop", "services.db").err.contains("line 1"));
+    station.write("shop/compose.yaml", &DATABASE.replace("image:", "imagee: a, image:"));
+    station.fails("apply shop", "imagee");
+    assert!(station.succeeds("convert shop").err.contains("imagee"));
+    let ran = station.succeeds("delete shop");
+    assert!(ran.out == "deployment shop/db deleted\n" && ran.err.contains("volumes keep their data"), "{ran:?}");
+}
+
+#[test]
+fn a_failed_job_runs_again_until_it_completes() {
+    let station = Workstation::with(&[("shop/compose.yaml", "services: {migrate: {image: i, x-ring: {kind: job}}}")]);
+    let first = station.apply("shop").0;
+    station.cluster().status = Some("failed");
+    let second = station.apply("shop").0;
+    assert_ne!(first, second);
+    station.cluster().status = Some("completed");
+    assert_eq!(station.apply("shop").0, second);
+}

@@ -1,0 +1,96 @@
+//! Tests of env files, secrets and file modes in manifests.
+
+use ring_api::errors::ErrorCode;
+use serde_json::json;
+
+use super::workstation::Workstation;
+
+#[test]
+fn wrong_fields_are_reported_with_path_and_line() {
+    let station = Workstation::with(&[("Dockerfile", "FROM scratch"), ("wrong.env", "A='x")]);
+    let upload = |value: &str| format!("    volumes: [{{type: volume, source: v, destination: /v, upload: {value}}}]");
+    for (line, expected) in [
+        ("    build: {contex: .}", "deployments.a.build.contex: unknown field 'contex'; did you mean 'context'?"),
+        ("    build: [a]", "deployments.a.build: expected a text"),
+        ("    build: ./missing", "deployments.a.build: context: "),
+        ("    build: {dockerfile: a, dockerfile_inline: b}", "deployments.a.build.dockerfile_inline: "),
+        ("    build: {secrets: [{id: a}]}", "deployments.a.build.secrets[0]: "),
+        ("    build: {additional_contexts: {b: 'service:a'}}", "has no earlier build"),
+        ("    env_file: [missing.env]", "deployments.a.env_file[0]: cannot read 'missing.env'"),
+        ("    env_file: [{path: wrong.env, required: false}]", "'wrong.env', line 1"),
+        (&upload("{changes: ignore}"), "deployments.a.volumes[0].upload.path: "),
+        (&upload("{path: ., exclude: [../a]}"), "deployments.a.volumes[0].upload.exclude: "),
+        ("env_file: missing.env", "env_file: cannot read"),
+        ("secrets: {s: {file: a, environment: B}}", "secrets.s: a secret has one source"),
+        ("secrets: {s: {file: missing}}", "secrets.s: cannot read 'missing'"),
+        ("secrets: {s: {environment: UNSET}}", "secrets.s: variable 'UNSET' is not set"),
+    ] {
+        station.write("ring.yaml", &format!("deployments:\n  a:\n    image: i\n{line}"));
+        let messages = station.fails("apply", expected).err;
+        assert!(messages.contains("1 error") && messages.contains("(line 4)"), "{messages}");
+    }
+    assert!(station.server.seen().is_empty());
+}
+
+#[test]
+fn later_sources_of_variables_have_priority() {
+    let files = "[own.env, {path: missing.env, required: false}, {path: raw.env, format: raw}]";
+    let manifest = format!("env_file: top.env\ndeployments: {{a: {{image: i, environment: ['X=$A$B$C'], env_file: {files}}}}}");
+    let station = Workstation::with(&[
+        ("ring.yaml", &manifest),
+        ("top.env", "A=1\nB=1\nC=1"),
+        ("first.env", "B=2\nC=2"),
+        ("second.env", "C=${B}3"),
+        ("own.env", "X=file\nY=$B\nZ=own"),
+        ("raw.env", "Z='$B'"),
+        ("wrong.env", "A=1\nB='x"),
+    ]);
+    assert_eq!(station.apply("-e first.env -e second.env").0["a"]["environment"], json!({ "X": "1223", "Y": "2", "Z": "'$B'" }));
+    station.fails("apply -e first.env -e wrong.env", "wrong.env: line 2");
+}
+
+#[test]
+fn a_changed_secret_updates_only_its_users() {
+    let station = Workstation::with(&[
+        ("deploy/a.yaml", "deployments: {a: {image: i, labels: [x=1], environment: {K: {secretRef: key}}}, b: {image: i}}"),
+        ("deploy/b.yaml", "secrets: {key: {file: key.txt}}"),
+        ("deploy/key.txt", "hush\n"),
+    ]);
+    let (first, messages) = station.apply("--verbose deploy");
+    assert!(!messages.contains("hush") && first["a"]["labels"]["x"] == "1", "{messages}");
+    assert!(station.server.seen().iter().any(|request| request.path == "/secrets" && request.body.contains(r#""hush\n""#)));
+    assert_eq!(station.apply("deploy").0, first);
+    station.cluster().secret_time = Some("2026-02-01T00:00:00.000Z");
+    let second = station.apply("deploy").0;
+    assert!(second["a"] != first["a"] && second["b"] == first["b"], "{second}");
+}
+
+#[test]
+fn a_script_is_executable_unless_this_breaks_an_earlier_deployment() {
+    let manifest = "name: a\nimage: i\nvolumes: ['./start.sh:/start.sh:ro']";
+    let station = Workstation::with(&[("ring.yaml", manifest), ("start.sh", "#!/bin/sh")]);
+    station.make_executable("start.sh");
+    let mode = || station.apply("").0["a"]["volumes"][0]["mode"].clone();
+    station.cluster().rejects = Some(("0755", ErrorCode::ObjectState));
+    assert!(mode().is_null(), "an old cluster");
+    station.cluster().rejects = None;
+    assert!(mode().is_null(), "an unchanged worker that runs");
+    station.cluster().status = Some("crash_loop_back_off");
+    assert_eq!(mode(), "0755");
+    station.cluster().status = None;
+    assert_eq!(mode(), "0755");
+}
+
+#[test]
+fn the_options_of_run_become_fields() {
+    let station = Workstation::with(&[("dir/a", "1")]);
+    let line = "run -d --name a --entrypoint= -w /x -v ./dir:/x:ro -v data:/y i echo $HOME";
+    station.home.run(&station.server.address, &line.split(' ').collect::<Vec<_>>());
+    let sent: serde_json::Value = serde_json::from_str(&station.server.seen().last().unwrap().body).unwrap();
+    let job = &sent["deployments"]["a"];
+    assert_eq!(
+        json!([job["entrypoint"], job["working_dir"], job["command"][1], job["volumes"][1]["source"]]),
+        json!([[], "/x", "$HOME", "data"])
+    );
+    assert!(job["volumes"][0]["upload"]["image"].as_str().unwrap().starts_with("ring.internal/upload/"));
+}
