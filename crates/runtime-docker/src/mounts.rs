@@ -12,14 +12,15 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use bollard::models::{Mount, MountType, MountVolumeOptions, VolumeCreateRequest};
-use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
-use ring_types::{MountSpec, Name, Permission, StartFailure, VolumeDriver, VolumeKind};
+use bollard::models::{HostConfig, Mount, MountType, MountVolumeOptions, VolumeCreateRequest};
+use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, file_mode};
+use ring_types::{MountSpec, Name, Permission, Specification, StartFailure, VolumeDriver, VolumeKind};
 use sha2::{Digest, Sha256};
 
 use crate::anonymous;
 use crate::client::{Client, error_message};
 use crate::config::DockerConfig;
+use crate::create::non_empty;
 use crate::volumes::{self, NAMESPACE, VOLUME};
 
 /// Length in bytes of the digest that identifies the path of a file server.
@@ -61,6 +62,15 @@ fn mount(config: &DockerConfig, workload: &Workload, volume: &MountSpec, files: 
 pub(crate) fn read_only_file(source: &Path, destination: String) -> Mount {
     let source = Some(source.display().to_string());
     Mount { typ: Some(MountType::BIND), source, target: Some(destination), read_only: Some(true), ..Mount::default() }
+}
+
+/// Podman passes `noexec` of `/run` on to a mounted file, and accepts the option `exec` only in the text form of a mount.
+pub(crate) fn allow_execution(host: &mut HostConfig, spec: &Specification) {
+    let is_program = |mount: &mut Mount| {
+        mount.target.as_ref().is_some_and(|target| file_mode(spec, target) & 0o111 != 0 && !target.contains(':'))
+    };
+    let programs = host.mounts.get_or_insert_default().extract_if(.., is_program);
+    host.binds = non_empty(programs.filter_map(|mount| Some(format!("{}:{}:ro,exec", mount.source?, mount.target?))));
 }
 
 fn file(workload: &Workload, volume: &MountSpec, files: &[PathBuf]) -> Result<String, RuntimeError> {

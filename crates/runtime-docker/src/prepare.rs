@@ -62,6 +62,9 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     containers.files.write(workload.instance, &files, |file| file_mode(spec, &file.destination)).await?;
     let prepared = image.prepared;
     let mut body = create::container(workload, config.node, mounts);
+    if config.engine == Engine::Podman {
+        mounts::allow_execution(body.host_config.get_or_insert_default(), spec);
+    }
     network::cluster::attach(&mut body, workload);
     devices::attach(body.host_config.get_or_insert_default(), workload, containers).await?;
     if let Some(digest) = prepared.image_digest.clone() {
