@@ -2,7 +2,7 @@
 
 use ring_proto::agent::v1::question::{About, HealthHistory};
 use ring_proto::agent::v1::{ProbeResult, answer};
-use ring_runtime::{FakeCall, FakeExec, FakeScript, NativeHealth, NativeProbe, NativeVerdict};
+use ring_runtime::{FakeCall, FakeExec, FakeScript, ImageCheck, NativeHealth, NativeProbe, NativeVerdict};
 use ring_types::{
     CheckAction, CheckSpec, Goal, Health, InstanceId, InstanceState, Kind, NetworkMode, Probe, Span, Specification, Timestamp,
 };
@@ -298,4 +298,16 @@ async fn a_native_check_replaces_the_command_probe() {
     let of_runtime: Vec<_> = seen.iter().filter(|p| p.check == 0).map(|p| (p.at_ms, p.healthy, p.message.as_str())).collect();
     let (well, bad) = ("exit code 0: said", "exit code 9: said");
     assert_eq!(of_runtime, [(1_000, true, well), (2_000, true, well), (3_000, false, bad)], "each result appears once");
+}
+
+#[tokio::test]
+async fn the_check_of_the_image_decides_only_if_the_image_has_one() {
+    let host = started(worker(vec![CheckSpec { kind: Probe::Image, ..command() }]), exits(3)).await;
+    let unchecked = host.plane.assign(1);
+    host.plane.healthy(unchecked, |health| health.ready).await;
+    let image_check = Some(ImageCheck { test: vec!["CMD".into(), "check".into()], ..ImageCheck::default() });
+    host.runtime.script_default(FakeScript { image_check, ..exits(3) });
+    let checked = host.plane.assign(2);
+    host.plane.healthy(checked, |health| !health.ready && fails(health) == ["exit code 3"]).await;
+    assert_eq!(executions(&host, unchecked), 0);
 }
