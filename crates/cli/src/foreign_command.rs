@@ -298,7 +298,7 @@ mod tests {
             let (_, hint) = report(&format!("ring {line}")).unwrap();
             assert_eq!(hint, format!("use: ring {command}"), "{line}");
         }
-        assert!(report("ring images").unwrap().1.contains("nodes pull images"));
+        assert!(report("ring pull").unwrap().1.contains("nodes pull images"));
         assert!(report("ring run -it alpine sh").unwrap().1.contains("ring exec -it"));
     }
 

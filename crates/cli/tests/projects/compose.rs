@@ -90,6 +90,14 @@ fn a_missing_external_volume_is_not_created() {
 }
 
 #[test]
+fn the_data_of_the_local_engine_is_named_before_the_first_start() {
+    let station = Workstation::with(&[("shop/compose.yaml", &DATABASE.replace("data", "old"))]);
+    let messages = station.apply("shop").1;
+    assert!(messages.contains("-v shop_old:") && messages.contains("ring volume import shop/old -"), "{messages}");
+    assert!(!station.apply("shop").1.contains("shop_old"));
+}
+
+#[test]
 fn errors_prevent_only_an_apply() {
     let station = Workstation::with(&[("shop/compose.yaml", DATABASE)]);
     station.apply("shop");

@@ -33,6 +33,9 @@ fn a_folder_is_uploaded_while_it_has_content() {
     assert!(first["changes"] == "merge" && second != first, "{first}");
     std::fs::remove_dir_all(station.path("shop/data")).unwrap();
     assert_eq!(upload(&station), second);
+    station.write("shop/data/logs/.gitignore", "*");
+    assert_eq!(upload(&station), second);
+    std::fs::remove_dir_all(station.path("shop/data")).unwrap();
     station.cluster().rejects = Some(("/volumes", ErrorCode::Forbidden));
     assert_eq!(upload(&station), second);
 }

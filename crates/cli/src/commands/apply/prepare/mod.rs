@@ -4,6 +4,7 @@
 
 mod databases;
 mod deployed;
+mod engine_volumes;
 mod images;
 mod modes;
 mod requirements;
@@ -95,6 +96,7 @@ async fn inspect(
 ) -> Result<(Images, Uploads, Deployed), CliError> {
     let deployed = Deployed::read(client, loaded).await?;
     requirements::check(client, loaded, &deployed, options).await?;
+    engine_volumes::warn(loaded, &deployed).await;
     let uploads = Uploads::scan(loaded, &deployed).await?;
     let images = Box::pin(Images::find(loaded, &deployed, builds)).await?;
     restarts::keep_labels(loaded, &deployed);

@@ -1,7 +1,7 @@
 //! Decides which local folders a request needs, and stores them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use ring_api::client::Client;
 use ring_image::{Error, Target, Upload};
@@ -89,8 +89,9 @@ impl Uploads {
                 "a copy would be damaged: stop the server cleanly (docker compose stop), or move the database away to start without it",
             ));
         }
+        let is_bare = can_keep && has_only_placeholders(&upload.path);
         match self.read(upload).await {
-            Ok(files) if !files.is_empty() => return Ok(Some(self.add(upload, source, files, changes))),
+            Ok(files) if !files.is_empty() && !is_bare => return Ok(Some(self.add(upload, source, files, changes))),
             Ok(_) | Err(Error::NoSuchPath(_)) => {
                 self.notes.extend(earlier.map(|_| format!("'{path}' is missing or empty, so {stays}")));
             }
@@ -116,7 +117,10 @@ impl Uploads {
 
     fn add(&mut self, upload: &LocalUpload, name: &str, files: Upload, changes: UploadChanges) -> Value {
         let (name, digest) = (format!("upload/{}", name_part(name)), files.digest().to_owned());
-        let field = json!({ "image": format!("{PREFIX}{name}@{digest}"), "file": files.is_file(), "changes": changes });
+        let mut field = json!({ "image": format!("{PREFIX}{name}@{digest}"), "changes": changes });
+        if files.is_file() {
+            field["file"] = true.into();
+        }
         self.needed.insert((upload.deployment.namespace.clone(), name, digest), (upload.written.clone(), files));
         field
     }
@@ -133,6 +137,15 @@ impl Uploads {
         }
         Ok(())
     }
+}
+
+/// A fresh checkout has only these files in a folder that Git ignores. Its upload would delete all earlier files.
+fn has_only_placeholders(folder: &Path) -> bool {
+    let is_placeholder = |path: PathBuf| {
+        [".gitignore", ".gitkeep", ".keep"].iter().any(|name| path.ends_with(name))
+            || (!path.is_symlink() && has_only_placeholders(&path))
+    };
+    folder.read_dir().is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(|entry| is_placeholder(entry.path()))))
 }
 
 fn subject(upload: &LocalUpload) -> String {
