@@ -13,6 +13,8 @@ use crate::output::{ProgressDisplay, TransferProgress, print_note};
 
 /// Lines of a builder that a terminal shows. A log gets all lines.
 const VISIBLE_LINES: usize = 6;
+/// A smaller transfer shows only its result.
+const MIN_BYTES: u64 = 4 << 20;
 
 struct Step {
     subject: String,
@@ -34,6 +36,7 @@ impl Step {
                 }
             }
             Progress::BuildOutput(line) => print_note(&format!("{subject} | {line}")),
+            Progress::Reading { bytes } | Progress::Sending { total: bytes, .. } if bytes < MIN_BYTES => return,
             // Both can alternate, and a log would get a line for each change.
             Progress::Reading { .. } if *is_sending => return,
             Progress::Reading { bytes } => transfer.show(display, &format!("{subject}: reading"), bytes, 0),

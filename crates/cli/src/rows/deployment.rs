@@ -109,7 +109,7 @@ impl Row for Deployment {
             Cell::time(self.updated_at),
             self.namespace.as_str().into(),
             self.name.as_str().into(),
-            Cell::keep_end(self.image.as_str()),
+            Cell::keep_end(short_image(&self.image)),
             self.runtime.as_str().into(),
             self.kind.as_str().into(),
             replicas(self).into(),
@@ -119,6 +119,13 @@ impl Row for Deployment {
             Cell::keep_start(reason_and_conditions(self)),
         ]
     }
+}
+
+/// Each built image has a digest, which would fill the table.
+pub(super) fn short_image(image: &str) -> &str {
+    const DIGEST_START: usize = "@sha256:".len() + 12;
+    let digest = image.find('@').filter(|_| image.starts_with(ring_types::image::PREFIX));
+    digest.and_then(|at| image.get(..at + DIGEST_START)).unwrap_or(image)
 }
 
 /// Ready and requested instances. A finished deployment shows its exit code instead, and a parallel job its completed indexes.
@@ -263,6 +270,15 @@ mod tests {
         let view = DeploymentView { details: DeploymentDetails::new(worker, None), canary: None };
         let render = |format| view.render(format, TerminalInfo::default()).unwrap();
         assert!(render(Format::Table).contains(" 500M") && render(Format::Json).contains("\"500000000\""));
+    }
+
+    #[test]
+    fn people_see_the_fields_that_only_the_manifest_has() {
+        let manifest =
+            serde_json::json!({ "replicas": "all", "restart": { "on": "never" }, "health_checks": [{ "type": "image" }] });
+        let view = DeploymentView { details: DeploymentDetails::new(worker(), manifest.as_object().cloned()), canary: None };
+        let text = view.render(Format::Table, TerminalInfo::default()).unwrap();
+        assert!(["manifest.replicas", "restart.on", "manifest.health_checks"].iter().all(|field| text.contains(field)), "{text}");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use ring_api::model::{Deployment, ExitStatus, Instance};
 use ring_types::{InstanceState, Kind, StopCause};
 use serde::Serialize;
 
-use super::deployment::{reason_and_conditions, replicas, status};
+use super::deployment::{reason_and_conditions, replicas, short_image, status};
 use crate::output::{Cell, Row};
 use crate::resolve::{Named, SHORT_ID, id_end};
 use crate::text::in_words;
@@ -44,7 +44,7 @@ impl Row for InstanceRow<'_> {
             instance.map(|instance| id_end(instance.id, SHORT_ID)).unwrap_or_default().into(),
             instance.and_then(|instance| instance.node.as_deref()).unwrap_or_default().into(),
             Cell::time(instance.and_then(|instance| instance.started_at)),
-            Cell::keep_end(deployment.image.as_str()),
+            Cell::keep_end(short_image(&deployment.image)),
             deployment.kind.as_str().into(),
             deployment.runtime.as_str().into(),
             deployment.restart_count.to_string().into(),

@@ -55,6 +55,18 @@ fn a_database_is_copied_once_and_only_without_its_server() {
 }
 
 #[test]
+fn a_missing_read_only_folder_is_empty_unless_it_is_deployed() {
+    let station = Workstation::with(&[]);
+    mount(&station, "'./conf:/conf:ro'");
+    let empty = upload(&station);
+    station.write("shop/conf/a", "1");
+    let filled = upload(&station);
+    assert!(empty["image"].is_string() && filled != empty, "{empty}");
+    std::fs::remove_dir_all(station.path("shop/conf")).unwrap();
+    assert_eq!(upload(&station), filled);
+}
+
+#[test]
 fn a_locked_database_is_not_copied() {
     let station = project(&[("shop/data/app.db", "SQLite format 3\0")]);
     let file = std::fs::File::open(station.path("shop/data/app.db")).unwrap();

@@ -1,6 +1,7 @@
 //! Decides which local folders a request needs, and stores them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use ring_api::client::Client;
@@ -8,6 +9,7 @@ use ring_image::{Error, Target, Upload};
 use ring_types::image::PREFIX;
 use ring_types::{Name, UploadChanges};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use super::databases::DatabaseFiles;
 use super::deployed::Deployed;
@@ -27,6 +29,8 @@ pub(super) struct Uploads {
     warnings: BTreeSet<String>,
     /// Compose mounts an empty folder for a missing path.
     accepts_missing: bool,
+    /// They have to exist until the push.
+    empty_folders: Vec<TempDir>,
 }
 
 impl Uploads {
@@ -53,14 +57,22 @@ impl Uploads {
     /// Returns the field `upload`. `None` keeps the deployed field, or its absence.
     async fn for_plain_mount(&mut self, upload: &LocalUpload, earlier: Option<&Value>) -> Result<Option<Value>, CliError> {
         let (name, path) = (format!("{}-{}", upload.deployment.name, upload.mount.destination), &upload.written);
-        let effect = match self.read(upload).await {
-            Ok(files) => return Ok(Some(self.add(upload, &name, files, upload.changes.unwrap_or_default()))),
-            Err(Error::NoSuchPath(_)) if earlier.is_some() => "the deployed files stay",
-            Err(Error::NoSuchPath(_)) if self.accepts_missing => "an empty volume takes its place",
-            Err(error) => return Err(read_error(upload, error)),
+        let files = match self.read(upload).await {
+            Err(Error::NoSuchPath(_)) if earlier.is_some() => {
+                self.warnings.insert(format!("'{path}' does not exist, so the deployed files stay"));
+                return Ok(None);
+            }
+            Err(Error::NoSuchPath(_)) if self.accepts_missing => {
+                self.warnings.insert(format!("'{path}' does not exist, so an empty folder takes its place"));
+                let folder = empty_folder().map_err(|source| CliError::Write { path: std::env::temp_dir(), source })?;
+                let files = Upload::scan(folder.path(), &[]).await;
+                self.empty_folders.push(folder);
+                files
+            }
+            other => other,
         };
-        self.warnings.insert(format!("'{path}' does not exist, so {effect}"));
-        Ok(None)
+        let files = files.map_err(|error| read_error(upload, error))?;
+        Ok(Some(self.add(upload, &name, files, upload.changes.unwrap_or_default())))
     }
 
     /// As [`Self::for_plain_mount`], for a named volume.
@@ -137,6 +149,13 @@ impl Uploads {
         }
         Ok(())
     }
+}
+
+/// Each user of the instance can read it, whatever the umask is.
+fn empty_folder() -> std::io::Result<TempDir> {
+    let folder = tempfile::tempdir()?;
+    std::fs::set_permissions(&folder, std::fs::Permissions::from_mode(0o755))?;
+    Ok(folder)
 }
 
 /// A fresh checkout has only these files in a folder that Git ignores. Its upload would delete all earlier files.
