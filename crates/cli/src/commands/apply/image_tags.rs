@@ -25,12 +25,8 @@ pub(super) fn note(manifest: &ParsedManifest, applied: &[Applied], rerun: bool) 
 }
 
 /// A name without tag and digest has the tag `latest`. A path is the disk of a micro-VM, and `sha256:` starts the id of an image.
-/// Each apply resolves the tag of a stored image.
 fn has_tag(image: &str) -> bool {
-    !(image.contains('@')
-        || image.starts_with('/')
-        || image.starts_with(ring_types::image::PREFIX)
-        || image.starts_with("sha256:"))
+    !(image.contains('@') || image.starts_with('/') || image.starts_with("sha256:"))
 }
 
 fn message(jobs: &[String], workers: &[String]) -> Option<String> {
