@@ -73,6 +73,15 @@ impl Text {
         text
     }
 
+    /// Fills an empty text. If a variable has no value, `default` becomes its default.
+    pub(crate) fn or_default(&self, default: &str) -> Self {
+        match self.unset().next() {
+            _ if !self.value.is_empty() => self.clone(),
+            Some(name) => Self::variable(&format!("{name}-{default}"), default),
+            None => default.into(),
+        }
+    }
+
     pub(crate) fn as_str(&self) -> &str {
         &self.value
     }

@@ -27,14 +27,16 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
     }
 }
 
-/// Engines accept empty parts, which result from `${UID}:${GID}` without values.
+/// `${UID}:${GID}` often has no values. The engine reads an empty user as root, and an empty group as that of the user.
 fn user(item: &Item) -> Item {
-    match item.as_str().split_once(':') {
-        Some(("", "")) => item.with("0"),
-        Some(("", group)) => item.with(format!("0:{group}")),
-        Some((user, "")) => item.with(user),
-        _ => item.clone(),
+    let (Some(text), Some((user, group))) = (item.text(), item.as_str().split_once(':')) else { return item.clone() };
+    if !user.is_empty() {
+        return if group.is_empty() { item.with(text.slice(0..user.len())) } else { item.clone() };
     }
+    let mut filled = text.slice(0..0).or_default("0");
+    filled.append(&":".into());
+    filled.append(&text.slice(1..text.as_str().len()).or_default("0"));
+    item.with(filled)
 }
 
 fn namespaces(cx: &Context<'_>, service: &Service<'_>, out: &mut Item) {

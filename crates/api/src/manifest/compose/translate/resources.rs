@@ -19,8 +19,9 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
         ),
     ];
     for (key, limit, request) in amounts {
-        // ring would reserve the limit, but the limits of a project often exceed its host.
-        let request = if request.is_empty() && !limit.is_empty() { Item::plain(0) } else { request };
+        // ring would reserve the limit, but the limits of a project often exceed its host. Autoscaling needs the amount.
+        let reserves_nothing = request.is_empty() && !limit.is_empty() && service["x-ring"]["autoscale"].is_null();
+        let request = if reserves_nothing { Item::plain(0) } else { request };
         out.set(&format!("resources.limits.{key}"), limit);
         out.set(&format!("resources.requests.{key}"), request);
     }
