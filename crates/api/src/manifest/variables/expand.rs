@@ -308,7 +308,8 @@ fn find_closing_brace(text: &str, opening: &str) -> Option<usize> {
     let bytes = text.as_bytes();
     for (i, byte) in bytes.iter().enumerate() {
         match byte {
-            b'{' if bytes[..=i].ends_with(opening.as_bytes()) => open += 1,
+            // Compose counts `{{` as one brace.
+            b'{' if bytes[..=i].ends_with(opening.as_bytes()) && !bytes[..i].ends_with(b"{") => open += 1,
             b'}' => {
                 open -= 1;
                 if open == 0 {

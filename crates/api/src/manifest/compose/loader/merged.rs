@@ -10,7 +10,7 @@ use super::references::Resolver;
 use super::{discover, document};
 use crate::MAX_BODY;
 use crate::manifest::compose::model::paths::clean;
-use crate::manifest::compose::model::{Item, Rank, Report, Text};
+use crate::manifest::compose::model::{Item, Rank, Report, Text, mentions};
 use crate::manifest::compose::project::{Options, Project, Source};
 use crate::manifest::defaults::Defaults;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
@@ -25,6 +25,8 @@ pub(crate) struct Merged {
     pub(crate) files: Vec<String>,
     pub(crate) inactive: Vec<String>,
     pub(crate) variables: Variables,
+    /// An env file refers to `PWD`, so other variables can contain the folder of the project.
+    pub(crate) derives_from_pwd: bool,
     /// The env files that a stored manifest needs for its variables.
     pub(crate) env_files: Vec<String>,
     /// The variables of a stored manifest. Unlike included files, all its parts have the same ones.
@@ -75,6 +77,7 @@ pub(crate) fn load(project: &Project<'_>, options: &Options, report: &Report) ->
         named_by_folder,
         files: files.into_iter().map(|file| file.path).collect(),
         variables: stored.clone().overridden_by(variables),
+        derives_from_pwd: all_env_files.iter().any(|file| mentions(&file.text, "PWD")),
         env_files: all_env_files.into_iter().map(|file| file.path).collect(),
         manifest_variables: stored,
     };

@@ -9,4 +9,4 @@ mod text;
 
 pub(super) use item::{Data, File, Item, Origin, Tag};
 pub(super) use report::{Rank, Report};
-pub(super) use text::Text;
+pub(super) use text::{Text, mentions};

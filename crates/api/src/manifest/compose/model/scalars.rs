@@ -6,8 +6,10 @@ use super::item::{Data, Item};
 /// `1.1`, and `022` becomes `18`.
 pub(crate) fn respell(written: &str) -> String {
     let shape: String = written.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).collect();
-    if shape == "0000-00-00" {
-        return format!("{written} 00:00:00 +0000 UTC");
+    match shape.as_str() {
+        "0000-00-00" => return format!("{written} 00:00:00 +0000 UTC"),
+        "0000-00-00T00:00:00Z" | "0000-00-00 00:00:00" => return format!("{} {} +0000 UTC", &written[..10], &written[11..19]),
+        _ => {}
     }
     if !shape.starts_with(['0', '+', '-', '.']) {
         return written.to_owned();

@@ -20,6 +20,12 @@ struct Reference {
     unset: Vec<String>,
 }
 
+/// True if a text refers to the variable.
+pub(crate) fn mentions(written: &str, variable: &str) -> bool {
+    let mut rests = written.split('$').skip(1).filter_map(|after| after.trim_start_matches('{').strip_prefix(variable));
+    rests.any(|rest| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_'))
+}
+
 impl From<&str> for Text {
     fn from(value: &str) -> Self {
         Self { value: value.to_owned(), references: Vec::new() }

@@ -81,6 +81,11 @@ impl<'a> Context<'a> {
         }
         let (item, external) = (&all[key], &all[key]["external"]);
         let name = external["name"].or(&item["name"]).or(reference).clone();
+        // Compose keeps them apart, because it adds the project to a name that the file does not set.
+        let rival = all.find(name.as_str()).filter(|other| other["name"].is_empty() && other["external"].is_empty());
+        if rival.is_some() && name.as_str() != key && section != "networks" {
+            self.report.reject(&name, format!("'{}' is also the key of another entry: rename that entry", name.as_str()));
+        }
         Definition { item, name, is_external: external.is_map() || !(external.is_empty() || external.is_false()) }
     }
 

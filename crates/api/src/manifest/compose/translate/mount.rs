@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::context::{Context, Definition};
 use crate::manifest::compose::model::paths::{clean, relative, resolve};
-use crate::manifest::compose::model::{Item, Rank};
+use crate::manifest::compose::model::{Item, Rank, mentions};
 
 #[derive(Clone)]
 pub(super) struct Mount {
@@ -64,6 +64,13 @@ pub(super) fn read(cx: &Context<'_>, written: &Item) -> Option<Mount> {
             return None;
         }
     };
+    if !written.is_map() && matches!(source.as_str().as_bytes(), [letter] if letter.is_ascii_alphabetic()) {
+        cx.report.warn(
+            Rank::Data,
+            written,
+            "Compose reads one letter as a Windows drive, and ring as a volume: use a longer name",
+        );
+    }
     check_options(cx, &item, &storage);
     Some(Mount { read_only: item["read_only"].is_true(), storage, target, item })
 }
@@ -113,8 +120,9 @@ fn path(cx: &Context<'_>, source: &Item) -> Storage {
     let absolute = resolve(source);
     let variable = source.text().and_then(|text| text.expression_at(0));
     let home = source.variable("HOME").map(|home| PathBuf::from(home.as_str()));
-    let from_home =
-        source.as_str().starts_with('~') || variable.is_some_and(|text| text.contains("{HOME}") || text.contains("$HOME"));
+    let from_home = source.as_str().starts_with('~') || variable.is_some_and(|text| mentions(text, "HOME"));
+    // Any other absolute path belongs to the node, so that its meaning does not depend on the location of the project.
+    let from_pwd = variable.is_some_and(|text| mentions(text, "PWD") || cx.merged.derives_from_pwd);
     let portable = match home.filter(|home| from_home && absolute.starts_with(home)) {
         Some(home) => format!("~/{}", relative(&home, &absolute).display()),
         None if source.as_str().starts_with('~') => {
@@ -122,9 +130,7 @@ fn path(cx: &Context<'_>, source: &Item) -> Storage {
             return Storage::Host(source.clone());
         }
         // `${PWD}/data` means the same as `./data`.
-        None if !source.as_str().starts_with('/') || (variable.is_some() && is_in_project(cx, source)) => {
-            cx.project.spell(&absolute)
-        }
+        None if !source.as_str().starts_with('/') || (from_pwd && is_in_project(cx, source)) => cx.project.spell(&absolute),
         None => return Storage::Host(source.clone()),
     };
     let written = source.with(portable.as_str());

@@ -8,7 +8,7 @@ use crate::manifest::compose::model::{Item, Rank};
 /// The limit of DNS for one part of a name.
 const MAX_LABEL: usize = 63;
 const OUTSIDE: &str = "containers outside of the project, such as a proxy, cannot connect through {}: add routes or \
-                       network.allow_from to x-ring, or apply both projects with the same -n";
+                       network.allow_from to x-ring";
 
 pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item) {
     let mode = &service["network_mode"];
@@ -16,8 +16,8 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
         _ if service.uses_host_network() => return out.set("network.mode", mode.with("host")),
         "" | "bridge" | "default" | "none" => {}
         other if other.contains(':') => {
-            let reason = "two instances cannot share a network interface: remove the key and connect by the service name, or \
-                          run both programs in one service";
+            let reason = "two instances cannot share a network interface: run both programs in one service, or \
+                          connect by the service name if the other one is no VPN";
             cx.report.reject(mode, reason);
         }
         other => cx.report.warn_about(Rank::Behaviour, mode, other, OUTSIDE),
@@ -36,8 +36,10 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
 fn aliases(cx: &Context<'_>, service: &Service<'_>) -> Item {
     let generated = Item::from(format!("{}-{}-1", cx.merged.name, service.name));
     let mut all = vec![service["container_name"].or(&generated).clone(), service["hostname"].clone()];
+    let is_label =
+        |part: &str| (1..=MAX_LABEL).contains(&part.len()) && part.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
     // Such names do not resolve to the service in Compose either.
-    all.retain(|name| name.as_str() != "localhost" && name.as_str().split('.').all(|part| (1..=MAX_LABEL).contains(&part.len())));
+    all.retain(|name| name.as_str() != "localhost" && name.as_str().split('.').all(is_label));
     all.extend(service["networks"].children().flat_map(|network| network["aliases"].children()).cloned());
     for link in cx.services.iter().flat_map(|other| other["links"].children()) {
         let Some((_, alias)) = link.as_str().split_once(':').filter(|(name, _)| *name == service.name) else { continue };
@@ -66,7 +68,9 @@ fn networks<'a>(service: &'a Service<'_>) -> BTreeSet<&'a str> {
 
 fn check_network(cx: &Context<'_>, reference: &Item) {
     let network = cx.definition("networks", reference);
-    if network.is_external {
+    if network.is_external && network.name.as_str() == "host" {
+        cx.report.reject(reference, "this is the network of the host: write network_mode: host instead of networks");
+    } else if network.is_external {
         cx.report.warn_about(Rank::Behaviour, network.item, network.name.as_str(), OUTSIDE);
     }
     let (driver, ipv6, ranges) = (&network.item["driver"], &network.item["enable_ipv6"], &network.item["ipam"]["config"]);
@@ -90,9 +94,10 @@ fn check_address(cx: &Context<'_>, owner: &Service<'_>, address: &Item) {
     };
     let fields = cx.services.iter().flat_map(|service| service.item.entries()).filter(|(key, _)| *key != "networks");
     for user in fields.flat_map(|(_, item)| item.scalars()).filter(|item| contains(item.as_str())) {
-        let reason =
-            format!("ring assigns no fixed address: replace {} with the name {}, or remove it", address.as_str(), owner.name);
-        cx.report.reject(user, reason);
+        let reason = format!("ring assigns no fixed address: replace {} with the name {}", address.as_str(), owner.name);
+        let needs_address = user.keys().iter().any(|key| key == "dns" || key == "extra_hosts");
+        let other = "ring assigns no fixed address to a service: remove this entry, and write network aliases for further names";
+        cx.report.reject(user, if needs_address { other } else { &reason });
     }
     cx.report.warn(Rank::Behaviour, address, "ring assigns no fixed address: let clients use the name of the service");
 }

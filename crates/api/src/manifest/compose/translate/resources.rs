@@ -35,7 +35,10 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
 fn positive(item: &Item) -> Item {
     match item.as_str().parse::<f64>() {
         Ok(number) if number <= 0.0 => Item::default(),
-        Ok(number) if item.as_str().starts_with('.') => item.with(number.to_string()),
+        // A manifest needs a digit before the point, and counts thousandths of a processor.
+        Ok(number) if item.as_str().split_once('.').is_some_and(|(whole, part)| whole.is_empty() || part.len() > 3) => {
+            item.with(format!("{number:.3}"))
+        }
         _ => item.clone(),
     }
 }
