@@ -1,6 +1,7 @@
 //! Tests of manifests and the public types.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod compose;
 mod content;
 mod job_and_container_fields;
 mod manifest;

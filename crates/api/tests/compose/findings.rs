@@ -1,0 +1,102 @@
+//! Errors and warnings.
+
+use proptest::prelude::*;
+
+use super::support::{apply, file, in_memory, options, service};
+
+#[test]
+fn a_key_that_cannot_work_gives_one_error_with_the_edit() {
+    for (keys, edit) in [
+        ("port: [80]", "write ports"),
+        ("healthcheck: {retry: 1}", "unknown key 'retry'"),
+        ("healthcheck: {test: [curl, x]}", "start it with CMD"),
+        ("healthcheck: {interval: 5}", "such as 30s"),
+        ("environment: [{A: b}]", "list of NAME=value"),
+        ("environment: {A: '${A:?see the manual}'}", "see the manual"),
+        ("command: 'echo \"a'", "open quote"),
+        ("network_mode: 'service:b'", "connect by the service name"),
+        ("networks: [none]", "top-level networks"),
+        ("networks: {default: {ipv4_address: 10.1.0.5}}, command: ping 10.1.0.5", "replace 10.1.0.5 with the name a"),
+        ("post_start: [{command: x}]", "into the entrypoint"),
+        ("runtime: runsc", "default on the nodes"),
+        ("ports: ['1-3:1-2']", "same size"),
+        ("volumes: ['data:/d']", "top-level volumes"),
+        ("volumes: ['$DATA:/d']", "set its variable"),
+        ("volumes: ['C:\\data:/d']", "paths of Linux"),
+        ("volumes: [{type: volume, target: /d, volume: {subpath: x}}]", "one volume for each folder"),
+        ("volumes: ['./c:/c'], deploy: {mode: global}", "add :ro"),
+        ("volumes_from: [b]", "named volume in both"),
+        ("depends_on: [c]", "'c' does not exist"),
+        ("extends: a", "remove one extends"),
+        ("secrets: [s]", "top-level secrets"),
+        ("security_opt: ['seccomp:./profile.json']", "needs a file"),
+        ("x-ring: {rutes: []}", "routes"),
+        ("x-ring: {mounts: {/d: {}}}", "mounts nothing at /d"),
+        ("deploy: {x-ring: {}}", "write it in a service"),
+    ] {
+        let loaded = service(keys).loaded;
+        let [error] = &loaded.errors[..] else { panic!("{keys}: {:?}", loaded.errors) };
+        assert!(error.reason.contains(edit) && error.line == 2 && error.path.starts_with("services.a."), "{keys}: {error}");
+        assert_eq!(loaded.services, ["a", "b"]);
+    }
+}
+
+#[test]
+fn a_declared_volume_cannot_take_the_data_of_a_path() {
+    let text = "{services: {a: {image: x, volumes: ['./db:/a', 'local-db:/b']}}, volumes: {local-db: {}}}";
+    assert!(file(text).loaded.errors[0].reason.contains("rename this volume"));
+}
+
+#[test]
+fn two_volumes_do_not_become_one() {
+    let text = "{services: {a: {image: x, volumes: ['one:/a', 'two:/b']}}, volumes: {one: {name: two}, two: }}";
+    assert!(file(text).loaded.errors[0].reason.contains("rename that entry"));
+}
+
+#[test]
+fn a_volume_that_compose_reads_as_a_drive_is_reported() {
+    assert!(file("{services: {a: {image: x, volumes: ['d:/d']}}, volumes: {d: }}").warnings()[0].contains("Windows drive"));
+}
+
+#[test]
+fn warnings_are_merged_and_start_with_data() {
+    let applied = file(
+        "services:
+          a: {image: x, cpu_shares: 2, expose: [80], logging: {driver: json-file}, command: $A, x-note: 1}
+          b: {image: x, cpu_shares: 4, volumes: ['./data:/d'], command: $B}",
+    );
+    let paths: Vec<_> = applied.loaded.warnings.iter().map(|warning| &*warning.path).collect();
+    assert_eq!(paths, ["services.b.volumes", "services.{a,b}.command", "services.{a,b}.cpu_shares"]);
+    assert!(applied.warnings()[1].contains("set A, B in .env"));
+}
+
+#[test]
+fn only_a_lost_separation_is_reported() {
+    for (a, b, lost) in
+        [("front", "front, back", None), ("front", "default", Some("a can reach b")), ("back", "back", Some("internet"))]
+    {
+        let services = format!("services: {{a: {{image: x, networks: [{a}]}}, b: {{image: x, networks: [{b}]}}}}");
+        let warnings = file(&format!("{services}\nnetworks: {{front: , back: {{internal: true}}}}")).warnings();
+        assert_eq!(warnings.len(), lost.iter().len(), "{warnings:?}");
+        assert!(lost.is_none_or(|lost| warnings[0].contains(lost)), "{warnings:?}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn each_finding_about_a_strange_value_has_a_place(
+        key in "command|volumes|ports|environment|env_file|links|volumes_from|user|restart|tmpfs|build|secrets|extends|mem_limit",
+        value in r#"(\$A|\$\{B:-|\$E|[aä1:/.~=$"'\\ }-]){0,8}"#,
+        is_list: bool,
+        keep_variables: bool,
+    ) {
+        let value = if is_list { serde_json::json!([value]) } else { value.into() };
+        let mut options = options();
+        options.keep_variables = keep_variables;
+        let all = [("compose.yaml", &*format!("services: {{a: {{image: x, {key}: {value}}}}}")), (".env", "A=ö:b =c\nE=")];
+        let loaded = in_memory(&all, |project| apply(&project, &options)).unwrap().loaded;
+        for finding in loaded.errors.iter().chain(&loaded.warnings) {
+            prop_assert_eq!((&*finding.file, finding.line), ("compose.yaml", 1), "{}", finding);
+        }
+    }
+}

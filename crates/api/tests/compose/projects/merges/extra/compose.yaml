@@ -1,0 +1,2 @@
+services:
+  db: {image: "db:$VERSION", volumes: ["./data:/data"], env_file: .env}
