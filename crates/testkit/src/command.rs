@@ -1,7 +1,9 @@
 //! Runs commands with a deadline and returns their output and exit code.
 
+use std::env;
 use std::fs::File;
 use std::io::{Read, Seek};
+use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -112,6 +114,17 @@ pub fn command<I: IntoIterator<Item: AsRef<std::ffi::OsStr>>>(program: &str, arg
     let mut command = Command::new(program);
     command.args(arguments);
     command
+}
+
+/// Finds a program in the `folder` where `scripts/setup` installs it, or in `PATH`. The help of its `subcommand` must name
+/// `option`, which excludes old versions.
+pub fn find_tool(folder: &str, name: &str, subcommand: &[&str], option: &str) -> Option<PathBuf> {
+    let cache = env::var_os("XDG_CACHE_HOME").map_or_else(|| env::home_dir().unwrap_or_default().join(".cache"), PathBuf::from);
+    [cache.join(format!("ring-tests/{folder}/bin/{name}")), name.into()].into_iter().find(|program| {
+        let mut help = Command::new(program);
+        help.args(subcommand).arg("--help");
+        run(help).is_ok_and(|help| help.stdout.contains(option))
+    })
 }
 
 #[cfg(test)]

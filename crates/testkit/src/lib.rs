@@ -9,6 +9,7 @@
 //! * [`ingress`], [`authority`]: ingress nodes in such a cluster, and certificates for them.
 //! * [`traffic`]: requests from many client addresses, with the version that has answered each one.
 //! * [`postgres`]: a database image, and a client that records each acknowledged transaction.
+//! * [`workstation`], [`public_images`]: the host of a developer, and a registry with common server images.
 //! * [`volumes`], [`s3`]: transfers and backups of volumes, and a bucket for them.
 //! * [`sim`]: a simulation of a complete cluster in one thread, from a seed.
 //! * [`cluster`]: control nodes and agents as `ring` processes, on loopback or in a lab.
@@ -34,6 +35,7 @@ pub mod place;
 pub mod ports;
 pub mod postgres;
 pub mod process;
+pub mod public_images;
 pub mod report;
 pub mod s3;
 pub mod sim;
@@ -42,6 +44,7 @@ pub mod traffic;
 pub mod volumes;
 pub mod wait;
 pub mod work;
+pub mod workstation;
 
 pub use cli::{RingCli, previous_release};
 pub use cluster::Cluster;

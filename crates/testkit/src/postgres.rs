@@ -39,6 +39,11 @@ pub fn is_installed(test: &str) -> bool {
 
 /// Creates [`IMAGE`] in all Docker daemons of a lab.
 pub fn load_image(lab: &Lab) -> Result<()> {
+    import_image(lab.hosts().iter().filter_map(|host| lab.docker_of(host.name())))
+}
+
+/// Creates [`IMAGE`] in these Docker daemons.
+pub fn import_image<'a>(daemons: impl IntoIterator<Item = &'a Docker>) -> Result<()> {
     let programs = programs().context("PostgreSQL is not installed")?;
     let mut script = command("bash", ["-euc", include_str!("postgres/image.sh"), "image"]);
     script.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/test-image")).arg(&programs);
@@ -55,8 +60,7 @@ pub fn load_image(lab: &Lab) -> Result<()> {
         docker.ok(["import"].into_iter().chain(changes).chain([tarball.as_str(), IMAGE])).map(drop)
     };
     thread::scope(|scope| {
-        let daemons = lab.hosts().iter().filter_map(|host| lab.docker_of(host.name()));
-        let imports: Vec<_> = daemons.map(|docker| scope.spawn(move || import(docker))).collect();
+        let imports: Vec<_> = daemons.into_iter().map(|docker| scope.spawn(move || import(docker))).collect();
         imports.into_iter().try_for_each(|one| one.join().map_err(|_| anyhow!("the import of the image panicked"))?)
     })
 }

@@ -5,11 +5,11 @@ use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::{env, fs, thread};
+use std::{fs, thread};
 
 use anyhow::{Context, Result};
 
-use crate::command::run;
+use crate::command::find_tool;
 use crate::work::IN_TIME;
 use crate::{Process, RingCli, ports, report, wait};
 
@@ -49,7 +49,7 @@ struct Hold {
 impl S3Server {
     /// Starts a server at an address of this machine. Without a suitable rclone, reports the test as skipped.
     pub fn start_or_skip(test: &str, ip: Ipv4Addr) -> Result<Option<Self>> {
-        let Some(program) = rclone() else {
+        let Some(program) = find_tool("rclone", "rclone", &["serve", "s3"], "--auth-key") else {
             // Debian 12 has no package for this server, so `RING_REQUIRE_LAB` does not demand it.
             report::line(&format!("SKIPPED: {test}: `rclone serve s3` is missing (scripts/setup --tests installs it)"));
             return Ok(None);
@@ -164,13 +164,4 @@ impl Relay {
             matches
         }));
     }
-}
-
-fn rclone() -> Option<PathBuf> {
-    let cache = env::var_os("XDG_CACHE_HOME").map_or_else(|| env::home_dir().unwrap_or_default().join(".cache"), PathBuf::from);
-    [cache.join("ring-tests/rclone/bin/rclone"), "rclone".into()].into_iter().find(|program| {
-        let mut help = Command::new(program);
-        help.args(["serve", "s3", "--help"]);
-        run(help).is_ok_and(|help| help.stdout.contains("--auth-key"))
-    })
 }

@@ -1,0 +1,63 @@
+//! The host of a developer in a lab. It has its own Docker daemon and is not a node.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+
+use crate::command::{Outcome, find_tool, run_within};
+use crate::{Cluster, Host, Lab, RingCli, cli, report};
+
+/// The name of the host. Add it to the Docker hosts of the lab.
+pub const HOST: &str = "laptop";
+/// One command can build, upload and start a whole project on a busy machine.
+const DEADLINE: Duration = Duration::from_mins(5);
+
+/// A shell of the administrator on [`HOST`].
+#[derive(Debug)]
+pub struct Workstation {
+    /// The command line, with the Docker daemon of the workstation.
+    pub ring: RingCli,
+    host: Host,
+}
+
+impl Workstation {
+    /// Uses the login of the administrator of `cluster`.
+    pub fn new(lab: &Lab, cluster: &Cluster) -> Result<Self> {
+        let (host, binary) = (lab.host(HOST).clone(), cli::binary()?);
+        let path = format!("{}:{}", binary.parent().context("ring is in no folder")?.display(), std::env::var("PATH")?);
+        let ring = (cluster.cli().clone().at(host.place()).deadline(DEADLINE))
+            .env("PATH", path)
+            .env("XDG_CACHE_HOME", host.dir().join("cache").display().to_string())
+            .env("DOCKER_HOST", lab.docker(HOST).url())
+            .env("DOCKER_CONTEXT", "")
+            .env("DOCKER_CONFIG", host.dir().join("docker/client").display().to_string());
+        Ok(Self { ring, host })
+    }
+
+    /// Creates a folder in the directory of the host.
+    pub fn folder(&self, name: &str) -> Result<PathBuf> {
+        let folder = self.host.dir().join(name);
+        std::fs::create_dir_all(&folder)?;
+        Ok(folder)
+    }
+
+    /// Runs a script that ends at its first error, and writes it with its output to the output of the test.
+    pub fn shell(&self, folder: &Path, script: &str) -> Result<Outcome> {
+        let bash = self.ring.clone().binary(Path::new("bash")).in_dir(folder);
+        let outcome = run_within(bash.command(["-eo", "pipefail", "-c", script]), DEADLINE)?;
+        let name = folder.strip_prefix(self.host.dir()).unwrap_or(folder).display();
+        report::line(&format!("{name}$ {script}\n{}{}", outcome.stderr, outcome.stdout));
+        Ok(outcome)
+    }
+}
+
+/// Returns the program of Docker Compose. Without it, reports the comparison as skipped.
+pub fn compose_or_skip(test: &str) -> Option<PathBuf> {
+    let program = find_tool("compose", "docker-compose", &["ls"], "--filter");
+    if program.is_none() {
+        // Debian 12 has only version 1, so `RING_REQUIRE_LAB` does not demand the program.
+        report::line(&format!("SKIPPED: {test}: the part with `docker-compose` (scripts/setup --tests installs it)"));
+    }
+    program
+}
