@@ -218,10 +218,21 @@ fn check_version_5_is_rejected(cluster: &Cluster, worker: &str) {
     let mut early = job("early", Runtime::Docker, "true");
     early["schedule"] = "0 3 * * *".into();
     early["volumes"] = json!([{ "type": "bind", "source": "/srv/files", "destination": "/files", "shared": true }]);
-    let requests = [("/deployments".to_owned(), manifest([early])), (format!("/deployments/{worker}/stop"), json!({}))];
+    let mut requests = vec![("/deployments".to_owned(), manifest([early])), (format!("/deployments/{worker}/stop"), json!({}))];
+    let fields = json!({
+        "entrypoint": [], "init": true, "user": "nobody", "replicas": "all", "restart": { "on": "never" },
+        "placement": { "group": "pair" }, "network": { "aliases": ["other"] }, "health_checks": [{ "type": "image" }],
+        "anonymous_volumes": "keep",
+    });
+    for (field, value) in fields.as_object().unwrap() {
+        let mut early = self::worker("early", Runtime::Docker, "true");
+        early[field] = value.clone();
+        requests.push(("/deployments".to_owned(), manifest([early])));
+    }
+    requests.push(("/namespaces/test/images".to_owned(), json!({ "name": "app", "digest": format!("sha256:{:064}", 0) })));
     for (path, body) in requests {
         let reply = cluster.post(0, &path, &body, &new_key()).unwrap();
-        assert!(reply.status == 409 && reply.body.contains("level 5"), "{path}: {} {}", reply.status, reply.body);
+        assert!(reply.status == 409 && reply.body.contains("level 5"), "{path} {body}: {} {}", reply.status, reply.body);
     }
 }
 

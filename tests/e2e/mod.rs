@@ -3,8 +3,10 @@
 //! The lab needs root and Docker. Without them, each test prints `SKIPPED: …`. With `RING_REQUIRE_LAB=1`, it fails instead.
 
 mod broken_engine;
+mod compose;
 mod databases;
 mod devices;
+mod every_node;
 mod exec;
 mod faults_agent;
 mod faults_docker;
@@ -19,8 +21,11 @@ mod lab;
 mod lab_cluster;
 mod micro_vms;
 mod network;
+mod port_forward;
 mod registry;
 mod replaced_hosts;
+mod run;
+mod stored_images;
 mod uninterrupted_update;
 mod volumes;
 mod workload_data;

@@ -5,7 +5,7 @@ mod browser;
 mod canaries;
 mod certificates;
 mod load;
-mod pebble;
+pub(crate) mod pebble;
 mod routing;
 
 use std::fs;

@@ -13,11 +13,11 @@ use ring_testkit::{Lab, Process, cli};
 use serde_json::json;
 
 /// The host of both servers.
-pub(super) const HOST: &str = "ca";
+pub(crate) const HOST: &str = "ca";
 const NAME: &str = "acme.example.test";
 
 /// Starts nodes in their own mount namespaces, where `/etc/resolv.conf` names the DNS server of the test.
-pub(super) fn with_test_resolver(lab: &Lab, options: Options) -> Result<Options> {
+pub(crate) fn with_test_resolver(lab: &Lab, options: Options) -> Result<Options> {
     let (resolver, wrapper) = (lab.dir().join("test-resolv.conf"), lab.dir().join("ring-with-resolver"));
     fs::write(&resolver, format!("nameserver {}\n", lab.host(HOST).ip()))?;
     let unshare = r#"unshare --mount --propagation slave sh -ec 'mount --bind "$0" /etc/resolv.conf; exec "$@"'"#;
@@ -27,7 +27,7 @@ pub(super) fn with_test_resolver(lab: &Lab, options: Options) -> Result<Options>
 }
 
 /// Starts the DNS server. Names without a record point to [`HOST`], where an unrelated web server answers.
-pub(super) fn start_dns(lab: &Lab) -> Process {
+pub(crate) fn start_dns(lab: &Lab) -> Process {
     let host = lab.host(HOST);
     let mut server =
         host.command("pebble-challtestsrv", ["-dns01=:53", "-http01=:80", "-https01=", "-tlsalpn01=", "-defaultIPv6="]);
@@ -38,22 +38,22 @@ pub(super) fn start_dns(lab: &Lab) -> Process {
 }
 
 /// Replaces the addresses of a name with those of hosts.
-pub(super) fn point(lab: &Lab, name: &str, hosts: &[&str]) {
+pub(crate) fn point(lab: &Lab, name: &str, hosts: &[&str]) {
     let addresses: Vec<String> = hosts.iter().map(|host| lab.host(host).ip().to_string()).collect();
     for path in ["/clear-a", "/add-a"] {
         wait_status(&lab.http(HOST, "POST", 8055, path).json(&json!({ "host": name, "addresses": addresses })), 200).unwrap();
     }
 }
 
-pub(super) struct Pebble {
-    pub(super) process: Process,
+pub(crate) struct Pebble {
+    pub(crate) process: Process,
     /// The root of the issued certificates.
-    pub(super) root: PathBuf,
+    pub(crate) root: PathBuf,
 }
 
 impl Pebble {
     /// Starts a server on `port` and the next port, and makes it the ACME service of the cluster.
-    pub(super) fn start(net: &NetworkLab, authority: &Authority, port: u16, lifetime_seconds: u32) -> Self {
+    pub(crate) fn start(net: &NetworkLab, authority: &Authority, port: u16, lifetime_seconds: u32) -> Self {
         let host = net.lab.host(HOST);
         let (config, root) = (host.dir().join(format!("{port}.json")), host.dir().join(format!("{port}.pem")));
         let (pem, management) = (authority.issue(NAME).unwrap(), port + 1);
@@ -73,7 +73,7 @@ impl Pebble {
         Self { process, root }
     }
 
-    pub(super) fn orders(&self) -> usize {
+    pub(crate) fn orders(&self) -> usize {
         self.process.log().unwrap().matches("Added order ").count()
     }
 }

@@ -1,0 +1,158 @@
+//! Runs each project with Docker Compose and with ring, and expects the same answers.
+
+use std::collections::BTreeSet;
+use std::{fs, thread};
+
+use ring_testkit::network::NetworkLab;
+use ring_testkit::work::IN_TIME;
+use ring_testkit::workstation::{self, Workstation};
+use ring_testkit::{Lab, public_images, wait};
+
+use super::HOSTS;
+use super::checkout::{Checkout, Tool};
+use super::projects::{BLOG, FLEET, ORDERS, Project, QUEUE, Request, SHOP, WIKI};
+
+/// A step that only ring takes, while the second version runs.
+type Step = fn(&Checkout<'_>);
+
+const PROJECTS: [(Project, &[Step]); 5] = [
+    (SHOP, &[a_failed_build_applies_nothing]),
+    (BLOG, &[data_survives_a_deletion]),
+    (WIKI, &[a_converted_manifest_contains_no_secret]),
+    (QUEUE, &[]),
+    (FLEET, &[all_replicas_run_the_local_image]),
+];
+
+/// The projects run at the same time, so that equal names of services and volumes meet in one cluster.
+#[test]
+fn five_projects_answer_as_with_docker_compose() {
+    if !public_images::are_installed("compose") {
+        return;
+    }
+    let hosts = Lab::builder("compose").docker_hosts(HOSTS).docker_hosts([workstation::HOST]);
+    let Some(mut net) = NetworkLab::start(hosts).unwrap() else { return };
+    net.join(&HOSTS).unwrap();
+    let laptop = Workstation::new(&net.lab, &net.cluster).unwrap();
+    let _registry = public_images::serve(&net.lab, &laptop).unwrap();
+    let compose = workstation::compose_or_skip("compose");
+    let compare = |project: &Project, steps: &[Step]| {
+        let original = compose.as_deref().map(|program| Checkout::new(&net.lab, &laptop, project, Tool::Compose(program)));
+        if let Some(original) = &original {
+            start_restart_and_update(original);
+            original.down();
+        }
+        let checkout = Checkout::new(&net.lab, &laptop, project, Tool::Ring);
+        start_restart_and_update(&checkout);
+        an_unchanged_apply_restarts_nothing(&checkout);
+        for step in steps {
+            step(&checkout);
+        }
+        if let Some(original) = original.filter(|_| project.name == SHOP.name) {
+            delete(&checkout);
+            the_database_of_compose_moves_to_the_cluster(&original);
+        }
+    };
+    thread::scope(|scope| {
+        for (project, steps) in &PROJECTS {
+            thread::Builder::new().name(project.name.to_owned()).spawn_scoped(scope, || compare(project, steps)).unwrap();
+        }
+    });
+}
+
+fn start_restart_and_update(checkout: &Checkout<'_>) {
+    checkout.up();
+    for (request, answer) in checkout.project.writes {
+        checkout.expect(*request, answer);
+    }
+    expect_version(checkout, 0);
+    for service in checkout.project.services {
+        checkout.restart(service);
+        expect_version(checkout, 0);
+    }
+    for (request, answer) in checkout.project.after_restarts {
+        checkout.expect(*request, answer);
+    }
+    checkout.change_code();
+    checkout.up();
+    expect_version(checkout, 1);
+}
+
+fn expect_version(checkout: &Checkout<'_>, version: usize) {
+    for (request, answers) in checkout.project.reads {
+        checkout.expect(*request, answers[version]);
+    }
+}
+
+/// Returns the host and the name of each running container of the project.
+fn containers(checkout: &Checkout<'_>) -> BTreeSet<(&'static str, String)> {
+    let filter = format!("name=^{}_", checkout.namespace());
+    let mut all = BTreeSet::new();
+    for host in HOSTS {
+        let names = checkout.lab.docker(host).ok(["ps", "--filter", &filter, "--format", "{{.Names}}"]).unwrap();
+        all.extend(names.lines().map(|name| (host, name.to_owned())));
+    }
+    all
+}
+
+/// Checks that `action` creates no release and replaces no container.
+fn assert_no_change(checkout: &Checkout<'_>, action: impl FnOnce()) {
+    let name = checkout.namespace();
+    let releases = || checkout.laptop.ring.json(["release", "list", name, "-n", name, "-o", "json"]).unwrap();
+    let before = (containers(checkout), releases());
+    assert!(before.0.len() >= checkout.project.services.len(), "{before:?}");
+    action();
+    assert_eq!((containers(checkout), releases()), before);
+    expect_version(checkout, 1);
+}
+
+fn delete(checkout: &Checkout<'_>) {
+    checkout.down();
+    wait::until(IN_TIME, "the end of all containers", || containers(checkout).is_empty()).unwrap();
+}
+
+fn an_unchanged_apply_restarts_nothing(checkout: &Checkout<'_>) {
+    assert_no_change(checkout, || {
+        // A fresh clone has other modification times.
+        checkout.shell("find . -exec touch -d 2020-02-02 {} +").ok().unwrap();
+        checkout.ring("diff --exit-code").ok().unwrap();
+        checkout.up();
+    });
+}
+
+fn a_failed_build_applies_nothing(checkout: &Checkout<'_>) {
+    assert_no_change(checkout, || {
+        checkout.shell("echo 'RUN echo $((6 * 7)) mistakes; false' >>app/Dockerfile; echo PASSWORD=other >>.env").ok().unwrap();
+        let failed = checkout.ring("apply --wait");
+        assert!(failed.error().unwrap().contains("build") && failed.stderr.contains("42 mistakes"), "{failed:?}");
+    });
+    // A changed secret would show only in a new instance.
+    checkout.restart("db");
+    expect_version(checkout, 1);
+}
+
+fn data_survives_a_deletion(checkout: &Checkout<'_>) {
+    delete(checkout);
+    checkout.up();
+    checkout.expect(Request::Get("web", 8082, "/comment.html"), "nice");
+    checkout.expect(Request::Exec("db", "redis-cli get owner"), "blog");
+}
+
+fn a_converted_manifest_contains_no_secret(checkout: &Checkout<'_>) {
+    let manifest = checkout.ring("convert").ok().unwrap();
+    fs::write(checkout.folder.join("ring.yaml"), manifest).unwrap();
+    assert_no_change(checkout, || drop(checkout.shell("ring apply ring.yaml --wait").ok().unwrap()));
+}
+
+fn all_replicas_run_the_local_image(checkout: &Checkout<'_>) {
+    let built = checkout.shell("docker image inspect --format '{{.Id}}' fleet-web:dev").ok().unwrap();
+    let replicas = containers(checkout).into_iter().filter(|(_, name)| name.starts_with("fleet_web_"));
+    let images = replicas.map(|(host, name)| checkout.lab.docker(host).ok(["inspect", "--format", "{{.Image}}", &name]).unwrap());
+    assert_eq!(images.collect::<Vec<_>>(), [built.as_str(); 3]);
+}
+
+fn the_database_of_compose_moves_to_the_cluster(original: &Checkout<'_>) {
+    let moved = Checkout { tool: Tool::Ring, folder: original.folder.with_file_name("moved"), ..*original };
+    fs::rename(&original.folder, &moved.folder).unwrap();
+    moved.up();
+    moved.expect(ORDERS, "tea|1");
+}

@@ -1,0 +1,2 @@
+#!/bin/sh
+exec httpd -f -p 8000 -h /site

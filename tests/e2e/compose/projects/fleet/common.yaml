@@ -1,0 +1,5 @@
+services:
+  server:
+    init: true
+    command: httpd -f -p 8000 -h /www
+    environment: {STAGE: development, REGION: north}

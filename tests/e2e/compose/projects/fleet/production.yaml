@@ -1,0 +1,4 @@
+services:
+  web:
+    environment: {STAGE: production}
+    deploy: {replicas: 3}

@@ -1,0 +1,2 @@
+create table orders (item text);
+create table migrations as select 1 as number;

@@ -1,0 +1,5 @@
+services:
+  proxy:
+    ports: ["8081:80"]
+  app:
+    environment: [CURRENCY=EUR]
