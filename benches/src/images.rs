@@ -8,7 +8,7 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use ring_testkit::command::run_within;
@@ -26,9 +26,10 @@ const NODES: [&str; 3] = ["a1", "a2", "a3"];
 const CHANGED_MEGABYTES: u64 = 5;
 const SCRIPT: &str = "trap 'exit 0' TERM; sleep 100000 & wait";
 const DEADLINE: Duration = Duration::from_mins(10);
-const ROWS: [&str; 6] = [
+const ROWS: [&str; 7] = [
     "ring image push",
-    "ring image push, and apply --wait",
+    "ring image push and apply, until three new containers run",
+    "the same, until --wait ends",
     "docker save",
     "docker push",
     "docker push, and three parallel pulls",
@@ -42,8 +43,8 @@ struct Cost {
     bytes: u64,
 }
 
-/// Three rows for each round. The first round sends the whole image.
-type Rounds = Vec<[Cost; 3]>;
+/// The rows of each round. The first round sends the whole image.
+type Rounds = Vec<Vec<Cost>>;
 
 /// Returns `None` if the lab cannot run.
 pub fn measure(megabytes: u64, rounds: usize) -> Result<Option<Table>> {
@@ -51,7 +52,7 @@ pub fn measure(megabytes: u64, rounds: usize) -> Result<Option<Table>> {
         return Ok(None);
     }
     let mut table = Table::new(&[&format!("image of {megabytes} MB"), "whole image", "5 MB changed", "sent for the change"]);
-    for (names, method) in ROWS.chunks(3).zip([Hosts::with_ring, Hosts::with_registry]) {
+    for (names, method) in [&ROWS[..4], &ROWS[4..]].into_iter().zip([Hosts::with_ring, Hosts::with_registry]) {
         let Some(hosts) = Hosts::start(megabytes)? else { return Ok(None) };
         let costs = method(&hosts, rounds)?;
         out::progress(&format!("{}: {costs:.2?}", names[0]));
@@ -100,25 +101,24 @@ impl Hosts {
         let cluster = Cluster::in_lab(&self.lab, &["c1"], &NODES)?;
         let ring = cluster.cli().clone().at(self.lab.host(WORKSTATION).place()).env("DOCKER_HOST", self.docker().url());
         let (mut web, file) = (worker("web", Runtime::Docker, SCRIPT), self.lab.dir().join("web.json"));
+        // Without `update` and health checks, ring replaces all instances at once, as the peer does.
         web["replicas"] = NODES.len().into();
-        web["placement"] = json!({ "max_per_node": 1 });
-        // The peer also replaces all containers at once, and waits for no requests.
-        web["update"] = json!({ "parallelism": NODES.len(), "order": "stop_first", "stop_delay": "0s" });
         let measure = |round| {
             let tag = format!("web:{round}");
             self.build("base", &tag, CHANGED_MEGABYTES, round)?;
             web["image"] = format!("ring.internal/{tag}").into();
             fs::write(&file, manifest([web.clone()]).to_string())?;
-            let meter = self.meter()?;
+            let (meter, start) = (self.meter()?, unix_seconds()?);
             run(ring.command(["image", "push", &tag, "-n", "test"]))?;
             let pushed = meter()?;
             run(ring.command(["apply", &file.to_string_lossy(), "--wait"]))?;
-            let running = meter()?;
+            let waited = meter()?;
+            let running = Cost { seconds: self.last_container_start(start)? - start, bytes: waited.bytes };
             self.verify(round)?;
             let meter = self.meter()?;
             let save = format!("docker --host {} save {tag} | wc -c", self.docker().url());
             run(self.lab.host(WORKSTATION).command("bash", ["-o", "pipefail", "-c", &save]))?;
-            Ok([pushed, running, meter()?])
+            Ok(vec![pushed, running, waited, meter()?])
         };
         (0..=rounds).map(measure).collect::<Result<_>>().with_context(|| cluster.log_tails())
     }
@@ -144,7 +144,7 @@ impl Hosts {
             self.on_nodes(&["run", "--detach", "--name=web", &tag, "sh", "-c", SCRIPT])?;
             let running = meter()?;
             self.verify(round)?;
-            Ok([pushed, pulled, running])
+            Ok(vec![pushed, pulled, running])
         };
         (0..=rounds).map(measure).collect()
     }
@@ -168,6 +168,16 @@ impl Hosts {
         threads.into_iter().try_for_each(|thread| thread.join().map_err(|_| anyhow!("a thread has panicked"))?)
     }
 
+    /// Reads the events afterwards, because polling would slow down the engines.
+    fn last_container_start(&self, since: f64) -> Result<f64> {
+        let until = unix_seconds()?;
+        let line = format!("events --since={since:.9} --until={until:.9} --filter=event=start --format={{{{.TimeNano}}}}");
+        NODES.into_iter().try_fold(since, |last, node| {
+            let nanoseconds: f64 = self.lab.docker(node).ok(line.split(' '))?.parse().context("expected exactly one start")?;
+            Ok(last.max(nanoseconds / 1e9))
+        })
+    }
+
     fn verify(&self, round: usize) -> Result<()> {
         for node in NODES {
             let docker = self.lab.docker(node);
@@ -180,4 +190,8 @@ impl Hosts {
 
 fn run(command: Command) -> Result<()> {
     run_within(command, DEADLINE)?.ok().map(drop)
+}
+
+fn unix_seconds() -> Result<f64> {
+    Ok(SystemTime::UNIX_EPOCH.elapsed()?.as_secs_f64())
 }
