@@ -11,7 +11,7 @@ fn a_joining_node_gets_its_instance_and_later_updates() {
     let mut cluster = Cluster::in_lab(&lab, &["c1"], &["a1"]).unwrap();
     let ring = cluster.cli().clone().in_dir(lab.dir());
     let apply = |version: &str| {
-        let script = format!("echo {version} $RING_NAMESPACE/$RING_DEPLOYMENT $RING_NODE_NAME; exec sleep 1d");
+        let script = format!("echo {version} $$RING_NAMESPACE/$$RING_DEPLOYMENT $$RING_NODE_NAME; exec sleep 1d");
         let mut exporter = worker("exporter", Runtime::Docker, &script);
         exporter["replicas"] = "all".into();
         exporter["init"] = true.into();

@@ -35,9 +35,8 @@ fn find_deployment(ring: &RingCli, name: &str) -> Value {
 /// Starts a lab with the images of the guide. Its directory has the manifests under the names in the guide.
 fn start(name: &str) -> Option<(Lab, Cluster)> {
     let (lab, cluster) = lab_cluster::with_docker(name)?;
-    for host in ["a1", "a2"] {
-        load_images(lab.docker(host), &["v1.2.3", "abc123"]);
-    }
+    load_images(lab.docker("a1"), &["v1.2.3", "abc123"]);
+    lab.docker("a1").copy_images(&["myapp"], lab.docker("a2")).unwrap();
     for (file, name) in [("migrate-v123", "migrate"), ("test", "test"), ("release", "release")] {
         std::fs::copy(guide::folder().join(format!("{file}.yaml")), lab.dir().join(format!("{name}.yaml"))).unwrap();
     }

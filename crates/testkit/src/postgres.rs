@@ -47,18 +47,13 @@ pub fn import_image<'a>(daemons: impl IntoIterator<Item = &'a Docker>) -> Result
     let programs = programs().context("PostgreSQL is not installed")?;
     let mut script = command("bash", ["-euc", include_str!("postgres/image.sh"), "image"]);
     script.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/test-image")).arg(&programs);
-    let tarball = run(script)?.ok().context("cannot create the files of the PostgreSQL image")?;
-    let changes = [
-        format!("ENV PATH=/bin:{}", programs.display()),
-        format!("ENV PGDATA={DATA}"),
-        format!("VOLUME {DATA}"),
-        r#"ENTRYPOINT ["entry"]"#.to_owned(),
-        r#"CMD ["postgres"]"#.to_owned(),
-    ];
-    let import = |docker: &Docker| {
-        let changes = changes.iter().flat_map(|change| ["--change", change.as_str()]);
-        docker.ok(["import"].into_iter().chain(changes).chain([tarball.as_str(), IMAGE])).map(drop)
-    };
+    let config = json!({
+        "Env": [format!("PATH=/bin:{}", programs.display()), format!("PGDATA={DATA}")],
+        "Volumes": { DATA: {} }, "Entrypoint": ["entry"], "Cmd": ["postgres"],
+    });
+    script.arg(IMAGE).arg(config.to_string());
+    let archive = run(script)?.ok().context("cannot create the files of the PostgreSQL image")?;
+    let import = |docker: &Docker| docker.ok(["load", "--input", &archive]).map(drop);
     thread::scope(|scope| {
         let imports: Vec<_> = daemons.into_iter().map(|docker| scope.spawn(move || import(docker))).collect();
         imports.into_iter().try_for_each(|one| one.join().map_err(|_| anyhow!("the import of the image panicked"))?)

@@ -31,12 +31,11 @@ fn three_members_keep_their_quorum_in_an_update_and_a_rollback() {
 }
 
 fn create_images(net: &NetworkLab) -> Result<()> {
-    for docker in HOSTS.map(|host| net.lab.docker(host)) {
-        let container = docker.ok(["create", IMAGE, "true"])?;
-        docker.ok(["commit", "--change", "ENV VERSION=2", &container, NEXT])?;
-        docker.ok(["commit", "--change", "ENV SERVER='sleep 100000'", &container, BROKEN])?;
-    }
-    Ok(())
+    let docker = net.lab.docker(HOSTS[0]);
+    let container = docker.ok(["create", IMAGE, "true"])?;
+    docker.ok(["commit", "--change", "ENV VERSION=2", &container, NEXT])?;
+    docker.ok(["commit", "--change", "ENV SERVER='sleep 100000'", &container, BROKEN])?;
+    HOSTS[1..].iter().try_for_each(|host| docker.copy_images(&[NEXT, BROKEN], net.lab.docker(host)))
 }
 
 fn update_and_roll_back(net: &NetworkLab) -> Result<()> {

@@ -91,6 +91,13 @@ impl Docker {
         run(script)?.ok().map(drop).context("cannot create the test image")
     }
 
+    /// Copies images with their ids to another daemon.
+    pub fn copy_images(&self, images: &[&str], to: &Self) -> Result<()> {
+        let archive = self.dir.join("images.tar").display().to_string();
+        self.ok(["save", "--output", &archive].iter().chain(images))?;
+        to.ok(["load", "--input", &archive]).map(drop)
+    }
+
     /// Starts a stopped or killed daemon and waits until it answers.
     pub fn up(&self) -> Result<()> {
         let mut process = self.process();

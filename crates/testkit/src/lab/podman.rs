@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use super::docker::{IMAGE, answers};
+use super::docker::answers;
 use super::host::Host;
 use crate::process::Process;
 use crate::wait;
@@ -15,7 +15,7 @@ pub(super) fn start(host: &Host, resolv_conf: &Path) -> Result<Process> {
     let dir = host.dir().join("podman");
     let image_script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/test-image");
     let mut command = host.command("unshare", ["--mount", "sh", "-euc", include_str!("podman.sh"), "podman"]);
-    command.arg(&dir).arg(resolv_conf).arg(image_script).arg(IMAGE);
+    command.arg(&dir).arg(resolv_conf).arg(image_script);
     let service = host.spawn("podman", command)?;
     wait::until(IN_TIME, "Podman to answer", || answers(&dir.join("podman.sock"))).with_context(|| service.tail())?;
     Ok(service)

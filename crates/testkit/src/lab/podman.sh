@@ -1,4 +1,4 @@
-# Runs Podman in a new mount namespace. Arguments: its directory, a resolv.conf, scripts/test-image and the name of the image.
+# Runs Podman in a new mount namespace. Arguments: its directory, a resolv.conf and scripts/test-image.
 dir=$1
 mount --bind "$2" /etc/resolv.conf
 # Podman keeps locks, addresses and DNS records at fixed paths. Each host needs its own.
@@ -17,5 +17,5 @@ END
 export CONTAINERS_REGISTRIES_CONF="$dir/registries.conf"
 printf '[[registry]]\nlocation = "127.0.0.1:5000"\ninsecure = true\n' >"$CONTAINERS_REGISTRIES_CONF"
 podman="podman --root $dir/root --runroot $dir/run --storage-driver vfs --cgroup-manager cgroupfs --events-backend file"
-$podman import --quiet --change 'ENV PATH=/bin' "$("$3" --tarball)" "docker.io/$4"
+$podman load --quiet --input "$("$3" --archive)"
 exec $podman system service --time=0 "unix://$dir/podman.sock"

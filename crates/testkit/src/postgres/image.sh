@@ -1,5 +1,5 @@
-# Prints the path of a root file system with the PostgreSQL of this machine. It is cached.
-# Arguments: the script `test-image`, and the folder with the programs of PostgreSQL.
+# Prints the path of an image archive with the PostgreSQL of this machine. It is cached.
+# Arguments: the script `test-image`, the folder with the programs of PostgreSQL, and the name and settings of the image.
 base=$("$1" --tarball) bin=$2
 version=$(basename "$(dirname "$bin")")
 entry='#!/bin/sh
@@ -30,8 +30,8 @@ if [ ! -s "$tar" ]; then
     echo 'postgres:x:999:' >>"$root/etc/group"
     echo "$entry" >"$root/bin/entry"
     chmod 755 "$root/bin/entry"
-    tar --owner=0 --group=0 -C "$root" -cf "$root.tar" .
+    tar --owner=0 --group=0 --sort=name --mtime=2024-01-01T00:00:00Z -C "$root" -cf "$root.tar" .
     mv "$root.tar" "$tar"
     rm -rf "$root"
 fi
-echo "$tar"
+"$1" --archive "$3" "$tar" "$4"
