@@ -29,13 +29,16 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("ingress", &["daemon", "proxy", "runtime", "types"]),
     ("transfer", &[]),
     ("backup", &[]),
-    ("volumes", &["types", "state", "planner", "proto", "backup", "ca", "dispatcher", "store"]),
+    ("volumes", &["types", "state", "planner", "proto", "backup", "blobs", "ca", "dispatcher", "store"]),
     ("agent", &["backup", "transfer", "runtime", "proto", "state", "types"]),
     ("ca", &["types", "state", "proto", "api"]),
     ("dispatcher", &["types", "state", "proto", "ca", "store"]),
     ("webhooks", &["types", "state", "api", "ca", "controller"]),
     ("telemetry", &["types", "state", "api"]),
-    ("rest", &["types", "state", "planner", "proto", "api", "ca", "store", "dispatcher", "webhooks", "telemetry", "volumes"]),
+    (
+        "rest",
+        &["types", "state", "planner", "proto", "api", "ca", "store", "dispatcher", "webhooks", "telemetry", "volumes", "blobs"],
+    ),
     (
         "server",
         &[
@@ -51,12 +54,15 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
             "webhooks",
             "acme",
             "volumes",
+            "blobs",
             "dispatcher",
             "rest",
         ],
     ),
     ("config", &["api", "types"]),
-    ("cli", &["config", "api", "types"]),
+    ("image", &["api", "types"]),
+    ("blobs", &["types", "state", "proto", "dispatcher", "store"]),
+    ("cli", &["config", "image", "api", "types"]),
     (
         "ring",
         &[

@@ -319,6 +319,8 @@ fn servers_of_earlier_releases_get_no_short_forms() {
 
 /// The command line removes these maps, so its tests cover them.
 const CLIENT_SECTIONS: [&str; 4] = ["Secret", "Build", "Build secret", "Env file"];
+const CLIENT_FIELDS: [(&str, &str); 4] =
+    [("Deployment", "build"), ("Deployment", "env_file"), ("Upload", "path"), ("Upload", "exclude")];
 
 #[test]
 fn every_field_has_a_row() {
@@ -327,7 +329,7 @@ fn every_field_has_a_row() {
     for section in
         SECTIONS.iter().filter(|section| !elsewhere.contains(&section.title) && !CLIENT_SECTIONS.contains(&section.title))
     {
-        for field in section.fields.iter().filter(|field| !["build", "env_file"].contains(&field.name)) {
+        for field in section.fields.iter().filter(|field| !CLIENT_FIELDS.contains(&(section.title, field.name))) {
             assert!(tested.contains(&(section.title, field.name)), "{}.{} has no row", section.title, field.name);
         }
     }
@@ -345,6 +347,7 @@ fn with_stray(section: &Section, field: &str) -> String {
         "Port" => format!("ports: [{{published: 80, target: 80, {field}: 1}}]"),
         "Route" => format!("routes: [{{host: a.test, port: 80, {field}: 1}}]"),
         "Mount" => format!("volumes: [{{type: volume, destination: /d, {field}: 1}}]"),
+        "Upload" => services::UPLOAD.replace("changes", field),
         "Backup" => PAUSE.replace("max_pause", field),
         "Retention" => PAUSE.replace("hourly", field),
         "Resources" => format!("resources: {{{field}: 1}}"),

@@ -31,7 +31,7 @@ fn the_released_specification_gives_the_same_answers() {
     assert_eq!(Specification::from(spec.clone()), current);
     assert_eq!(serde_json::json!(spec), serde_json::json!(current));
     assert_eq!((spec.wanted(), spec.most(), spec.gpus(), spec.attempts(), spec.is_gated()), (3, 5, 1, 1, true));
-    assert_eq!(spec.native_check(), Some((1, &current.health_checks[1])));
+    assert_eq!(spec.native_check(), Some((1, &spec.health_checks[1])));
     assert_eq!((spec.secret_refs(), spec.config_refs()), (vec!["a", "b"], vec!["c"]));
     assert_eq!(spec.named_volumes().map(|(_, name)| name.to_string()).collect::<Vec<_>>(), ["data"]);
     assert_eq!(DeploymentOptions::from(&spec).gpus, Some(1));

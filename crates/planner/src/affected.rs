@@ -59,15 +59,13 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
                 found.extend(state.instances_on(*id).map(|instance| instance.deployment));
             }
             RowKey::Secret(id) => {
-                let names = before.secret(*id).or_else(|| state.secret(*id));
-                if let Some(secret) = names {
+                if let Some(secret) = before.secret(*id).or_else(|| state.secret(*id)) {
                     let uses = |d: &Deployment| d.spec.secret_refs().contains(&secret.name.as_str());
                     add_users(state, &secret.namespace, uses, &mut found);
                 }
             }
             RowKey::Config(id) => {
-                let names = before.config(*id).or_else(|| state.config(*id));
-                if let Some(config) = names {
+                if let Some(config) = before.config(*id).or_else(|| state.config(*id)) {
                     let uses = |d: &Deployment| d.spec.config_refs().contains(&config.name.as_str());
                     add_users(state, &config.namespace, uses, &mut found);
                 }

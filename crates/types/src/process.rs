@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a field of the manifest")]
 pub struct ProcessOptions {
-    /// Any value also discards the command of the image. An empty list means no entrypoint.
+    /// A program also discards the command of the image. An empty list removes only the entrypoint.
     pub entrypoint: Option<Vec<String>>,
     pub working_dir: Option<String>,
     /// A name such as `SIGQUIT` or `SIGRTMIN+3`.

@@ -5,7 +5,7 @@ use ring_types::{HostPaths, Prerequisite, Probe, RestartOn, SecurityLevel, Span,
 
 use super::{Row, deployment};
 
-const UPLOAD: &str = "volumes: [{type: volume, source: u, destination: /u, upload: {file: true, changes: ignore, image: \
+pub(super) const UPLOAD: &str = "volumes: [{type: volume, source: u, destination: /u, upload: {file: true, changes: ignore, image: \
     'ring.internal/u@sha256:0000000000000000000000000000000000000000000000000000000000000000'}}]";
 
 #[rustfmt::skip]
@@ -50,7 +50,6 @@ fn each_mistake_has_one_error_at_its_field() {
         ("runtime: process, command: x, init: true", "init.mismatch"),
         ("runtime: process, command: x, health_checks: [{type: image}]", "health_checks.type.mismatch"),
         ("runtime: cloud-hypervisor, pid: host", "pid.mismatch"),
-        ("entrypoint: []", "command.required"),
         ("working_dir: app", "working_dir.absolute"),
         ("stop_signal: SIGNOPE", "stop_signal.unknown"),
         ("hostname: 'a b'", "hostname.invalid"),

@@ -90,7 +90,7 @@ table! {
         "A text is split at spaces outside of quotes. Shell operators, comments and line breaks are errors. Required by the \
          runtime `process`.", command, read read_command;
     "entrypoint": Either(&[list(&[TEXT]), TEXT]), "the image's own",
-        "The program that receives `command` as its arguments. It also discards the command of the image, and `[]` means none. \
+        "The program that receives `command` as its arguments. It also discards the command of the image. `[]` keeps it. \
          Not for `process`.", entrypoint, read process::entrypoint, write process::write_entrypoint, since ProcessOptions;
     "working_dir": ABSOLUTE_PATH, "the image's own", "", working_dir, since ProcessOptions;
     "user": TEXT.such_as(&["postgres", "1000:1000"]), "the image's own",

@@ -9,7 +9,7 @@ use crate::error::{ApiError, Result};
 
 /// Checks the references that `must_exist` selects.
 pub(super) fn check(manifest: &ParsedManifest, state: &State, must_exist: impl Fn(&StoredRef) -> bool) -> Result<()> {
-    // A plan passes no other check of the cluster version, and its client would build in vain.
+    // A plan passes no other check of the cluster version, and its client must fail before it builds.
     if let Some(refusal) = state.check_feature(Feature::StoredImages).filter(|_| are_used(manifest)) {
         return Err(refusal.into());
     }

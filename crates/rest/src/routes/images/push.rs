@@ -22,7 +22,7 @@ use crate::{App, view};
 const MAX_DIGESTS: usize = 1_000;
 const _: () = assert!(Part::MAX_BYTES == BlobUpload::PART_BYTES);
 
-/// Each request has the checks of the commit, so that a client uploads nothing in vain.
+/// Each request has the checks of the commit, so that a client fails before its upload.
 fn writable_namespace(caller: &Caller, state: &State, name: &str) -> Result<Name> {
     let namespace = parse_name("namespace", name)?;
     caller.require_namespace(&namespace)?;

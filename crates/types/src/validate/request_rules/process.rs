@@ -16,9 +16,6 @@ pub(super) fn rules(spec: &Specification, found: &mut Vec<Violation>) {
     runtime(spec, &mut fail);
     values(&spec.process, &mut fail);
     let (options, ids) = (&spec.process, spec.config.user);
-    if options.entrypoint.as_ref().is_some_and(Vec::is_empty) && spec.command.is_empty() {
-        fail("command", Rule::Required, "entrypoint also discards the command of the image, so no program is left: add command");
-    }
     if options.user.is_some() && (ids.id.is_some() || ids.group.is_some()) {
         fail("user", Rule::Ambiguous, "config.user sets the user too: remove its id and group");
     }

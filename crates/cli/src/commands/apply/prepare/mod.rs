@@ -9,6 +9,7 @@ mod images;
 mod modes;
 mod requirements;
 mod restarts;
+mod stored_tags;
 mod uploads;
 
 use ring_api::client::{ApplyOptions, Client};
@@ -49,6 +50,7 @@ pub(crate) async fn for_plan(
     options: &ApplyOptions,
     builds: Builds,
 ) -> Result<(), CliError> {
+    stored_tags::resolve(client, loaded).await?;
     if has_local_work(loaded) {
         let (images, ..) = inspect(client, loaded, options, builds).await?;
         images.print_skipped();
@@ -66,6 +68,7 @@ pub(crate) async fn for_apply(
     options: &ApplyOptions,
     builds: Builds,
 ) -> Result<(), CliError> {
+    stored_tags::resolve(client, loaded).await?;
     if has_local_work(loaded) {
         let work = async {
             let (images, uploads, deployed) = inspect(client, loaded, options, builds).await?;
