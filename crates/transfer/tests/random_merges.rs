@@ -88,9 +88,9 @@ proptest! {
             prop_assert_eq!(merge.apply().is_ok(), checked.is_ok());
             let after = read(&site.volume, "");
             if let Err(error) = checked {
-                let expected = ["replaces this folder", "both the upload"];
-                prop_assert!(expected[..2 - usize::from(overwrites)].iter().any(|text| error.to_string().contains(text)), "{}", error);
-                prop_assert!(!is_untouched && after == before);
+                let expected = ["replaces this folder", "both the upload", "would delete"];
+                prop_assert!(expected[..if overwrites { 1 } else { 3 }].iter().any(|text| error.to_string().contains(text)), "{}", error);
+                prop_assert!((!is_untouched || error.to_string().contains("would delete")) && after == before);
             } else {
                 check(policy, [&base, &upload, &before, &after]);
                 base = upload;

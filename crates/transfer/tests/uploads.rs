@@ -165,3 +165,22 @@ fn links_in_the_volume_are_never_followed() {
     assert_eq!(site.outside.read_dir().unwrap().count(), 1);
     assert_eq!(fs::read_to_string(site.outside.join("kept")).unwrap(), "host");
 }
+
+#[test]
+fn only_overwrite_and_a_rollback_let_another_folder_delete_most_files() {
+    let files = |names: &'static str| names.split(' ').map(|name| (name, "1")).collect::<Vec<_>>();
+    for (digest, names, policy, is_accepted) in [
+        ("smaller", "a x", Policy::Merge, false),
+        ("unrelated", ".keep u v w x y z", Policy::Merge, false),
+        ("rebuilt", "a v w x y z", Policy::Merge, true),
+        ("four deletions", ".keep a b", Policy::Merge, true),
+        ("confirmed", "x", Policy::Overwrite, true),
+        ("first", "a", Policy::Merge, true),
+    ] {
+        let site = Site::with(&files("a"));
+        site.upload("data", &files(".keep a b c d e f"), &[]).apply().unwrap();
+        let result = Merge { policy, ..site.upload(digest, &files(names), &[]) }.apply();
+        assert_eq!(matches!(result, Err(MergeError::Deletion { total: 7, .. })), !is_accepted, "{digest}");
+        assert_eq!(site.volume.join("f").exists(), !is_accepted, "{digest}");
+    }
+}

@@ -17,6 +17,8 @@ use crate::context::Context;
 
 const REMEDIES: &str = "add the paths to `upload.exclude` to keep the files of the volume, or set `upload.changes` to `overwrite` \
                         or `ignore` (in a Compose file below `x-ring.mounts`)";
+const DELETION_REMEDIES: &str = "set `upload.changes` to `ignore` if the files are data, or to `overwrite` to delete them (in a \
+                                 Compose file below `x-ring.mounts`)";
 const MISSING: &str = "a prune deleted it, or its disk is not mounted";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -154,6 +156,7 @@ impl Update {
                  Compose file below `x-ring.mounts`)",
             ),
             MergeError::Conflict(_) => failed(&self.mount, format_args!("{error}; {REMEDIES}")),
+            MergeError::Deletion { .. } => failed(&self.mount, format_args!("{error}; {DELETION_REMEDIES}")),
             MergeError::Failed(_) => failed(&self.mount, error),
         }
     }

@@ -4,15 +4,18 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::base::{Base, Version};
+use super::entry::Files;
 use super::journal::{Journal, recover};
 use super::plan::{Action, Change, Changes, Plan, Policy};
 use super::stored::{self, BASE};
-use super::unpacked::Unpacked;
+use super::unpacked::{Listing, Unpacked};
 use crate::error::{Error, Result, quoted};
-use crate::tree::Tree;
+use crate::tree::{Tree, split};
 
 /// Number of paths in the text of a conflict.
 const MAX_NAMED: usize = 5;
+/// Fewer deleted files are an ordinary change, also in a small folder.
+const MANY_DELETIONS: usize = 5;
 
 /// The start of one instance with an upload into a volume.
 #[derive(Clone, Debug)]
@@ -29,6 +32,8 @@ pub struct Merge {
 pub enum MergeError {
     #[error("both the upload and an instance have changed {}", list(.0))]
     Conflict(BTreeSet<Vec<u8>>),
+    #[error("the upload would delete {deleted} of the {total} files of the previous one, so it may come from another folder")]
+    Deletion { deleted: usize, total: usize },
     #[error(transparent)]
     Failed(#[from] Error),
 }
@@ -75,6 +80,10 @@ impl Merge {
         }
         let listing = self.upload.listing()?;
         let Plan { mut changes, conflicts, .. } = Plan::new(&mut volume, &base.files, &listing, self.policy)?;
+        // A rollback may delete all files that the later upload has added.
+        if self.policy == Policy::Merge && !base.versions.iter().any(|known| known.digest == self.version.digest) {
+            check_deletions(&base.files, &listing, &changes)?;
+        }
         if !conflicts.is_empty() {
             return Err(MergeError::Conflict(conflicts));
         }
@@ -86,6 +95,26 @@ impl Merge {
         // Some databases reject unknown files in their folder.
         Ok(Some(Journal { changes, next: (self.policy != Policy::Ignore).then_some(next) }))
     }
+}
+
+/// Rejects the upload of an unrelated folder, such as the test data of a workstation. A rebuilt site with hashed names passes,
+/// because it keeps its size and some of its paths.
+fn check_deletions(base: &Files, upload: &Listing, changes: &Changes) -> Result<(), MergeError> {
+    let is_excluded = |path: &[u8]| upload.excluded.iter().any(|excluded| stored::contains(excluded, path));
+    let [old, new] = [base, &upload.files].map(|files| {
+        files
+            .iter()
+            .filter(|(path, entry)| !entry.is_folder() && !is_excluded(path))
+            .map(|(path, _)| path)
+            .collect::<BTreeSet<_>>()
+    });
+    let deleted =
+        old.iter().filter_map(|path| changes.get(*path)).filter(|change| matches!(change.action, Action::Remove)).count();
+    let is_unrelated = old.intersection(&new).all(|path| split(path).any(|name| name.starts_with(b".")));
+    if deleted >= MANY_DELETIONS && deleted * 2 > old.len() && (is_unrelated || new.len() * 2 < old.len()) {
+        return Err(MergeError::Deletion { deleted, total: old.len() });
+    }
+    Ok(())
 }
 
 fn list(paths: &BTreeSet<Vec<u8>>) -> String {

@@ -1,3 +1,5 @@
+//! Tests of interrupted merges.
+
 use std::fs::{read_to_string, write};
 
 use super::*;
