@@ -89,6 +89,8 @@ struct State {
     /// The runtime of the instance, for other parts of the agent.
     runtime: Option<RuntimeKind>,
     presence: Presence,
+    /// The ledger has the exit status. The state in the assignment can be older.
+    has_exited: bool,
 }
 
 impl Mailbox {
@@ -132,6 +134,14 @@ impl Mailbox {
     /// Returns the previous value.
     pub(crate) fn set_presence(&self, presence: Presence) -> Presence {
         std::mem::replace(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner).presence, presence)
+    }
+
+    pub(crate) fn has_exited(&self) -> bool {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).has_exited
+    }
+
+    pub(crate) fn set_exited(&self) {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).has_exited = true;
     }
 
     pub(crate) fn set_runtime(&self, kind: RuntimeKind) {

@@ -68,6 +68,7 @@ impl Instances {
                 && one.spec.namespace == *namespace
                 && one.goal == Goal::Run
                 && one.state < InstanceState::Lost
+                && !entry.mailbox.has_exited()
             {
                 let merged = uploads(&one.spec).into_iter().filter(|(_, mount, _)| !mount.is_plain_upload());
                 found.extend(merged.map(|(_, _, upload)| upload.image.clone()));

@@ -86,6 +86,9 @@ impl InstanceTask {
 
     /// Starts and stops the background tasks of the instance, and tells other parts of the agent whether it may run.
     pub(super) fn update_watchers(&mut self) {
+        if self.record.as_ref().is_some_and(|record| record.phase >= Phase::Exited) {
+            self.mailbox.set_exited();
+        }
         let presence = self.presence();
         if self.mailbox.set_presence(presence) != presence && presence == Presence::Removed {
             self.context.storage.check_soon();

@@ -117,7 +117,9 @@ async fn a_volume_changes_only_at_the_start_also_after_a_restart_of_the_agent() 
     site.release(update).await.unwrap();
     site.run(3, vec![old.clone()]).await.unwrap();
     assert_eq!(site.read("app/page"), "2", "the new version still runs");
-    site.host.plane.forget(update);
+    // The update fails. Its instance stays assigned, with the goal to run.
+    site.host.runtime.finish(update, ExitOutcome::Code(1));
+    site.host.plane.reaches(update, InstanceState::Exited).await;
     site.run(4, vec![old]).await.unwrap();
     assert_eq!(site.read("app/page"), "1");
 }
