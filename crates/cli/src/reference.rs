@@ -125,6 +125,7 @@ fn environment() -> String {
              Addresses without a scheme then use TLS",
         ),
         ("RING_CA_FILE", "PEM file with the trusted certificate authorities, instead of their fingerprints"),
+        ("RING_BUILD_ENGINE", "program that builds and exports images; default: `docker` if its daemon answers, else `podman`"),
         ("RING_CONFIG_DIR", "configuration directory; default: `ring` in `$XDG_CONFIG_HOME` or `~/.config`"),
         ("RING_CONFIG_FILE", "configuration file; default: `config.toml` in the configuration directory"),
         (

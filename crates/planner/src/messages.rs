@@ -126,6 +126,16 @@ pub(crate) fn unknown_exit(reason: UnknownExit) -> &'static str {
     }
 }
 
+/// Agents name this field in each conflict of an upload.
+const UPLOAD_CONFLICT: &str = "`upload.changes`";
+
+/// The cause of a failed start that each retry would repeat, without the advice of [`start_failure`]. The released list of
+/// failures has no value for these causes, so the text decides.
+pub(crate) fn permanent_start_failure(message: &str) -> Option<&str> {
+    let is_permanent = [UPLOAD_CONFLICT, "unable to find user", "unable to find group"].iter().any(|text| message.contains(text));
+    message.strip_suffix("; ring retries with growing delays").filter(|_| is_permanent)
+}
+
 /// Combines the message of the runtime for a failed start with the next step.
 pub(crate) fn start_failure(cause: StartFailure, detail: &str) -> String {
     let advice = match cause {
@@ -142,6 +152,7 @@ pub(crate) fn start_failure(cause: StartFailure, detail: &str) -> String {
         }
         StartFailure::Network => "free the port or publish another one; ring retries with growing delays",
         StartFailure::Config => "check the secrets and configs that it uses; ring retries with growing delays",
+        StartFailure::FileSystem if detail.contains(UPLOAD_CONFLICT) => "ring retries with growing delays",
         StartFailure::FileSystem => "check volumes and disk space on the node; ring retries with growing delays",
         StartFailure::Cancelled => "ring stopped it before it started",
         StartFailure::NodeGone => "its node was lost or removed before it started",

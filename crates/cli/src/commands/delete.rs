@@ -75,6 +75,10 @@ impl Objects {
 /// Deletes deployments, then configs and secrets, then namespaces, because the later ones are in use by the earlier ones. A
 /// failure does not stop the other deletions.
 pub(crate) async fn run(context: &Context, DeleteArgs { manifests: args }: DeleteArgs) -> Result<Reply, CliError> {
+    // An empty variable in a script must not select the project of the current directory.
+    if args.names_no_file() {
+        return Err(CliError::Usage("ring delete needs a FILE or a directory: for this project, write ring delete .".to_owned()));
+    }
     let objects = match args.read().map_err(|error| suggest_rm(error, &args))? {
         Inputs::Manifests(files) => {
             let missing = MissingVariables::error_if(args.strict_env);

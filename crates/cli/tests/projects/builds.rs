@@ -97,3 +97,9 @@ fn images_are_pushed_listed_and_deleted() {
     station.succeeds("image delete ring.internal/app -n shop");
     assert_eq!(station.changes().last().unwrap(), "/namespaces/shop/images?image=app");
 }
+
+#[test]
+fn the_request_has_the_current_digest_of_a_stored_tag() {
+    let (sent, _) = project("a: {image: 'ring.internal/app:1'}, b: {image: 'ring.internal/app:2'}").apply("shop");
+    assert_eq!([&sent["a"]["image"], &sent["b"]["image"]], [stored("app:1").as_str(), "ring.internal/app:2"]);
+}

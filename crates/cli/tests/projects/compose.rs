@@ -106,6 +106,7 @@ fn errors_prevent_only_an_apply() {
     station.write("shop/compose.yaml", &DATABASE.replace("image:", "imagee: a, image:"));
     station.fails("apply shop", "imagee");
     assert!(station.succeeds("convert shop").err.contains("imagee"));
+    station.fails("delete", "needs a FILE");
     let ran = station.succeeds("delete shop");
     assert!(ran.out == "deployment shop/db deleted\n" && ran.err.contains("volumes keep their data"), "{ran:?}");
 }

@@ -98,7 +98,10 @@ impl Cluster {
             }
             ("POST", _) if path.ends_with("/images") => json!({ "image": image(body), "missing": [] }),
             ("DELETE", _) => json!({ "revision": 1 }),
-            (_, "/images") => json!([image(json!({ "namespace": "shop", "name": "app", "tags": ["1"], "missing": true }))]),
+            (_, "/images") => {
+                let digest = format!("sha256:{:064}", 7);
+                json!([image(json!({ "namespace": "shop", "name": "app", "tags": ["1"], "digest": digest, "missing": true }))])
+            }
             (_, "/images/platforms") => json!([{ "platform": "linux/arm64", "nodes": 1 }]),
             (_, "/volumes/status") => self.volumes.iter().copied().map(volume).collect(),
             (_, "/deployments") => {

@@ -371,6 +371,10 @@ impl RolloutEnd {
 
     /// Returns the failure of a new version that more time cannot correct.
     pub(crate) fn from_status(derived: &DerivedStatus, stopped: bool) -> Option<Self> {
+        // The old instance may have stopped already, so the wait for the deadline would be downtime.
+        if let Some(cause) = messages::permanent_start_failure(&derived.message) {
+            return Some(Self::Failed { reason: derived.status.to_string(), message: messages::rollout_failed(cause) });
+        }
         let has_failed =
             matches!(derived.status, DeploymentStatus::CrashLoopBackOff | DeploymentStatus::InsufficientResources) || stopped;
         has_failed.then(|| {

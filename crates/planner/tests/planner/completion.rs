@@ -167,3 +167,23 @@ fn the_deadline_of_an_update_pauses_for_a_worker_that_has_to_complete() {
     world.run_for(15);
     assert_eq!(world.state.serving_count(&world.deployment(web)), 2);
 }
+
+#[test]
+fn only_a_permanent_start_failure_ends_an_update_before_its_deadline() {
+    for (cause, message, is_permanent) in [
+        (StartFailure::FileSystem, "both have changed the file; set `upload.changes`", true),
+        (StartFailure::Create, "unable to find user ghost", true),
+        (StartFailure::FileSystem, "no space left on device", false),
+    ] {
+        let mut world = World::running(seed(Never, 1), 2);
+        let old = world.db();
+        let new = world.change(Specification { image: "v2".into(), ..seed(Never, 1) }, false).id;
+        world.settle();
+        let instance = world.live(new)[0].id;
+        world.claim(instance);
+        world.end(instance, ExitOutcome::NotStarted { cause, message: message.to_owned() });
+        world.settle();
+        assert_eq!(world.deployment(new).status == Failed, is_permanent, "{message}");
+        assert_eq!(world.live(old).len(), 1);
+    }
+}

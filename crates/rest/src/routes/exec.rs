@@ -123,7 +123,7 @@ pub(super) fn choose(state: &State, deployment: &Deployment, named: Option<&str>
     found.retain(|instance| instance.state == InstanceState::Running);
     found.sort_by_key(|instance| (instance.slot, instance.id));
     match (found.as_slice(), named) {
-        ([], _) => Err(not_running(deployment, latest.map(|(id, state)| format!("; instance {id} is {state}")))),
+        ([], _) => Err(not_running(state, deployment, latest.map(|(id, state)| format!("; instance {id} is {state}")))),
         ([_, _, ..], Some(named)) => {
             let detail = format!("'{named}' matches {} running instances; use more characters of the id", found.len());
             Err(ApiError::new(ErrorCode::RequestQuery, detail))
@@ -132,9 +132,15 @@ pub(super) fn choose(state: &State, deployment: &Deployment, named: Option<&str>
     }
 }
 
-fn not_running(deployment: &Deployment, also: Option<String>) -> ApiError {
+fn not_running(state: &State, deployment: &Deployment, also: Option<String>) -> ApiError {
     let (namespace, name) = (&deployment.spec.namespace, &deployment.spec.name);
-    let detail = format!("deployment '{namespace}/{name}' has no running instance{}", also.unwrap_or_default());
+    // A command must not run in the old code without a request for it.
+    let runs = |other: &&Arc<Deployment>| {
+        other.id != deployment.id && state.instances_of(other.id).any(|one| one.state == InstanceState::Running)
+    };
+    let other = state.deployments_named(namespace, name).find(runs);
+    let other = other.map(|other| format!("; another version runs, which its id {} selects", other.id)).unwrap_or_default();
+    let detail = format!("deployment '{namespace}/{name}' has no running instance{}{other}", also.unwrap_or_default());
     ApiError::new(ErrorCode::InstanceNotRunning, detail)
 }
 

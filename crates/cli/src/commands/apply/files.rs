@@ -20,8 +20,8 @@ const DEFAULT_MANIFEST: &str = "ring.yaml";
 /// The manifests of a command. All of them together are one request.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ManifestArgs {
-    /// Manifests or Compose files, or directories with them; '-' reads standard input. All of them are one request [default: the
-    /// Compose file or ring.yaml in the current directory]
+    /// Manifests or Compose files, or directories with them; '-' reads standard input. All of them are one request [default of apply
+    /// and diff: the Compose file or ring.yaml in the current directory]
     #[arg(value_name = "FILE")]
     pub(crate) paths: Vec<PathBuf>,
     /// File or directory, like FILE; can be repeated
@@ -47,6 +47,10 @@ pub(crate) enum Inputs {
 }
 
 impl ManifestArgs {
+    pub(crate) fn names_no_file(&self) -> bool {
+        self.paths.is_empty() && self.files.is_empty()
+    }
+
     /// Reads the files. Their content decides whether they are a Compose project.
     pub(crate) fn read(&self) -> Result<Inputs, CliError> {
         if let Some(folder) = self.project_folder() {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ring_api::manifest::ParsedManifest;
 use ring_api::model::{Applied, ApplyOutcome};
-use ring_types::{Kind, RuntimeKind};
+use ring_types::{Kind, PullPolicy, RuntimeKind};
 
 use crate::text::first_names;
 
@@ -16,7 +16,9 @@ pub(super) fn note(manifest: &ParsedManifest, applied: &[Applied], rerun: bool) 
     for entry in manifest.deployments.iter().filter(|entry| unchanged.contains(entry.label.as_str())) {
         let spec = &entry.spec;
         let runs_again = spec.kind == Kind::Job && (rerun || spec.schedule.is_some());
-        if spec.runtime != RuntimeKind::Process && has_tag(&spec.image) && !runs_again {
+        // With another policy, a restart would not ask the registry either.
+        let pulls = spec.runtime != RuntimeKind::Process && spec.config.image_pull_policy == PullPolicy::Always;
+        if pulls && has_tag(&spec.image) && !runs_again {
             let list = if spec.kind == Kind::Job { &mut jobs } else { &mut workers };
             list.push(format!("{}/{}", spec.namespace, spec.name));
         }

@@ -8,7 +8,7 @@ use super::result::{PrintLine, full_name};
 use crate::commands::deployment::rerun;
 use crate::commands::wait::{WaitTarget, exit_summary, needs_new_command, summary};
 use crate::error::CliError;
-use crate::output::print_note;
+use crate::output::{print_note, print_warning};
 use crate::resolve::Named;
 use crate::time::format_time;
 
@@ -51,6 +51,13 @@ pub(super) async fn group(
             (Kind::Job, DeploymentStatus::Failed) => {
                 groups.finished.push(deployment);
                 groups.failed_jobs.push(watched);
+            }
+            (Kind::Worker, DeploymentStatus::Completed) => {
+                let name = deployment.full_name();
+                print_warning(&format!(
+                    "{name} has exited with code 0, and an unchanged apply does not start it again\nhint: start it with: ring start {name}"
+                ));
+                groups.active.push(watched);
             }
             (Kind::Worker, _) if needs_new_command(&deployment) => groups.stopped.push(deployment),
             _ => groups.active.push(watched),

@@ -107,7 +107,8 @@ impl Uploads {
             Ok(_) | Err(Error::NoSuchPath(_)) => {
                 self.notes.extend(earlier.map(|_| format!("'{path}' is missing or empty, so {stays}")));
             }
-            Err(error @ Error::Read { .. }) if can_keep => {
+            // A local server can take over its folder. But one unreadable file must not keep the old code in service.
+            Err(error @ Error::Read { .. }) if can_keep && (earlier.is_none() || is_closed(&upload.path)) => {
                 self.warnings.extend([format!("'{path}' is not used, and {stays}: {error}")]);
             }
             Err(error) => return Err(read_error(upload, error)),
@@ -158,6 +159,10 @@ fn empty_folder() -> std::io::Result<TempDir> {
     Ok(folder)
 }
 
+fn is_closed(folder: &Path) -> bool {
+    folder.is_dir() && folder.read_dir().is_err()
+}
+
 /// A fresh checkout has only these files in a folder that Git ignores. Its upload would delete all earlier files.
 fn has_only_placeholders(folder: &Path) -> bool {
     let is_placeholder = |path: PathBuf| {
@@ -175,7 +180,7 @@ fn read_error(upload: &LocalUpload, error: Error) -> CliError {
     let hint = match error {
         Error::NoSuchPath(_) => "create it, or correct the path",
         Error::Read { .. } => {
-            "repeat the command as a user who can read the files (sudo -E), or move them away to start without them"
+            "repeat the command as a user who can read the files (sudo -E), list them in upload.exclude, or move them away"
         }
         _ => return image_error(&subject(upload), error),
     };
