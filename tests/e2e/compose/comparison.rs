@@ -19,7 +19,7 @@ const PROJECTS: [(Project, &[Step]); 5] = [
     (SHOP, &[a_failed_build_applies_nothing]),
     (BLOG, &[data_survives_a_deletion]),
     (WIKI, &[a_converted_manifest_contains_no_secret]),
-    (QUEUE, &[]),
+    (QUEUE, &[each_apply_starts_the_services_that_have_exited, a_blocked_update_leaves_the_old_version_accessible]),
     (FLEET, &[all_replicas_run_the_local_image]),
 ];
 
@@ -43,7 +43,9 @@ fn five_projects_answer_as_with_docker_compose() {
         }
         let checkout = Checkout::new(&net.lab, &laptop, project, Tool::Ring);
         start_restart_and_update(&checkout);
-        an_unchanged_apply_restarts_nothing(&checkout);
+        if project.name != QUEUE.name {
+            an_unchanged_apply_restarts_nothing(&checkout);
+        }
         for step in steps {
             step(&checkout);
         }
@@ -117,6 +119,21 @@ fn an_unchanged_apply_restarts_nothing(checkout: &Checkout<'_>) {
         checkout.ring("diff --exit-code").ok().unwrap();
         checkout.up();
     });
+}
+
+fn each_apply_starts_the_services_that_have_exited(checkout: &Checkout<'_>) {
+    checkout.shell("ring deployment wait queue/seed --for completed").ok().unwrap();
+    checkout.expect(Request::Exec("worker", "redis-cli -h broker del seeds"), "1");
+    checkout.ring("diff --exit-code").ok().unwrap();
+    checkout.up();
+    checkout.expect(Request::Exec("worker", "redis-cli -h broker llen seeds"), "1");
+}
+
+fn a_blocked_update_leaves_the_old_version_accessible(checkout: &Checkout<'_>) {
+    let blocked = "services: {worker: {x-ring: {depends_on: [{deployment: absent}]}}}";
+    fs::write(checkout.folder.join("blocked.yaml"), blocked).unwrap();
+    checkout.shell("ring apply -f compose.yaml -f blocked.yaml --detach").ok().unwrap();
+    checkout.expect(Request::Exec("worker", "echo old"), "old");
 }
 
 fn a_failed_build_applies_nothing(checkout: &Checkout<'_>) {

@@ -121,3 +121,38 @@ fn a_failed_job_runs_again_until_it_completes() {
     station.cluster().status = Some("completed");
     assert_eq!(station.apply("shop").0, second);
 }
+
+#[test]
+fn a_service_that_has_exited_starts_again() {
+    let station = Workstation::with(&[("shop/compose.yaml", "services: {db: {image: i}}")]);
+    let first = station.apply("shop").0;
+    station.cluster().status = Some("completed");
+    let (second, messages) = station.apply("shop");
+    assert!(first != second && messages.contains("shop/db starts again"), "{messages}");
+    station.cluster().status = None;
+    assert_eq!(station.apply("shop").0, second);
+}
+
+#[test]
+fn pull_policy_always_updates_a_service_unless_its_tag_has_stayed() {
+    for (service, deployed, is_updated) in [
+        ("image: 'pulled:1', pull_policy: always", 7, false),
+        ("image: 'pulled:1', pull_policy: always", 6, true),
+        ("image: 'private:1', pull_policy: always", 7, true),
+        ("image: 'pulled:1'", 6, false),
+    ] {
+        let station = Workstation::with(&[("shop/compose.yaml", &format!("services: {{web: {{{service}}}}}"))]);
+        let first = station.apply("shop").0;
+        station.cluster().image_digest = Some(format!("sha256:{deployed:064}"));
+        assert_eq!(station.apply("shop").0 != first, is_updated, "{service} {deployed}");
+    }
+}
+
+#[test]
+fn the_mistakes_of_a_replaced_mount_do_not_count() {
+    let station = Workstation::with(&[
+        ("shop/compose.yaml", "services: {db: {image: i, volumes: ['gone:/d']}}"),
+        ("shop/compose.override.yaml", "services: {db: {volumes: ['./d:/d']}}"),
+    ]);
+    assert_eq!(station.apply("shop").0["db"]["volumes"][0]["source"], "local-d");
+}

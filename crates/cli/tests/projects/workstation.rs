@@ -41,6 +41,7 @@ pub(super) struct Cluster {
     pub(super) volumes: Vec<&'static str>,
     /// The status of all deployments. The default is `running`.
     pub(super) status: Option<&'static str>,
+    pub(super) image_digest: Option<String>,
     pub(super) secret_time: Option<&'static str>,
     /// Requests that contain this text get the error.
     pub(super) rejects: Option<(&'static str, ErrorCode)>,
@@ -63,7 +64,7 @@ impl Cluster {
             let written = to_manifest(spec);
             json!({ "id": id(i), "created_at": TIME, "updated_at": TIME, "status": self.status.unwrap_or("running"),
                 "namespace": spec.namespace, "name": spec.name, "kind": spec.kind, "runtime": "docker", "image": spec.image,
-                "replicas": 1, "desired_replicas": 1, "labels": spec.labels, "manifest": written,
+                "replicas": 1, "desired_replicas": 1, "labels": spec.labels, "manifest": written, "image_digest": self.image_digest,
                 "volumes": written["volumes"].as_array().cloned().unwrap_or_default() })
         });
         all.collect()

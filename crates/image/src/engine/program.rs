@@ -51,6 +51,14 @@ impl Engine {
         &self.platform
     }
 
+    /// Pulls an image, and returns its digests in registries.
+    pub async fn pull(&self, image: &str) -> Result<Vec<String>> {
+        self.run(&["pull", "--quiet", "--", image]).await?;
+        let found: Value = serde_json::from_slice(&self.run(&["image", "inspect", "--", image]).await?).unwrap_or_default();
+        let references = found[0]["RepoDigests"].as_array().into_iter().flatten();
+        Ok(references.filter_map(|reference| Some(reference.as_str()?.split_once('@')?.1.to_owned())).collect())
+    }
+
     async fn ask(program: &OsStr) -> Result<Self, String> {
         let name = program.display();
         let asked = tokio::time::timeout(ANSWER_TIME, command(program).args(["info", "--format", "{{json .}}"]).output()).await;

@@ -134,7 +134,7 @@ pub(super) fn choose(state: &State, deployment: &Deployment, named: Option<&str>
 
 fn not_running(state: &State, deployment: &Deployment, also: Option<String>) -> ApiError {
     let (namespace, name) = (&deployment.spec.namespace, &deployment.spec.name);
-    // A command must not run in the old code without a request for it.
+    // An id means one version, so the client has to select the other one.
     let runs = |other: &&Arc<Deployment>| {
         other.id != deployment.id && state.instances_of(other.id).any(|one| one.state == InstanceState::Running)
     };

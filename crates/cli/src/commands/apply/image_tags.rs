@@ -27,7 +27,7 @@ pub(super) fn note(manifest: &ParsedManifest, applied: &[Applied], rerun: bool) 
 }
 
 /// A name without tag and digest has the tag `latest`. A path is the disk of a micro-VM, and `sha256:` starts the id of an image.
-fn has_tag(image: &str) -> bool {
+pub(super) fn has_tag(image: &str) -> bool {
     !(image.contains('@') || image.starts_with('/') || image.starts_with("sha256:"))
 }
 

@@ -135,7 +135,7 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     details.release.iter().flat_map(release::applied_lines).try_for_each(|line| print_line(&line))?;
     print_next_runs(&client, &loaded.manifest, reply, print_line).await?;
     routes::print_routes(&client, &loaded.manifest, print_line).await?;
-    let (end, result) = wait(&client, &args, &loaded.manifest, &details, print_line).await?;
+    let (end, result) = wait(&client, &args, &loaded, &details, print_line).await?;
     image_volumes::warn(&client, &loaded, reply, &end.deployments).await;
     if loaded.project.is_some() {
         ports::print_ports(&client, &end.deployments, print_line).await?;
@@ -176,7 +176,7 @@ type WaitEnd = (Vec<Deployment>, Result<Reply, CliError>);
 async fn wait(
     client: &Client,
     args: &ApplyArgs,
-    manifest: &ParsedManifest,
+    LoadedManifest { manifest, project, .. }: &LoadedManifest,
     details: &ApplyDetails,
     print_line: PrintLine,
 ) -> Result<(ReleaseEnd, Result<Reply, CliError>), CliError> {
@@ -187,7 +187,8 @@ async fn wait(
     } else {
         unchanged::group(client, &reply.deployments, rerun, print_line).await?
     };
-    if let Some(note) = image_tags::note(manifest, &reply.deployments, args.rerun) {
+    // The tags of a project are already compared.
+    if let Some(note) = image_tags::note(manifest, &reply.deployments, args.rerun).filter(|_| project.is_none()) {
         print_note(&note);
     }
     let (deployments, result) = match (args.wait, args.detach) {

@@ -44,7 +44,7 @@ pub(crate) async fn run(client: &Client, args: Exec) -> Result<Reply, CliError> 
         let message = "-t needs a terminal, but standard input is not one: omit -t, or run ring from a terminal";
         return Err(CliError::Usage(message.to_owned()));
     }
-    let deployment = args.deployment.find(client).await?;
+    let deployment = args.deployment.find_running(client).await?;
     let query = ExecQuery {
         command: args.command,
         container: args.container,

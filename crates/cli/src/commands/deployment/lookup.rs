@@ -10,6 +10,7 @@ use crate::commands::namespaced::NamespaceArg;
 use crate::commands::resource::{Purpose, resolve_name};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
+use crate::output::print_note;
 use crate::resolve::{Named, suggest_name};
 
 /// A deployment on the command line.
@@ -43,6 +44,21 @@ impl DeploymentArg {
                 && one.status != DeploymentStatus::Deleted
         });
         Ok(failed.unwrap_or(current))
+    }
+
+    /// Like [`Self::find`], but the name of a worker selects the old version while its update has no running instance.
+    pub(super) async fn find_running(&self, client: &Client) -> Result<Deployment, CliError> {
+        let current = self.find(client).await?;
+        let is_name = self.id == current.name || self.id == current.full_name();
+        let is_blocked = current.replicas == 0 && current.rollout == Some(RolloutPhase::Progressing);
+        if let Some(parent) = current.parent_id.filter(|_| is_name && is_blocked)
+            && let Ok(old) = client.deployment(parent).await
+            && old.replicas > 0
+        {
+            print_note(&format!("using the old version of {}, because the new one does not run yet", old.full_name()));
+            return Ok(old);
+        }
+        Ok(current)
     }
 
     /// Finds the deployment, with its complete specification.

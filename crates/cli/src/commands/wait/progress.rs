@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ring_api::model::Deployment;
-use ring_types::{DeploymentId, DeploymentStatus, Kind};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind};
 
 use super::indexes;
 use super::old_instances::{self, OldByWorker};
@@ -77,6 +77,7 @@ impl Steps {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Milestone {
     DependencyRuns,
+    Unhealthy,
     AwaitsOldInstances,
 }
 
@@ -139,6 +140,7 @@ impl ProgressLog {
                 lines.extend(self.stop_line(deployment, old));
             }
             if self.is_detailed {
+                lines.extend(self.health_line(deployment));
                 lines.extend(self.index_line(deployment));
             }
             lines.extend(self.reason_line(deployment));
@@ -171,6 +173,18 @@ impl ProgressLog {
         let left = old_instances::awaited(worker, old)?;
         let is_new = self.milestones.insert((worker.id, Milestone::AwaitsOldInstances));
         is_new.then(|| format!("{} {}", worker.full_name(), left.wait_text()))
+    }
+
+    /// An unhealthy worker has the status `running`, so no other line explains why the wait continues.
+    fn health_line(&mut self, worker: &Deployment) -> Option<String> {
+        let is_new =
+            worker.conditions.contains(&Condition::Unhealthy) && self.milestones.insert((worker.id, Milestone::Unhealthy));
+        let name = worker.full_name();
+        is_new.then(|| {
+            format!(
+                "{name} is unhealthy, and can still recover; show the cause with: ring deployment health-checks {name} --latest"
+            )
+        })
     }
 
     /// A line for each tenth, because a job can have thousands of indexes.
@@ -303,5 +317,13 @@ mod tests {
         assert!(log.status_lines(&before, &old).is_empty());
         assert_eq!(log.status_lines(&after, &old), ["production/api starts, because its dependencies are fulfilled"]);
         assert!(log.status_lines(&after, &old).is_empty());
+    }
+
+    #[test]
+    fn an_unhealthy_worker_is_named_once() {
+        let sick = [Deployment { conditions: vec![Condition::Unhealthy], ..worker() }];
+        let mut log = ProgressLog::new(1, true);
+        assert!(log.status_lines(&sick, &OldByWorker::new())[0].starts_with("production/api is unhealthy"));
+        assert_eq!(log.status_lines(&sick, &OldByWorker::new()), [""; 0]);
     }
 }

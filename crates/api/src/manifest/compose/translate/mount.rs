@@ -1,5 +1,6 @@
 //! Reads the entries of `volumes`, and determines where their data is.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::context::{Context, Definition};
@@ -73,6 +74,17 @@ pub(super) fn read(cx: &Context<'_>, written: &Item) -> Option<Mount> {
     }
     check_options(cx, &item, &storage);
     Some(Mount { read_only: item["read_only"].is_true(), storage, target, item })
+}
+
+/// Omits each entry whose target a later one has. Compose drops it in the merge, so its mistakes do not count.
+pub(super) fn effective(entries: &Item) -> impl Iterator<Item = &Item> {
+    let target = |item: &Item| long_form(item).map(|long| PathBuf::from(long["target"].as_str())).filter(|path| path.has_root());
+    let last: BTreeMap<_, _> = entries.children().filter_map(|item| Some((target(item)?, item))).collect();
+    // The replacement takes the position of the first entry.
+    let mut seen = BTreeSet::new();
+    entries
+        .children()
+        .filter_map(move |item| target(item).map_or(Some(item), |path| seen.insert(path.clone()).then(|| last[&path])))
 }
 
 fn long_form(written: &Item) -> Option<Item> {

@@ -188,7 +188,7 @@ fn collect<'a>(cx: &Context<'a>, name: &'a str, all: &mut BTreeMap<&'a str, Vec<
             mounts.push(Mount { read_only: mount.read_only || access == "ro", ..mount.clone() });
         }
     }
-    mounts.extend(service["volumes"].children().filter_map(|item| mount::read(&Context { report, ..*cx }, item)));
+    mounts.extend(mount::effective(&service["volumes"]).filter_map(|item| mount::read(&Context { report, ..*cx }, item)));
     let unique = all.entry(name).or_default();
     for mount in mounts {
         match unique.iter_mut().find(|earlier| earlier.target == mount.target) {

@@ -74,7 +74,9 @@ pub(crate) async fn for_apply(
             let (images, uploads, deployed) = inspect(client, loaded, options, builds).await?;
             release::plan(client, loaded, options).await?;
             images.build_and_push(client, loaded, &deployed).await?;
-            uploads.push(client).await
+            uploads.push(client).await?;
+            restarts::repeat_services(loaded, &deployed).await;
+            Ok(())
         };
         until_interrupt("nothing was applied", Box::pin(work)).await?;
     }

@@ -2,16 +2,19 @@
 
 use ring_api::client::Client;
 use ring_api::model::{Deployment, PutSecret};
-use ring_types::{DeploymentStatus, Kind, Specification};
+use ring_image::Engine;
+use ring_types::{DeploymentStatus, Kind, PullPolicy, Specification};
 
 use super::deployed::Deployed;
+use crate::commands::apply::image_tags::has_tag;
 use crate::commands::apply::loaded::{FullName, LoadedManifest};
 use crate::error::CliError;
+use crate::output::print_note;
 
 /// The last change of a used secret. A hash would let readers of the deployment guess the value, and a key rotation changes the
 /// version.
 const SECRETS_CHANGED: &str = "ring.secrets-changed";
-/// How often an apply has repeated a failed job of a Compose project. The cluster starts failed workers itself.
+/// How often an apply has repeated a service of a Compose project. The cluster starts failed workers itself.
 const REPEATS: &str = "ring.repeats";
 
 /// Takes over the deployed labels, and counts another start for each failed job of a Compose project.
@@ -22,12 +25,47 @@ pub(super) fn keep_labels(loaded: &mut LoadedManifest, deployed: &Deployed) {
         let Some(current) = deployed.deployment(&name) else { continue };
         let changed = current.labels.get(SECRETS_CHANGED).filter(|_| loaded.secret_names().any(|secret| uses(spec, secret)));
         labels.extend(changed.map(|time| (name.clone(), SECRETS_CHANGED, time.clone())));
-        let earlier: u32 = current.labels.get(REPEATS).and_then(|count| count.parse().ok()).unwrap_or_default();
-        let repeats = earlier.saturating_add((loaded.project.is_some() && has_failed(current)).into());
+        let repeats = repeats(current).saturating_add((loaded.project.is_some() && has_failed(current)).into());
         labels.extend((repeats > 0).then(|| (name, REPEATS, repeats.to_string())));
     }
     for (name, key, value) in labels {
         loaded.set_label(&name, key, &value);
+    }
+}
+
+fn repeats(deployment: &Deployment) -> u32 {
+    deployment.labels.get(REPEATS).and_then(|count| count.parse().ok()).unwrap_or_default()
+}
+
+/// Repeats the services that `docker compose up` would start. A plan omits them, because their file has not changed.
+pub(super) async fn repeat_services(loaded: &mut LoadedManifest, deployed: &Deployed) {
+    let mut repeated = Vec::new();
+    for spec in loaded.specs().filter(|spec| loaded.project.is_some() && spec.schedule.is_none()) {
+        let name = FullName::of(spec);
+        let Some(current) = deployed.deployment(&name) else { continue };
+        // A server can exit with 0 too, so this is no sign that its work is done.
+        let has_exited = (current.kind, current.status) == (Kind::Worker, DeploymentStatus::Completed);
+        let cause = if has_exited { Some("it has exited".to_owned()) } else { moved_tag(spec, current).await };
+        if let Some(cause) = cause {
+            print_note(&format!("{name} starts again, because {cause}"));
+            repeated.push((name, repeats(current).saturating_add(1)));
+        }
+    }
+    for (name, count) in repeated {
+        loaded.set_label(&name, REPEATS, &count.to_string());
+    }
+}
+
+/// For `pull_policy: always`. Nodes resolve a tag only for a new version, so an unknown digest counts as another one.
+async fn moved_tag(spec: &Specification, current: &Deployment) -> Option<String> {
+    let image = &spec.image;
+    let pulls = spec.config.image_pull_policy == PullPolicy::Always && has_tag(image) && *image == current.image;
+    let deployed = current.image_digest.as_ref().filter(|_| pulls)?;
+    print_note(&format!("pulling {image}, to compare it with the deployed image"));
+    match async { Engine::detect().await?.pull(image).await }.await {
+        Ok(digests) if digests.iter().any(|digest| deployed.ends_with(digest)) => None,
+        Ok(_) => Some(format!("the registry has another image for {image}")),
+        Err(error) => Some(format!("only its node can check {image}: {error}")),
     }
 }
 
