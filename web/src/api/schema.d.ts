@@ -100,6 +100,10 @@ export interface components {
             snapshots?: components["schemas"]["BackupStatus"] | null;
             suspended: boolean;
         };
+        BlobUpload: {
+            digest: string;
+            offset: number;
+        };
         Canary: {
             canary: components["schemas"]["CanaryVersion"];
             max_error_rate: string;
@@ -182,6 +186,11 @@ export interface components {
             revision: number;
             server_version?: string;
             state_digest: string;
+        };
+        CommitImage: {
+            digest: string;
+            name: string;
+            tag?: string | null;
         };
         Concurrency: {
             group: components["schemas"]["Name"];
@@ -454,6 +463,9 @@ export interface components {
             path: string;
             to: unknown;
         };
+        FindMissingBlobs: {
+            digests: string[];
+        };
         FullIngressSettings: components["schemas"]["IngressSettings"] & {
             takeover_ports?: string | null;
             tcp_ports?: string | null;
@@ -508,6 +520,22 @@ export interface components {
             reason?: string;
         };
         Id: string;
+        Image: {
+            copies: number;
+            digest: string;
+            missing: boolean;
+            name: string;
+            namespace: string;
+            platform: string;
+            pushed_at: components["schemas"]["Timestamp"];
+            size_bytes: number;
+            tags: string[];
+            used_by: string[];
+        };
+        ImageCommit: {
+            image?: components["schemas"]["Image"] | null;
+            missing: components["schemas"]["BlobUpload"][];
+        };
         ImageConfig: {
             image_pull_policy: components["schemas"]["PullPolicy"];
             image_pull_secret?: string | null;
@@ -658,10 +686,14 @@ export interface components {
             deployments?: {
                 [key: string]: components["schemas"]["ManifestDeployment"];
             };
+            env_file?: string | (string | components["schemas"]["ManifestEnvFile"])[];
             namespaces?: {
                 [key: string]: components["schemas"]["ManifestNamespace"] | null;
             };
             release?: components["schemas"]["ManifestRelease"] | (string | number);
+            secrets?: {
+                [key: string]: components["schemas"]["ManifestSecret"];
+            };
         };
         ManifestAmounts: {
             cpu?: string | number;
@@ -680,6 +712,37 @@ export interface components {
             schedule?: string | number | boolean;
             target: string | number;
             timezone?: string | number | boolean;
+        };
+        ManifestBuild: {
+            additional_contexts?: {
+                [key: string]: string | number | boolean | null;
+            } | string[];
+            args?: {
+                [key: string]: string | number | boolean | null;
+            } | string[];
+            cache_from?: (string | number | boolean)[];
+            context?: string;
+            dockerfile?: string;
+            dockerfile_inline?: string | number | boolean;
+            extra_hosts?: {
+                [key: string]: string | number | boolean;
+            } | (string | number | boolean)[];
+            labels?: {
+                [key: string]: string | number | boolean | null;
+            } | string[];
+            network?: string | number | boolean;
+            no_cache?: boolean;
+            platform?: string | number | boolean;
+            pull?: boolean;
+            secrets?: components["schemas"]["ManifestBuildSecret"][];
+            shm_size?: string | number;
+            ssh?: (string | number | boolean)[];
+            target?: string | number | boolean;
+        };
+        ManifestBuildSecret: {
+            env?: string | number | boolean;
+            file?: string;
+            id: string | number | boolean;
         };
         ManifestCanary: {
             duration?: string;
@@ -712,11 +775,13 @@ export interface components {
             namespace?: string | number;
         };
         ManifestDependency: {
-            condition?: "completed" | "running";
+            condition?: "completed" | "running" | "started";
             deployment: string | number;
         };
         ManifestDeployment: {
+            anonymous_volumes?: "replace" | "keep";
             autoscale?: components["schemas"]["ManifestAutoscale"];
+            build?: components["schemas"]["ManifestBuild"] | string;
             cap_add?: (string | number | boolean)[];
             cap_drop?: (string | number | boolean)[];
             command?: (string | number | boolean)[] | (string | number | boolean);
@@ -725,6 +790,8 @@ export interface components {
             config?: components["schemas"]["ManifestImageAndUser"];
             depends_on?: components["schemas"]["ManifestDependency"][];
             devices?: (components["schemas"]["ManifestDevice"] | (string | number | boolean))[];
+            entrypoint?: (string | number | boolean)[] | (string | number | boolean);
+            env_file?: string | (string | components["schemas"]["ManifestEnvFile"])[];
             environment?: {
                 [key: string]: (string | number | boolean | null) | components["schemas"]["ManifestSecretReference"];
             } | string[];
@@ -732,8 +799,11 @@ export interface components {
                 [key: string]: string | number | boolean;
             } | (string | number | boolean)[];
             gpus?: number | components["schemas"]["ManifestGpuRequest"][];
+            group_add?: (string | number | boolean)[];
             health_checks?: components["schemas"]["ManifestHealthCheck"][];
+            hostname?: string | number | boolean;
             image?: string | number | boolean;
+            init?: boolean;
             kind?: "worker" | "job";
             labels?: {
                 [key: string]: string | number | boolean | null;
@@ -747,19 +817,24 @@ export interface components {
             network?: components["schemas"]["ManifestNetwork"];
             on_node_loss?: "reschedule" | "wait" | "fail";
             parallelism?: number;
+            pid?: "private" | "host";
+            pids_limit?: number;
             placement?: components["schemas"]["ManifestPlacement"];
             ports?: (components["schemas"]["ManifestPort"] | (string | number | boolean))[];
             read_only?: boolean;
-            replicas?: number;
+            replicas?: number | "all";
             resources?: components["schemas"]["ManifestResources"];
             restart?: components["schemas"]["ManifestRestart"] | ("always" | "unless-stopped" | "no");
             retries?: number;
             routes?: components["schemas"]["ManifestRoute"][];
             runtime?: "docker" | "podman" | "cloud-hypervisor" | "process";
             schedule?: components["schemas"]["ManifestSchedule"] | (string | number | boolean);
+            security_opt?: (string | number | boolean)[];
             shm_size?: string | number;
+            stdin_open?: boolean;
             stop_grace?: string;
             stop_on_disconnect?: string;
+            stop_signal?: string | number | boolean;
             sysctls?: {
                 [key: string]: string | number | boolean;
             } | string[];
@@ -767,11 +842,14 @@ export interface components {
             tmpfs?: {
                 [key: string]: string | number | boolean | null;
             } | (string | number | boolean)[] | string;
+            tty?: boolean;
             ulimits?: {
                 [key: string]: number | components["schemas"]["ManifestUlimit"];
             };
             update?: components["schemas"]["ManifestUpdate"];
+            user?: string | number | boolean;
             volumes?: (components["schemas"]["ManifestMount"] | (string | number | boolean))[];
+            working_dir?: string;
         };
         ManifestDevice: {
             destination?: string;
@@ -779,12 +857,17 @@ export interface components {
             source: string;
             target?: string;
         };
+        ManifestEnvFile: {
+            format?: "raw";
+            path: string;
+            required?: boolean;
+        };
         ManifestGpuRequest: {
             count: number;
             driver?: "nvidia";
         };
         ManifestHealthCheck: {
-            command?: string | number | boolean;
+            command?: (string | number | boolean) | (string | number | boolean)[];
             interval?: string;
             min_healthy_time?: string;
             on_failure?: "restart" | "stop" | "alert";
@@ -793,7 +876,7 @@ export interface components {
             start_period?: string;
             threshold?: number;
             timeout?: string;
-            type: "tcp" | "http" | "command";
+            type: "tcp" | "http" | "command" | "image";
             url?: string;
         };
         ManifestImageAndUser: {
@@ -811,25 +894,31 @@ export interface components {
         };
         ManifestMount: {
             backup?: components["schemas"]["ManifestBackup"];
+            create?: boolean;
             destination: string;
             driver?: "local" | "nfs";
             key?: string | number | boolean;
+            mode?: string | number;
             on_change?: "ignore" | "rollout";
             per_replica?: boolean;
             permission?: "rw" | "ro";
             shared?: boolean;
             source?: string | number | boolean;
             type: "bind" | "volume" | "config" | "secret";
+            upload?: components["schemas"]["ManifestUpload"] | string;
         };
         ManifestNamespace: {
             name?: string | number;
         };
         ManifestNetwork: {
+            aliases?: (string | number | boolean)[];
             allow_from?: (string | number | boolean)[];
             mode?: "bridge" | "host";
+            resolve?: "ready" | "stable";
         };
         ManifestPlacement: {
             constraints?: string[];
+            group?: string | number;
             max_per_node?: number;
             nodes?: (string | number)[];
             spread?: "node" | (string | number | boolean);
@@ -852,6 +941,7 @@ export interface components {
             backoff?: string;
             max?: number;
             max_backoff?: string;
+            on?: "always" | "failure" | "never";
         };
         ManifestRetention: {
             daily?: number;
@@ -881,6 +971,12 @@ export interface components {
             overlap?: "skip" | "allow" | "replace" | "queue";
             timezone?: string | number | boolean;
         };
+        ManifestSecret: {
+            environment?: string | number | boolean;
+            file?: string;
+            name?: string | number;
+            namespace?: string | number;
+        };
         ManifestSecretReference: {
             secretRef: string | number;
         };
@@ -894,6 +990,13 @@ export interface components {
             order?: "start_first" | "stop_first";
             parallelism?: number | string;
             stop_delay?: string;
+        };
+        ManifestUpload: {
+            changes?: "merge" | "ignore" | "overwrite";
+            exclude?: string[];
+            file?: boolean;
+            image?: string | number | boolean;
+            path?: string;
         };
         ManifestUser: {
             group?: number;
@@ -1050,6 +1153,10 @@ export interface components {
             };
             lost?: boolean;
             schedulable?: boolean | null;
+        };
+        NodePlatform: {
+            nodes: number;
+            platform: string;
         };
         NodeProblem: {
             kind: string;
@@ -1563,6 +1670,7 @@ export interface components {
             size_bytes?: number | null;
             transfer?: components["schemas"]["Transfer"] | null;
             unconfirmed?: boolean;
+            used?: boolean;
         };
         Webhook: {
             created_at?: components["schemas"]["Timestamp"] | null;
