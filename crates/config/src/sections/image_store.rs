@@ -14,7 +14,7 @@ section! {
     pub struct ImageStoreSection {
         directory: Option<PathBuf> =>
             key("folder of the [stored images](../how-to/images.md); no other control node may use it", r#""/srv/ring-images""#)
-                .default("`blobs` in the data directory");
+                .default("blobs in the data directory");
         #[serde(deserialize_with = "size")]
         quota: Option<Memory> =>
             key("compressed size of the images of all namespaces; set it on all control nodes", r#""100Gi""#).default("20Gi");

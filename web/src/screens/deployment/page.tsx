@@ -18,7 +18,7 @@ import { Overview } from "./overview";
 import { Rollback } from "./rollback";
 import { Shell } from "./shell";
 
-function Actions({ row, details }: { row: Application; details?: Api["Deployment"] }) {
+function Actions({ row, details }: { row: Application; details?: Api["DeploymentDetails"] }) {
   const common = { subject: fullName(row), needs: "deployments:write" } as const;
   const post = (action: string, body?: object) => request("POST", `/deployments/${row.id}/${action}`, body);
   const worker = row.kind !== "job";
@@ -57,7 +57,7 @@ function Actions({ row, details }: { row: Application; details?: Api["Deployment
           run={() => post("restart")}
         />
       )}
-      {worker && !details?.autoscale && (
+      {worker && !details?.autoscale && details?.manifest?.replicas !== "all" && (
         <Action
           {...common}
           label="Scale"

@@ -38,11 +38,12 @@ function variable([name, value]: [string, Api["EnvValue"]]) {
   );
 }
 
-const mount = ({ type, source, key, destination, permission }: Api["Mount"]) => (
+const mount = ({ type, source, key, destination, permission, upload }: Api["ManifestMount"]) => (
   <>
     {code(destination)}{" "}
     <small>
       {[type, source, key && `(${key})`].filter(Boolean).join(" ")}
+      {upload && " with uploaded files"}
       {permission === "ro" && ", read-only"}
     </small>
   </>
@@ -63,9 +64,9 @@ function otherFields(manifest: Api["ManifestDeployment"]) {
 }
 
 function Summary({ row, details }: { row: Row; details: Api["DeploymentDetails"] }) {
-  const dependency = ({ deployment: name, condition }: Api["Dependency"]) => (
+  const dependency = ({ deployment: name, condition }: Api["ManifestDependency"]) => (
     <>
-      <a href={linkTo({ namespace: row.namespace, name })}>{name}</a> <small>must be {condition}</small>
+      <a href={linkTo({ namespace: row.namespace, name: String(name) })}>{name}</a> <small>must be {condition}</small>
     </>
   );
   return (
@@ -77,8 +78,11 @@ function Summary({ row, details }: { row: Row; details: Api["DeploymentDetails"]
         Digest: code(details.image_digest),
         Command: code(details.command?.join(" ")),
         Environment: list(Object.entries(details.environment ?? {}), variable),
-        Volumes: list(details.volumes, mount),
-        "Depends on": list(details.depends_on, dependency),
+        Volumes: list(
+          details.manifest?.volumes?.filter((one) => typeof one === "object"),
+          mount,
+        ),
+        "Depends on": list(details.manifest?.depends_on, dependency),
         Ports: list(details.ports, (port) => `${port.host_ip}:${port.published} → ${port.target}/${port.protocol}`),
         ...otherFields(details.manifest ?? {}),
         Labels: <Labels labels={details.labels} />,
