@@ -159,7 +159,10 @@ impl Database {
         let address = SocketAddr::from((server.address, PORT));
         // Only its host reaches the container. The socket stays in that network after the end of the thread.
         let connecting = server.host.inside(move || TcpStream::connect_timeout(&address, CONNECT_TIMEOUT));
-        Connection::open(connecting.join().map_err(|_| anyhow!("connecting panicked"))???)
+        let stream = connecting.join().map_err(|_| anyhow!("connecting panicked"))???;
+        // Docker gives the address of a dead container to the next one, so a repeated SYN can reach another database.
+        ensure!(self.servers().iter().any(|now| now.container == server.container), "the container of {} has ended", self.name);
+        Connection::open(stream)
     }
 
     fn connect_to_write(&self) -> Result<Connection> {
