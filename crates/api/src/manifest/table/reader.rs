@@ -10,6 +10,9 @@ use super::section::Section;
 use crate::manifest::syntax::documents::is_extension;
 use crate::manifest::syntax::{Entry, MAX_MISTAKES, Node, Value, truncate};
 
+/// Only this number of violations can list all valid fields.
+const MAX_FIELD_LISTS: usize = 10;
+
 /// Maximum length of a path in bytes. Longer paths are truncated, because each error below them contains the path.
 const MAX_PATH: usize = 1000;
 
@@ -158,6 +161,8 @@ impl Reader {
                 (None, Some(next)) => next,
                 (None, None) => match nearest(&entry.key, &known) {
                     Some(near) => format!("did you mean '{near}'?"),
+                    // A deployment has about fifty fields, so a reply with many mistakes would mostly repeat them.
+                    None if self.violations.len() >= MAX_FIELD_LISTS => "see the valid fields with: ring schema".to_owned(),
                     None => format!("valid fields are {}", known.join(", ")),
                 },
             };
