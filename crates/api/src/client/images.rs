@@ -44,7 +44,7 @@ impl Client {
     ) -> Result<u64, ClientError> {
         let path = format!("/namespaces/{namespace}/blobs/{digest}?size={size}&offset={offset}");
         let timeouts = ClientTimeouts { attempt: self.timeouts.attempt.max(PART_ATTEMPT), ..self.timeouts };
-        let request = Request::new(Method::PUT, &path).bytes("application/zstd", frame);
+        let request = Request::new(Method::PUT, &path).bytes("application/octet-stream", frame);
         Ok(self.clone().with_patience(timeouts).call::<BlobUpload>(request).await?.offset)
     }
 

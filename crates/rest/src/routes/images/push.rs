@@ -60,7 +60,7 @@ pub(super) async fn find_missing_blobs(
     params(("name" = String, Path), ("digest" = String, Path),
         ("size" = u64, Query, description = "Uncompressed bytes of the blob"),
         ("offset" = u64, Query, description = "Uncompressed bytes before this part")),
-    request_body(content = String, content_type = "application/zstd"),
+    request_body(content = String, content_type = "application/octet-stream"),
     responses((status = 200, body = BlobUpload), (status = 409, body = ring_api::problem::Problem)))]
 pub(super) async fn upload_blob_part(
     Shared(app): Shared<App>,
