@@ -174,6 +174,7 @@ fn add_same_name(before: &State, state: &State, id: DeploymentId, found: &mut BT
 fn add_dependents(before: &State, state: &State, id: DeploymentId, found: &mut BTreeSet<DeploymentId>) {
     if let Some(deployment) = state.deployment(id).or_else(|| before.deployment(id)) {
         found.extend(state.dependents_of(&deployment.spec.namespace, &deployment.spec.name));
+        found.extend(crate::deployment::renames::possible_successors(state, deployment));
     }
 }
 

@@ -11,6 +11,13 @@ const TRANSIENT: [&str; 6] = ["/dev", "/proc", "/sys", "/run", "/var/run", "/tmp
 const MOUNTED_DISKS: [&str; 2] = ["/run/media", "/run/mnt"];
 
 impl MountSpec {
+    /// Both mounts write the same data at the same path, as the mounts of one program under two names do.
+    pub fn takes_over(&self, old: &Self) -> bool {
+        let is_data = self.is_data_folder() || (self.kind == VolumeKind::Volume && !self.source.is_empty());
+        let both_write = self.permission == Permission::ReadWrite && old.permission == Permission::ReadWrite;
+        is_data && both_write && (self.kind, &self.source, &self.destination) == (old.kind, &old.source, &old.destination)
+    }
+
     /// A writable path of one host that is neither a socket nor a device. Only the name decides, because all control nodes need
     /// the same answer before any host has seen the path.
     pub fn is_data_folder(&self) -> bool {

@@ -5,6 +5,7 @@ pub(crate) mod dependencies;
 pub(crate) mod drain;
 pub(crate) mod predecessor;
 pub(crate) mod references;
+pub(crate) mod renames;
 pub(crate) mod view;
 
 use ring_state::{Action, Deployment, Instance, PlacementFailure, PlacementNote, State};
@@ -170,6 +171,9 @@ impl DeploymentPlanner<'_, '_> {
         }
         if let Some(unmet) = dependencies::find_unmet(self.state, self.deployment) {
             return Some(Blocker::Dependency(unmet));
+        }
+        if let Some(message) = renames::waiting_message(self.state, self.deployment) {
+            return Some(Blocker::Dependency(UnmetDependency::Waiting(message)));
         }
         if let Some(message) = job::queue::waiting_message(self.state, self.deployment) {
             return Some(Blocker::Dependency(UnmetDependency::Queued(message)));

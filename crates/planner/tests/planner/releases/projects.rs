@@ -7,6 +7,7 @@ use ring_types::{ExitOutcome, Prerequisite, RestartOn, Specification, UpdateOrde
 
 use super::{after_migration, cluster, current, migrate, release, run, serving, statuses};
 use crate::completion::after;
+use crate::data_world::with_folder;
 use crate::groups::{grouped, with_port};
 use crate::volume_world::single;
 use crate::world::{gated, name, worker};
@@ -62,4 +63,24 @@ fn the_exit_of_a_worker_without_restarts_decides_its_release() {
         run(&mut world, 15);
         assert_eq!((statuses(&world), world.live(id).is_empty()), (vec![status, Succeeded], code == 0));
     }
+}
+
+#[test]
+fn a_renamed_worker_waits_for_the_end_of_its_former_name_in_both_directions() {
+    let named = |label| [Specification { name: name(label), ..with_folder(1, "1") }];
+    let mut world = cluster();
+    release(&mut world, Keep, &named("db"));
+    run(&mut world, 20);
+    for (old, new) in [("db", "postgres"), ("postgres", "db")] {
+        release(&mut world, Keep, &named(new));
+        run(&mut world, 20);
+        let waiting = current(&world, new);
+        assert!(world.live(waiting).is_empty() && world.deployment(waiting).message.contains(&format!("ring stop ns/{old}")));
+        world.apply(Command::StopDeployment { id: current(&world, old) });
+        world.settle();
+        assert!(world.live(waiting).is_empty(), "the old process has not ended yet");
+        run(&mut world, 20);
+        assert_eq!([old, new].map(|label| serving(&world, label).len()), [0, 1]);
+    }
+    assert_eq!(statuses(&world), [Succeeded; 3]);
 }
