@@ -17,9 +17,16 @@ type Step = fn(&Checkout<'_>);
 
 const PROJECTS: [(Project, &[Step]); 5] = [
     (SHOP, &[a_failed_build_applies_nothing]),
-    (BLOG, &[data_survives_a_deletion]),
+    (BLOG, &[data_survives_a_deletion, a_rename_loses_no_data]),
     (WIKI, &[a_converted_manifest_contains_no_secret]),
-    (QUEUE, &[each_apply_starts_the_services_that_have_exited, a_blocked_update_leaves_the_old_version_accessible]),
+    (
+        QUEUE,
+        &[
+            each_apply_starts_the_services_that_have_exited,
+            a_blocked_update_leaves_the_old_version_accessible,
+            a_deletion_stops_dependents_first,
+        ],
+    ),
     (FLEET, &[all_replicas_run_the_local_image]),
 ];
 
@@ -136,6 +143,28 @@ fn a_blocked_update_leaves_the_old_version_accessible(checkout: &Checkout<'_>) {
     checkout.expect(Request::Exec("worker", "echo old"), "old");
 }
 
+fn a_deletion_stops_dependents_first(checkout: &Checkout<'_>) {
+    let project = r#"
+name: last-write
+secrets: {key: {file: ./version}}
+volumes: {data: {}}
+services:
+  db: {image: "127.0.0.1:5000/clients:1", init: true, command: httpd -f -h /etc}
+  app:
+    image: 127.0.0.1:5000/clients:1
+    command: sh -c 'trap "sleep 4; wget -q -O /data/reply http://db/hosts; exit" TERM; sleep 1d & wait'
+    depends_on: [db]
+    volumes: ["data:/data"]
+    secrets: [key]
+  tool: {image: "127.0.0.1:5000/clients:1", command: sleep 1d, profiles: [tools], volumes: ["data:/data"], secrets: [key]}
+"#;
+    fs::write(checkout.folder.join("last.yaml"), project).unwrap();
+    checkout.shell("ring apply last.yaml --profile tools --wait").ok().unwrap();
+    let notes = checkout.shell("ring delete last.yaml 2>&1").ok().unwrap();
+    assert!(notes.contains("still has tool") && notes.contains("secret last-write/key stays"), "{notes}");
+    assert!(checkout.shell("ring exec last-write/tool cat /data/reply").ok().unwrap().contains("localhost"));
+}
+
 fn a_failed_build_applies_nothing(checkout: &Checkout<'_>) {
     assert_no_change(checkout, || {
         checkout.shell("echo 'RUN echo $((6 * 7)) mistakes; false' >>app/Dockerfile; echo PASSWORD=other >>.env").ok().unwrap();
@@ -152,6 +181,22 @@ fn data_survives_a_deletion(checkout: &Checkout<'_>) {
     checkout.up();
     checkout.expect(Request::Get("web", 8082, "/comment.html"), "nice");
     checkout.expect(Request::Exec("db", "redis-cli get owner"), "blog");
+}
+
+fn a_rename_loses_no_data(checkout: &Checkout<'_>) {
+    let ring = |service: &str, mount: &str, command: &str| {
+        let project =
+            format!("name: rename\nservices: {{{service}: {{image: '127.0.0.1:5000/redis:7', volumes: ['./d:{mount}']}}}}");
+        fs::write(checkout.folder.join("rename.yaml"), project).unwrap();
+        checkout.shell(&format!("ring {command} rename.yaml"))
+    };
+    ring("db", "/named", "apply --wait").ok().unwrap();
+    assert!(ring("db", "/data", "diff").stderr.contains("does not get the data of the anonymous volume"));
+    assert!(ring("cache", "/named", "apply").error().unwrap().contains("would share the data"));
+    checkout.shell("ring exec rename/db touch /named/kept && ring stop rename/db").ok().unwrap();
+    assert!(ring("cache", "/named", "apply --prune").error().unwrap().contains("anonymous volume /data"));
+    ring("cache", "/named", "apply --wait").ok().unwrap();
+    assert_eq!(checkout.shell("ring exec rename/cache ls /named").ok().unwrap(), "kept");
 }
 
 fn a_converted_manifest_contains_no_secret(checkout: &Checkout<'_>) {

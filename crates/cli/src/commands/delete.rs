@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use ring_api::client::Client;
+use ring_api::client::{Client, ClientError};
 use ring_api::errors::ErrorCode;
 use ring_api::manifest::compose::Loaded;
-use ring_api::model::{Config, Secret};
+use ring_api::model::{Config, Deployment, Secret};
 use ring_api::query::DeploymentQuery;
 use ring_api::resource::Resource;
-use ring_types::{DeploymentStatus, Name, VolumeKind};
+use ring_types::{DeploymentStatus, Kind, Name, VolumeKind};
 
 use super::apply::files::{Inputs, ManifestArgs};
 use super::apply::load::{self, MissingVariables, Needs};
@@ -17,10 +17,12 @@ use super::apply::loaded::{FullName, LoadedManifest};
 use super::apply::project::check_namespace;
 use super::namespaced::collect_failures;
 use super::poll::poll;
+use super::stop_order;
 use crate::context::Context;
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 use crate::foreign_command::delete_hint;
 use crate::output::{Reply, print_data, print_note};
+use crate::text::first_names;
 
 /// `ring delete`
 #[derive(Debug, Args)]
@@ -79,7 +81,9 @@ pub(crate) async fn run(context: &Context, DeleteArgs { manifests: args }: Delet
     if args.names_no_file() {
         return Err(CliError::Usage("ring delete needs a FILE or a directory: for this project, write ring delete .".to_owned()));
     }
-    let objects = match args.read().map_err(|error| suggest_rm(error, &args))? {
+    let inputs = args.read().map_err(|error| suggest_rm(error, &args))?;
+    let is_project = matches!(inputs, Inputs::Compose(_));
+    let objects = match inputs {
         Inputs::Manifests(files) => {
             let missing = MissingVariables::error_if(args.strict_env);
             Objects::of_manifest(&load::from_manifests(context, &args, &files, missing, Needs::Names)?)
@@ -90,9 +94,9 @@ pub(crate) async fn run(context: &Context, DeleteArgs { manifests: args }: Delet
         }
     };
     let (client, Objects { deployments, configs, secrets, namespaces, has_volumes }) = (context.client()?, objects);
-    let mut failures = delete_deployments(&client, &deployments).await?;
-    failures.extend(delete_named::<Config>(&client, &configs).await?);
-    failures.extend(delete_named::<Secret>(&client, &secrets).await?);
+    let mut failures = delete_deployments(&client, &deployments, is_project).await?;
+    failures.extend(delete_named::<Config>(&client, &configs, is_project).await?);
+    failures.extend(delete_named::<Secret>(&client, &secrets, is_project).await?);
     failures.extend(delete_namespaces(&client, &namespaces).await?);
     if has_volumes {
         print_note("named volumes keep their data; show them with: ring volume list");
@@ -127,13 +131,39 @@ fn report(object: &str, deleted: Result<(), CliError>) -> Result<Option<CliError
     }
 }
 
-async fn delete_deployments(client: &Client, names: &[FullName]) -> Result<Vec<CliError>, CliError> {
+async fn delete_deployments(client: &Client, names: &[FullName], is_project: bool) -> Result<Vec<CliError>, CliError> {
     let namespaces: BTreeSet<_> = names.iter().map(|name| name.namespace.to_string()).collect();
     if namespaces.is_empty() {
         return Ok(Vec::new());
     }
     let query = DeploymentQuery { namespaces: namespaces.into_iter().collect(), ..Default::default() };
     let existing = client.deployments(&query).await?;
+    if !is_project {
+        return delete_group(client, names, &existing).await;
+    }
+    let groups = stop_order::groups(names, &existing);
+    for (number, group) in (1..).zip(&groups) {
+        let failures = delete_group(client, group, &existing).await?;
+        // A service that stays needs its dependencies.
+        if !failures.is_empty() {
+            return Ok(failures);
+        }
+        if number < groups.len() {
+            stop_order::wait_ended(client, group, &existing).await?;
+        }
+    }
+    let is_other = |one: &&Deployment| one.kind == Kind::Worker && !names.iter().any(|name| name.is(&one.namespace, &one.name));
+    let others: BTreeSet<_> = existing.iter().filter(is_other).map(|one| one.name.as_str()).collect();
+    if !others.is_empty() {
+        print_note(&format!(
+            "the namespace still has {}; to delete more, add --profile or use: ring rm",
+            first_names(others.into_iter())
+        ));
+    }
+    Ok(Vec::new())
+}
+
+async fn delete_group(client: &Client, names: &[FullName], existing: &[Deployment]) -> Result<Vec<CliError>, CliError> {
     let mut failures = Vec::new();
     for name in names {
         let object = format!("deployment {name}");
@@ -155,7 +185,7 @@ async fn delete_deployments(client: &Client, names: &[FullName]) -> Result<Vec<C
     Ok(failures)
 }
 
-async fn delete_named<T: Resource>(client: &Client, names: &[FullName]) -> Result<Vec<CliError>, CliError> {
+async fn delete_named<T: Resource>(client: &Client, names: &[FullName], is_project: bool) -> Result<Vec<CliError>, CliError> {
     if names.is_empty() {
         return Ok(Vec::new());
     }
@@ -164,10 +194,18 @@ async fn delete_named<T: Resource>(client: &Client, names: &[FullName]) -> Resul
     for name in names {
         let object = format!("{} {name}", T::NOUN);
         match existing.iter().find(|one| name.is(one.names().0, one.names().1)) {
-            Some(found) => {
-                let deleted = client.delete::<T>(found.id(), false).await;
-                failures.extend(report(&object, deleted.map(drop).map_err(CliError::from))?);
-            }
+            Some(found) => match client.delete::<T>(found.id(), false).await {
+                Err(ClientError::Problem(problem)) if problem.is(ErrorCode::ObjectConflict) => {
+                    // The services of other profiles share the objects of a project.
+                    if is_project {
+                        print_note(&format!("{object} stays, because another deployment uses it"));
+                    } else {
+                        let hint = format!("to delete it anyway: ring {} delete --force {name}", T::NOUN);
+                        failures.push(CliError::wait_ended(Exit::Conflict, problem.detail, hint));
+                    }
+                }
+                deleted => failures.extend(report(&object, deleted.map(drop).map_err(CliError::from))?),
+            },
             None => print_note(&format!("{object} does not exist")),
         }
     }
@@ -192,7 +230,7 @@ async fn delete_namespaces(client: &Client, names: &[Name]) -> Result<Vec<CliErr
         )
         .await?;
         match client.delete_namespace(name).await {
-            Err(ring_api::client::ClientError::Problem(problem)) if problem.is(ErrorCode::ObjectConflict) => {
+            Err(ClientError::Problem(problem)) if problem.is(ErrorCode::ObjectConflict) => {
                 print_note(&format!("namespace {name} stays: {}", problem.detail));
             }
             deleted => failures.extend(report(&format!("namespace {name}"), deleted.map(drop).map_err(CliError::from))?),

@@ -65,6 +65,7 @@ impl Cluster {
             json!({ "id": id(i), "created_at": TIME, "updated_at": TIME, "status": self.status.unwrap_or("running"),
                 "namespace": spec.namespace, "name": spec.name, "kind": spec.kind, "runtime": "docker", "image": spec.image,
                 "replicas": 1, "desired_replicas": 1, "labels": spec.labels, "manifest": written, "image_digest": self.image_digest,
+                "release": "shop", "ports": spec.ports,
                 "volumes": written["volumes"].as_array().cloned().unwrap_or_default() })
         });
         all.collect()

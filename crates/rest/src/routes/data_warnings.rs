@@ -23,9 +23,11 @@ fn discarded_volumes(before: &State, new: &Deployment) -> Option<String> {
     let current = before.deployment_named(&spec.namespace, &spec.name);
     // During an update, the data is still with the old version.
     let old = current.filter(|d| d.id != new.id).map(|current| before.parent_of(current).unwrap_or(current));
-    // A restart keeps the data, and a warning would suggest otherwise.
-    if old.is_some_and(|old| old.volume_owner() == new.volume_owner()) {
-        return None;
+    // The data stays, unless another mount takes its path.
+    if let Some(old) = old.filter(|old| old.volume_owner() == new.volume_owner()) {
+        let is_covered = |spec: &Specification, path: &String| unmounted(spec, std::slice::from_ref(path)).is_none();
+        let path = old.anonymous_volumes.iter().find(|path| is_covered(spec, path) && !is_covered(&old.spec, path))?;
+        return Some(format!("the new mount at {path} does not get the data of the anonymous volume; a rollback returns to it"));
     }
     if let Some(old) = old.filter(|old| !old.anonymous_volumes.is_empty()) {
         let (paths, name) = (old.anonymous_volumes.join(", "), format!("{}/{}", spec.namespace, spec.name));

@@ -119,7 +119,10 @@ pub(super) fn choose(state: &State, deployment: &Deployment, named: Option<&str>
     if let (true, Some(named)) = (found.is_empty(), named) {
         return Err(ApiError::not_found(ErrorCode::InstanceNotFound, named));
     }
-    let latest = found.iter().max_by_key(|i| (i.created_at, i.id)).map(|i| (i.id, i.state));
+    let latest = found
+        .iter()
+        .max_by_key(|i| (i.created_at, i.id))
+        .map(|i| (i.id, if i.state < InstanceState::Running { "still starting" } else { i.state.as_str() }));
     found.retain(|instance| instance.state == InstanceState::Running);
     found.sort_by_key(|instance| (instance.slot, instance.id));
     match (found.as_slice(), named) {

@@ -17,7 +17,8 @@ pub(crate) struct ReleaseArgs {
     /// Name of the release; replaces the name in the field `release` of the manifest
     #[arg(long, value_name = "NAME")]
     release: Option<Name>,
-    /// Delete the deployments that have left the manifest, when the release has succeeded; volumes stay
+    /// Delete the deployments that have left the manifest, when the release has succeeded; named volumes stay, but
+    /// anonymous ones are deleted
     #[arg(long)]
     prune: bool,
 }
@@ -135,6 +136,7 @@ pub(super) fn applied_lines(release: &AppliedRelease) -> Vec<String> {
         let fate =
             if one.effect == ReleaseEffect::Kept { "it stays without --prune" } else { "ring deletes it after the success" };
         format!("{} {namespace}/{} has left the manifest; {fate}", one.object, one.name)
+            + &one.warnings.iter().flat_map(|text| ["; ", text]).collect::<String>()
     });
     [format!("release {number} of {namespace}/{name} {outcome}")].into_iter().chain(left).collect()
 }

@@ -92,7 +92,9 @@ pub(crate) async fn run(client: &Client, command: BackupCommand) -> Result<Reply
             let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;
             let mut request = CreateBackup::default();
             (request.target, request.mode) = (repository.target, mode);
-            wait.follow(client, client.create_backup(&namespace, &name, &request).await?).await
+            let transfer = client.create_backup(&namespace, &name, &request).await?;
+            super::nested_volumes::warn_in_command(client, &namespace, &name).await;
+            wait.follow(client, transfer).await
         }
         BackupCommand::List(List { repository, node, output }) => {
             let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;

@@ -44,7 +44,8 @@ pub(crate) struct Rollback {
     /// Text for the history
     #[arg(long, value_name = "TEXT")]
     note: Option<String>,
-    /// Delete the deployments that the restored release lacks, when the rollback has succeeded; volumes stay
+    /// Delete the deployments that the restored release lacks, when the rollback has succeeded; named volumes stay, but
+    /// anonymous ones are deleted
     #[arg(long)]
     prune: bool,
     /// Show the changes without making them

@@ -60,7 +60,9 @@ pub(super) async fn run(client: &Client, args: Restore) -> Result<Reply, CliErro
     let mut request = RestoreVolume::default();
     (request.target, request.backup, request.to) = (args.target, args.backup, args.to.map(Into::into));
     (request.node, request.runtime) = (args.node, args.runtime);
-    args.wait.follow(client, client.restore_volume(&namespace, &name, &request).await?).await
+    let transfer = client.restore_volume(&namespace, &name, &request).await?;
+    crate::commands::nested_volumes::warn_in_command(client, &namespace, &name).await;
+    args.wait.follow(client, transfer).await
 }
 
 async fn restore_lost(client: &Client, args: &Restore) -> Result<Reply, CliError> {

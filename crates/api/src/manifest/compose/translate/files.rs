@@ -113,7 +113,7 @@ fn mode(cx: &Context<'_>, reference: &Item, definition: &Definition<'_>) -> Item
     let has_owner = ["uid", "gid"].iter().any(|key| !matches!(reference[*key].as_str(), "" | "0"));
     // With Compose, a mounted file keeps its local owner.
     if (has_owner || !definition.item["file"].is_empty()) && mode & 0o004 == 0 {
-        let reason = "ring cannot set the owner of the file, so all users of the instance can read it: remove mode";
+        let reason = "ring cannot set the owner of the file, so all users of the instance can read it: to accept this, remove uid, gid and mode";
         cx.report.warn(Rank::Security, written, reason);
         mode |= (mode >> 6 & 0o5) * 0o011;
     }

@@ -72,7 +72,8 @@ pub(crate) async fn for_apply(
     if has_local_work(loaded) {
         let work = async {
             let (images, uploads, deployed) = inspect(client, loaded, options, builds).await?;
-            release::plan(client, loaded, options).await?;
+            let plan = release::plan(client, loaded, options).await?;
+            requirements::check_prune(loaded, plan.release.as_ref())?;
             images.build_and_push(client, loaded, &deployed).await?;
             uploads.push(client).await?;
             restarts::repeat_services(loaded, &deployed).await;

@@ -1,12 +1,12 @@
-//! Rejects a Compose project that would start without its data, or prune a service of its file.
+//! Rejects a Compose project that would start without its data, give it two writers, or prune a service of its file.
 
 use std::path::Path;
 
 use ring_api::client::{ApplyOptions, Client};
 use ring_api::manifest::compose::{Loaded, local_volume_name};
-use ring_api::model::{Config, Secret, Volume};
+use ring_api::model::{AppliedRelease, Config, Deployment, Secret, Volume};
 use ring_api::resource::Resource;
-use ring_types::{Specification, VolumeKind};
+use ring_types::{Kind, Specification, VolumeKind};
 
 use super::deployed::{Deployed, if_permitted};
 use crate::commands::apply::loaded::{FullName, LoadedManifest, LocalUpload};
@@ -24,6 +24,8 @@ pub(super) async fn check(
     }
     let Some(project) = loaded.project.as_ref().map(|project| &project.loaded) else { return Ok(()) };
     loaded.specs().try_for_each(|spec| check_replaced_volumes(spec, deployed))?;
+    check_renames(client, loaded, project, deployed).await?;
+    crate::commands::nested_volumes::warn_in_project(&loaded.specs().collect::<Vec<_>>());
     if let Some(other) = deployed.deployments.iter().find(|one| options.prune && project.inactive.contains(&one.name)) {
         return Err(CliError::failed(
             format!("--prune would delete service '{}', which is still in the file but has another profile", other.name),
@@ -43,6 +45,41 @@ pub(super) async fn check(
     }
     check_external::<Secret>(client, project, &project.external_secrets, "create it with: ring secret create").await?;
     check_external::<Config>(client, project, &project.external_configs, "apply a manifest with the config").await.map(drop)
+}
+
+/// `docker compose up --remove-orphans` deletes no data, so a project needs an explicit command for that.
+pub(super) fn check_prune(loaded: &LoadedManifest, release: Option<&AppliedRelease>) -> Result<(), CliError> {
+    let Some(release) = release.filter(|_| loaded.project.is_some()) else { return Ok(()) };
+    let Some(left) = release.left.iter().find(|one| !one.warnings.is_empty()) else { return Ok(()) };
+    Err(CliError::failed(
+        format!("nothing was applied, because {}", left.warnings.join("; ")),
+        format!("apply without --prune, or first delete the service with its data: ring rm {}/{}", release.namespace, left.name),
+    ))
+}
+
+/// A renamed service would wait for the data or the port of its former name until the release fails.
+async fn check_renames(client: &Client, loaded: &LoadedManifest, project: &Loaded, deployed: &Deployed) -> Result<(), CliError> {
+    let runs = |one: &&Deployment| one.kind == Kind::Worker && !one.is_stopped() && one.replicas > 0;
+    let release = loaded.manifest.release.as_ref().map(|release| release.name.to_string());
+    for old in deployed.deployments.iter().filter(runs).filter(|one| !project.services.contains(&one.name)) {
+        for new in loaded.specs().filter(|spec| spec.kind == Kind::Worker && deployed.deployment(&FullName::of(spec)).is_none()) {
+            let mount = new.volumes.iter().find(|mount| old.volumes.iter().any(|other| mount.takes_over(&other.clone().into())));
+            let port = || new.ports.iter().find(|port| old.ports.contains(port)).map(|port| format!("port {}", port.published));
+            if let Some(shared) = mount.map(|mount| format!("the data of '{}'", mount.source)).or_else(port)
+                && client.deployment_details(old.id).await?.release == release
+            {
+                let profile = if project.inactive.contains(&old.name) { "add its --profile, or " } else { "" };
+                return Err(CliError::failed(
+                    format!(
+                        "the new service '{}' would share {shared} with '{}', which has left the project but still runs",
+                        new.name, old.name
+                    ),
+                    format!("{profile}stop the old service first: ring stop {}/{}", old.namespace, old.name),
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns false if the token may not read the objects.
@@ -103,7 +140,7 @@ fn check_replaced_volumes(spec: &Specification, deployed: &Deployed) -> Result<(
             let volume = format!("{}/{}", spec.namespace, old.source);
             return Err(CliError::failed(
                 format!(
-                    "{} of {name} would leave volume {volume}, which alone has the files that instances wrote",
+                    "{name} would lose access to the files that it wrote to {}, because only volume {volume} has them",
                     old.destination
                 ),
                 format!("keep the earlier mount; or save these files with ring volume export {volume}, then run: ring rm {name}"),
