@@ -35,6 +35,7 @@ fn the_tutorial_leads_from_a_laptop_to_three_hosts() {
     let page = (PAGE.replace("shop.example.com", DOMAIN).replace("$ curl", &curl))
         .replace("$ docker compose", &format!("$ '{}'", compose.display()))
         .replace("image: ", &format!("image: {REGISTRY}/"))
+        .replace(" busybox ", &format!(" {REGISTRY}/busybox:1 "))
         .replace("FROM ", &format!("FROM {REGISTRY}/"))
         .replace("/mnt/nas/backups", laptop.folder("nas").unwrap().to_str().unwrap());
     follow(&page, &laptop);
