@@ -16,7 +16,7 @@ use super::projects::{BLOG, FLEET, ORDERS, Project, QUEUE, Request, SHOP, WIKI};
 type Step = fn(&Checkout<'_>);
 
 const PROJECTS: [(Project, &[Step]); 5] = [
-    (SHOP, &[a_failed_build_applies_nothing]),
+    (SHOP, &[a_failed_migration_keeps_the_old_version, a_failed_build_applies_nothing]),
     (BLOG, &[data_survives_a_deletion, a_rename_loses_no_data]),
     (WIKI, &[a_converted_manifest_contains_no_secret]),
     (
@@ -163,6 +163,13 @@ services:
     let notes = checkout.shell("ring delete last.yaml 2>&1").ok().unwrap();
     assert!(notes.contains("still has tool") && notes.contains("secret last-write/key stays"), "{notes}");
     assert!(checkout.shell("ring exec last-write/tool cat /data/reply").ok().unwrap().contains("localhost"));
+}
+
+fn a_failed_migration_keeps_the_old_version(checkout: &Checkout<'_>) {
+    checkout.shell("echo 'mistake;' >app/schema.sql; echo three >app/version").ok().unwrap();
+    let error = checkout.ring("apply --wait").error().unwrap();
+    assert!(error.contains("'migrate' failed") && error.contains("syntax error"), "{error}");
+    expect_version(checkout, 1);
 }
 
 fn a_failed_build_applies_nothing(checkout: &Checkout<'_>) {
