@@ -24,6 +24,7 @@ mod network;
 mod port_forward;
 mod registry;
 mod replaced_hosts;
+mod revived_containers;
 mod run;
 mod stored_images;
 mod uninterrupted_update;

@@ -210,6 +210,8 @@ fn started(facts: &InstanceFacts<'_>, record: &Record) -> Step {
     match observed {
         Observed::Exited { .. } => facts.record_observed(record, observed),
         Observed::Absent | Observed::Created => facts.record_vanished(record),
+        // The cluster knows that the process has ended, so the instance would never become ready again.
+        Observed::Running { .. } if facts.run_state.revived => Step::Stop(record.stop_grace),
         Observed::Running { .. } => {
             let report_step =
                 facts.wait_until_stable(record).or_else(|| facts.report(record)).or_else(|| facts.running_report(record));
@@ -230,8 +232,15 @@ fn exited(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         return step;
     }
     match (facts.observed, facts.goal()) {
+        // A user has started the container again. Its successor may have the data, so it gets no time to write.
+        (Some(Observed::Running { started_at, .. }), _)
+            if record.exit.as_ref().is_some_and(|exit| exit.finished_at < *started_at) =>
+        {
+            Step::Stop(Span::ZERO)
+        }
         // The exit was already reported, so the instance must not continue.
         (Some(Observed::Running { .. }), _) => Step::Stop(record.stop_grace),
+        (None, _) if facts.run_state.has_changed => Step::Inspect,
         (_, Goal::Run | Goal::Stop) => Step::Wait,
         (None, Goal::Remove) => Step::Inspect,
         (Some(Observed::Absent), Goal::Remove) => {

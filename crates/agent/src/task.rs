@@ -177,6 +177,7 @@ impl InstanceTask {
         self.run_state.health = update.health.or(self.run_state.health.take());
         self.run_state.process_ended |= update.process_ended;
         if update.inspect {
+            self.run_state.has_changed = !self.is_job();
             self.observed = None;
             if let Some(prober) = &self.prober {
                 prober.probe_now();
@@ -223,6 +224,7 @@ impl InstanceTask {
                     self.run_state.stable_at.get_or_insert_with(|| (since_boot() + self.context.timing.min_uptime).into());
                 }
                 self.observed = Some(observed);
+                self.run_state.has_changed = false;
             }
             Step::AskClaim => {
                 self.context.outbox.ask_claim(self.instance);

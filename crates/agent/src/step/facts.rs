@@ -46,6 +46,10 @@ pub struct RunState {
     pub process: Option<String>,
     /// The process of a worker has certainly ended, but the runtime or the ledger cannot provide its exit status now.
     pub process_ended: bool,
+    /// The runtime has announced a change of a worker since the last inspection.
+    pub has_changed: bool,
+    /// The process of a worker has ended, and someone has started its container again before the agent saw the exit.
+    pub revived: bool,
     /// An instance that the cluster has given up may still write to the data of this instance.
     pub other_writer: bool,
     /// The cluster stores the volumes and the end of the process. See [`RunState::set_stores_data`].

@@ -26,6 +26,7 @@ impl InstanceTask {
             Err(error) if error.kind == RuntimeErrorKind::NotFound => Observed::Absent,
             other => other?,
         };
+        self.detect_revival(&mut observed);
         // Servers exit with 0 at the shutdown of their engine, and this must not count as their own end.
         if let Observed::Exited { outcome: outcome @ (ExitOutcome::Code(_) | ExitOutcome::Signal { .. }), finished_at, .. } =
             &mut observed
@@ -52,6 +53,20 @@ impl InstanceTask {
             self.asked_process = true;
         }
         Ok(observed)
+    }
+
+    /// Recognises `docker restart`. The agent stops that second run, so its exit is no result of the program.
+    fn detect_revival(&mut self, observed: &mut Observed) {
+        let Some(record) = self.record.as_ref().filter(|record| record.phase == Phase::Started) else { return };
+        match observed {
+            Observed::Running { started_at, .. } if self.run_state.process_ended => {
+                self.run_state.revived |= record.started_at.is_some_and(|first| first < *started_at);
+            }
+            Observed::Exited { outcome, .. } if self.run_state.revived => {
+                *outcome = ExitOutcome::Unknown(UnknownExit::InstanceVanished);
+            }
+            _ => {}
+        }
     }
 
     /// Waits for a call of the runtime. Meanwhile it applies updates, and sends the reports that cannot wait.
@@ -111,6 +126,7 @@ impl InstanceTask {
     fn presence(&self) -> Presence {
         match (self.record.as_ref().map(|record| record.phase), &self.observed) {
             (Some(Phase::Removed), _) => Presence::Removed,
+            (Some(Phase::Started), _) if self.run_state.revived => Presence::MayRun,
             _ if self.run_state.process_ended => Presence::Stopped,
             (_, Some(Observed::Running { .. })) | (None | Some(Phase::Starting | Phase::Started), None) => Presence::MayRun,
             _ => Presence::Stopped,
