@@ -146,6 +146,16 @@ fn a_rollback_starts_no_stopped_worker_that_stays_the_same() {
 }
 
 #[test]
+fn a_rollback_starts_a_stopped_worker_that_had_left_the_release() {
+    let mut world = World::new();
+    world.succeeded(&[version("api", "1")]);
+    world.run(Command::StopDeployment { id: world.current("api").id });
+    world.succeeded(&[version("web", "1")]);
+    world.rollback(None).unwrap();
+    assert!(!world.current("api").stopped && !world.newest().members[0].finished);
+}
+
+#[test]
 fn an_abort_cancels_updates_and_restores_finished_members() {
     let mut world = World::new();
     world.succeeded(&[rolling("web", "1"), version("api", "1")]);

@@ -115,7 +115,8 @@ impl Tx<'_> {
         let mut wanted = Vec::new();
         for (index, member) in (1..).zip(&target.members) {
             let one = self.wanted_member(target, member, derived_id(seed, index));
-            let stopped = self.stopped_version(target, &one);
+            // A worker that returns to the release has to run, because it can be the former name of a member.
+            let stopped = self.stopped_version(target, &one).filter(|_| newest.member(&member.spec.name).is_some());
             if member.runs_once() || stopped.is_some() {
                 release.members.push(ReleaseMember {
                     deployment: stopped,
