@@ -178,3 +178,9 @@ fn a_renamed_service_does_not_share_the_data_or_port_of_its_former_name() {
         assert!(station.fails("apply shop --prune", shared).err.contains("ring stop shop/db"));
     }
 }
+
+#[test]
+fn the_exclusion_of_a_host_is_not_ignored() {
+    let text = "services: {a: {image: i, deploy: {placement: {constraints: ['node.hostname != h3']}}}}";
+    Workstation::with(&[("shop/compose.yaml", text)]).fails("apply shop", "cannot exclude a node");
+}

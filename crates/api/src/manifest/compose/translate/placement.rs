@@ -25,8 +25,16 @@ pub(super) fn translate(cx: &Context<'_>, service: &Service<'_>, out: &mut Item)
             constraints.push(constraint.with(label));
         } else if let Some(node) = compact.strip_prefix("node.hostname==") {
             nodes.push(constraint.with(node));
+        } else if compact.starts_with("node.hostname!=") {
+            cx.report
+                .reject(constraint, "ring cannot exclude a node by its name: give it a label, and write node.labels.NAME!=VALUE");
         } else if compact != "node.platform.os==linux" {
-            cx.report.warn_about(Rank::Behaviour, constraint, &compact, "ring ignores {}: use node.labels or node.hostname");
+            cx.report.warn_about(
+                Rank::Behaviour,
+                constraint,
+                &compact,
+                "ring ignores {}: use node.labels or node.hostname==NAME",
+            );
         }
     }
     out.set("placement.nodes", Item::from_iter(nodes));
