@@ -1,5 +1,7 @@
 //! Tests leaders that are killed or disconnected.
 
+use std::time::Duration;
+
 use ring_testkit::wait;
 use ring_testkit::work::{Gate, IN_TIME, Runtime, manifest, new_key};
 use serde_json::{Value, json};
@@ -70,4 +72,59 @@ fn a_leader_that_is_disconnected_acknowledges_nothing_and_the_majority_continues
         let names: Vec<_> = namespaces.as_array().unwrap().iter().filter_map(|one| one["name"].as_str()).collect();
         assert!(names.contains(&"kept") && !names.contains(&"lost"), "{} has {names:?}", name(index));
     }
+}
+
+#[test]
+fn open_requests_continue_with_the_next_leader_after_its_host_has_failed() {
+    let Some((lab, cluster)) = lab_cluster::with_processes("leader-unplugged") else { return };
+    let leader = cluster.leader().unwrap();
+    let others = other_controls(&cluster, leader);
+    lab.unplug(cluster.control(leader).name()).unwrap();
+
+    // Both requests go to the failed leader first, and the test repeats neither.
+    std::thread::scope(|scope| {
+        let read = scope.spawn(|| cluster.get_from(others[1], "/namespaces").unwrap());
+        let written = cluster.post(others[0], "/namespaces", &json!({ "name": "kept" }), &new_key()).unwrap();
+        assert!(written.status < 300, "{}", written.body);
+        assert_eq!(read.join().unwrap().status, 200);
+    });
+
+    lab.plug_in(cluster.control(leader).name()).unwrap();
+    cluster.wait_same_state().unwrap();
+    assert!(get_from_control(&cluster, leader, "/namespaces").to_string().contains("\"kept\""));
+}
+
+#[test]
+fn a_single_follower_that_cannot_reach_the_leader_starts_no_election() {
+    let Some((lab, cluster)) = lab_cluster::with_processes("follower-cut") else { return };
+    let leader = cluster.leader().unwrap();
+    let follower = other_controls(&cluster, leader)[0];
+    lab.cut(cluster.control(leader).name(), cluster.control(follower).name()).unwrap();
+
+    // The follower retries this read for many election timeouts.
+    cluster.get_from(follower, "/namespaces").unwrap();
+    assert!(lab.dropped().unwrap() > 0);
+    assert!(cluster.control(follower).wait_log("starting an election", Duration::ZERO).is_err(), "{}", cluster.log_tails());
+}
+
+#[test]
+fn followers_notice_a_failed_host_but_leave_a_paused_leader_to_the_election_timeout() {
+    let Some((lab, cluster)) = lab_cluster::with_processes("leader-probed") else { return };
+    let has_logged = |text| cluster.controls().iter().any(|node| node.wait_log(text, Duration::ZERO).is_ok());
+    let leader = cluster.leader().unwrap();
+    cluster.control(leader).pause().unwrap();
+    get_from_control(&cluster, other_controls(&cluster, leader)[0], "/namespaces");
+    cluster.control(leader).resume().unwrap();
+    assert!(!has_logged("starting an election"), "{}", cluster.log_tails());
+
+    // On a busy machine, the election timeout can come first.
+    wait::until(IN_TIME, "an election because of a failed host", || {
+        cluster.wait_same_state().unwrap();
+        let leader = cluster.leader().unwrap();
+        lab.unplug(cluster.control(leader).name()).unwrap();
+        get_from_control(&cluster, other_controls(&cluster, leader)[0], "/namespaces");
+        lab.plug_in(cluster.control(leader).name()).unwrap();
+        has_logged("its host does not answer")
+    })
+    .unwrap();
 }

@@ -50,7 +50,7 @@ impl StoreConfig {
 /// Heartbeats and elections.
 ///
 /// An fsync on a shared disk sometimes takes 100 to 200 ms. So election timeouts below one second would cause unnecessary
-/// elections. The longest timeout is most of the time without writes after a leader failure.
+/// elections. They apply to a leader that hangs: followers notice a failed process or host earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// Interval of the heartbeats of a leader.

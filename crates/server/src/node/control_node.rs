@@ -20,7 +20,7 @@ use ring_proto::cluster::v1::join_service_server::JoinServiceServer;
 use ring_rest::{ApiListener, ApiNotice, App, AppParts, AuditRecorder, HttpServer, LastUsedRecorder};
 use ring_store::{PeerConnector, Store};
 use ring_webhooks::HttpDeliverer;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -43,6 +43,8 @@ use crate::services::{ClusterApi, EnrolError, HostEnroller, JoinApi};
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest wait for a leadership transfer when the control node stops.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+/// All agents of a failed control node connect at once. With a full queue, the kernel ignores handshakes, as a failed host does.
+const BACKLOG: u32 = 16_384;
 /// Interval and timeout of keepalive messages, which detect dead connections.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// The windows have room for a snapshot chunk or a batch of log entries from one peer.
@@ -56,10 +58,17 @@ pub(super) struct Ports {
 }
 
 impl Ports {
-    pub(super) async fn bind(cluster: SocketAddr, api: SocketAddr) -> Result<Self, NodeError> {
-        let bind = async |address| TcpListener::bind(address).await.map_err(|source| NodeError::Listen { address, source });
-        Ok(Self { cluster: bind(cluster).await?, api: bind(api).await? })
+    pub(super) fn bind(cluster: SocketAddr, api: SocketAddr) -> Result<Self, NodeError> {
+        let bind = |address| listen(address).map_err(|source| NodeError::Listen { address, source });
+        Ok(Self { cluster: bind(cluster)?, api: bind(api)? })
     }
+}
+
+fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 /// The identity, keys and settings from which a control node is built.

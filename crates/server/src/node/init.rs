@@ -77,7 +77,7 @@ pub async fn init(options: InitOptions) -> Result<(ControlNode, BootstrapInfo), 
     }
     let name = resolve_name(options.name.as_deref())?;
     let api_listen = api_listen(options.api_listen, options.advertise);
-    let ports = Ports::bind(cluster_listen(options.advertise), api_listen).await?;
+    let ports = Ports::bind(cluster_listen(options.advertise), api_listen)?;
     files.create_dirs()?;
     let secret = choose_key(&options, &files)?;
     let record = record(&options, &name, api_listen);

@@ -109,7 +109,7 @@ async fn enrol(options: &JoinOptions, token: &JoinTokenText, files: &HostFiles) 
     };
     if options.role == JoinRole::Control {
         // Checks the ports before the join uses up the token.
-        drop(Ports::bind(cluster_listen(advertise), api_listen(options.api_listen, advertise)).await?);
+        drop(Ports::bind(cluster_listen(advertise), api_listen(options.api_listen, advertise))?);
     }
     let pending = load_pending(files, token)?;
     let request = request(options, token, &pending, files, advertise)?;

@@ -59,7 +59,7 @@ impl ControlNode {
             record.control_addresses.clone_from(&options.control_nodes);
         }
         let advertise = member.address.parse().map_err(|_| NodeError::Advertise(format!("'{}'", member.address)))?;
-        let ports = Ports::bind(cluster_listen(advertise), member.api_listen).await?;
+        let ports = Ports::bind(cluster_listen(advertise), member.api_listen)?;
         let secret = secret_key(&files, &options.settings)?;
         let builder =
             ControlNodeBuilder::new(record.clone(), files.clone(), secret, HostTls::load(&files)?, options.settings.clone());

@@ -1,104 +1,204 @@
-//! Elections immediately after the process of the leader has ended.
+//! Elections before the election timeout, when a majority sees that the process or the host of the leader has failed.
 //!
-//! The kernel then closes all connections and refuses new ones. So followers do not have to wait for the election timeout. A
-//! leader that only does not respond, for example because of a slow disk, keeps its full timeout. So does a leader that was never
-//! reachable at its stored address, for example after its address has changed.
+//! See docs/design/0034-dead-leader.md.
 
-use std::collections::BTreeSet;
-use std::io;
-use std::sync::Weak;
+use std::cmp::Reverse;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
-use tokio::net::TcpStream;
-use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use ring_proto::raft::v1 as wire;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::Leadership;
+use crate::lock::Mutex;
+use crate::raft::codec::log_id_to;
 use crate::raft::replica::Replica;
-use crate::raft::types::node_id;
+use crate::raft::types::{Metrics, node_id};
+use crate::transport::probe::{Port, probe, round_trip};
 
-/// An ending process closes its connections and its port at different times, so the port is tried several times.
-const ATTEMPTS: u32 = 5;
+/// Interval of the questions to the other voters. It is also the time for an ending process to close its port.
 const PAUSE: Duration = Duration::from_millis(20);
-const CONNECT: Duration = Duration::from_millis(200);
+/// An ending process closes its connections and its port at different times, so the port is tried several times.
+const ATTEMPTS_AFTER_CLOSE: u32 = 5;
 /// Time for one candidate to win before the next one starts. Simultaneous candidates would split the votes.
 const CANDIDATE_DELAY: Duration = Duration::from_millis(300);
+/// An answer may take this many round trips. A first request also needs the handshakes of TCP and TLS.
+const ROUND_TRIPS: u32 = 5;
 
-/// Exists as long as the leader is connected to this member.
-pub(crate) struct LeaderConnection(mpsc::Sender<()>);
+/// What this member has recently seen of the leader.
+pub(crate) struct LeaderContact {
+    last_message: Mutex<Instant>,
+    /// The term whose leader has failed.
+    failed_term: Mutex<Option<u64>>,
+    closed: Notify,
+}
 
-impl LeaderConnection {
-    pub(crate) fn new(closed: &mpsc::Sender<()>) -> Self {
-        Self(closed.clone())
+impl LeaderContact {
+    pub(crate) fn new() -> Arc<Self> {
+        Arc::new(Self { last_message: Mutex::new(Instant::now()), failed_term: Mutex::default(), closed: Notify::new() })
+    }
+
+    pub(crate) fn record_message(&self) {
+        *self.last_message.lock() = Instant::now();
+        *self.failed_term.lock() = None;
+    }
+
+    fn last_message(&self) -> Instant {
+        *self.last_message.lock()
+    }
+
+    /// Waits until no message has arrived for `time`.
+    async fn wait_quiet(&self, time: Duration) {
+        sleep(time).await;
+        while self.last_message().elapsed() < time {
+            sleep_until(self.last_message() + time).await;
+        }
     }
 }
+
+/// Exists as long as the leader is connected to this member.
+pub(crate) struct LeaderConnection(pub(crate) Arc<LeaderContact>);
 
 impl Drop for LeaderConnection {
     fn drop(&mut self) {
-        // The notification has no content. If the channel is full, another one is not necessary.
-        let _ = self.0.try_send(());
+        self.0.closed.notify_one();
     }
 }
 
-/// Checks the leader whenever it closes a connection, and replaces it if its process has ended. The task ends with the replica.
-pub(crate) async fn run(replica: Weak<Replica>, mut closed: mpsc::Receiver<()>, mut leadership: watch::Receiver<Leadership>) {
-    // The address at which the current leader has accepted a connection. At an outdated address, a closed port proves nothing.
-    let mut reachable = None;
+/// Watches each leader in turn. The task ends with the replica.
+pub(crate) async fn run(replica: Weak<Replica>, mut leadership: watch::Receiver<Leadership>) {
     loop {
-        let has_closed = tokio::select! {
-            biased;
-            event = closed.recv() => event.is_some(),
-            changed = leadership.changed() => match changed {
-                Ok(()) => false,
-                Err(_) => return,
-            },
+        leadership.mark_unchanged();
+        let changed = tokio::select! {
+            changed = leadership.changed() => changed,
+            _ = watch_leader(&replica) => leadership.changed().await,
         };
-        let Some(replica) = replica.upgrade() else { return };
-        if has_closed {
-            replica.replace_dead_leader(reachable.as_deref()).await;
-        } else {
-            reachable = replica.reachable_leader().await;
+        if changed.is_err() {
+            return;
         }
     }
+}
+
+/// Returns if this member follows no leader. Long waits do not keep the replica alive.
+async fn watch_leader(weak: &Weak<Replica>) -> Option<()> {
+    let (contact, timing) = weak.upgrade().map(|replica| (Arc::clone(&replica.leader_contact), replica.config.timing))?;
+    // Where the leader has accepted a connection, and how long that took. At an outdated address, a failure proves nothing.
+    let mut reachable: Option<(String, Duration)> = None;
+    loop {
+        let address = weak.upgrade()?.leader_address()?;
+        if reachable.as_ref().is_none_or(|(known, _)| *known != address) {
+            reachable = round_trip(&address).await.map(|time| (address.clone(), time));
+        }
+        let Some((_, round_trip)) = reachable else {
+            sleep(timing.election_max).await;
+            continue;
+        };
+        let attempts = tokio::select! {
+            () = contact.closed.notified() => ATTEMPTS_AFTER_CLOSE,
+            () = contact.wait_quiet(timing.heartbeat * 3 / 2) => 1,
+        };
+        let (begin, reply_time) = (Instant::now(), timing.heartbeat.max(round_trip * ROUND_TRIPS));
+        let reason = match probe_repeatedly(&address, reply_time, attempts).await {
+            Port::Closed => "its process has ended",
+            Port::NoAnswer if contact.last_message() < begin => "its host does not answer",
+            Port::NoAnswer | Port::Open => continue,
+        };
+        let replica = weak.upgrade()?;
+        if replica.leader_address()? == address {
+            // After this time, the normal election has started, or the leader still has its majority.
+            let _ = timeout(timing.election_max, replica.replace_leader(reason, reply_time)).await;
+            *contact.failed_term.lock() = None;
+        }
+    }
+}
+
+async fn probe_repeatedly(address: &str, reply_time: Duration, attempts: u32) -> Port {
+    for _ in 0..attempts {
+        match probe(address, reply_time).await {
+            Port::Open => sleep(PAUSE).await,
+            failed => return failed,
+        }
+    }
+    Port::Open
 }
 
 impl Replica {
-    /// The address of another leader, if it accepts connections there.
-    async fn reachable_leader(&self) -> Option<String> {
+    /// None unless another member leads.
+    fn leader_address(&self) -> Option<String> {
         let metrics = self.metrics();
-        let leader = metrics.current_leader.filter(|leader| *leader != node_id(self.config.member))?;
-        let address = self.peers.member_address(leader, &metrics.membership_config.get_node(&leader)?.address);
-        let connected = timeout(CONNECT, TcpStream::connect(&address)).await;
-        matches!(connected, Ok(Ok(_))).then_some(address)
+        let leader = metrics.current_leader.filter(|leader| *leader != node_id(self.config.member) && !self.stopping())?;
+        Some(self.peers.member_address(leader, &metrics.membership_config.get_node(&leader)?.address))
     }
 
-    async fn replace_dead_leader(&self, reachable: Option<&str>) -> Option<()> {
+    pub(crate) fn voter_status(&self) -> wire::VoterStatus {
+        let last_log = self.raft.data_metrics().borrow_watched().last_log;
+        wire::VoterStatus { failed_term: *self.leader_contact.failed_term.lock(), last_log: last_log.as_ref().map(log_id_to) }
+    }
+
+    /// Starts an election when a majority agrees and the better candidates have had their time. A message of the leader ends it.
+    async fn replace_leader(&self, reason: &str, reply_time: Duration) -> Option<()> {
         let (me, metrics) = (node_id(self.config.member), self.metrics());
-        let leader = metrics.current_leader.filter(|leader| *leader != me && !self.stopping())?;
-        let membership = &metrics.membership_config;
-        let candidates: BTreeSet<u64> = membership.voter_ids().filter(|id| *id != leader).collect();
-        let rank = candidates.iter().position(|id| *id == me)?;
-        let address = self.peers.member_address(leader, &membership.get_node(&leader)?.address);
-        if reachable != Some(address.as_str()) || !is_port_closed(&address).await {
-            return None;
+        let leader = metrics.current_leader?;
+        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
+        voters.iter().find(|id| **id == me)?;
+        *self.leader_contact.failed_term.lock() = Some(metrics.current_term);
+        let mut agreed_at = None;
+        loop {
+            let others = voters.iter().filter(|id| ![me, leader].contains(id));
+            let answers = join_all(others.map(|id| self.ask_voter(&metrics, *id, reply_time))).await;
+            let own = self.voter_status();
+            own.failed_term?;
+            if let Some(rank) = rank((me, own), &answers.into_iter().flatten().collect::<Vec<_>>(), voters.len())
+                && agreed_at.get_or_insert_with(Instant::now).elapsed() >= CANDIDATE_DELAY.max(reply_time) * rank
+            {
+                break;
+            }
+            sleep(PAUSE).await;
         }
-        sleep(CANDIDATE_DELAY * u32::try_from(rank).ok()?).await;
+        tracing::info!("the leader, control node {leader}, has failed ({reason}): starting an election");
         // The request is rejected if this member has voted for another candidate since.
-        let request = TransferLeaderRequest::new(metrics.vote, me, None);
-        let begun = self.raft.handle_transfer_leader(request).await.ok()?;
-        begun.ok().inspect(|()| tracing::info!("the leader, control node {leader}, has stopped: starting an election"))
+        self.raft.handle_transfer_leader(TransferLeaderRequest::new(metrics.vote, me, None)).await.ok()?.ok()
+    }
+
+    async fn ask_voter(&self, metrics: &Metrics, id: u64, reply_time: Duration) -> Option<(u64, wire::VoterStatus)> {
+        let reply = self.peers.ping(id, &metrics.membership_config.get_node(&id)?.address, reply_time).await?;
+        Some((id, reply.voter?))
     }
 }
 
-/// Whether the host refuses connections to this address, because no process listens there.
-async fn is_port_closed(address: &str) -> bool {
-    for _ in 0..ATTEMPTS {
-        match timeout(CONNECT, TcpStream::connect(address)).await {
-            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => return true,
-            Ok(Ok(_)) => sleep(PAUSE).await,
-            _ => return false,
-        }
+/// The number of better candidates, or None unless a majority has seen the same failure. Voters reject a shorter log than theirs.
+fn rank(own: (u64, wire::VoterStatus), others: &[(u64, wire::VoterStatus)], voters: usize) -> Option<u32> {
+    let agreeing = 1 + others.iter().filter(|(_, other)| other.failed_term == own.1.failed_term).count();
+    let merit = |(id, status): &(u64, wire::VoterStatus)| (status.last_log.map(|last| (last.term, last.index)), Reverse(*id));
+    (agreeing > voters / 2).then(|| others.iter().filter(|other| merit(other) > merit(&own)).count() as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn voter(id: u64, failed_term: Option<u64>, index: u64) -> (u64, wire::VoterStatus) {
+        (id, wire::VoterStatus { failed_term, last_log: Some(wire::LogId { term: 7, index }) })
     }
-    false
+
+    #[test]
+    fn an_election_needs_a_majority_that_has_seen_the_same_failure() {
+        let own = voter(1, Some(7), 10);
+        assert_eq!(rank(own, &[], 3), None);
+        assert_eq!(rank(own, &[voter(2, None, 10)], 3), None);
+        assert_eq!(rank(own, &[voter(2, Some(6), 10)], 3), None);
+        assert_eq!(rank(own, &[voter(2, Some(7), 10)], 3), Some(0));
+        assert_eq!(rank(own, &[voter(2, Some(7), 10), voter(3, None, 10)], 4), None);
+    }
+
+    #[test]
+    fn the_longest_log_starts_first_and_then_the_lowest_id() {
+        let [short, first, second] = [voter(1, Some(7), 9), voter(2, Some(7), 10), voter(3, Some(7), 10)];
+        let ranks = [rank(first, &[short, second], 5), rank(second, &[short, first], 5), rank(short, &[first, second], 5)];
+        assert_eq!(ranks, [Some(0), Some(1), Some(2)]);
+    }
 }

@@ -9,7 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::{Config, Instant as _, SnapshotPolicy};
 use ring_types::MemberId;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::disk::Disk;
@@ -17,7 +17,7 @@ use crate::disk::failure::Failure;
 use crate::disk::flush::Flusher;
 use crate::disk::identity::DataDir;
 use crate::log::LogStore;
-use crate::raft::dead_leader;
+use crate::raft::dead_leader::{self, LeaderContact};
 use crate::raft::types::{DataMetrics, Metrics, Peer, Raft, ServerMetrics, Types, index_of, node_id};
 use crate::request::forward::Forwarder;
 use crate::request::write_queue::WriteQueue;
@@ -44,8 +44,7 @@ pub(crate) struct Replica {
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) failure: Failure,
     pub(crate) time: ClusterTime,
-    /// Receives a notification whenever the leader closes a connection.
-    pub(crate) leader_closed: mpsc::Sender<()>,
+    pub(crate) leader_contact: Arc<LeaderContact>,
     closed: watch::Receiver<()>,
     stopping: Arc<AtomicBool>,
 }
@@ -152,7 +151,6 @@ impl Replica {
         let (leadership_sender, leadership) = watch::channel(Leadership::default());
         let stopping = Arc::new(AtomicBool::new(false));
         tokio::spawn(watch_raft(raft.clone(), me, leadership_sender, failure.clone(), Arc::clone(&stopping)));
-        let (leader_closed, notices) = mpsc::channel(1);
         let replica = Arc::new(Self {
             config,
             writes: WriteQueue::start(raft.clone()),
@@ -164,11 +162,11 @@ impl Replica {
             leadership,
             failure,
             time: ClusterTime::default(),
-            leader_closed,
+            leader_contact: LeaderContact::new(),
             closed: opened.closed,
             stopping,
         });
-        tokio::spawn(dead_leader::run(Arc::downgrade(&replica), notices, replica.leadership.clone()));
+        tokio::spawn(dead_leader::run(Arc::downgrade(&replica), replica.leadership.clone()));
         Ok(replica)
     }
 

@@ -66,7 +66,7 @@ impl Replica {
             CurrentLeader::Local => self.write(request, command, deadline).await,
             // Boxed, so that the future of each write on the leader stays small.
             CurrentLeader::Remote(id, peer) if hops < MAX_HOPS => {
-                Box::pin(self.forward((id, &peer), request, command, hops + 1, deadline)).await
+                self.while_leading(id, Box::pin(self.forward((id, &peer), request, command, hops + 1, deadline))).await
             }
             CurrentLeader::Remote(..) | CurrentLeader::Unknown => Err(AttemptError::Retry),
         }

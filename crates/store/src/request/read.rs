@@ -40,7 +40,8 @@ impl Replica {
             CurrentLeader::Unknown => Err(AttemptError::Retry),
             CurrentLeader::Remote(id, peer) => {
                 let call = |mut client: Client, request| async move { client.read_index(request).await };
-                let reply = self.peers.call_leader((id, &peer), wire::ReadIndexRequest {}, deadline, call).await?;
+                let request = Box::pin(self.peers.call_leader((id, &peer), wire::ReadIndexRequest {}, deadline, call));
+                let reply = self.while_leading(id, request).await?;
                 match reply.result {
                     Some(wire::read_index_reply::Result::Index(index)) => Ok(index),
                     Some(wire::read_index_reply::Result::Refused(_)) | None => Err(AttemptError::Retry),

@@ -90,6 +90,23 @@ impl Replica {
         }
     }
 
+    /// Abandons a request to `leader` when another member leads. A failed host closes no connection, so the request would wait
+    /// until its deadline.
+    pub(crate) async fn while_leading<T, E>(
+        &self,
+        leader: u64,
+        request: impl Future<Output = Result<T, AttemptError<E>>>,
+    ) -> Result<T, AttemptError<E>> {
+        let mut leadership = self.leadership.clone();
+        // This channel can still name the predecessor of `leader`.
+        let term = self.raft.server_metrics().borrow_watched().vote.leader_id.term;
+        tokio::select! {
+            biased;
+            result = request => result,
+            _ = leadership.wait_for(|now| now.term >= term && now.leader.is_some_and(|id| node_id(id) != leader)) => Err(AttemptError::Uncertain),
+        }
+    }
+
     /// Why the store stopped, if it has stopped.
     pub(crate) fn stop_reason(&self) -> Option<StoreError> {
         self.failure.get().or_else(|| self.stopping().then_some(StoreError::Shutdown))

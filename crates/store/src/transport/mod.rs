@@ -3,4 +3,5 @@
 pub(crate) mod append_stream;
 pub(crate) mod network;
 pub(crate) mod peers;
+pub(crate) mod probe;
 pub(crate) mod service;

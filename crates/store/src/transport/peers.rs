@@ -177,7 +177,7 @@ impl Peers {
         let membership = &metrics.membership_config;
         let others = membership.voter_ids().filter(|id| *id != self.me.0);
         let probes = others.filter_map(|id| membership.get_node(&id).map(|peer| (id, peer.clone()))).map(async |(id, peer)| {
-            let silent = self.ping(id, &peer.address).await.is_none();
+            let silent = self.ping(id, &peer.address, PING).await.is_none();
             let address = self.member_address(id, &peer.address);
             silent.then_some(MissingMember { id: MemberId(id), name: peer.name, address })
         });
@@ -187,20 +187,24 @@ impl Peers {
     /// The highest cluster version that each member supports, including learners. None for members that do not respond.
     pub(crate) async fn member_versions(&self, metrics: &Metrics) -> Vec<MemberVersion> {
         let members = metrics.membership_config.nodes().map(async |(id, peer)| {
-            let speaks = if *id == self.me.0 { Some(SUPPORTED_VERSION) } else { self.ping(*id, &peer.address).await };
+            let speaks = if *id == self.me.0 {
+                Some(SUPPORTED_VERSION)
+            } else {
+                self.ping(*id, &peer.address, PING).await.map(|reply| ClusterVersion::of(reply.level))
+            };
             MemberVersion { id: MemberId(*id), name: peer.name.clone(), supported: speaks }
         });
         join_all(members).await
     }
 
-    /// The highest cluster version that a member supports. None if the member does not respond in time.
-    async fn ping(&self, id: u64, address: &str) -> Option<ClusterVersion> {
+    /// None if the member does not respond in time.
+    pub(crate) async fn ping(&self, id: u64, address: &str, time: Duration) -> Option<wire::PingReply> {
         let pending_reply = async {
             let mut client = self.client(id, address, ChannelKind::Control).await.ok()?;
             let answer = client.ping(self.addressed_request(id, wire::PingRequest {})).await.ok()?;
-            Some(ClusterVersion::of(answer.into_inner().level))
+            Some(answer.into_inner())
         };
-        timeout(PING, pending_reply).await.ok().flatten()
+        timeout(time, pending_reply).await.ok().flatten()
     }
 }
 

@@ -140,8 +140,9 @@ impl RaftService for RaftEndpoint {
     type AppendStreamStream = Pin<Box<dyn Stream<Item = Result<wire::AppendReply, Status>> + Send>>;
 
     async fn append_stream(&self, request: Request<Streaming<wire::AppendRequest>>) -> Reply<Self::AppendStreamStream> {
-        let connection = LeaderConnection::new(&self.replica.leader_closed);
-        let requests = self.check_request(request)?.scan(connection, |_, message| {
+        let connection = LeaderConnection(Arc::clone(&self.replica.leader_contact));
+        let requests = self.check_request(request)?.scan(connection, |connection, message| {
+            let message = message.inspect(|_| connection.0.record_message());
             let read = message.map_err(|e| e.to_string()).and_then(|m| append_from(m).map_err(|e| e.to_string()));
             ready(read.inspect_err(|error| tracing::debug!(%error, "an append stream has ended")).ok())
         });
@@ -152,6 +153,7 @@ impl RaftService for RaftEndpoint {
 
     async fn append(&self, request: Request<wire::AppendRequest>) -> Reply<wire::AppendReply> {
         let rpc = append_from(self.check_request(request)?).map_err(|e| malformed(&e))?;
+        self.replica.leader_contact.record_message();
         let (previous, last) = (rpc.prev_log_id, rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id));
         let response = unwrapped(self.replica.raft.append_entries(rpc).await)?;
         if previous.is_none() && matches!(response, AppendEntriesResponse::Conflict) {
@@ -224,6 +226,10 @@ impl RaftService for RaftEndpoint {
 
     async fn ping(&self, request: Request<wire::PingRequest>) -> Reply<wire::PingReply> {
         self.check_request(request)?;
-        Ok(Response::new(wire::PingReply { member: self.replica.config.member.0, level: SUPPORTED_VERSION.0 }))
+        Ok(Response::new(wire::PingReply {
+            member: self.replica.config.member.0,
+            level: SUPPORTED_VERSION.0,
+            voter: Some(self.replica.voter_status()),
+        }))
     }
 }

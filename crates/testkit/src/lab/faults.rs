@@ -42,6 +42,18 @@ impl Lab {
         self.partition(&[host], &others)
     }
 
+    /// Drops all packets that a host sends, as after a power loss. The test cannot reach it either.
+    pub fn unplug(&self, host: &str) -> Result<()> {
+        let [wait, table, raw, _] = CHAIN;
+        self.host(host).exec("iptables", [wait, table, raw, "--policy", "OUTPUT", "DROP"])?.ok().map(drop)
+    }
+
+    /// Ends [`Self::unplug`].
+    pub fn plug_in(&self, host: &str) -> Result<()> {
+        let [wait, table, raw, _] = CHAIN;
+        self.host(host).exec("iptables", [wait, table, raw, "--policy", "OUTPUT", "ACCEPT"])?.ok().map(drop)
+    }
+
     /// Returns the number of packets that the current faults have dropped.
     pub fn dropped(&self) -> Result<u64> {
         let [wait, table, raw, chain] = CHAIN;
