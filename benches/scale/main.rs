@@ -29,7 +29,7 @@ enum Figure {
     Start,
     /// Memory of idle processes
     Memory,
-    /// Time from a failure of the leader to the next successful write
+    /// Time from a failure of the leader to the next successful write, compared with etcd (needs root)
     Failover,
     /// Time from an apply to the final status of a job
     Jobs,
@@ -91,8 +91,11 @@ struct Arguments {
     #[arg(long, default_value_t = 30)]
     starts: usize,
     /// Numbers of simulated agents
-    #[arg(long, value_delimiter = ',', default_value = "50,800,2000")]
+    #[arg(long, value_delimiter = ',', default_value = "50,2000,10000")]
     agents: Vec<usize>,
+    /// Numbers of simulated agents with a round trip of 20 ms between all hosts (needs root); 0 omits them
+    #[arg(long, value_delimiter = ',', default_value = "2000")]
+    distant_agents: Vec<usize>,
     /// Number of instances that the simulated agents start
     #[arg(long, default_value_t = 20_000)]
     instances: usize,
@@ -132,6 +135,9 @@ struct Arguments {
     /// Run as an instance of the measured service
     #[arg(long, hide = true)]
     serve: bool,
+    /// Run a part of the simulated agents
+    #[arg(long, hide = true)]
+    run_agents: bool,
     /// An argument that `cargo bench` adds for every benchmark
     #[arg(long, hide = true)]
     bench: bool,
@@ -139,6 +145,9 @@ struct Arguments {
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
+    if arguments.run_agents {
+        return fleet::run_agents();
+    }
     if arguments.serve {
         return services::server::run();
     }
@@ -172,7 +181,7 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Commits => vec![commits::measure(runtime, &commit_options(arguments))?],
         Figure::Start => start::measure(runtime, arguments.starts)?.into_iter().collect(),
         Figure::Memory => vec![memory::measure()?],
-        Figure::Failover => vec![failover::measure(runtime, arguments.kills)?],
+        Figure::Failover => failover::measure(runtime, arguments.kills, !arguments.no_etcd)?,
         Figure::Logins => vec![logins::measure(runtime, arguments.jobs)?],
         Figure::Jobs => vec![jobs::measure(runtime, arguments.jobs)?],
         Figure::Swarm => swarm::measure(runtime, arguments.rounds)?.into_iter().collect(),
@@ -196,6 +205,7 @@ fn service_options(arguments: &Arguments) -> services::Options {
 fn fleet_options(arguments: &Arguments) -> FleetOptions {
     FleetOptions {
         agents: arguments.agents.clone(),
+        distant_agents: arguments.distant_agents.clone(),
         instances: arguments.instances,
         jobs: arguments.fleet_jobs,
         idle: Duration::from_secs(arguments.seconds),

@@ -78,6 +78,11 @@ impl Etcd {
         self.members.iter().map(Process::pid).collect()
     }
 
+    /// The member with this client address.
+    pub fn process(&self, address: SocketAddr) -> Result<&Process> {
+        self.clients.iter().position(|client| *client == address).map(|index| &self.members[index]).context("unknown member")
+    }
+
     /// Waits until all members report the same leader. Returns its client address.
     pub fn leader(&self) -> Result<SocketAddr> {
         wait::eventually(START_DEADLINE, "etcd to have a leader", || {

@@ -1,7 +1,9 @@
 //! Measures throughput with thousands of agents. Sessions, ledgers and TLS are real, and the runtimes are simulated.
 
 mod agents;
+mod delay;
 pub mod indexes;
+mod processes;
 mod write_ahead_log;
 
 use std::collections::BTreeMap;
@@ -12,6 +14,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use hyper::Method;
 use ring_testkit::cluster::Options;
+use ring_testkit::lab::Lab;
+use ring_testkit::place::Place;
 use ring_testkit::{Cluster, RingNode};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
@@ -20,14 +24,19 @@ use crate::connection::Connection;
 use crate::cpu::Reading;
 use crate::failover::write_until_success;
 use crate::out;
-use crate::ring::{ConfigObject, NAMESPACE, NO_LIMITS, RingWriter};
+use crate::ring::{CONTROLS, ConfigObject, NAMESPACE, NO_LIMITS, RingWriter};
 use crate::stats::median;
 use crate::table::Table;
-use agents::Fleet;
+use delay::Delay;
+use processes::AgentProcesses;
+pub use processes::run_agents;
 
 const DEADLINE: Duration = Duration::from_mins(5);
 /// Pause between two requests for the progress.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Round trip between all hosts of a cluster with distant agents.
+const ROUND_TRIP: Duration = Duration::from_millis(20);
+const AGENT_HOST: &str = "agents";
 /// Replicas of one deployment.
 const REPLICAS: usize = 1_000;
 /// Jobs in one request.
@@ -38,6 +47,8 @@ const JOBS: usize = 1_000;
 pub struct FleetOptions {
     /// Numbers of agents. Each has its own cluster.
     pub agents: Vec<usize>,
+    /// The same, for clusters with a delay between all hosts.
+    pub distant_agents: Vec<usize>,
     /// Number of worker instances.
     pub instances: usize,
     /// Number of jobs.
@@ -53,69 +64,82 @@ type Figure = (&'static str, f64);
 
 /// Runs the measurements. Returns a table with one column for each number of agents.
 pub fn measure(runtime: &Runtime, options: &FleetOptions) -> Result<Table> {
-    let mut columns = vec![Vec::new(); options.agents.len()];
+    let near = options.agents.iter().map(|&count| (count, false));
+    let cases: Vec<_> = near.chain(options.distant_agents.iter().map(|&count| (count, true))).filter(|case| case.0 > 0).collect();
+    let mut columns = vec![Vec::new(); cases.len()];
     for _ in 0..options.rounds {
-        for (&count, rounds) in options.agents.iter().zip(&mut columns) {
-            rounds.push(measure_cluster(runtime, count, options)?);
+        for (&case, rounds) in cases.iter().zip(&mut columns) {
+            rounds.push(measure_cluster(runtime, case, options)?);
         }
     }
-    let counts: Vec<String> = options.agents.iter().map(|count| format!("{count} agents")).collect();
-    let mut table = Table::new(&once("median").chain(counts.iter().map(String::as_str)).collect::<Vec<_>>());
+    let title = |&(count, distant)| {
+        if distant { format!("{count} agents, {} ms", ROUND_TRIP.as_millis()) } else { format!("{count} agents") }
+    };
+    let titles: Vec<String> = cases.iter().map(title).collect();
+    let mut table = Table::new(&once("median").chain(titles.iter().map(String::as_str)).collect::<Vec<_>>());
     let first = columns.iter().flatten().next().context("--agents and --rounds select no measurement")?;
     for (row, (title, _)) in first.iter().enumerate() {
         let values = columns.iter().map(|rounds| median(rounds.iter().map(|figures| figures[row].1)));
         let cells = values.map(|value| format!("{value:.0$}", usize::from(value < 20.0)));
         table.row(once((*title).to_owned()).chain(cells));
     }
+    // The first two figures of a round are the rates of instances and jobs.
+    let scaling = columns.iter().map(|rounds| median(rounds.iter().zip(&columns[0]).map(|(own, first)| own[0].1 / first[0].1)));
+    table.row(once(format!("instances/s, relative to {}", titles[0])).chain(scaling.map(|ratio| format!("{ratio:.2}"))));
+    let jobs = columns.iter().map(|rounds| median(rounds.iter().map(|own| own[1].1 / own[0].1)));
+    table.row(once("jobs/s, relative to instances/s".to_owned()).chain(jobs.map(|ratio| format!("{ratio:.2}"))));
     Ok(table)
 }
 
-fn measure_cluster(runtime: &Runtime, count: usize, options: &FleetOptions) -> Result<Vec<Figure>> {
+fn measure_cluster(runtime: &Runtime, (count, distant): (usize, bool), options: &FleetOptions) -> Result<Vec<Figure>> {
     out::progress(&format!("starting {count} agents"));
-    let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS))?;
-    let fleet = runtime.block_on(Fleet::start(&cluster, count))?;
-    let run = Run { cluster: &cluster, runtime, fleet: &fleet, leader: cluster.leader()? };
+    let settings = Options::default().config(NO_LIMITS).tls(false);
+    let lab = distant.then(|| Lab::builder("fleet").hosts(CONTROLS.into_iter().chain([AGENT_HOST])).start()).transpose()?;
+    let (cluster, place) = match &lab {
+        Some(lab) => (Cluster::in_lab_with(lab, &CONTROLS, &[], &settings)?, lab.host(AGENT_HOST).place()),
+        None => (Cluster::loopback_with(3, 0, &settings)?, &Place::Here),
+    };
+    let fleet = AgentProcesses::start(&cluster, place, count)?;
+    let mut run = Run { cluster: &cluster, runtime, fleet, leader: cluster.leader()? };
     run.wait_for_count("ring_nodes", "ready", count)?;
+    let _delay = lab.as_ref().map(|lab| Delay::start(lab, ROUND_TRIP)).transpose()?;
     let idle = run.idle(count, options.idle)?;
     let throughput = run.throughput(count, options).with_context(|| cluster.log_tails())?;
     ensure!(cluster.leader()? == run.leader, "the leader changed during the measurement");
     let failover = run.failover().with_context(|| cluster.log_tails())?;
-    runtime.block_on(fleet.stop());
     Ok([throughput, idle, failover].concat())
 }
 
 /// A cluster with its agents.
-struct Run<'a> {
+struct Run<'a, F = &'a agents::Fleet> {
     cluster: &'a Cluster,
     runtime: &'a Runtime,
-    fleet: &'a Fleet,
-    /// Index of the leader. A request for it computes the state digest, which would disturb the measurement.
+    fleet: F,
     leader: usize,
 }
 
-/// Processor time of the leader, of an average follower, and of this process.
+/// Processor time of the leader and of an average follower.
 struct Cpu {
     leader: f64,
     follower: f64,
-    own: f64,
 }
 
 /// Processor times of all control nodes.
 struct Readings(Vec<Reading>);
 
-impl Run<'_> {
-    fn throughput(&self, count: usize, options: &FleetOptions) -> Result<Vec<Figure>> {
+impl Run<'_, AgentProcesses> {
+    fn throughput(&mut self, count: usize, options: &FleetOptions) -> Result<Vec<Figure>> {
         let workers: Vec<Value> = (0..options.instances.div_ceil(REPLICAS))
             .map(|number| deployment(&format!("worker-{number}"), "worker", REPLICAS.min(options.instances - number * REPLICAS)))
             .collect();
         out::progress(&format!("{count} agents: starting {} instances", options.instances));
-        let (begin, before) = (Instant::now(), self.readings()?);
+        let (begin, before, agents) = (Instant::now(), self.readings()?, Reading::now(&self.fleet.pids())?);
         self.apply(&workers)?;
         self.wait_for_count("ring_instances", "running", options.instances)?;
         let rate = options.instances as f64 / begin.elapsed().as_secs_f64();
-        let cpu = self.used_since(&before)?;
+        let (cpu, agents) = (self.used_since(&before)?, Reading::now(&self.fleet.pids())?.since(&agents));
         out::progress(&format!("{count} agents: {rate:.0} instances/s"));
-        self.fleet.end_jobs_at_once();
+        self.fleet.end_jobs_at_once()?;
         let begin = Instant::now();
         for first in (0..options.jobs).step_by(JOBS) {
             let last = options.jobs.min(first + JOBS);
@@ -124,13 +148,14 @@ impl Run<'_> {
         }
         self.wait_for_count("ring_deployments", "completed", options.jobs)?;
         let jobs = options.jobs as f64 / begin.elapsed().as_secs_f64();
+        out::progress(&format!("{count} agents: {jobs:.0} jobs/s"));
         let each = |seconds: f64| seconds * 1e6 / options.instances as f64;
         Ok(vec![
             ("instances/s", rate),
             ("jobs/s", jobs),
             ("CPU per instance: leader, µs", each(cpu.leader)),
             ("CPU per instance: each follower, µs", each(cpu.follower)),
-            ("CPU per instance: agent, µs", each(cpu.own)),
+            ("CPU per instance: agent, µs", each(agents.servers)),
         ])
     }
 
@@ -155,7 +180,7 @@ impl Run<'_> {
         ])
     }
 
-    fn failover(&self) -> Result<Vec<Figure>> {
+    fn failover(&mut self) -> Result<Vec<Figure>> {
         let index = self.leader;
         let (leader, cluster) = (self.cluster.control(index), self.cluster);
         let others: Vec<SocketAddr> = cluster.controls().iter().map(RingNode::api).filter(|&api| api != leader.api()).collect();
@@ -165,15 +190,17 @@ impl Run<'_> {
         let gone = leader.cluster_address().to_string();
         let begin = Instant::now();
         leader.kill9()?;
-        self.runtime.block_on(write_until_success(&mut writers, 1, begin))?;
+        self.runtime.block_on(write_until_success(&mut writers, DEADLINE))?;
         let written = begin.elapsed();
-        self.runtime.block_on(async { tokio::time::timeout(DEADLINE, self.fleet.wait_connected_without(&gone)).await })?;
+        self.fleet.wait_connected_without(&gone)?;
         Ok(vec![
             ("leader killed: next write, ms", written.as_secs_f64() * 1e3),
             ("leader killed: all sessions open, ms", begin.elapsed().as_secs_f64() * 1e3),
         ])
     }
+}
 
+impl<F> Run<'_, F> {
     fn apply(&self, deployments: &[Value]) -> Result<()> {
         let named: BTreeMap<&str, &Value> = deployments.iter().filter_map(|one| Some((one["name"].as_str()?, one))).collect();
         let body = json!({ "deployments": named }).to_string();
@@ -187,7 +214,7 @@ impl Run<'_> {
     fn wait_for_count(&self, figure: &str, label: &str, wanted: usize) -> Result<()> {
         let begin = Instant::now();
         self.runtime.block_on(async {
-            let mut connection = Connection::open(self.leader_api()).await?;
+            let mut connection = Connection::open(self.leader_api()).await?.bearer(self.cluster.token());
             loop {
                 let text = connection.send(Method::GET, "/metrics", "").await?.body;
                 let found = metric_value(&String::from_utf8_lossy(&text), figure, label);
@@ -214,7 +241,7 @@ impl Run<'_> {
         let used: Vec<_> = self.readings()?.0.iter().zip(&before.0).map(|(now, before)| now.since(before)).collect();
         let followers: f64 = used.iter().enumerate().filter(|(index, _)| *index != leader).map(|(_, used)| used.servers).sum();
         let others = used.len().max(2) as f64 - 1.0;
-        Ok(Cpu { leader: used[leader].servers, follower: followers / others, own: used[leader].own })
+        Ok(Cpu { leader: used[leader].servers, follower: followers / others })
     }
 }
 

@@ -13,6 +13,9 @@ use crate::load::{VALUE_BYTES, Writer};
 /// Configuration of a control node without rate limits, because a single token causes the whole load.
 pub const NO_LIMITS: &str = "[server.limits]\nrequests_per_second = 0\nanonymous_requests_per_second = 0\n";
 
+/// The hosts of the control nodes in a lab.
+pub const CONTROLS: [&str; 3] = ["c1", "c2", "c3"];
+
 /// The namespace of all measured objects.
 pub const NAMESPACE: &str = "figures";
 

@@ -50,12 +50,16 @@ pub(super) struct Fleet {
 
 impl Fleet {
     pub(super) async fn start(cluster: &Cluster, count: usize) -> Result<Self> {
+        let addresses = cluster.controls().iter().map(|node| node.cluster_address().to_string()).collect();
+        Self::join(cluster.join_token(Role::Agent)?, addresses, 0..count).await
+    }
+
+    pub(super) async fn join(token: String, addresses: Vec<String>, numbers: Range<usize>) -> Result<Self> {
         // This fails if a provider is already installed, which is sufficient.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let dir = if Path::new(MEMORY_DIR).is_dir() { tempfile::tempdir_in(MEMORY_DIR)? } else { tempfile::tempdir()? };
-        let (token, stop) = (cluster.join_token(Role::Agent)?, CancellationToken::new());
-        let addresses: Vec<String> = cluster.controls().iter().map(|node| node.cluster_address().to_string()).collect();
-        let joining = stream::iter(0..count).map(|number| {
+        let stop = CancellationToken::new();
+        let joining = stream::iter(numbers).map(|number| {
             // Distributes the agents over the control nodes.
             let mut addresses = addresses.clone();
             let first = number % addresses.len();
