@@ -30,14 +30,17 @@ use self::failure::Failure;
 use self::identity::DataDir;
 use self::sync_marker::SyncMarker;
 use crate::StoreError;
+use crate::lock::Mutex;
 use crate::raft::codec::{self, CodecError};
 use crate::raft::types::{LogId, StoredMembership};
 
 const META: &str = "raft_meta";
 const LOG: &str = "raft_log";
 const STATE: &str = "state";
-/// Key in `raft_meta` of the last applied log entry.
+/// Key in `raft_meta` of the last log entry whose rows are stored.
 const APPLIED: &[u8] = b"applied";
+/// Key in `raft_meta` of the last log entry that a start has to apply.
+const REPLAY_END: &[u8] = b"replay_end";
 /// Size of the write-ahead logs above which RocksDB flushes all column families. Otherwise a rarely written family would keep old
 /// logs forever.
 const WAL_LIMIT: u64 = 32 << 20;
@@ -58,6 +61,7 @@ pub(crate) struct Disk {
     marker: SyncMarker,
     /// Number of the last synced write.
     synced: AtomicU64,
+    replay_end: Mutex<Option<LogId>>,
     failure: Failure,
     closed: watch::Sender<()>,
 }
@@ -84,7 +88,15 @@ impl Disk {
             let cause = format!("synced writes are missing: the database has {found} of {was_synced}");
             return Err(StoreError::Damaged { path, cause });
         }
-        Ok(Arc::new(Self { db, dir, marker: mark, synced: AtomicU64::new(found), failure, closed: watch::channel(()).0 }))
+        Ok(Arc::new(Self {
+            db,
+            dir,
+            marker: mark,
+            synced: AtomicU64::new(found),
+            replay_end: Mutex::default(),
+            failure,
+            closed: watch::channel(()).0,
+        }))
     }
 
     /// The receiver returns an error when another process can use the directory.
@@ -211,6 +223,25 @@ impl Disk {
         batch.delete_range_cf(self.state(), [0_u8].as_slice(), [u8::MAX].as_slice());
     }
 
+    /// Records an entry that is applied in memory. The next append stores its position, so a crash takes back only the last batch,
+    /// until the leader commits it again.
+    pub(crate) fn note_applied(&self, applied: Option<LogId>) {
+        *self.replay_end.lock() = applied;
+    }
+
+    pub(crate) fn put_replay_end(&self, batch: &mut WriteBatch) {
+        if let Some(end) = self.replay_end.lock().take() {
+            batch.put_cf(self.meta(), REPLAY_END, codec::log_id_to(&end).encode_to_vec());
+        }
+    }
+
+    /// The stored position of [`Self::note_applied`]. The rows can be newer.
+    pub(crate) fn replay_end(&self) -> std::io::Result<Option<LogId>> {
+        let stored = self.db.get_cf(self.meta(), REPLAY_END).map_err(|e| self.fail("read", &e))?;
+        let end = stored.map(|bytes| codec::decode("end of the replay", &bytes[..])).transpose().map_err(|e| self.damaged(e))?;
+        Ok(end.map(codec::log_id_from))
+    }
+
     /// Adds the position in the log to a batch.
     pub(crate) fn put_applied(
         &self,
@@ -264,6 +295,8 @@ fn options() -> Options {
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_paranoid_checks(true);
     options.set_manual_wal_flush(true);
+    // Without concurrent inserts, a memtable starts its search at the previous key. The keys of all batches are sorted.
+    options.set_allow_concurrent_memtable_write(false);
     options.set_max_total_wal_size(WAL_LIMIT);
     options.set_max_open_files(256);
     options.set_log_level(LogLevel::Warn);

@@ -209,6 +209,10 @@ impl RaftLogStorage<Types> for LogStore {
         self.reader.clone()
     }
 
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
+        self.reader.disk.replay_end()
+    }
+
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let disk = &self.reader.disk;
         let mut batch = WriteBatch::default();
@@ -231,6 +235,7 @@ impl RaftLogStorage<Types> for LogStore {
             batch.put_cf(disk.log(), entry.log_id.index.to_be_bytes(), codec::frame_entry(&entry));
             appended.push(entry);
         }
+        disk.put_replay_end(&mut batch);
         fail_point!("log-before-write");
         disk.write(batch)?;
         fail_point!("log-after-write");

@@ -1,6 +1,5 @@
 //! The state machine for openraft. It stores the rows of committed entries and publishes the new state.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{EntryPayload, OptionalSend};
 use ring_proto::Wire;
-use ring_state::{Row, RowKey, State};
+use ring_state::{RowKey, State};
 use ring_types::Revision;
 use rocksdb::WriteBatch;
 
@@ -19,14 +18,17 @@ use crate::disk::flush::Flusher;
 use crate::disk::{Disk, Loaded};
 use crate::raft::types::{EncodedEntry, Entry, EntryReply, LogId, SnapshotMeta, StoredMembership, Types};
 use crate::snapshot::{SnapshotBuilder, SnapshotFile, Snapshots, read_snapshot};
+use crate::state::row_writer::RowWriter;
 use crate::state::view::View;
 
-/// Maximum number of log entries in one database batch. All their callers wait for the complete batch.
+/// Maximum number of log entries in one batch. All their callers wait for the complete batch.
 const MAX_BATCH: usize = 1024;
 
 /// Rows, view and snapshots of one member.
 pub(crate) struct StateMachine {
     disk: Arc<Disk>,
+    // Dropped before the flusher, whose last sync then includes the remaining rows.
+    rows: RowWriter,
     flusher: Flusher,
     state: State,
     applied: Option<LogId>,
@@ -35,11 +37,10 @@ pub(crate) struct StateMachine {
     snapshots: Arc<Snapshots>,
 }
 
-/// Log entries that are applied in memory but not written yet.
+/// Log entries that are applied in memory but not published yet.
 #[derive(Default)]
 struct PendingBatch {
-    /// The latest versions of changed rows, so that a row is written only once for each batch.
-    rows: BTreeMap<RowKey, Option<Row>>,
+    changed: Vec<RowKey>,
     answers: Vec<(ApplyResponder<Types>, EntryReply)>,
     entries: usize,
 }
@@ -48,7 +49,8 @@ impl StateMachine {
     pub(crate) fn new(disk: Arc<Disk>, flusher: Flusher, loaded: Loaded, snapshots: Arc<Snapshots>) -> (Self, Arc<View>) {
         let Loaded { state, applied, membership } = loaded;
         let view = View::new(state.clone(), applied);
-        (Self { disk, flusher, state, applied, membership, view: Arc::clone(&view), snapshots }, view)
+        let rows = RowWriter::new(Arc::clone(&disk), state.clone());
+        (Self { disk, rows, flusher, state, applied, membership, view: Arc::clone(&view), snapshots }, view)
     }
 
     fn apply_entry(&mut self, round: &mut PendingBatch, entry: &Entry) -> io::Result<EntryReply> {
@@ -70,28 +72,24 @@ impl StateMachine {
             .map_err(|e| self.disk.damaged(format!("this release cannot read log entry {index}: {e}")))?;
         let applied = self.state.apply(Revision(index), &entry);
         self.disk.check_version(self.state.cluster_version()).map_err(|newer| self.disk.report_error(newer))?;
-        round.rows.extend(applied.rows.into_iter().map(|change| (change.key, change.row)));
+        round.changed.extend(applied.rows.into_iter().map(|change| change.key));
         Ok(EntryReply(Some(Committed { revision: applied.revision, reply: applied.reply })))
     }
 
-    /// Writes the changed rows, publishes the new state and then sends the replies.
+    /// Publishes the new state and then sends the replies.
     fn commit(&mut self, round: PendingBatch) -> io::Result<()> {
-        let PendingBatch { mut rows, answers, entries } = round;
+        let PendingBatch { mut changed, answers, entries } = round;
         if entries == 0 {
             return Ok(());
         }
-        let mut batch = WriteBatch::default();
-        // A large plan creates more events than a deployment keeps. Those that never reached the disk need no deletion.
-        let stored = self.view.state();
-        rows.retain(|key, row| row.is_some() || !matches!(key, RowKey::Event(..)) || stored.row(key).is_some());
-        for (key, row) in &rows {
-            self.disk.put_row(&mut batch, key, row.as_ref());
-        }
-        self.disk.put_applied(&mut batch, self.applied.as_ref(), &self.membership, self.state.revision());
-        fail_point!("apply-before-write");
-        self.disk.write(batch)?;
-        fail_point!("apply-after-write");
-        self.view.publish(&self.state, self.applied, rows.into_keys().collect());
+        changed.sort_unstable();
+        changed.dedup();
+        // A large plan creates more events than a deployment keeps. Watchers never see the others.
+        let before = self.view.state();
+        changed.retain(|key| !matches!(key, RowKey::Event(..)) || self.state.row(key).is_some() || before.row(key).is_some());
+        self.rows
+            .add(Loaded { state: self.state.clone(), applied: self.applied, membership: self.membership.clone() }, &changed)?;
+        self.view.publish(&self.state, self.applied, changed.into());
         for (responder, answer) in answers {
             responder.send(answer);
         }
@@ -124,14 +122,19 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        // openraft purges the log after the snapshot. After an error, the store stops, and the database rejects the purge too.
+        let _ = self.rows.write();
         let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
         SnapshotBuilder::new(Arc::clone(&self.snapshots), self.state.clone(), meta)
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
+        // Older rows must never be written after those of the snapshot.
+        self.rows.write()?;
         let (disk, snapshots, wanted) = (Arc::clone(&self.disk), Arc::clone(&self.snapshots), meta.clone());
         let state = tokio::task::spawn_blocking(move || install(&disk, &snapshots, &wanted, &snapshot));
         self.state = state.await.map_err(io::Error::other)??;
+        self.rows = RowWriter::new(Arc::clone(&self.disk), self.state.clone());
         self.flusher.sync().await?;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
