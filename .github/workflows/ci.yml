@@ -39,7 +39,7 @@ jobs:
           path: |
             ~/.cache/ccache
             ~/.cache/ring-tests
-          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/previous-release', 'scripts/check-api', 'scripts/lib/install-docker') }}
+          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/previous-release', 'scripts/check-api', 'scripts/lib/install-docker', 'scripts/lib/newer-debian.sh') }}
           restore-keys: native-
       - run: scripts/lib/prepare-cgroups
       - run: .ci/run
