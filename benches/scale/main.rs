@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
 use ring_benches::commits;
 use ring_benches::fleet::{self, FleetOptions};
@@ -145,24 +145,32 @@ fn main() -> Result<()> {
     let machine = Machine::inspect()?;
     let binary = ring_testkit::cli::binary().context("the release build is missing: run `cargo build --release` first")?;
     let runtime = Runtime::new()?;
-    let mut tables = Vec::new();
+    let mut failed = Vec::new();
     for &figure in Figure::value_variants() {
         if arguments.figures.is_empty() || arguments.figures.contains(&figure) {
-            tables.extend(measure(figure, &runtime, &arguments)?);
+            match measure(figure, &runtime, &arguments) {
+                Ok(tables) => {
+                    for table in tables {
+                        out::line(&format!("{}\n", table.render()));
+                    }
+                }
+                Err(error) => {
+                    out::progress(&format!("{figure:?} failed: {error:?}"));
+                    failed.push(figure);
+                }
+            }
         }
     }
     out::line(&machine.describe()?);
     out::line(&format!("ring: {}", binary.display()));
-    if !arguments.no_etcd {
+    // Most measurements need no etcd, and the others have already reported that it is missing.
+    if let (false, Ok(version)) = (arguments.no_etcd, Etcd::version()) {
         out::line(&format!(
-            "etcd: {}, connections between members: {}",
-            Etcd::version()?,
+            "etcd: {version}, connections between members: {}",
             if arguments.etcd_peer_tls { "TLS" } else { "not encrypted" }
         ));
     }
-    for table in tables {
-        out::line(&format!("\n{}", table.render()));
-    }
+    ensure!(failed.is_empty(), "these measurements failed: {failed:?}");
     Ok(())
 }
 
