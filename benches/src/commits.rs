@@ -181,6 +181,10 @@ fn table(lines: &[Line]) -> Table {
         let typical = line.median_round();
         let ring = lines.iter().find(|other| other.system == System::Ring && other.same_load(line));
         let ratio = ring.filter(|_| line.system != System::Ring).map(|ring| format!("{:.2} times", ring.ratio_to(line)));
+        if let (Some(ring), System::EtcdGrpc) = (ring, line.system) {
+            let noun = if line.clients == 1 { "client" } else { "clients" };
+            table.compare(&format!("{} {noun} of {}", line.clients, line.target.name()), "etcd", ring.ratio_to(line));
+        }
         table.row([
             line.clients.to_string(),
             line.target.name().to_owned(),
