@@ -97,7 +97,7 @@ pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Option<Table>> {
         runtime.block_on(bed.run(Case::Replicas(1), system, 0))?;
     }
     for case in Case::ALL {
-        let mut times = vec![(Vec::new(), Vec::new()); System::ALL.len()];
+        let mut times = vec![(Vec::<Duration>::new(), Vec::new()); System::ALL.len()];
         for round in 1..=rounds {
             for (system, (started, removed)) in System::ALL.into_iter().zip(&mut times) {
                 let (ready, removal) = runtime.block_on(bed.run(case, system, round)).with_context(|| bed.cluster.log_tails())?;
@@ -105,6 +105,10 @@ pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Option<Table>> {
                 started.push(ready);
                 removed.push(removal);
             }
+        }
+        let start = |system: System| Times::new(times[system as usize].0.clone()).median();
+        for (system, name) in [(System::SwarmBridge, "Swarm's bridge"), (System::SwarmOverlay, "Swarm's overlay")] {
+            table.compare(&case.title(), name, start(system).div_duration_f64(start(System::Ring)));
         }
         let cells = times
             .into_iter()
