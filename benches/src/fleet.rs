@@ -67,6 +67,10 @@ pub fn measure(runtime: &Runtime, options: &FleetOptions) -> Result<Table> {
         let cells = values.map(|value| format!("{value:.0$}", usize::from(value < 20.0)));
         table.row(once((*title).to_owned()).chain(cells));
     }
+    if let Some((count, rounds)) = options.agents.iter().zip(&columns).next_back() {
+        let rate = median(rounds.iter().map(|figures| figures[0].1));
+        table.headline(&format!("Three control nodes start {rate:.0} simulated instances per second on {count} agents."));
+    }
     Ok(table)
 }
 
