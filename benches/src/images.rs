@@ -52,19 +52,27 @@ pub fn measure(megabytes: u64, rounds: usize) -> Result<Option<Table>> {
         return Ok(None);
     }
     let mut table = Table::new(&[&format!("image of {megabytes} MB"), "whole image", "5 MB changed", "sent for the change"]);
+    // The seconds for the whole image and for the change, in the order of `ROWS`.
+    let mut times: Vec<[f64; 2]> = Vec::new();
     for (names, method) in [&ROWS[..4], &ROWS[4..]].into_iter().zip([Hosts::with_ring, Hosts::with_registry]) {
         let Some(hosts) = Hosts::start(megabytes)? else { return Ok(None) };
         let costs = method(&hosts, rounds)?;
         out::progress(&format!("{}: {costs:.2?}", names[0]));
         for (row, &name) in names.iter().enumerate() {
             let changes = || costs[1..].iter().map(|round| &round[row]);
+            let whole = costs[0][row].seconds;
+            let changed = median(changes().map(|cost| cost.seconds));
+            times.push([whole, changed]);
             table.row([
                 name.to_owned(),
-                format!("{:.2} s", costs[0][row].seconds),
-                format!("{:.2} s", median(changes().map(|cost| cost.seconds))),
+                format!("{whole:.2} s"),
+                format!("{changed:.2} s"),
                 format!("{:.2} MB", median(changes().map(|cost| cost.bytes as f64 / 1e6))),
             ]);
         }
+    }
+    for (column, subject) in ["whole image, until it runs", "small change, until it runs"].into_iter().enumerate() {
+        table.compare(subject, "docker-registry", times[6][column] / times[1][column]);
     }
     Ok(Some(table))
 }

@@ -53,6 +53,20 @@ pub fn measure(proxies: &[String], kinds: &[String], rounds: usize) -> Result<Op
     }
     let mut table =
         Table::new(&["traffic", "proxy", "requests/s", "p99", "CPU per request", "use of its core", "bytes per body"]);
+    for (row, kind) in kinds.iter().enumerate() {
+        // With new connections, the load generator limits the rate.
+        let by_cpu = kind == "new-tls";
+        let speed = |name: &str| -> Option<f64> {
+            let index = proxies.iter().position(|proxy| proxy == name)?;
+            Some(median(samples.get(&(row, index))?.iter().map(|one| if by_cpu { one.cpu.recip() } else { one.rate })))
+        };
+        let others = PROXIES.into_iter().filter(|name| !name.starts_with("ring"));
+        let fastest = others.filter_map(|name| Some((name, speed(name)?))).max_by(|a, b| a.1.total_cmp(&b.1));
+        if let (Some(ours), Some((name, theirs))) = (speed("ring"), fastest) {
+            let unit = if by_cpu { "CPU per request" } else { "requests/s" };
+            table.compare(&format!("{kind}, {unit}"), name, ours / theirs);
+        }
+    }
     for ((row, index), samples) in samples {
         let middle = |value: fn(&Sample) -> f64| median(samples.iter().map(value));
         table.row([

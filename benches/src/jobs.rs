@@ -42,11 +42,13 @@ pub fn measure(runtime: &Runtime, count: usize) -> Result<Table> {
             ));
         }
     }
-    let mut table = Table::new(&["job `true`, applied to completed", "median", "p99", "n", "target"]);
+    let mut table = Table::new(&["job `true`, applied to completed", "median", "p99", "n"]);
+    let typical = ms(Times::new(api.clone()).median());
+    table.headline(&format!("A job `true` takes {typical} from the request to its final status (median)."));
     for (what, times) in [("API: POST, then GET until final", api), ("`ring apply --wait`, process to process", cli)] {
         let times = Times::new(times);
         let (median, p99) = (ms(times.median()), ms(times.percentile(99.0)));
-        table.row([what.to_owned(), median, p99, times.count().to_string(), "1 s".to_owned()]);
+        table.row([what.to_owned(), median, p99, times.count().to_string()]);
     }
     Ok(table)
 }

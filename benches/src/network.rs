@@ -47,9 +47,9 @@ pub fn measure(rounds: usize) -> Result<Vec<Table>> {
 
     let mut table = Table::new(&["between containers", "throughput", "ping p50", "ping p99", "CPU of the machine per GB"]);
     let ring = newest_containers(lab, net.addresses("server")?.remove(0))?;
-    table.row(traffic(lab, "ring, userspace device", &ring, rounds)?);
+    let ring_rate = traffic(lab, &mut table, "ring, userspace device", &ring, rounds)?;
     process.row(["private memory after the transfers".to_owned(), memory()?]);
-    baselines::measure(lab, &mut table, rounds)?;
+    baselines::measure(lab, &mut table, rounds, ring_rate)?;
 
     let times = ready_to_dns(&net)?;
     process.row(["passed readiness check to DNS on another host, median".to_owned(), ms(times.median())]);
@@ -72,8 +72,8 @@ fn shell(place: &Place, script: &str) -> Result<String> {
     run(command)?.ok()
 }
 
-/// Measures one TCP connection. The processor time includes both hosts, the kernel and iperf3.
-fn traffic(lab: &Lab, name: &str, pair: &Pair, rounds: usize) -> Result<[String; 5]> {
+/// Adds the row of one TCP connection, and returns its Gbit/s. The processor time includes both hosts, the kernel and iperf3.
+fn traffic(lab: &Lab, table: &mut Table, name: &str, pair: &Pair, rounds: usize) -> Result<f64> {
     out::progress(&format!("measuring {name}"));
     let ping = |count: u32| shell(&pair.client, &format!("busybox ping -W 1 -i 0.005 -c {count} {}", pair.address));
     wait::eventually(IN_TIME, "the first reply", || ping(1).map(Some))?;
@@ -94,8 +94,10 @@ fn traffic(lab: &Lab, name: &str, pair: &Pair, rounds: usize) -> Result<[String;
         costs.push(Reading::now(&[])?.busy_since(&before) / (received("bytes")? / 1e9));
         rates.push(received("bits_per_second")? / 1e9);
     }
-    let (rate, cost) = (format!("{:.2} Gbit/s", median(rates)), format!("{:.2} s", median(costs)));
-    Ok([name.to_owned(), rate, ms(times.median()), ms(times.percentile(99.0)), cost])
+    let rate = median(rates);
+    let cost = format!("{:.2} s", median(costs));
+    table.row([name.to_owned(), format!("{rate:.2} Gbit/s"), ms(times.median()), ms(times.percentile(99.0)), cost]);
+    Ok(rate)
 }
 
 /// The times include the report of the agent, its commit, and up to 15 ms between two queries.

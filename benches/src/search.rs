@@ -50,10 +50,16 @@ pub fn measure(megabytes: usize, rounds: usize) -> Result<Option<Table>> {
     let names = ["ring, running containers", "ring, archive", "docker logs and grep", "docker service logs and grep"];
     for (name, search) in names.into_iter().zip([&live, &archived, &engines, &swarm]) {
         let time = search.times.median();
+        let advantage = engines.times.median().div_duration_f64(time);
+        // The time of a search that misses lines says nothing about its speed.
+        let is_complete = search.found == instances && engines.found == instances;
+        if is_complete && let Some(subject) = name.strip_prefix("ring, ") {
+            table.compare(subject, "docker logs and grep", advantage);
+        }
         table.row([
             name.to_owned(),
             ms(time),
-            format!("{:.1} times", engines.times.median().div_duration_f64(time)),
+            if is_complete { format!("{advantage:.1} times") } else { "incomplete search".to_owned() },
             format!("{} of {instances}", search.found),
             search.times.count().to_string(),
         ]);

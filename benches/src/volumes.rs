@@ -66,14 +66,18 @@ pub fn measure(mebibytes: u64, files: u64, rounds: usize) -> Result<Vec<Table>> 
             results.push(costs);
         }
         let mut table = Table::new(&[&title, "time", "peak memory"]);
+        let seconds = |row: usize| median(results.iter().map(|costs| costs[row].time.as_secs_f64()));
         for (row, name) in ROWS.into_iter().enumerate() {
-            let time = median(results.iter().map(|costs| costs[row].time.as_secs_f64()));
+            let time = seconds(row);
             let memory = results.iter().filter_map(|costs| costs[row].memory).max();
             table.row([
                 name.to_owned(),
                 format!("{time:.2} s"),
                 memory.map_or("–".into(), |bytes| format!("{} MB", bytes / 1_000_000)),
             ]);
+        }
+        for (row, subject, competitor) in [(0, "backup", "restic"), (2, "restore", "restic"), (4, "move", "rsync")] {
+            table.compare(&format!("{subject}, {title}"), competitor, seconds(row + 1) / seconds(row));
         }
         tables.push(table);
     }

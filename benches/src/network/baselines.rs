@@ -8,8 +8,8 @@ use ring_testkit::{Lab, Process, wait};
 use super::{HOSTS, newest_containers, shell, traffic};
 use crate::table::Table;
 
-/// Adds the rows for plain TCP, VXLAN and wireguard-go.
-pub(super) fn measure(lab: &Lab, table: &mut Table, rounds: usize) -> Result<()> {
+/// Adds the rows for plain TCP, VXLAN and wireguard-go, and compares them with `ring_rate` in Gbit/s.
+pub(super) fn measure(lab: &Lab, table: &mut Table, rounds: usize, ring_rate: f64) -> Result<()> {
     for (own, host) in HOSTS.into_iter().enumerate() {
         let (subnet, routed) =
             (format!("--subnet=192.168.{own}.0/24"), "--opt=com.docker.network.bridge.enable_ip_masquerade=false");
@@ -22,16 +22,17 @@ pub(super) fn measure(lab: &Lab, table: &mut Table, rounds: usize) -> Result<()>
         for place in [&pair.client, &pair.server] {
             shell(place, &format!("ip link set eth0 mtu {mtu}"))?;
         }
-        table.row(traffic(lab, name, &pair, rounds)?);
+        let rate = traffic(lab, table, name, &pair, rounds)?;
+        table.compare("throughput", name, ring_rate / rate);
         Ok(())
     };
     let plain = "iptables --wait -I FORWARD -s 192.168.0.0/23 -j ACCEPT
         ip route add 192.168.$peer.0/24 via $remote";
-    row("plain TCP", 1500, plain)?;
+    row("TCP, not encrypted", 1500, plain)?;
     let vxlan = "ip link add vx0 up type vxlan id 1 remote $remote dstport 4789 dev eth0
         ip address add 192.168.9.1$own/24 dev vx0
         ip route replace 192.168.$peer.0/24 via 192.168.9.1$peer";
-    row("VXLAN", 1450, vxlan)?;
+    row("VXLAN, not encrypted", 1450, vxlan)?;
     let devices = [start_wireguard(lab, 0)?, start_wireguard(lab, 1)?];
     on_both_hosts(lab, "umask 077; wg genkey > key$own")?;
     let wireguard = "wg set $device listen-port 51820 private-key key$own

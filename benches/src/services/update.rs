@@ -45,6 +45,11 @@ pub fn measure(options: &Options) -> Result<Option<Table>> {
     let title = format!("{} replicas, {} at a time, {} requests/s", options.replicas, options.parallelism, options.rate);
     let mut table =
         Table::new(&[&title, "last old reply", "end of the last old container", "most containers", "failed requests"]);
+    // Swarm has only command checks.
+    let duration = |index: usize| Times::new(systems[index].3.iter().map(|one| one.last_old_container).collect()).median();
+    for (index, subject) in [(3, "default stop_delay"), (2, "stop_delay 250ms")] {
+        table.compare(subject, "Swarm", duration(4).div_duration_f64(duration(index)));
+    }
     for (name, _, _, samples) in systems {
         let median = |time: fn(&Sample) -> Duration| ms(Times::new(samples.iter().map(time).collect()).median());
         let sum = |count: fn(&Sample) -> usize| samples.iter().map(count).sum::<usize>();

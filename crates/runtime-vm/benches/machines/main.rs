@@ -135,6 +135,7 @@ async fn one(ours: &RingRuntime, booted: &VmFiles, times: usize) -> Table {
     for (name, of) in rows {
         let (own, api, line) = (of(&own), of(&api), of(&line));
         table.row([name.to_owned(), format_times(own), format_times(api), format_times(line), ratio(own, api), ratio(own, line)]);
+        table.compare(&format!("one machine, {name}"), "Cloud Hypervisor alone", median_ratio(own, api).recip());
     }
     table
 }
@@ -169,6 +170,7 @@ async fn many(ours: &RingRuntime, booted: &VmFiles, arguments: &Arguments) -> Ta
         [("until all are running", &own.running, &api.running), ("until all are removed", &own.gone, &api.gone)]
     {
         table.row([name.to_owned(), format_times(own), format_times(api), ratio(own, api)]);
+        table.compare(&format!("{machines} machines, {name}"), "Cloud Hypervisor alone", median_ratio(own, api).recip());
     }
     table
 }
@@ -186,10 +188,13 @@ fn format_times(times: &[Duration]) -> String {
     format!("{} ({})", ms(times.median()), ms(times.max()))
 }
 
-/// Returns the median of the ratios of all rounds.
 fn ratio(of: &[Duration], to: &[Duration]) -> String {
-    let ratios = of.iter().zip(to).map(|(of, to)| of.as_secs_f64() / to.as_secs_f64());
-    format!("{:.2}", median(ratios))
+    format!("{:.2}", median_ratio(of, to))
+}
+
+/// Returns the median of the ratios of all rounds.
+fn median_ratio(of: &[Duration], to: &[Duration]) -> f64 {
+    median(of.iter().zip(to).map(|(of, to)| of.as_secs_f64() / to.as_secs_f64()))
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
