@@ -6,6 +6,7 @@
 #   check FOLDER   ends the script if the unpacked programs do not start or are too old
 #
 # shellcheck shell=bash disable=SC2154
+set -euo pipefail
 
 unavailable=77
 suite=forky
