@@ -21,20 +21,25 @@ function timeUntil(page: Page, text: string, path?: string) {
   );
 }
 
+/** Prints Markdown, which scripts/figures copies to the documentation. */
+function printTable(headings: string[], rows: string[][]) {
+  const lines = [headings, headings.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |`);
+  console.log(`\n${lines.join("\n")}\n`);
+}
+
 test("page sizes and load times", async ({ page, context }) => {
   test.setTimeout(600_000);
   const dist = `${ROOT}/crates/dashboard/dist`;
   const files = ["index.html", ...readdirSync(`${dist}/assets`).map((name) => `assets/${name}`)];
   const sizes = files.map((file) => {
     const content = readFileSync(`${dist}/${file}`);
-    return { file, bytes: content.length, gzip: gzipSync(content).length };
+    return [file, ...[content, gzipSync(content)].map(({ length }) => `${(length / 1000).toFixed(1)} KB`)];
   });
-  console.table(sizes);
-  console.log(`Total: ${sizes.reduce((total, { gzip }) => total + gzip, 0)} compressed bytes`);
+  printTable(["file", "size", "compressed"], sizes);
   await addExamples(cluster);
   await open(page, cluster);
   const browser = await context.newCDPSession(page);
-  const results: Record<number, object> = {};
+  const results: string[][] = [];
   for (const [from, size] of [
     [5, 5],
     [5, 5000],
@@ -52,8 +57,7 @@ test("page sizes and load times", async ({ page, context }) => {
       times.search.push(await timeUntil(page, "No matches", "deployments?q=absent"));
       times.details.push(await timeUntil(page, "Rollout timeline", "deployments/shop/storefront"));
     }
-    results[size] = Object.fromEntries(Object.entries(times).map(([name, values]) => [name, values.sort((a, b) => a - b)[2]]));
+    results.push([`${size}`, ...Object.values(times).map((values) => `${values.sort((a, b) => a - b)[2]} ms`)]);
   }
-  console.log("Milliseconds by number of deployments; median of 5, with an empty cache:");
-  console.table(results);
+  printTable(["deployments", "first screen", "list", "search", "one deployment"], results);
 });
