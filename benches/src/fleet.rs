@@ -88,6 +88,10 @@ pub fn measure(runtime: &Runtime, options: &FleetOptions) -> Result<Table> {
     table.row(once(format!("instances/s, relative to {}", titles[0])).chain(scaling.map(|ratio| format!("{ratio:.2}"))));
     let jobs = columns.iter().map(|rounds| median(rounds.iter().map(|own| own[1].1 / own[0].1)));
     table.row(once("jobs/s, relative to instances/s".to_owned()).chain(jobs.map(|ratio| format!("{ratio:.2}"))));
+    if let Some((count, rounds)) = options.agents.iter().zip(&columns).next_back() {
+        let rate = median(rounds.iter().map(|figures| figures[0].1));
+        table.headline(&format!("Three control nodes start {rate:.0} simulated instances per second on {count} agents."));
+    }
     Ok(table)
 }
 
