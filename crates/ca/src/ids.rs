@@ -20,6 +20,11 @@ pub fn random_request_id() -> RequestId {
     RequestId(Uuid::new_v4())
 }
 
+/// As [`random_request_id`], but ordered by time. The requests of one batch then change the same part of their index.
+pub fn ordered_request_id() -> RequestId {
+    RequestId(Uuid::now_v7())
+}
+
 fn hash_parts(parts: &[&[u8]]) -> Uuid {
     let mut hash = Sha256::new();
     for part in parts {

@@ -39,7 +39,7 @@ impl FromRequestParts<App> for RequestContext {
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self> {
         let note = audit::request_note(parts, &app.name);
-        let Some(key) = parts.headers.get(IDEMPOTENCY_KEY) else { return Ok(Self(ids::random_request_id(), note)) };
+        let Some(key) = parts.headers.get(IDEMPOTENCY_KEY) else { return Ok(Self(ids::ordered_request_id(), note)) };
         if key.is_empty() || key.len() > MAX_KEY {
             let detail = format!("Idempotency-Key must have 1 to {MAX_KEY} bytes");
             return Err(ApiError::new(ErrorCode::RequestIdempotencyKey, detail));

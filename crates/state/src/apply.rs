@@ -49,7 +49,7 @@ use ring_types::{DeploymentId, InstanceId, NodeId, RequestId, Revision, Timestam
 use crate::command_properties::Rejection;
 use crate::{
     AppliedEntry, AuditRecord, Clock, Command, Entry, Event, EventKind, EventLevel, Instance, PastRequest, PlainId, Refusal,
-    RefusalReason, Reply, Row, RowChange, RowKey, State, limits,
+    RefusalReason, Reply, Row, RowKey, State, limits,
 };
 
 use deployments::ApplyOptions;
@@ -92,7 +92,7 @@ impl State {
             tx.audit_command(&audited.note, &properties.objects, before.as_ref(), &reply);
         }
         tx.store_reply(entry.request, &reply);
-        let rows = tx.rows();
+        let rows = tx.changed.into_iter().collect();
         self.revision = index;
         AppliedEntry { revision: index, reply, rows }
     }
@@ -263,11 +263,6 @@ impl<'a> Tx<'a> {
             let Some((oldest, _)) = self.state.requests.get_min().cloned() else { break };
             self.delete(RowKey::Request(oldest));
         }
-    }
-
-    /// The changed rows after the log entry, in key order.
-    fn rows(&self) -> Vec<RowChange> {
-        self.changed.iter().map(|key| RowChange { key: key.clone(), row: self.state.row(key) }).collect()
     }
 }
 

@@ -67,7 +67,9 @@ impl State {
     }
 
     pub(crate) fn index_deployment(&mut self, old: Option<&Deployment>, new: &Deployment) {
-        self.deployment_names.insert((new.spec.namespace.clone(), new.spec.name.clone(), new.id));
+        if old.is_none() {
+            self.deployment_names.insert((new.spec.namespace.clone(), new.spec.name.clone(), new.id));
+        }
         self.every_node.extend(new.spec.every_node.then_some(new.id));
         self.replacements.extend(new.replaces.map(|replaced| (replaced, new.id)));
         for dependency in &new.spec.depends_on {

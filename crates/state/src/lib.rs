@@ -103,7 +103,7 @@ pub use remains::{DeletedVolume, Remains, RemovedNode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
 pub use report::InstanceReport;
 pub use rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, may_run, parent_replicas};
-pub use row::{RowChange, RowReader, RowWriter};
+pub use row::{RowReader, RowWriter};
 pub use scale::Scale;
 pub use schedule::{Run, RunSchedule, ScheduleProgress};
 pub use slot_home::{SlotHome, SlotKey};

@@ -2,7 +2,7 @@
 
 use ring_types::{DeploymentId, Epoch, InstanceId, MemberId, Name, NodeId, Revision};
 
-use crate::{Refusal, ReleaseOutcome, RowChange};
+use crate::{Refusal, ReleaseOutcome, RowKey};
 
 /// The reply to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +71,6 @@ pub struct AppliedEntry {
     /// Index of the log entry. For a repeated request, the index of the entry that handled it first.
     pub revision: Revision,
     pub reply: Reply,
-    /// The changed rows, with each key once.
-    pub rows: Vec<RowChange>,
+    /// The written and deleted rows, sorted and each once.
+    pub rows: Vec<RowKey>,
 }

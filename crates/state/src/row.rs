@@ -1,7 +1,5 @@
 //! Names and changes of rows, and the traits through which another crate encodes them. `tables.rs` lists the kinds of rows.
 
-use crate::{Row, RowKey, Table};
-
 impl Table {
     /// The name of the objects in this table, such as `join_token`.
     pub fn object_name(self) -> String {
@@ -21,23 +19,15 @@ impl Table {
     }
 }
 
-/// Accepts an object from [`Row::write`], or a part of a key from [`RowKey::write`]. One generic implementation covers all
+/// Accepts an object from [`crate::Row::write`], or a part of a key from [`crate::RowKey::write`]. One generic implementation covers all
 /// tables, so the encoding needs no list of them.
 pub trait RowWriter<T> {
     /// Appends the value to the output.
     fn write(&mut self, value: &T);
 }
 
-/// Supplies an object to [`Row::read`].
+/// Supplies an object to [`crate::Row::read`].
 pub trait RowReader<T, E> {
     /// Takes the value from the input.
     fn read(&mut self) -> Result<T, E>;
-}
-
-/// A written or deleted row.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RowChange {
-    pub key: RowKey,
-    /// The new row. None if it was deleted.
-    pub row: Option<Row>,
 }

@@ -42,7 +42,8 @@ impl State {
     pub fn node_writers<'a>(&'a self, worker: &'a Deployment, node: NodeId) -> impl Iterator<Item = &'a Arc<Instance>> {
         let has_folders = |d: &Deployment| d.spec.data_folders().next().is_some();
         let has_data = move |d: &Deployment| has_folders(d) || self.has_local_data(d);
-        let versions = self.versions_of(worker).filter(move |other| has_data(worker) && has_data(other));
+        let versions =
+            has_data(worker).then(|| self.versions_of(worker)).into_iter().flatten().filter(move |other| has_data(other));
         versions.flat_map(move |other| {
             // With `on_node_loss: reschedule`, a single replica may start beside the old one, but only on another node.
             let is_single = worker.spec.most() <= 1 && other.spec.most() <= 1;

@@ -55,7 +55,7 @@ fn a_change_has_one_audit_entry_per_namespace() {
     assert_eq!(ns.record.objects[0].id, deployment_id(1).to_string());
     assert_eq!(other.record.objects.iter().map(object_summary).collect::<Vec<_>>(), [("deployment", "migrate", "created")]);
     assert_eq!((ns.record.note.clone(), ns.record.refused.clone(), ns.record.count), (note("deployment.apply"), None, 1));
-    let changed: Vec<_> = world.last.as_ref().unwrap().rows.iter().map(|row| row.key.clone()).collect();
+    let changed: Vec<_> = world.last.as_ref().unwrap().rows.clone();
     assert!(changed.contains(&RowKey::Audit(Revision(world.index), 0)), "the change has no audit line: {changed:?}");
 }
 

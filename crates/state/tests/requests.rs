@@ -251,10 +251,10 @@ proptest! {
         let mut states = std::collections::BTreeMap::new();
         for step in &steps {
             perform(&mut world, step, &mut next);
-            for change in &world.last.as_ref().unwrap().rows {
-                match &change.row {
-                    Some(row) => drop(shadow.insert(change.key.clone(), row.clone())),
-                    None => drop(shadow.remove(&change.key)),
+            for key in &world.last.as_ref().unwrap().rows {
+                match world.state.row(key) {
+                    Some(row) => drop(shadow.insert(key.clone(), row)),
+                    None => drop(shadow.remove(key)),
                 }
             }
             for instance in world.state.instances() {

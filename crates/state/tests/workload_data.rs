@@ -79,7 +79,7 @@ fn a_named_volume_is_created_once_and_bound_with_the_first_instance() {
     let (db, _) = apply(&mut world, 1, mounting("db", &["data"]));
     assert_eq!((volume(&world, "data").id, volume(&world, "data").node), (volume_id(100), None));
     assert_eq!(place(&mut world, 1, db, n2), 0);
-    let keys: Vec<_> = world.last.as_ref().unwrap().rows.iter().map(|change| change.key.clone()).collect();
+    let keys: Vec<_> = world.last.as_ref().unwrap().rows.clone();
     assert!(keys.contains(&RowKey::Volume(volume_id(100))) && keys.contains(&RowKey::Instance(instance_id(1))), "{keys:?}");
     assert_eq!(volume(&world, "data").node, Some(n2));
 

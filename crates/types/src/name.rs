@@ -1,5 +1,6 @@
 //! Names of namespaces, deployments, secrets, nodes and other objects.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -10,9 +11,30 @@ use serde::{Deserialize, Serialize};
 const MAX_LEN: usize = 100;
 
 /// A name: 1 to 100 ASCII letters, digits, `-`, `_` and `.`. It starts with a letter or digit. Clones are cheap.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Name(Arc<str>);
+pub struct Name {
+    /// The first bytes, padded with zeros. They decide most comparisons in an index without a read of the text.
+    start: u64,
+    text: Arc<str>,
+}
+
+const START_LEN: usize = size_of::<u64>();
+
+impl Ord for Name {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        let is_short = self.text.len().max(other.text.len()) <= START_LEN;
+        self.start.cmp(&other.start).then_with(|| if is_short { Ordering::Equal } else { self.text.cmp(&other.text) })
+    }
+}
+
+impl PartialOrd for Name {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 /// The text is not a valid name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,29 +91,34 @@ impl Name {
         if text.len() > MAX_LEN {
             return Err(NameError::TooLong(text.len()));
         }
-        Ok(Self(text.into()))
+        Ok(Self::from_valid(text))
+    }
+
+    fn from_valid(text: &str) -> Self {
+        let start = std::array::from_fn(|index| text.as_bytes().get(index).copied().unwrap_or(0));
+        Self { start: u64::from_be_bytes(start), text: text.into() }
     }
 
     /// The smallest name. Ranges over all names start here.
     pub fn least() -> Self {
-        Self("0".into())
+        Self::from_valid("0")
     }
 
     /// The name as text.
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.text
     }
 }
 
 impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
+        f.pad(&self.text)
     }
 }
 
 impl fmt::Debug for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", &*self.0)
+        write!(f, "{:?}", &*self.text)
     }
 }
 
@@ -113,7 +140,7 @@ impl TryFrom<String> for Name {
 
 impl From<Name> for String {
     fn from(name: Name) -> Self {
-        name.0.as_ref().to_owned()
+        name.text.as_ref().to_owned()
     }
 }
 
@@ -130,6 +157,14 @@ mod tests {
         assert_eq!(Name::new(&"a".repeat(101)), Err(NameError::TooLong(101)));
         let copied = Name::new("web\u{a0}").unwrap_err().to_string();
         assert!(copied.starts_with("contains a no-break space (U+00A0); "), "{copied}");
+    }
+
+    #[test]
+    fn names_have_the_order_of_their_texts() {
+        let texts = ["a", "a-", "aB", "b", "abcdefg", "abcdefgh", "abcdefgh-", "abcdefghz", "abcdefgi", "abcdefghz0"];
+        for (one, other) in texts.iter().flat_map(|one| texts.map(|other| (*one, other))) {
+            assert_eq!(Name::new(one).unwrap().cmp(&Name::new(other).unwrap()), one.cmp(other), "{one}, {other}");
+        }
     }
 
     #[test]

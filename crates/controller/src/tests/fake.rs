@@ -183,7 +183,7 @@ impl FakeCluster {
     fn write(state: &mut State, command: Command) -> (Reply, Vec<RowKey>, State) {
         let index = state.revision().next();
         let applied = state.apply(index, &Entry { at: clock::wall_clock(), request: RequestId::NONE, command });
-        (applied.reply, applied.rows.into_iter().map(|row| row.key).collect(), state.clone())
+        (applied.reply, applied.rows, state.clone())
     }
 
     pub(crate) fn set_leader(&self, is_me: bool) {

@@ -81,7 +81,7 @@ fn change(base: &World, id: DeploymentId, waiting: &mut PendingDeployments) -> P
     parts.applied = begin.elapsed();
     let scaled = DeploymentOutcome { id, outcome: DeploymentChange::Scaled };
     assert_eq!(applied.reply, Reply::Deployments(vec![scaled]));
-    let keys: Vec<RowKey> = applied.rows.into_iter().map(|row| row.key).collect();
+    let keys: Vec<RowKey> = applied.rows;
     let begin = Instant::now();
     let found = affected(&before, &keys, &world.state, waiting);
     parts.found = begin.elapsed();

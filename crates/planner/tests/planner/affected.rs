@@ -97,6 +97,6 @@ fn unrelated_rows_affect_no_deployments() {
     let before = state.clone();
     let command = Command::CreateNamespace { name: name("ns") };
     let entry = Entry { at: ring_types::Timestamp(1), request: RequestId::NONE, command };
-    let keys: Vec<_> = state.apply(ring_types::Revision(1), &entry).rows.into_iter().map(|row| row.key).collect();
+    let keys: Vec<_> = state.apply(ring_types::Revision(1), &entry).rows;
     assert!(affected(&before, &keys, &state, &mut PendingDeployments::default()).is_empty());
 }

@@ -139,7 +139,11 @@ impl<K: Ord + Clone, T: NamedObject> Storage for Named<K, Arc<T>> {
     }
 
     fn put(&mut self, key: &K, row: Arc<T>) -> Option<Arc<T>> {
-        self.ids.insert(index_key(&*row), key.clone());
+        let name = index_key(&*row);
+        // An insert copies a path of the index, even if the entry exists.
+        if self.ids.get(&name) != Some(key) {
+            self.ids.insert(name, key.clone());
+        }
         self.by_id.put(key, row)
     }
 

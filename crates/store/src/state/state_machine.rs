@@ -72,7 +72,7 @@ impl StateMachine {
             .map_err(|e| self.disk.damaged(format!("this release cannot read log entry {index}: {e}")))?;
         let applied = self.state.apply(Revision(index), &entry);
         self.disk.check_version(self.state.cluster_version()).map_err(|newer| self.disk.report_error(newer))?;
-        round.changed.extend(applied.rows.into_iter().map(|change| change.key));
+        round.changed.extend(applied.rows);
         Ok(EntryReply(Some(Committed { revision: applied.revision, reply: applied.reply })))
     }
 

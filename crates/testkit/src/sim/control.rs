@@ -220,7 +220,7 @@ impl Sim {
         let applied = state.apply(index, &entry);
         self.summary.entries += 1;
         self.record_event(|| format!("entry {index} {:?} -> {:?}", proposal.command, applied.reply));
-        let mut keys: Vec<_> = applied.rows.into_iter().map(|row| row.key).collect();
+        let mut keys: Vec<_> = applied.rows;
         self.corrupt_state(&mut state, &proposal.command, &mut keys);
         let planned = matches!(proposal.command, Command::Plan { .. });
         self.track_registration(&proposal.command);
