@@ -8,6 +8,7 @@
 pub mod client;
 pub mod errors;
 pub mod exec;
+mod loopback;
 pub mod manifest;
 pub mod model;
 pub mod problem;
@@ -15,6 +16,9 @@ pub mod query;
 pub mod resource;
 #[cfg(feature = "tls")]
 pub mod tls;
+
+#[doc(hidden)]
+pub use loopback::is_loopback;
 
 /// Request header that identifies repeated POST, PUT and DELETE requests. The value is a UUID, one for each intended change.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";

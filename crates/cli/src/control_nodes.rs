@@ -8,9 +8,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use ring_api::API_PORT;
 use ring_api::client::{BY_HOST, Client, ClientError, ClientTimeouts, Hosts, Trust};
+use ring_api::is_loopback;
 use ring_api::model::ClusterStatus;
 use ring_types::Span;
-use url::{Host, Url};
+use url::Url;
 
 use crate::config::{ControlNodes, Credential, Credentials};
 use crate::context::{Context, Target, has_env_hosts, single_attempt};
@@ -60,15 +61,6 @@ pub(crate) fn candidates(status: &ClusterStatus, named: &Hosts) -> (Vec<String>,
     // `Url` normalizes addresses. Otherwise a configured host would appear twice.
     let url = |address: &SocketAddr| Url::parse(&format!("{}://{address}", scheme(address))).ok().map(String::from);
     (usable.iter().filter(known).filter_map(url).collect(), authority)
-}
-
-pub(crate) fn is_loopback(url: &Url) -> bool {
-    match url.host() {
-        Some(Host::Domain(name)) => name == "localhost",
-        Some(Host::Ipv4(ip)) => ip.is_loopback(),
-        Some(Host::Ipv6(ip)) => ip.is_loopback(),
-        None => false,
-    }
 }
 
 /// Refreshes an old list. After a failure, the old list remains and the command still succeeds.

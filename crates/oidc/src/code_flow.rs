@@ -4,6 +4,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use reqwest::StatusCode;
+use ring_api::is_loopback;
 use ring_state::TrustRule;
 use ring_types::Timestamp;
 use sha2::{Digest as _, Sha256};
@@ -11,7 +12,7 @@ use url::form_urlencoded;
 
 use crate::checks::authorize;
 use crate::claims::Claims;
-use crate::http::{self, is_loopback, is_same_issuer, secure_url};
+use crate::http::{self, is_same_issuer, secure_url};
 use crate::issuers::Documents;
 use crate::{Error, IdToken, Issuers, Verified, printable};
 

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::{Client, RequestBuilder, StatusCode};
+use ring_api::is_loopback;
 use ring_api::tls::{self, System, TlsFailure, Verifier, authorities};
 use ring_state::TrustedIssuer;
 use ring_types::without_error_number;
 use serde::Deserialize;
-use url::{Host, Url};
+use url::Url;
 
 use crate::printable;
 
@@ -27,15 +28,6 @@ pub(crate) struct Discovery {
     pub(crate) scopes_supported: Option<Vec<String>>,
     pub(crate) token_endpoint_auth_methods_supported: Option<Vec<String>>,
     pub(crate) authorization_response_iss_parameter_supported: Option<bool>,
-}
-
-pub(crate) fn is_loopback(url: &Url) -> bool {
-    match url.host() {
-        Some(Host::Domain(name)) => name == "localhost",
-        Some(Host::Ipv4(ip)) => ip.is_loopback(),
-        Some(Host::Ipv6(ip)) => ip.is_loopback(),
-        None => false,
-    }
 }
 
 /// None unless the traffic to the URL is encrypted or stays on its host.

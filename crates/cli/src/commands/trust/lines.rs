@@ -1,12 +1,13 @@
 //! The lines with which a pipeline or a person uses a trust rule.
 
 use ring_api::client::Client;
+use ring_api::is_loopback;
 use ring_api::model::{TrustProvider, TrustRule};
 use url::Url;
 
 use crate::commands::browser_login::CALLBACK;
 use crate::context::Context;
-use crate::control_nodes::{candidates, is_loopback};
+use crate::control_nodes::candidates;
 use crate::error::CliError;
 use crate::output::Reply;
 
