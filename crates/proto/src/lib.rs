@@ -21,6 +21,7 @@ mod release;
 mod reply;
 pub mod rows;
 mod spec;
+pub mod state_digest;
 mod transfer;
 mod trust;
 mod webhook;

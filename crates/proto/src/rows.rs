@@ -123,15 +123,17 @@ impl KeyPart for u64 {
 /// SHA-256 of all rows, without the revision. Control nodes that applied the same entries have the same digest.
 pub fn digest(state: &State) -> [u8; 32] {
     let mut hash = Sha256::new();
-    for row in state.rows() {
-        let key = row.key();
-        hash.update([key.table() as u8]);
-        for part in [encode_key(&key), encode_row(&row)] {
-            hash.update((part.len() as u64).to_be_bytes());
-            hash.update(part);
-        }
-    }
+    state.rows().for_each(|row| hash_row(&mut hash, &row));
     hash.finalize().into()
+}
+
+pub(crate) fn hash_row(hash: &mut Sha256, row: &Row) {
+    let key = row.key();
+    hash.update([key.table() as u8]);
+    for part in [encode_key(&key), encode_row(row)] {
+        hash.update((part.len() as u64).to_be_bytes());
+        hash.update(part);
+    }
 }
 
 #[cfg(test)]

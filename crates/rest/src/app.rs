@@ -7,6 +7,7 @@ use ring_dispatcher::{
     AgentClient, ChangeNotifier, ExecClient, ForeignReports, HeartbeatForwarder, LogClient, SecurityPolicy, SessionRegistry,
 };
 use ring_oidc::Issuers;
+use ring_proto::state_digest::StateDigest;
 use ring_store::Store;
 use ring_types::{ClusterId, MemberId, NodeId, Span};
 use ring_webhooks::WebhookOptions;
@@ -68,6 +69,7 @@ pub struct AppParts {
 pub(super) struct AppData {
     pub(super) parts: AppParts,
     pub(super) metrics: Collector,
+    digest: Arc<tokio::sync::Mutex<StateDigest>>,
     pub(super) passwords: Passwords,
     pub(super) login_limiter: LoginLimiter,
     pub(super) issuers: Issuers,
@@ -88,6 +90,7 @@ impl App {
         let inner = AppData {
             parts,
             metrics: Collector::default(),
+            digest: Arc::default(),
             passwords: Passwords::default(),
             login_limiter: LoginLimiter::default(),
             issuers: Issuers::default(),
@@ -113,6 +116,10 @@ impl App {
 
     pub(super) fn metrics(&self) -> &Collector {
         &self.inner.metrics
+    }
+
+    pub(super) async fn lock_digest(&self) -> tokio::sync::OwnedMutexGuard<StateDigest> {
+        Arc::clone(&self.inner.digest).lock_owned().await
     }
 
     pub(super) fn login_limiter(&self) -> &LoginLimiter {

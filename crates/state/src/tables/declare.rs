@@ -107,6 +107,14 @@ macro_rules! tables {
                 std::iter::empty()$(.chain(Storage::rows(&self.$field).map(Row::$table)))*
             }
 
+            /// Passes the old and the new row of each key that differs, and of each table with one row. It skips the parts that
+            /// both states share.
+            pub fn visit_changes(&self, earlier: &Self, visit: &mut dyn FnMut(Option<Row>, Option<Row>)) {
+                $(for [old, new] in Storage::changes(&self.$field, &earlier.$field) {
+                    visit(old.map(Row::$table), new.map(Row::$table));
+                })*
+            }
+
             /// The current row of a key.
             pub fn row(&self, key: &RowKey) -> Option<Row> {
                 match key {

@@ -4,6 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use ring_types::{ClusterVersion, Name};
 
 use crate::{Clock, ClusterVersionRow, State};
@@ -16,6 +17,11 @@ pub(crate) trait Storage {
 
     /// All rows by key.
     fn rows(&self) -> impl Iterator<Item = Self::Row>;
+
+    /// Pairs of an old and a new row that cover all differences. The default suits tables with one row.
+    fn changes(&self, earlier: &Self) -> impl Iterator<Item = [Option<Self::Row>; 2]> {
+        std::iter::once([earlier.rows().next(), self.rows().next()])
+    }
 
     /// Returns the replaced row.
     fn put(&mut self, key: &Self::Key, row: Self::Row) -> Option<Self::Row>;
@@ -50,7 +56,7 @@ impl<R: Clone> Storage for Option<R> {
     }
 }
 
-impl<K: Ord + Clone, R: Clone> Storage for OrdMap<K, R> {
+impl<K: Ord + Clone, R: Clone + PartialEq> Storage for OrdMap<K, R> {
     type Key = K;
     type Row = R;
 
@@ -60,6 +66,14 @@ impl<K: Ord + Clone, R: Clone> Storage for OrdMap<K, R> {
 
     fn rows(&self) -> impl Iterator<Item = R> {
         self.values().cloned()
+    }
+
+    fn changes(&self, earlier: &Self) -> impl Iterator<Item = [Option<R>; 2]> {
+        earlier.diff(self).map(|change| match change {
+            DiffItem::Add(_, new) => [None, Some(new.clone())],
+            DiffItem::Update { old: (_, old), new: (_, new) } => [Some(old.clone()), Some(new.clone())],
+            DiffItem::Remove(_, old) => [Some(old.clone()), None],
+        })
     }
 
     fn put(&mut self, key: &K, row: R) -> Option<R> {
@@ -126,7 +140,7 @@ impl<K: Ord + Clone, R: Clone> Deref for Named<K, R> {
     }
 }
 
-impl<K: Ord + Clone, T: NamedObject> Storage for Named<K, Arc<T>> {
+impl<K: Ord + Clone, T: NamedObject + PartialEq> Storage for Named<K, Arc<T>> {
     type Key = K;
     type Row = Arc<T>;
 
@@ -136,6 +150,10 @@ impl<K: Ord + Clone, T: NamedObject> Storage for Named<K, Arc<T>> {
 
     fn rows(&self) -> impl Iterator<Item = Arc<T>> {
         self.by_id.rows()
+    }
+
+    fn changes(&self, earlier: &Self) -> impl Iterator<Item = [Option<Arc<T>>; 2]> {
+        self.by_id.changes(&earlier.by_id)
     }
 
     fn put(&mut self, key: &K, row: Arc<T>) -> Option<Arc<T>> {
