@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use ring_types::InstanceState;
 
 use crate::{Account, ApiToken, Delivery, Deployment, IndexProgress, Instance, Node, PastRequest, SlotHome, State, may_start};
 
@@ -131,6 +132,7 @@ impl State {
             self.deployment_instances.insert((new.deployment, new.id));
             self.node_instances.insert((new.node, new.id));
         }
+        self.count_instance(old, Some(new));
         self.index_endpoint(old, Some(new));
         self.index_fallback(old, Some(new));
         self.index_target(new.deployment, new.id);
@@ -152,6 +154,7 @@ impl State {
     }
 
     pub(crate) fn unindex_instance(&mut self, old: &Instance) {
+        self.count_instance(Some(old), None);
         self.index_endpoint(Some(old), None);
         self.index_fallback(Some(old), None);
         self.index_target(old.deployment, old.id);
@@ -168,6 +171,13 @@ impl State {
             self.update_usage(old, false);
         }
         self.update_index_progress(old.deployment, old.slot);
+    }
+
+    fn count_instance(&mut self, old: Option<&Instance>, new: Option<&Instance>) {
+        for (state, count) in InstanceState::ALL.iter().zip(&mut self.instance_counts) {
+            let share = |instance: Option<&Instance>| usize::from(instance.is_some_and(|i| i.state == *state));
+            *count = *count + share(new) - share(old);
+        }
     }
 
     pub(crate) fn index_delivery(&mut self, old: Option<&Delivery>, new: &Delivery) {

@@ -98,6 +98,14 @@ impl State {
         self.index_progress.get(&job).map(AsRef::as_ref)
     }
 
+    /// The live instances of a deployment. It reads no ended index of a parallel job.
+    pub fn live_instances_of(&self, id: DeploymentId) -> impl Iterator<Item = &Arc<Instance>> {
+        let progress = self.index_progress(id);
+        let open = progress.into_iter().flat_map(IndexProgress::open).flat_map(move |index| self.instances_of_slot(id, index));
+        let all = progress.is_none().then(|| self.instances_of(id)).into_iter().flatten();
+        open.chain(all).filter(|instance| instance.state.is_live())
+    }
+
     /// The instance with the result of an index: the attempt that completed, or else the latest one.
     pub fn deciding_instance(&self, job: &Deployment, index: u32) -> Option<&Arc<Instance>> {
         let completed = |i: &Instance| i.attempt_outcome(&job.spec) == Some(AttemptOutcome::Completed);

@@ -4,8 +4,8 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use ring_types::{
-    ConfigId, Cpu, DeploymentId, InstanceId, JoinTokenId, MemberId, Memory, Name, NodeId, RequestId, Revision, SecretId,
-    Timestamp, TokenId, UserId, VolumeId,
+    ConfigId, Cpu, DeploymentId, InstanceId, InstanceState, JoinTokenId, MemberId, Memory, Name, NodeId, RequestId, Revision,
+    SecretId, Timestamp, TokenId, UserId, VolumeId,
 };
 
 use crate::tables::Tables;
@@ -133,6 +133,11 @@ impl State {
     /// All instances by id.
     pub fn instances(&self) -> impl Iterator<Item = &Arc<Instance>> {
         self.instances.values()
+    }
+
+    /// The number of instances in each state.
+    pub fn instance_counts(&self) -> impl Iterator<Item = (InstanceState, usize)> {
+        InstanceState::ALL.iter().copied().zip(self.instance_counts)
     }
 
     /// Instances of a deployment by id.

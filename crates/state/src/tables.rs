@@ -34,8 +34,8 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use ring_types::{
-    ClusterVersion, ConfigId, DeploymentId, Feature, InstanceId, JoinTokenId, KeyId, MemberId, Name, NodeId, RequestId, Revision,
-    SecretId, Timestamp, TokenId, TransferId, UserId, VolumeId, WebhookId,
+    ClusterVersion, ConfigId, DeploymentId, Feature, InstanceId, InstanceState, JoinTokenId, KeyId, MemberId, Name, NodeId,
+    RequestId, Revision, SecretId, Timestamp, TokenId, TransferId, UserId, VolumeId, WebhookId,
 };
 
 use self::declare::{key_part, named_object, storage_type, tables};
@@ -101,6 +101,7 @@ tables! {
         deployment_instances: OrdSet<(DeploymentId, InstanceId)>,
         slot_instances: OrdSet<(DeploymentId, u32, InstanceId)>,
         startable: OrdMap<DeploymentId, usize>,
+        instance_counts: [usize; InstanceState::ALL.len()],
         node_instances: OrdSet<(NodeId, InstanceId)>,
         usage: OrdMap<NodeId, Usage>,
         migrating: OrdSet<InstanceId>,

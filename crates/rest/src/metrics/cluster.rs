@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_state::State;
-use ring_types::{DeploymentStatus, InstanceState, NodeStatus};
+use ring_types::{DeploymentStatus, NodeStatus};
 
 use super::pending;
 use super::table::{Metric, Table};
@@ -49,8 +49,8 @@ fn write_objects(table: &mut Table, state: &State) {
         table.integer(Metric::Deployments, &[status.as_str()], count);
         table.integer(Metric::DeploymentsByStatus, &[status.as_str()], count);
     }
-    for (reached, count) in sums(InstanceState::ALL, state.instances().map(|i| (i.state, 1))) {
-        table.integer(Metric::Instances, &[reached.as_str()], count);
+    for (reached, count) in state.instance_counts() {
+        table.integer(Metric::Instances, &[reached.as_str()], count as u64);
     }
     for (status, count) in sums(NodeStatus::ALL, state.nodes().map(|n| (n.status, 1))) {
         table.integer(Metric::Nodes, &[status.as_str()], count);

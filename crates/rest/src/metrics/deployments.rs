@@ -42,7 +42,7 @@ pub(super) fn write(table: &mut Table, state: &State, access: &Access, totals: &
     for (key, group) in &groups {
         let labels = key.labels();
         let running: Vec<_> =
-            group.iter().flat_map(|d| state.instances_of(d.id)).filter(|i| i.state == InstanceState::Running).collect();
+            group.iter().flat_map(|d| state.live_instances_of(d.id)).filter(|i| i.state == InstanceState::Running).collect();
         table.integer(Metric::DeploymentInstances, &labels, running.len() as u64);
         let measured: Vec<_> = running.iter().filter_map(|instance| readings.instance(instance)).collect();
         write_usage(table, &labels, &measured);

@@ -63,8 +63,9 @@ impl Readings {
         let previous = self.nodes.remove(&node);
         let Some(mut answer) = answer else { return };
         let mut instances = BTreeMap::new();
-        for instance in state.instances_on(node).filter(|instance| instance.state == InstanceState::Running) {
-            let Some(stats) = answer.instances.remove(&instance.id.to_string()) else { continue };
+        for (id, stats) in std::mem::take(&mut answer.instances) {
+            let found = id.parse().ok().filter(|id| !instances.contains_key(id)).and_then(|id| state.instance(id));
+            let Some(instance) = found.filter(|i| i.node == node && i.state == InstanceState::Running) else { continue };
             let earlier = previous.as_ref().and_then(|previous| previous.instances.get(&instance.id));
             if let (Some(bytes), Some(deployment)) = (network_bytes(&stats), state.deployment(instance.deployment)) {
                 // The whole past of an older instance must not appear as the traffic of one interval.

@@ -1,12 +1,13 @@
 //! Sends one request to each agent. A round has its own task, so silent agents cannot hold a scrape.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use ring_proto::agent::v1::{NodeMetrics, question};
 use ring_state::State;
-use ring_types::{InstanceState, NodeId, NodeStatus, Timestamp};
+use ring_types::{InstanceId, InstanceState, NodeId, NodeStatus, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -71,8 +72,9 @@ impl Refresher {
         A: Fn(NodeId, question::Metrics) -> F,
         F: Future<Output = Option<NodeMetrics>>,
     {
+        let running = running_instances(&state);
         let requests = stream::iter(self.order(&state))
-            .map(|node: NodeId| wait(node, request(&state, node).map(|request| ask(node, request))));
+            .map(|node: NodeId| wait(node, request(&state, node, &running).map(|request| ask(node, request))));
         let mut answers = requests.buffer_unordered(MAX_CONCURRENT);
         while let Some((node, answer)) = answers.next().await {
             lock(&self.readings).record(&state, node, answer);
@@ -90,11 +92,20 @@ impl Refresher {
     }
 }
 
+/// Starts from the deployments, because the instances of a node include all ended indexes.
+fn running_instances(state: &State) -> BTreeMap<NodeId, Vec<InstanceId>> {
+    let mut running: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let live = state.deployments().flat_map(|deployment| state.live_instances_of(deployment.id));
+    for instance in live.filter(|instance| instance.state == InstanceState::Running) {
+        running.entry(instance.node).or_default().push(instance.id);
+    }
+    running
+}
+
 /// Only a ready node receives a request.
-fn request(state: &State, id: NodeId) -> Option<question::Metrics> {
+fn request(state: &State, id: NodeId, running: &BTreeMap<NodeId, Vec<InstanceId>>) -> Option<question::Metrics> {
     let node = state.node(id).filter(|node| node.status == NodeStatus::Ready)?;
-    let running = state.instances_on(id).filter(|instance| instance.state == InstanceState::Running);
-    let instance_ids = running.map(|instance| instance.id.to_string()).collect();
+    let instance_ids = running.get(&id).into_iter().flatten().map(ToString::to_string).collect();
     Some(question::Metrics { instance_ids, tunnels: has_tunnel(state, node), ingress: node.ingress })
 }
 

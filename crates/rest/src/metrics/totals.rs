@@ -90,8 +90,8 @@ impl Totals {
                 }
             }
             Update::Lagged { state } => {
-                state.deployments().for_each(|deployment| self.count_deployment(before, state, deployment.id));
-                state.instances().for_each(|instance| self.count_instance(before, state, instance.id));
+                state.changed_deployments(before).for_each(|deployment| self.count_deployment(before, state, deployment.id));
+                state.changed_instances(before).for_each(|instance| self.count_instance(before, state, instance.id));
                 self.forget_deleted(state);
             }
         }

@@ -6,7 +6,7 @@ use axum::extract::State as Shared;
 use axum::response::Response;
 use ring_api::errors::ErrorCode;
 use ring_api::model;
-use ring_api::query::DeploymentQuery;
+use ring_api::query::{DeploymentQuery, flag};
 use ring_dispatcher::Topic;
 use ring_state::{Command, Deployment, State};
 use ring_types::{DeploymentId, DeploymentStatus, Name};
@@ -21,6 +21,9 @@ use crate::conditional::ConditionalRead;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
 use crate::view;
+
+/// Number of ended indexes of a parallel job in the list of its instances.
+const LISTED_INDEXES: usize = 100;
 
 /// Finds a deployment that the caller may access.
 pub(super) fn find(state: &State, caller: &Caller, id: DeploymentId) -> Result<Arc<Deployment>> {
@@ -118,12 +121,19 @@ async fn get_deployment(
     conditional.answer(&app, caller, view.state, vec![Topic::Deployment(id)], read).await
 }
 
-/// The instances of a deployment.
-#[utoipa::path(get, path = "/deployments/{id}/instances", tag = "deployments", params(("id" = String, Path)),
+/// The instances of a deployment. A parallel job lists its active indexes and 100 ended ones, the failed ones first.
+#[utoipa::path(get, path = "/deployments/{id}/instances", tag = "deployments",
+    params(("id" = String, Path), ("all" = Option<bool>, Query, description = "Include all ended indexes")),
     responses((status = 200, body = Vec<model::Instance>)))]
-async fn list_instances(caller: Caller, view: StateView, Id(id): Id<DeploymentId>) -> Result<Json<Vec<model::Instance>>> {
+async fn list_instances(
+    caller: Caller,
+    view: StateView,
+    Id(id): Id<DeploymentId>,
+    Query(query): Query,
+) -> Result<Json<Vec<model::Instance>>> {
     let found = find(&view.state, &caller, id)?;
-    Ok(Json(view::instances(&view.state, &found)))
+    let max_ended = if flag(&query, "all")? { usize::MAX } else { LISTED_INDEXES };
+    Ok(Json(view::instances(&view.state, &found, max_ended)))
 }
 
 /// Deletes a deployment after its instances have stopped.

@@ -60,7 +60,7 @@ async fn get_deployment_metrics(
     Id(id): Id<DeploymentId>,
 ) -> Result<Json<DeploymentMetrics>> {
     let found = find(&view.state, &caller, id)?;
-    let mut running: Vec<_> = view.state.instances_of(id).filter(|i| i.state == InstanceState::Running).cloned().collect();
+    let mut running: Vec<_> = view.state.live_instances_of(id).filter(|i| i.state == InstanceState::Running).cloned().collect();
     running.sort_by_key(|instance| (instance.slot, instance.id));
     let mut instances = Vec::with_capacity(running.len());
     for part in running.chunks(MAX_CONCURRENT) {

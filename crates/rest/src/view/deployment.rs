@@ -1,11 +1,12 @@
 //! Deployments, instances and events in the form of the API.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ring_api::manifest::to_manifest;
 use ring_api::model;
 use ring_state::{Deployment, Event, EventKind, EventLevel, Instance, RolloutPhase, State};
-use ring_types::{InstanceState, NodeId, RestartOn};
+use ring_types::{IndexStatus, InstanceState, NodeId, RestartOn};
 
 use super::jobs;
 
@@ -96,15 +97,12 @@ pub(super) fn ready_replicas(state: &State, deployment: &Deployment, serving: u3
     if spec.every_node || spec.restart_on != RestartOn::Always { state.serving_count(deployment) } else { serving }
 }
 
-/// Counts running and ready instances. In a parallel job, only open indexes can have them.
+/// Counts running and ready instances.
 fn running_and_ready(state: &State, deployment: &Deployment) -> (u32, u32) {
     let add = |(running, ready): (u32, u32), instance: &Arc<Instance>| {
         (running + u32::from(instance.state == InstanceState::Running), ready + u32::from(state.serves(instance, deployment)))
     };
-    match state.index_progress(deployment.id) {
-        Some(progress) => progress.open().flat_map(|index| state.instances_of_slot(deployment.id, index)).fold((0, 0), add),
-        None => state.instances_of(deployment.id).fold((0, 0), add),
-    }
+    state.live_instances_of(deployment.id).fold((0, 0), add)
 }
 
 /// The image digest that a node reports. An image from a registry already has a digest in the deployment.
@@ -121,9 +119,18 @@ const fn phase(phase: RolloutPhase) -> model::RolloutPhase {
     }
 }
 
-/// The instances of a deployment, newest first.
-pub(crate) fn instances(state: &State, deployment: &Deployment) -> Vec<model::Instance> {
-    newest_first(state, deployment, state.instances_of(deployment.id).collect())
+/// The instances of a deployment, newest first. Of a parallel job, it reads the open indexes and `max_ended` others, the failed
+/// ones first.
+pub(crate) fn instances(state: &State, deployment: &Deployment, max_ended: usize) -> Vec<model::Instance> {
+    let Some(progress) = state.index_progress(deployment.id) else {
+        return newest_first(state, deployment, state.instances_of(deployment.id).collect());
+    };
+    let of_index = |index| state.instances_of_slot(deployment.id, index);
+    // An index that has completed before a rerun has no instance.
+    let ended = progress.indexes(IndexStatus::Failed).chain(progress.indexes(IndexStatus::Completed));
+    let ended = ended.filter(|index| of_index(*index).next().is_some()).take(max_ended);
+    let indexes: BTreeSet<u32> = progress.open().chain(ended).collect();
+    newest_first(state, deployment, indexes.into_iter().flat_map(of_index).collect())
 }
 
 fn newest_first(state: &State, deployment: &Deployment, mut found: Vec<&Arc<Instance>>) -> Vec<model::Instance> {

@@ -42,7 +42,7 @@ pub(crate) fn network_namespace(state: &State, namespace: &Namespace) -> model::
     // All versions of a deployment share one entry.
     let mut missing: BTreeMap<&Name, (&Specification, u32, BTreeSet<String>)> = BTreeMap::new();
     for deployment in state.deployments_in(&namespace.name).filter(|d| d.spec.network != NetworkMode::Host) {
-        for instance in state.instances_of(deployment.id).filter(|i| i.state.is_live() && i.network_address.is_none()) {
+        for instance in state.live_instances_of(deployment.id).filter(|i| i.network_address.is_none()) {
             let spec: &Specification = &deployment.spec;
             let (_, count, nodes) = missing.entry(&spec.name).or_insert_with(|| (spec, 0, BTreeSet::new()));
             *count += 1;

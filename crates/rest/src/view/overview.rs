@@ -86,18 +86,9 @@ fn schedule_id(state: &State, namespace: &Name, name: &Name) -> Option<Deploymen
     state.deployment_named(namespace, name).filter(|job| job.schedule.is_some()).map(|job| job.id)
 }
 
-/// In a parallel job, only open indexes can have live instances.
-fn live_instances(state: &State, id: DeploymentId) -> Vec<&Arc<Instance>> {
-    let is_live = |instance: &&Arc<Instance>| instance.state.is_live();
-    match state.index_progress(id) {
-        Some(progress) => progress.open().flat_map(|index| state.instances_of_slot(id, index)).filter(is_live).collect(),
-        None => state.instances_of(id).filter(is_live).collect(),
-    }
-}
-
 fn row(state: &State, deployment: &Deployment) -> OverviewRow {
     let (mut ready, mut unhealthy, mut nodes) = (0_u32, 0_u32, BTreeMap::<NodeId, u32>::new());
-    for instance in live_instances(state, deployment.id) {
+    for instance in state.live_instances_of(deployment.id) {
         let fails = instance.health.as_ref().is_some_and(|health| !health.failing.is_empty());
         unhealthy += u32::from(fails && instance.state == InstanceState::Running);
         ready += u32::from(state.serves(instance, deployment));
