@@ -46,8 +46,14 @@ mod tests {
 
     #[test]
     fn the_key_of_a_namespace_depends_only_on_its_name_and_creation() {
-        let shop =
-            Namespace { name: name("shop"), security: None, network: false, created_at: Timestamp(1), version: Revision(1) };
+        let shop = Namespace {
+            name: name("shop"),
+            security: None,
+            job_retention: None,
+            network: false,
+            created_at: Timestamp(1),
+            version: Revision(1),
+        };
         assert_eq!(namespace_key(&shop), 0xf0ad_2890_b031_40d1);
         assert_eq!(namespace_key(&shop), namespace_key(&Namespace { network: true, version: Revision(2), ..shop.clone() }));
         assert_ne!(namespace_key(&shop), namespace_key(&Namespace { created_at: Timestamp(2), ..shop.clone() }));

@@ -46,6 +46,10 @@ impl PlanBuilder {
         self.wake = Some(self.wake.map_or(at, |earlier| earlier.min(at)));
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.actions.len()
+    }
+
     pub(crate) fn wake(&self) -> Option<Timestamp> {
         self.wake
     }

@@ -56,6 +56,7 @@ oneof! {
             SuspendSchedule { id, suspended },
             ConfigureNetwork { enabled, plan },
             SetNamespaceNetwork { name, enabled },
+            SetJobRetention { name, retention },
             Prune { namespace, all },
             CreateNamespace { name },
             DeleteNamespace { name },
@@ -114,6 +115,7 @@ oneof! {
             ForgetDeployment { deployment },
             AdvanceSchedule { deployment, time, run, missed },
             ExpireRun { deployment },
+            ExpireJob { deployment },
             Autoscale { deployment, from, replicas, message },
         }
         tuples {}

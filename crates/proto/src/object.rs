@@ -16,7 +16,7 @@ message! {
         acme_account, dns_zones; ingress; remains
     }
     Clock => Clock { now, next_event }
-    Namespace => Namespace { name, security, network, created_at, version }
+    Namespace => Namespace { name, security, network, job_retention, created_at, version }
     Deployment => Deployment {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,

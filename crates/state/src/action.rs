@@ -108,6 +108,8 @@ pub enum Action {
         /// The run.
         deployment: DeploymentId,
     },
+    /// Marks a job for deletion, if its retention has ended and nothing needs it. Requires cluster version 5.
+    ExpireJob { deployment: DeploymentId },
     /// Changes the number of instances of a deployment with autoscaling.
     ///
     /// The action is skipped if the number has changed since the decision, or if the new number exceeds the limits.

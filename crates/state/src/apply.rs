@@ -31,6 +31,7 @@ mod plan;
 mod previous;
 mod releases;
 mod rerun;
+mod retention;
 mod rollouts;
 mod schedules;
 mod slot_homes;
@@ -140,6 +141,7 @@ impl<'a> Tx<'a> {
             Command::DeleteNamespace { name } => self.delete_namespace_with_images(name),
             Command::SetNamespaceSecurity { name, security } => self.set_namespace_security(name, *security),
             Command::SetNamespaceNetwork { name, enabled } => self.set_namespace_network(name, *enabled),
+            Command::SetJobRetention { name, retention } => self.set_job_retention(name, *retention),
             Command::ConfigureNetwork { enabled, plan } => self.configure_network(*enabled, *plan),
             Command::DeleteSecret { id, force } => self.delete_secret(*id, *force),
             Command::DeleteConfig { id, force } => self.delete_plain(PlainId::Config(*id), *force),

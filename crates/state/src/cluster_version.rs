@@ -110,6 +110,7 @@ impl Action {
     fn required_feature(&self) -> Option<Feature> {
         match self {
             Self::CreateInstance { hold: true, .. } | Self::ReleaseInstance { .. } => Some(Feature::Hold),
+            Self::ExpireJob { .. } => Some(Feature::JobRetention),
             Self::StepCanary { .. } => Some(Feature::Canaries),
             Self::ForgiveInstance { .. } => Some(Feature::RestartsPerSlot),
             Self::AdvanceSchedule { .. } | Self::ExpireRun { .. } => Some(Feature::Schedules),

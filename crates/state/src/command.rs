@@ -129,6 +129,13 @@ pub enum Command {
         /// The security level. None stands for the default of the configuration.
         security: Option<SecurityLevel>,
     },
+    /// Sets the time after which the finished jobs of a namespace are deleted. Requires cluster version 5.
+    SetJobRetention {
+        /// Name of the namespace.
+        name: Name,
+        /// None keeps the jobs.
+        retention: Option<Span>,
+    },
     /// Creates a secret or changes its value.
     PutSecret {
         id: SecretId,

@@ -103,6 +103,7 @@ impl Command {
             Self::Prune { namespace, .. } => (ANY, Unchanged, Anytime, Namespace(namespace)),
             Self::CreateNamespace { name } | Self::DeleteNamespace { name } => (ANY, Unchanged, Anytime, Namespace(name)),
             Self::SetNamespaceSecurity { name, .. } => (Some(Feature::NamespaceSecurity), Unchanged, Anytime, Namespace(name)),
+            Self::SetJobRetention { name, .. } => (Some(Feature::JobRetention), Unchanged, Anytime, Namespace(name)),
             Self::SetNamespaceNetwork { name, .. } => (Some(Feature::Network), Unchanged, Anytime, Namespace(name)),
             Self::ConfigureNetwork { .. } => (Some(Feature::Network), Unchanged, Anytime, Objects::None),
             Self::PutSecret { id, namespace, name, .. } => (ANY, Unchanged, BeforeChange, Named("secret", namespace, name, id)),

@@ -74,14 +74,15 @@ impl State {
         for dependency in &new.spec.depends_on {
             self.dependents.insert((new.spec.namespace.clone(), dependency.deployment.clone(), new.id));
         }
-        // These keys change while a job runs, so the old ones would stay behind.
+        // These keys change in place, so the old ones would stay behind.
         if let Some(old) = old {
-            self.remove_job_keys(old);
+            self.remove_changing_keys(old);
         }
         self.index_service(new);
         self.index_routes(new);
         self.index_canary(new);
         self.runs.extend(new.run_key());
+        self.rollback_dependents.extend(new.rollback_dependency_keys());
         self.queues.extend(new.queue_key());
         // `completed_before` is set in the log entry that creates the job, so no instance exists yet.
         let is_new = old.is_none_or(|old| old.completed_before != new.completed_before);
@@ -104,7 +105,7 @@ impl State {
         for dependency in &old.spec.depends_on {
             self.dependents.remove(&(old.spec.namespace.clone(), dependency.deployment.clone(), id));
         }
-        self.remove_job_keys(old);
+        self.remove_changing_keys(old);
         self.index_service(old);
         self.index_routes(old);
         self.index_canary(old);
@@ -112,11 +113,14 @@ impl State {
         self.every_node.remove(&id);
     }
 
-    fn remove_job_keys(&mut self, job: &Deployment) {
-        if let Some(key) = job.run_key() {
+    fn remove_changing_keys(&mut self, old: &Deployment) {
+        for key in old.rollback_dependency_keys() {
+            self.rollback_dependents.remove(&key);
+        }
+        if let Some(key) = old.run_key() {
             self.runs.remove(&key);
         }
-        if let Some(key) = job.queue_key() {
+        if let Some(key) = old.queue_key() {
             self.queues.remove(&key);
         }
     }

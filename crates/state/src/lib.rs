@@ -48,6 +48,7 @@ mod released_texts;
 mod remains;
 mod reply;
 mod report;
+mod retention;
 mod rollout;
 mod row;
 mod scale;
@@ -102,6 +103,7 @@ pub use release::{
 pub use remains::{DeletedVolume, Remains, RemovedNode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
 pub use report::InstanceReport;
+pub use retention::KeptFor;
 pub use rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, may_run, parent_replicas};
 pub use row::{RowChange, RowReader, RowWriter};
 pub use scale::Scale;
@@ -189,6 +191,8 @@ pub mod limits {
     pub const RESULTS_PER_ENTRY: usize = 500;
     /// Runs of one schedule that have not ended. Further runs are skipped.
     pub const UNFINISHED_RUNS: usize = 100;
+    /// Shortest retention of finished jobs, so that a waiting client can read the result.
+    pub const MIN_JOB_RETENTION: ring_types::Span = ring_types::Span::seconds(60);
     /// Slots of deleted workers whose node is remembered, in case they are applied again. The oldest is deleted first.
     pub const HOMES_OF_DELETED_WORKERS: usize = 10_000;
     /// Nodes with failed starts that a deployment remembers. The oldest is deleted first.

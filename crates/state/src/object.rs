@@ -63,6 +63,8 @@ pub struct Namespace {
     pub security: Option<SecurityLevel>,
     /// New instances of the namespace join the cluster network. Requires cluster version 4.
     pub network: bool,
+    /// Finished jobs are deleted after this time. Requires cluster version 5.
+    pub job_retention: Option<Span>,
     /// Creation time.
     pub created_at: Timestamp,
     /// Index of the log entry that last changed the object.

@@ -113,6 +113,7 @@ tables! {
         user_tokens: OrdSet<(UserId, TokenId)>,
         replacements: OrdSet<(DeploymentId, DeploymentId)>,
         dependents: OrdSet<(Name, String, DeploymentId)>,
+        rollback_dependents: OrdSet<(Name, String, DeploymentId)>,
         runs: OrdSet<(Name, Name, u64, DeploymentId)>,
         queues: OrdSet<QueueKey>,
         index_progress: OrdMap<DeploymentId, Arc<IndexProgress>>,

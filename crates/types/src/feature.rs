@@ -137,6 +137,7 @@ features! {
         NetworkFaults = "a node with blocked traffic";
         DnsZones = "a DNS zone for certificates";
         TrustRules = "a trust rule";
+        JobRetention = "a retention for finished jobs";
         /// Before, the digest was one hash of all rows in their order.
         RowDigests = "a state digest from the hashes of single rows";
     }

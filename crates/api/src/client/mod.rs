@@ -24,6 +24,7 @@ mod relay;
 mod releases;
 mod replacement;
 mod resources;
+mod retention;
 mod send;
 mod sse;
 mod stop_start;

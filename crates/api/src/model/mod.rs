@@ -60,7 +60,7 @@ pub use ingress::{
 pub use instance::{FailingCheck, Instance};
 pub use log_search::{DeletedLogs, LogSearchEnd, LogSearchEvent, LogSearchGap};
 pub use metrics::{DeploymentMetrics, InstanceMetrics, NodeUsage, NodeUsageSample, Usage};
-pub use namespace::{CreateNamespace, Namespace, NamespaceSecurity, Prune, PruneReply};
+pub use namespace::{CreateNamespace, JobRetention, Namespace, NamespaceSecurity, Prune, PruneReply, SetJobRetention};
 pub use network::{
     ConfigureNetwork, MissingAddresses, NetworkNamespace, NetworkNode, NetworkStatus, PathCheck, SetNamespaceNetwork, TunnelPeer,
     Tunnels,

@@ -1,6 +1,8 @@
 //! Namespaces.
 
-use ring_types::{DeploymentId, SecurityLevel, Timestamp};
+use std::collections::BTreeMap;
+
+use ring_types::{DeploymentId, SecurityLevel, Span, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -49,6 +51,27 @@ pub struct CreateNamespace {
 pub struct NamespaceSecurity {
     /// `privileged`, `baseline` or `restricted`. Null: the default of the control nodes.
     pub level: Option<SecurityLevel>,
+}
+
+/// Body of `PUT /namespaces/{name}/retention`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SetJobRetention {
+    /// Time from the end of a job to its deletion, at least `1m`. Null: finished jobs stay.
+    pub finished_jobs: Option<Span>,
+}
+
+/// The retention of the finished jobs of a namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct JobRetention {
+    /// Time from the end of a job to its deletion. Null: finished jobs stay.
+    pub finished_jobs: Option<Span>,
+    /// Number of finished jobs to which a retention applies.
+    pub expiring: u32,
+    /// Numbers of the other finished jobs, by reason: `schedule`, `release`, `dependent`, `data` or `instance`.
+    pub kept: BTreeMap<String, u32>,
 }
 
 /// Body of `POST /namespaces/{name}/prune`.

@@ -1,11 +1,11 @@
-//! `ring namespace`: namespaces, their security levels and their audit logs.
+//! `ring namespace`: namespaces, their settings and their audit logs.
 
 use std::io::IsTerminal;
 
 use clap::{Args, Subcommand};
 use ring_api::client::{Client, ClientError};
-use ring_api::model::{Namespace, PruneReply};
-use ring_types::{DeploymentId, SecurityLevel};
+use ring_api::model::{JobRetention, Namespace, PruneReply};
+use ring_types::{DeploymentId, SecurityLevel, Span};
 
 use super::audit::AuditArgs;
 use super::resource::StopTimeout;
@@ -31,6 +31,8 @@ pub(crate) enum NamespaceCommand {
     Delete(Delete),
     /// Show or set the security level, which limits the access of instances to hosts
     Security(Security),
+    /// Show or set the time after which finished jobs are deleted
+    Retention(Retention),
     /// Delete finished jobs and deployments without running instances
     Prune(Prune),
     /// Show the audit log of a namespace: changes, rejected requests, and access to logs and instances
@@ -89,6 +91,28 @@ impl std::str::FromStr for Level {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct Retention {
+    /// Name of the namespace
+    #[arg(add = names(NamesOf::Namespaces))]
+    namespace: ring_types::Name,
+    /// New time, such as 12h or 7d, or off to keep finished jobs. If omitted, show the time
+    time: Option<RetentionTime>,
+}
+
+/// `None` keeps finished jobs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RetentionTime(Option<Span>);
+
+impl std::str::FromStr for RetentionTime {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let time = (text != "off").then(|| text.parse()).transpose();
+        time.map(Self).map_err(|_| format!("'{text}' is not a retention: write a duration such as 12h or 7d, or off"))
+    }
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Prune {
     /// Name of the namespace
     #[arg(add = names(NamesOf::Namespaces))]
@@ -124,6 +148,13 @@ pub(crate) async fn run(context: &Context, command: NamespaceCommand) -> Result<
             Ok(Reply::view(ListView(lines), which.output.format))
         }
         NamespaceCommand::Security(args) => security(&client, args).await,
+        NamespaceCommand::Retention(Retention { namespace, time }) => {
+            let found = match time {
+                Some(RetentionTime(time)) => client.set_job_retention(&namespace, time).await.map(|reply| reply.object),
+                None => client.job_retention(&namespace).await,
+            };
+            Ok(Reply::lines(retention_lines(namespace.as_str(), &found?)))
+        }
         NamespaceCommand::Prune(args) if args.dry_run => {
             let name: ring_types::Name =
                 args.namespace.parse().map_err(|error| CliError::Usage(format!("the name of a namespace {error}")))?;
@@ -164,6 +195,16 @@ fn security_line(namespace: &Namespace) -> String {
         (None, None) => "unknown: the control nodes have an older release".to_owned(),
     };
     format!("security level of {}: {level}", namespace.name)
+}
+
+fn retention_lines(namespace: &str, retention: &JobRetention) -> Vec<String> {
+    let jobs = |count: u32| counted(count as usize, "finished job");
+    let first = match retention.finished_jobs {
+        Some(time) => format!("retention of {namespace}: {time}; it applies to {}", jobs(retention.expiring)),
+        None => format!("retention of {namespace}: off; it would apply to {}", jobs(retention.expiring)),
+    };
+    let kept = retention.kept.iter().map(|(reason, count)| format!("kept with the reason {reason}: {}", jobs(*count)));
+    std::iter::once(first).chain(kept).collect()
 }
 
 /// Formats a line for each deployment. Older releases return no names.

@@ -7,6 +7,7 @@ mod cancelled;
 mod derive;
 mod parallel;
 pub(crate) mod queue;
+mod retention;
 mod schedule;
 
 use ring_state::AttemptOutcome;
@@ -20,6 +21,16 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     if let (Some(schedule), Some(progress)) = (&job.spec.schedule, job.schedule) {
         return schedule::plan(planner, schedule, progress);
     }
+    let before = planner.out.count();
+    plan_attempts(planner);
+    // Another action can record a late exit status, which starts the retention again.
+    if planner.out.count() == before {
+        retention::expire(planner);
+    }
+}
+
+fn plan_attempts(planner: &mut DeploymentPlanner<'_, '_>) {
+    let job = planner.deployment;
     if planner.mark_lost() {
         return;
     }

@@ -73,6 +73,7 @@ fn deployments() -> Vec<Command> {
         Command::Prune { namespace: name("shop"), all: true },
         Command::CreateNamespace { name: name("shop") },
         Command::DeleteNamespace { name: name("shop") },
+        Command::SetJobRetention { name: name("shop"), retention: Some(Span::seconds(3600)) },
         Command::SetNamespaceSecurity { name: name("shop"), security: Some(SecurityLevel::Restricted) },
     ]
 }
@@ -373,6 +374,7 @@ pub(crate) fn newer_actions() -> [Action; 5] {
         Action::ForgiveInstance { instance: INSTANCE },
         Action::AdvanceSchedule { deployment: OLDER, time: AT, run: Some(DEPLOYMENT), missed: "skipped".into() },
         Action::ExpireRun { deployment: DEPLOYMENT },
+        Action::ExpireJob { deployment: DEPLOYMENT },
     ]
 }
 

@@ -26,6 +26,7 @@ names! {
         UpdateNode, RemoveNode, Claim, Report, Plan, RestartDeployment, RollbackDeployment, Audited, RecordAudit,
         RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, Hook, BeginGeneration, Rebalance, RaiseLevel,
         PromoteDeployment, RerunFailed, RunSchedule, SuspendSchedule, ConfigureNetwork, SetNamespaceNetwork, Ingress, ScaleDeployment,
+        SetJobRetention,
         StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release, Transfer, Backup, Image, Trust,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
@@ -43,6 +44,7 @@ names! {
     action(Action) {
         CreateInstance, SetGoal, LoseInstance, ForgetInstance, SetStatus, NotePlacement, ForgiveRestarts, ForgetDeployment,
         NoteRollout, EndRollout, StepCanary, Autoscale, DropMove, ReleaseInstance, ForgiveInstance, AdvanceSchedule, ExpireRun,
+        ExpireJob,
     }
     reply(Reply) { Done, Refused, Deployments, Deleted, Member, Node, Epoch, Claims, Planned, Release }
 }

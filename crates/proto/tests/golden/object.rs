@@ -57,7 +57,14 @@ fn objects() -> Vec<Row> {
     vec![
         Row::Meta(Arc::new(meta())),
         Row::Clock(Clock { now: LATER, next_event: 77 }),
-        Row::Namespace(Arc::new(Namespace { name: name("shop"), security: None, created_at, version, network: false })),
+        Row::Namespace(Arc::new(Namespace {
+            name: name("shop"),
+            security: None,
+            job_retention: None,
+            created_at,
+            version,
+            network: false,
+        })),
         Row::Deployment(Arc::new(deployment())),
         Row::Instance(Arc::new(instance())),
         Row::Node(Arc::new(node())),
@@ -382,6 +389,7 @@ pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
     let namespace = Namespace {
         name: name("shop"),
         security: Some(SecurityLevel::Baseline),
+        job_retention: None,
         created_at: AT,
         version: VERSION,
         network: false,

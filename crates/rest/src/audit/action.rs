@@ -48,6 +48,7 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::GET, "/namespaces/{name}/logs", "namespace.logs"),
     (Method::DELETE, "/namespaces/{name}/logs", "namespace.delete_logs"),
     (Method::PUT, "/namespaces/{name}/security", "namespace.security"),
+    (Method::PUT, "/namespaces/{name}/retention", "namespace.retention"),
     (Method::PUT, "/namespaces/{name}/network", "namespace.network"),
     (Method::POST, "/users/me/password", "user.change_password"),
     (Method::DELETE, "/tokens/{id}", "token.revoke"),

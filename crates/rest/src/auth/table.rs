@@ -201,6 +201,8 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     // The security level controls access to hosts, so the permission for namespaces is not sufficient.
     (Method::PUT, "/namespaces/{name}/security", Permission(Write, Cluster)),
     (Method::POST, "/namespaces/{name}/prune", Permission(Write, Deployments)),
+    (Method::GET, "/namespaces/{name}/retention", Permission(Read, Deployments)),
+    (Method::PUT, "/namespaces/{name}/retention", Permission(Write, Deployments)),
     (Method::GET, "/namespaces/{name}/logs", Permission(Read, Deployments)),
     (Method::DELETE, "/namespaces/{name}/logs", Permission(Write, Deployments)),
     (Method::GET, "/users", Permission(Read, Users)),

@@ -2,10 +2,12 @@
 
 use axum::extract::State as Shared;
 use ring_api::errors::ErrorCode;
-use ring_api::model::{self, CreateNamespace, NamespaceSecurity, ObjectReply, Prune, PruneReply, RevisionReply};
+use ring_api::model::{
+    self, CreateNamespace, JobRetention, NamespaceSecurity, ObjectReply, Prune, PruneReply, RevisionReply, SetJobRetention,
+};
 use ring_api::query;
-use ring_state::{Command, Namespace, Reply, State};
-use ring_types::{DeploymentId, Name};
+use ring_state::{Command, Namespace, Reply, State, limits};
+use ring_types::{DeploymentId, Name, Rule};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
@@ -24,6 +26,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
         routes!(list_namespaces, create_namespace),
         routes!(get_namespace, delete_namespace),
         routes!(set_namespace_security),
+        routes!(get_job_retention, set_job_retention),
         routes!(prune_namespace),
     ]
 }
@@ -113,6 +116,49 @@ async fn set_namespace_security(
         object: namespace_view(&app, &view::NamespaceCounts::new(&state), changed),
         revision: done.revision.0,
     }))
+}
+
+/// The retention of the finished jobs of a namespace, and the numbers of jobs that it deletes and keeps.
+#[utoipa::path(get, path = "/namespaces/{name}/retention", tag = "namespaces", params(("name" = String, Path)),
+    responses((status = 200, body = JobRetention)))]
+async fn get_job_retention(caller: Caller, view: StateView, Id(name): Id<Name>) -> Result<Json<JobRetention>> {
+    caller.require_namespace(&name)?;
+    retention_view(&view.state, &name).map(Json)
+}
+
+/// Sets the time after which the finished jobs of a namespace are deleted. It also applies to jobs that have already finished.
+#[utoipa::path(put, path = "/namespaces/{name}/retention", tag = "namespaces", params(("name" = String, Path)),
+    request_body = SetJobRetention, responses((status = 200, body = JobRetention)))]
+async fn set_job_retention(
+    Shared(app): Shared<App>,
+    caller: Caller,
+    request: RequestContext,
+    Id(name): Id<Name>,
+    Body(body): Body<SetJobRetention>,
+) -> Result<Json<ObjectReply<JobRetention>>> {
+    caller.require_namespace(&name)?;
+    let minimum = limits::MIN_JOB_RETENTION;
+    if let Some(time) = body.finished_jobs.filter(|time| *time < minimum) {
+        let message =
+            format!("a retention of {time} for namespace '{name}' is too short for waiting clients: use {minimum} or more");
+        return Err(ApiError::violation("finished_jobs", "finished_jobs", Rule::Invalid, message));
+    }
+    let command = Command::SetJobRetention { name: name.clone(), retention: body.finished_jobs };
+    let (done, state) = app.commit_and_read(&request, command).await?;
+    Ok(Json(ObjectReply { object: retention_view(&state, &name)?, revision: done.revision.0 }))
+}
+
+fn retention_view(state: &State, name: &Name) -> Result<JobRetention> {
+    let namespace = state.namespace(name).ok_or_else(|| ApiError::not_found(ErrorCode::NamespaceNotFound, name))?;
+    let mut view = JobRetention::default();
+    view.finished_jobs = namespace.job_retention;
+    for job in state.deployments_in(name).filter(|job| !job.deleting && job.is_finished_job()) {
+        match state.kept_for(job) {
+            Some(reason) => *view.kept.entry(reason.as_str().to_owned()).or_default() += 1,
+            None => view.expiring += 1,
+        }
+    }
+    Ok(view)
 }
 
 /// Deletes ended deployments without running instances. Workers that are scaled to zero remain. With `all`, deletes all

@@ -14,8 +14,14 @@ impl Tx<'_> {
     pub(super) fn ensure_namespace(&mut self, name: &Name) {
         if self.state.namespace(name).is_none() {
             let network = self.state.network_enabled();
-            let namespace =
-                Namespace { name: name.clone(), security: None, network, created_at: self.at, version: self.revision };
+            let namespace = Namespace {
+                name: name.clone(),
+                security: None,
+                job_retention: None,
+                network,
+                created_at: self.at,
+                version: self.revision,
+            };
             self.put(Row::Namespace(Arc::new(namespace)));
         }
     }

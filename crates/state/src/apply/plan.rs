@@ -69,6 +69,7 @@ impl Tx<'_> {
             Action::ForgetDeployment { deployment } => self.forget_deployment(*deployment),
             Action::AdvanceSchedule { deployment, time, run, missed } => self.advance_schedule(*deployment, *time, *run, missed),
             Action::ExpireRun { deployment } => self.expire_run(*deployment),
+            Action::ExpireJob { deployment } => self.expire_job(*deployment),
             Action::Autoscale { deployment, from, replicas, message } => self.autoscale(*deployment, *from, *replicas, message),
         }
     }

@@ -139,6 +139,7 @@ fn deployments_and_objects() -> Vec<Case> {
         (Command::CreateNamespace { name: name("ns") }, 1, Unchanged, Anytime, "ns: namespace ns"),
         (Command::DeleteNamespace { name: name("ns") }, 1, Unchanged, Anytime, "ns: namespace ns"),
         (Command::SetNamespaceSecurity { name: name("ns"), security: None }, 4, Unchanged, Anytime, "ns: namespace ns"),
+        (Command::SetJobRetention { name: name("ns"), retention: None }, 5, Unchanged, Anytime, "ns: namespace ns"),
         (Command::SetNamespaceNetwork { name: name("ns"), enabled: true }, 4, Unchanged, Anytime, "ns: namespace ns"),
         (put_secret(), 1, Unchanged, BeforeChange, "ns: secret key"),
         (Command::DeleteSecret { id: secret, force: false }, 1, Unchanged, Anytime, "ns: secret key"),
@@ -314,6 +315,7 @@ variants! {
         Bootstrap, Apply, RestartDeployment, RollbackDeployment, RerunFailed, RunSchedule, ScaleDeployment, PromoteDeployment,
         StopDeployment, StartDeployment, LoseRuntime, Host, Transfer, Backup, Image, Trust, SuspendSchedule, ConfigureNetwork,
         SetNamespaceNetwork, Ingress, DeleteDeployments, Prune, CreateNamespace, DeleteNamespace, SetNamespaceSecurity,
+        SetJobRetention,
         PutSecret, DeleteSecret, PutConfig, DeleteConfig, CreateVolume, DeleteVolume, Plain, CreateUser, UpdateUser, DeleteUser,
         CreateToken, RevokeTokens, RotateToken, NoteTokenUse, CreateJoinToken, RevokeJoinToken, EnrolNode, EnrolMember,
         UpdateMember, ActivateMember, RemoveMember, RegisterNode, SetNodeStatus, UpdateNode, Rebalance, RaiseLevel, RemoveNode,
@@ -365,6 +367,7 @@ variants!(
         Autoscale,
         AdvanceSchedule,
         ExpireRun,
+        ExpireJob,
     }
 );
 
@@ -391,6 +394,7 @@ fn actions() -> Vec<(Action, u32)> {
         (Action::ForgetInstance { instance: id }, 1),
         (status, 1),
         (Action::AdvanceSchedule { deployment, time: Timestamp(0), run: None, missed: String::new() }, 4),
+        (Action::ExpireJob { deployment }, 5),
         (Action::ExpireRun { deployment }, 4),
         (Action::NotePlacement(PlacementNote { deployment, failure: None }), 1),
         (Action::ForgiveRestarts { deployment }, 1),

@@ -256,6 +256,7 @@ mod tests {
             Row::Namespace(Arc::new(Namespace {
                 name,
                 security: None,
+                job_retention: None,
                 created_at: Timestamp(5),
                 version: Revision(3),
                 network: false,

@@ -66,8 +66,9 @@ impl AccessRule {
             (_, "/routes" | "/certificates" | "/certificates/{host}/renew") => may("deployments", method != "GET"),
             // The stream omits the nodes for a caller without `nodes:read`.
             ("GET", "/overview") => may("deployments", false),
-            // The route deletes deployments.
+            // These routes delete deployments.
             ("POST", "/namespaces/{name}/prune") => may("deployments", true),
+            (_, "/namespaces/{name}/retention") => may("deployments", method != "GET"),
             // The output belongs to deployments.
             (_, "/namespaces/{name}/logs") => may("deployments", method != "GET"),
             // Releases, canaries and the requests of routes describe deployments.
