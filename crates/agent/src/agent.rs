@@ -199,6 +199,7 @@ async fn maintain_logs(context: Arc<Context>, instances: Arc<Instances>) -> Stri
         context.disks.archive.wait_for_sweep().await;
         context.searches.end_idle();
         instances.forget_origins();
+        context.disks.archive.release_orphans(|instance| instances.is_gone(instance)).await;
         context.disks.archive.sweep().await;
     }
 }

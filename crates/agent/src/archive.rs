@@ -5,6 +5,8 @@
 mod copy;
 mod deletions;
 mod file;
+mod held;
+mod lines;
 mod store;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -27,6 +29,7 @@ pub(crate) use self::file::{BLOCK_BYTES, Reader};
 pub(crate) use self::store::{Entry, Limits};
 use self::store::{Store, is_in_deleted_namespace};
 use crate::data::file::SavedValue;
+use crate::locks::Locks;
 use crate::mailbox::short_id;
 
 /// Number of instances whose output is copied at the same time.
@@ -98,6 +101,10 @@ pub(crate) struct Archive {
     namespaces: watch::Sender<Arc<Namespaces>>,
     namespaces_changed: Notify,
     copies: Semaphore,
+    /// The instances whose output a client reads from the runtime.
+    readers: Locks<InstanceId>,
+    /// Ended jobs leave their runtime one at a time, so that they delay no start and no other removal.
+    pub(crate) clearing: Mutex<()>,
 }
 
 impl Archive {
@@ -113,6 +120,8 @@ impl Archive {
             namespaces: watch::Sender::default(),
             namespaces_changed: Notify::new(),
             copies: Semaphore::new(MAX_COPIES),
+            readers: Locks::default(),
+            clearing: Mutex::new(()),
         }
     }
 
@@ -174,7 +183,10 @@ impl Archive {
         if let Some(problem) = &problem {
             tracing::warn!(instance = short_id(instance), %problem, "cannot archive all output");
         }
-        let Some((header, blocks)) = output.finish(instance, origin, problem) else { return Copied::NoOutput };
+        if output.is_empty() && problem.is_none() {
+            return Copied::NoOutput;
+        }
+        let (header, blocks) = output.finish(instance, origin, problem);
         let (limits, namespaces) = (self.limits, self.namespaces());
         self.with_store(move |store| {
             store.add(header, &blocks);
@@ -189,7 +201,12 @@ impl Archive {
     }
 
     pub(crate) async fn entries(&self, selection: LogSelection) -> Vec<Arc<Entry>> {
-        self.with_store(move |store| store.select(|entry| entry.header.origin.is_in(&selection))).await
+        self.with_store(move |store| {
+            let mut entries = store.select(|entry| entry.header.origin.is_in(&selection));
+            entries.extend(store.held().filter(|entry| entry.header.origin.is_in(&selection)).cloned());
+            entries
+        })
+        .await
     }
 
     /// The files that were written after this time.

@@ -97,6 +97,8 @@ pub struct AgentTiming {
     pub claim_retry_delay: Duration,
     /// The agent reports a process as running after this time, or earlier when its readiness checks pass.
     pub min_uptime: Duration,
+    /// Time for which an ended job stays in its runtime. Most clients read the output in this time.
+    pub clearing_delay: Duration,
 }
 
 impl Default for AgentTiming {
@@ -112,6 +114,7 @@ impl Default for AgentTiming {
             usage_interval: Duration::from_secs(5),
             claim_retry_delay: Duration::from_secs(5),
             min_uptime: Duration::from_secs(1),
+            clearing_delay: Duration::from_mins(1),
         }
     }
 }

@@ -204,6 +204,12 @@ impl Instances {
         self.state().entries.contains_key(&instance)
     }
 
+    /// Whether neither this node nor the cluster has the instance.
+    pub(crate) fn is_gone(&self, instance: InstanceId) -> bool {
+        let state = self.state();
+        state.complete && !state.entries.contains_key(&instance)
+    }
+
     /// Whether any instance uses this runtime.
     pub(crate) fn uses(&self, kind: RuntimeKind) -> bool {
         self.state().entries.values().any(|known| known.mailbox.runtime() == Some(kind))
@@ -241,7 +247,7 @@ impl Instances {
             Desired::Assigned(assignment) => Some((Arc::clone(&assignment.spec), assignment.image_digest.clone())),
             Desired::Unknown | Desired::Unassigned => None,
         };
-        self.state().entries.values().filter_map(image).collect()
+        self.state().entries.values().filter(|known| known.mailbox.presence() != Presence::Cleared).filter_map(image).collect()
     }
 
     /// Whether any instance has to stop when this node loses contact.

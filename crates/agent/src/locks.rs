@@ -5,8 +5,13 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use tokio::sync::RwLock;
 
-#[derive(Default)]
 pub(crate) struct Locks<K>(Mutex<BTreeMap<K, Weak<RwLock<()>>>>);
+
+impl<K> Default for Locks<K> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
 
 impl<K: Ord> Locks<K> {
     pub(crate) fn get(&self, key: K) -> Arc<RwLock<()>> {

@@ -71,6 +71,8 @@ pub(crate) enum Presence {
     MayRun,
     /// The process was not started or has ended.
     Stopped,
+    /// The job still exists, but needs neither its image nor its mounts, because the runtime no longer has the instance.
+    Cleared,
     /// The runtime no longer has the instance.
     Removed,
 }

@@ -1,5 +1,6 @@
 //! The task of one instance. It executes the steps that [`next_step`] returns, and waits independently of other instances.
 
+mod clearing;
 mod data;
 mod watch;
 
@@ -11,6 +12,7 @@ use ring_state::InstanceReport;
 use ring_types::{Feature, Goal, InstanceId, InstanceState, RuntimeKind, Span, StartFailure};
 use tokio_util::task::AbortOnDropHandle;
 
+use self::clearing::Clearing;
 use crate::context::{Context, backoff};
 use crate::data::Folders;
 use crate::desired::Desired;
@@ -45,6 +47,7 @@ pub(crate) struct InstanceTask {
     volumes_updated: bool,
     /// The slot for which this run has remembered the data folders. A running instance can move to a lower slot.
     folders_slot: Option<u32>,
+    clearing: Clearing,
     desired: Desired,
     record: Option<Record>,
     observed: Option<Observed>,
@@ -83,6 +86,7 @@ impl InstanceTask {
             asked_process: false,
             volumes_updated: false,
             folders_slot: None,
+            clearing: Clearing::Unplanned,
             desired: Desired::Unknown,
             record,
             observed: None,
@@ -103,7 +107,10 @@ impl InstanceTask {
             let name = step_name(&step);
             let result = match step {
                 Step::Wait => {
-                    self.wait(None).await;
+                    match self.clearing_time() {
+                        Some(at) => self.clear_at(at).await,
+                        None => self.wait(None).await,
+                    }
                     continue;
                 }
                 Step::WaitFor(time) => {
@@ -267,6 +274,10 @@ impl InstanceTask {
     }
 
     async fn write(&mut self, record: Record, durability: Durability) -> Result<(), LedgerError> {
+        // A user can delete the archived output as soon as the cluster knows of the removal.
+        if record.phase == Phase::Removed && self.is_job() {
+            self.context.disks.archive.release(self.instance).await;
+        }
         self.context.ledger.write(self.instance, record.clone(), durability).await?;
         let before = self.record.as_ref().map(|record| record.phase);
         if before != Some(record.phase) {

@@ -77,16 +77,17 @@ impl Output {
         Ok(())
     }
 
-    /// The content of the file. None for an instance without output.
-    pub(super) fn finish(self, instance: InstanceId, origin: Origin, problem: Option<String>) -> Option<(Header, Vec<Vec<u8>>)> {
-        if self.blocks.is_empty() && problem.is_none() {
-            return None;
-        }
+    pub(super) fn is_empty(&self) -> bool {
+        self.blocks.is_empty()
+    }
+
+    /// The content of the file.
+    pub(super) fn finish(self, instance: InstanceId, origin: Origin, problem: Option<String>) -> (Header, Vec<Vec<u8>>) {
         let archived_at = now();
         let (first, last) = self.range.unwrap_or((origin.assigned_at, archived_at));
         let first = if self.has_gap { first.min(origin.assigned_at) } else { first };
         let last = if problem.is_some() { last.max(archived_at) } else { last };
         let (blocks, truncated) = (self.blocks.len(), self.truncated);
-        Some((Header { instance, origin, first, last, archived_at, blocks, truncated, problem }, self.blocks.into()))
+        (Header { instance, origin, first, last, archived_at, blocks, truncated, problem, held: false }, self.blocks.into())
     }
 }

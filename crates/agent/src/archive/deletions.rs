@@ -119,7 +119,17 @@ mod tests {
 
     fn header(deployment: &str, time: i64) -> Header {
         let (at, origin) = (Timestamp(time), origin(deployment));
-        Header { instance: id(1), origin, first: at, last: at, archived_at: at, blocks: 0, truncated: false, problem: None }
+        Header {
+            instance: id(1),
+            origin,
+            first: at,
+            last: at,
+            archived_at: at,
+            blocks: 0,
+            truncated: false,
+            problem: None,
+            held: false,
+        }
     }
 
     fn about(deletions: &Deletions, deployment: &str) -> Vec<String> {

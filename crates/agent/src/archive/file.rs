@@ -41,6 +41,9 @@ pub(crate) struct Header {
     pub(crate) truncated: bool,
     /// The reason why output after the last line is missing.
     pub(crate) problem: Option<String>,
+    /// The file replaces the container of a job that still exists, so no limit applies to it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) held: bool,
 }
 
 pub(super) fn path(dir: &Path, instance: InstanceId) -> PathBuf {
@@ -86,6 +89,13 @@ pub(super) fn write(dir: &Path, header: &Header, blocks: &[Vec<u8>]) -> io::Resu
         tracing::debug!(%error, "cannot sync the directory of the archive");
     }
     written
+}
+
+/// Replaces the header of a file, and returns the new size.
+pub(super) fn rewrite(dir: &Path, header: &Header) -> io::Result<u64> {
+    let (mut file, old) = open(&path(dir, header.instance))?;
+    let blocks = (0..old.blocks).map(|_| read_frame(&mut file)).collect::<io::Result<Vec<_>>>()?;
+    write(dir, header, &blocks)
 }
 
 fn write_new(path: &Path, header: &Header, blocks: &[Vec<u8>]) -> io::Result<u64> {

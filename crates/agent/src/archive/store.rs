@@ -48,6 +48,8 @@ impl Entry {
 pub(super) struct Store {
     dir: PathBuf,
     entries: BTreeMap<InstanceId, Arc<Entry>>,
+    /// The files with [`Header::held`]. The limits see only `entries`.
+    held: BTreeMap<InstanceId, Arc<Entry>>,
     is_loaded: bool,
     /// The files that a limit has deleted since [`Self::take_deleted`].
     deleted: Vec<(Arc<Entry>, Cause)>,
@@ -55,7 +57,7 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn new(dir: PathBuf) -> Self {
-        Self { dir, entries: BTreeMap::new(), is_loaded: false, deleted: Vec::new() }
+        Self { dir, entries: BTreeMap::new(), held: BTreeMap::new(), is_loaded: false, deleted: Vec::new() }
     }
 
     /// Builds the index from the headers. After an error, the next call tries again.
@@ -73,6 +75,7 @@ impl Store {
         };
         for path in files.flatten().map(|found| found.path()) {
             match self.read_entry(&path) {
+                Ok(entry) if entry.header.held => drop(self.held.insert(entry.header.instance, Arc::new(entry))),
                 Ok(entry) => drop(self.entries.insert(entry.header.instance, Arc::new(entry))),
                 Err(error) => {
                     tracing::warn!(path = %path.display(), %error, "cannot read a file of the log archive");
@@ -94,7 +97,7 @@ impl Store {
     }
 
     pub(super) fn get(&self, instance: InstanceId) -> Option<Arc<Entry>> {
-        self.entries.get(&instance).cloned()
+        self.entries.get(&instance).or_else(|| self.held.get(&instance)).cloned()
     }
 
     pub(super) fn select(&self, wanted: impl Fn(&Entry) -> bool) -> Vec<Arc<Entry>> {
@@ -120,6 +123,30 @@ impl Store {
             }
         };
         self.entries.insert(header.instance, Arc::new(Entry { header, size }));
+    }
+
+    pub(super) fn held(&self) -> impl Iterator<Item = &Arc<Entry>> {
+        self.held.values()
+    }
+
+    pub(super) fn hold(&mut self, header: Header, blocks: &[Vec<u8>]) -> io::Result<()> {
+        let header = Header { held: true, ..header };
+        let size = file::write(&self.dir, &header, blocks)?;
+        self.entries.remove(&header.instance);
+        self.held.insert(header.instance, Arc::new(Entry { header, size }));
+        Ok(())
+    }
+
+    /// Makes a held file an ordinary one, whose age starts now.
+    pub(super) fn release(&mut self, instance: InstanceId, now: Timestamp) {
+        let Some(entry) = self.held.remove(&instance) else { return };
+        if entry.header.blocks == 0 {
+            return self.discard(&[entry]);
+        }
+        let header = Header { held: false, archived_at: now, ..entry.header.clone() };
+        // After an error the limits still apply, and the next run of the agent releases the file again.
+        let size = file::rewrite(&self.dir, &header).unwrap_or(entry.size);
+        self.entries.insert(instance, Arc::new(Entry { header, size }));
     }
 
     /// Deletes as many of these files as possible, and returns the last error.

@@ -113,8 +113,17 @@ fn store_with(dir: &TempDir, origins: Vec<Origin>) -> Store {
     let mut store = Store::new(dir.path().to_owned());
     for (number, origin) in origins.into_iter().enumerate() {
         let (instance, at) = (id(number as u128), Timestamp(number as i64));
-        let header =
-            Header { instance, origin, first: at, last: at, archived_at: at, blocks: 0, truncated: false, problem: None };
+        let header = Header {
+            instance,
+            origin,
+            first: at,
+            last: at,
+            archived_at: at,
+            blocks: 0,
+            truncated: false,
+            problem: None,
+            held: false,
+        };
         store.add(header, &[]);
     }
     store

@@ -1,13 +1,12 @@
 //! Exports the output of one instance: from its runtime until its removal, and then from the archive.
 
-use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
-use futures::{StreamExt as _, TryStreamExt as _};
 use ring_runtime::{LogLine, LogRequest, Runtime, RuntimeError, RuntimeErrorKind};
 use ring_types::InstanceId;
 use ring_types::output::{OutputBatch, OutputKind, OutputRecord, OutputSource};
@@ -17,7 +16,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::cursor::{Cursor, Joiner};
 use super::{Export, Signals};
-use crate::archive::{Reader, blocking};
 use crate::context::backoff;
 use crate::mailbox::short_id;
 
@@ -118,8 +116,7 @@ impl Follower {
             let turn = export.files.acquire().await;
             let entry =
                 export.archive.entry(instance).await.ok_or("the instance was removed, and the archive lacks its output")?;
-            let lines =
-                if entry.header.blocks > 0 { archived_lines(export.archive.reader(instance)) } else { stream::empty().boxed() };
+            let lines = if entry.header.blocks > 0 { export.archive.lines(instance) } else { stream::empty().boxed() };
             let end = Box::pin(self.forward(lines, &CancellationToken::new())).await;
             drop(turn);
             match end {
@@ -213,18 +210,4 @@ impl Input {
             bytes += size(&self.records[before..]);
         }
     }
-}
-
-fn archived_lines(reader: Reader) -> Lines {
-    let blocks = stream::try_unfold(reader, |mut reader| {
-        blocking(move || reader.next_block().map(|block| block.map(|lines| (lines, reader))).map_err(|error| file_error(&error)))
-    });
-    blocks.map_ok(|lines| stream::iter(lines).map(Ok)).try_flatten().boxed()
-}
-
-/// A deleted or damaged file does not return, so only the other errors cause a retry.
-fn file_error(error: &io::Error) -> RuntimeError {
-    let is_lost = matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData);
-    let kind = if is_lost { RuntimeErrorKind::NotFound } else { RuntimeErrorKind::Other };
-    RuntimeError::new(kind, format!("cannot read the archived output: {error}"))
 }

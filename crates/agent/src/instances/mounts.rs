@@ -52,7 +52,7 @@ impl Instances {
         let (state, mut found) = (self.state(), Vec::new());
         for entry in state.entries.values() {
             match (&entry.desired, entry.mailbox.presence()) {
-                (_, Presence::Removed) | (Desired::Unassigned, Presence::Stopped) => {}
+                (_, Presence::Cleared | Presence::Removed) | (Desired::Unassigned, Presence::Stopped) => {}
                 (Desired::Assigned(assignment), _) => found.push(Arc::clone(&assignment.spec)),
                 _ => return None,
             }

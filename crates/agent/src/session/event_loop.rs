@@ -270,7 +270,7 @@ impl SessionLoop {
             Some(Theirs::Leave(reply)) => self.context.drain_on_stop.handle_reply(reply),
             Some(Theirs::LogStart(start)) => {
                 let runtime = self.runtime_of(&start.instance_id);
-                let answer = logs::start(&mut self.logs, runtime, &start);
+                let answer = logs::start(&mut self.logs, &self.context.disks.archive, runtime, &start);
                 self.answer(answer)?;
             }
             Some(Theirs::ExecStart(start)) => self.start_exec(start)?,

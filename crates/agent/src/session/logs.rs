@@ -9,6 +9,7 @@ use ring_types::{InstanceId, Timestamp};
 use tokio::sync::mpsc;
 
 use super::streams::{StreamError, StreamSender, Streams, find_instance};
+use crate::archive::Archive;
 
 /// Maximum number of streams in one session.
 const MAX_STREAMS: usize = 64;
@@ -23,22 +24,28 @@ pub(super) fn streams(out: mpsc::Sender<AgentMessage>) -> Streams {
 }
 
 /// Starts a stream. `runtime` is the runtime of the instance, if it exists. Returns an answer only when the start fails.
-pub(super) fn start(streams: &mut Streams, runtime: Option<Arc<dyn Runtime>>, request: &LogStart) -> Option<AgentMessage> {
+pub(super) fn start(
+    streams: &mut Streams,
+    archive: &Arc<Archive>,
+    runtime: Option<Arc<dyn Runtime>>,
+    request: &LogStart,
+) -> Option<AgentMessage> {
     let (instance, runtime) = match find_instance(request.stream, &request.instance_id, runtime) {
         Ok(found) => found,
         Err(answer) => return Some(answer),
     };
     let log_request = LogRequest { tail: request.tail, since: request.since_ms.map(Timestamp), follow: request.follow };
-    streams.begin(request.stream, request.window, |sender| copy(sender, runtime, instance, log_request))
+    streams.begin(request.stream, request.window, |sender| copy(sender, Arc::clone(archive), runtime, instance, log_request))
 }
 
 async fn copy(
     sender: StreamSender,
+    archive: Arc<Archive>,
     runtime: Arc<dyn Runtime>,
     instance: InstanceId,
     log_request: LogRequest,
 ) -> Result<(), StreamError> {
-    let mut output = runtime.logs(instance, log_request).await?.fuse();
+    let mut output = archive.output(&*runtime, instance, log_request).await?.fuse();
     while let Some(first) = output.next().await {
         let (lines, error) = available_lines(first, &mut output);
         sender.send_with_credit(Message::LogOutput(LogOutput { stream: sender.stream, lines })).await?;

@@ -9,6 +9,7 @@ use ring_types::{ExitOutcome, Goal, UnknownExit};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::InstanceTask;
+use super::clearing::Clearing;
 use crate::desired::Desired;
 use crate::health::{ProbeTarget, Prober};
 use crate::mailbox::Presence;
@@ -126,6 +127,7 @@ impl InstanceTask {
     fn presence(&self) -> Presence {
         match (self.record.as_ref().map(|record| record.phase), &self.observed) {
             (Some(Phase::Removed), _) => Presence::Removed,
+            _ if self.clearing == Clearing::Done => Presence::Cleared,
             (Some(Phase::Started), _) if self.run_state.revived => Presence::MayRun,
             _ if self.run_state.process_ended => Presence::Stopped,
             (_, Some(Observed::Running { .. })) | (None | Some(Phase::Starting | Phase::Started), None) => Presence::MayRun,

@@ -12,7 +12,7 @@ use crate::plane::NAMESPACE_KEY;
 
 const NO_INSTANCE: InstanceId = InstanceId(Uuid::nil());
 
-fn selection() -> LogSelection {
+pub(crate) fn selection() -> LogSelection {
     LogSelection { namespace: "ns".to_owned(), namespace_key: NAMESPACE_KEY, deployments: Vec::new() }
 }
 
@@ -20,7 +20,7 @@ fn all() -> About {
     About::SearchLogs(LogSearch { selection: Some(selection()), archived: true, ..LogSearch::default() })
 }
 
-async fn ask(host: &Host, about: About) -> Result<answer::About, String> {
+pub(crate) async fn ask(host: &Host, about: About) -> Result<answer::About, String> {
     let stream = host.plane.state().answers.len() as u64;
     let answer = host.plane.ask(stream, NO_INSTANCE, about).await;
     answer.about.ok_or(answer.error)
@@ -33,7 +33,7 @@ async fn page(host: &Host, about: About) -> LogPage {
     }
 }
 
-async fn search(host: &Host) -> Vec<String> {
+pub(crate) async fn search(host: &Host) -> Vec<String> {
     let (mut request, mut lines) = (all(), Vec::new());
     loop {
         let page = page(host, request).await;
@@ -46,7 +46,7 @@ async fn search(host: &Host) -> Vec<String> {
     }
 }
 
-async fn running(host: &Host, number: u128, line: &str) -> InstanceId {
+pub(crate) async fn running(host: &Host, number: u128, line: &str) -> InstanceId {
     let instance = host.plane.assign(number);
     host.plane.reaches(instance, InstanceState::Running).await;
     host.runtime.print(instance, LogSource::Stdout, line);
@@ -63,7 +63,7 @@ async fn remove(host: &Host, instance: InstanceId) {
     host.forgets(instance).await;
 }
 
-fn files(host: &Host) -> usize {
+pub(crate) fn files(host: &Host) -> usize {
     std::fs::read_dir(host.dir.path().join("log-archive")).map_or(0, Iterator::count)
 }
 

@@ -43,6 +43,7 @@ pub(crate) struct Host {
     pub(crate) drain_on_stop: Option<Duration>,
     /// Time for which a process must run before it is reported as running.
     pub(crate) settle: Duration,
+    pub(crate) clearing_delay: Duration,
     pub(crate) ingress: Option<Arc<dyn Ingress>>,
     agent: Option<Running>,
 }
@@ -79,6 +80,7 @@ impl Host {
             rules: HostRules::default(),
             drain_on_stop: None,
             settle: Duration::ZERO,
+            clearing_delay: Duration::from_hours(1),
             ingress: None,
             agent: None,
         }
@@ -112,6 +114,7 @@ impl Host {
                 max_reconnect_delay: Duration::from_millis(200),
                 claim_retry_delay: Duration::from_millis(50),
                 min_uptime: self.settle,
+                clearing_delay: self.clearing_delay,
                 ..AgentTiming::default()
             },
             network: None,

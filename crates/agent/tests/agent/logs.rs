@@ -7,12 +7,12 @@ use uuid::Uuid;
 
 use crate::host::Host;
 
-fn texts(host: &Host, stream: u64) -> Vec<String> {
+pub(crate) fn texts(host: &Host, stream: u64) -> Vec<String> {
     let lines = host.plane.state().log_lines.get(&stream).cloned().unwrap_or_default();
     lines.iter().map(|line| String::from_utf8_lossy(&line.line).into_owned()).collect()
 }
 
-fn start(instance: InstanceId, stream: u64) -> LogStart {
+pub(crate) fn start(instance: InstanceId, stream: u64) -> LogStart {
     LogStart { stream, instance_id: instance.to_string(), tail: None, since_ms: None, follow: false, window: 0 }
 }
 

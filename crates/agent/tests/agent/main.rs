@@ -5,6 +5,7 @@ mod archive;
 mod backups;
 mod blob_store;
 mod claims;
+mod clearing;
 mod connection;
 mod crashes;
 mod data;
