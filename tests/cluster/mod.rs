@@ -33,6 +33,7 @@ mod rebalance;
 mod releases;
 mod removal;
 mod restart;
+mod retention;
 mod rollouts;
 mod schedules;
 mod secret_leaks;

@@ -102,3 +102,18 @@ fn the_output_of_many_indexes_is_complete() {
     expected.sort_unstable();
     assert_eq!(followed, expected);
 }
+
+#[test]
+fn the_list_of_instances_limits_ended_indexes() {
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let mut spec = batch(dir.path(), 101, "test $RING_INDEX != 100");
+    spec["parallelism"] = 10.into();
+    let id = cluster.apply_one(spec).unwrap();
+    cluster.wait_final(&id).unwrap();
+    for (query, count) in [("", 100), ("?all=true", 101)] {
+        let listed = cluster.get_any(&format!("/deployments/{id}/instances{query}")).unwrap();
+        assert_eq!(listed.as_array().unwrap().len(), count);
+        assert!(listed.as_array().unwrap().iter().any(|instance| instance["slot"] == 100), "the failed index");
+    }
+}

@@ -645,6 +645,13 @@ export interface components {
             node?: string | null;
             status: components["schemas"]["IndexStatus"];
         };
+        JobRetention: {
+            expiring: number;
+            finished_jobs?: components["schemas"]["Duration"] | null;
+            kept: {
+                [key: string]: number;
+            };
+        };
         JoinRole: "control" | "agent";
         JoinToken: {
             created_at?: components["schemas"]["Timestamp"] | null;
@@ -1596,6 +1603,9 @@ export interface components {
         };
         SetIngressRole: {
             enabled: boolean;
+        };
+        SetJobRetention: {
+            finished_jobs?: components["schemas"]["Duration"] | null;
         };
         SetNamespaceNetwork: {
             enabled: boolean;

@@ -7,7 +7,7 @@ use ring_types::{Goal, Port, Protocol, Span, Specification};
 
 use crate::world::{World, gated, worker};
 
-fn routed(spec: Specification) -> Specification {
+pub(crate) fn routed(spec: Specification) -> Specification {
     let route = RouteDefinition {
         listen: Some(5432),
         port: 1,

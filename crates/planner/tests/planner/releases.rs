@@ -39,11 +39,11 @@ fn shop() -> ReleaseTarget {
     ReleaseTarget { namespace: name("ns"), name: name("shop"), if_release: None }
 }
 
-fn migrate(image: &str) -> Specification {
+pub(crate) fn migrate(image: &str) -> Specification {
     Specification { image: image.to_owned(), ..job("migrate") }
 }
 
-fn after_migration(spec: Specification) -> Specification {
+pub(crate) fn after_migration(spec: Specification) -> Specification {
     let dependency = DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed };
     Specification { depends_on: vec![dependency], ..spec }
 }
@@ -59,7 +59,7 @@ fn request(world: &mut World, command: ReleaseCommand) {
     world.settle();
 }
 
-fn release_with(world: &mut World, on_failure: OnReleaseFailure, specs: &[Specification], configs: Vec<ApplyConfig>) {
+pub(crate) fn release_with(world: &mut World, on_failure: OnReleaseFailure, specs: &[Specification], configs: Vec<ApplyConfig>) {
     let manifest = ApplyRelease { on_failure, configs, ..manifest(world, specs) };
     request(world, ReleaseCommand::Apply(manifest));
 }

@@ -367,7 +367,7 @@ fn reports() -> Vec<InstanceReport> {
 }
 
 /// Not in [`actions`], because that list is one example as a whole.
-pub(crate) fn newer_actions() -> [Action; 5] {
+pub(crate) fn newer_actions() -> [Action; 6] {
     [
         Action::StepCanary { deployment: DEPLOYMENT, step: ring_state::CanaryStep::Promote, message: "passed".into() },
         Action::ReleaseInstance { instance: INSTANCE },

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_api::model::{self, OverviewEvent, OverviewRow, OverviewUpdate};
-use ring_state::{Deployment, Instance, State};
+use ring_state::{Deployment, State};
 use ring_types::{DeploymentId, ExitStatus, InstanceState, Name, NodeId};
 
 use super::deployment::{node_name, text};

@@ -262,6 +262,7 @@ pub(crate) fn deployment_of(state: &State, action: &Action) -> Option<Deployment
         | Action::StepCanary { deployment, .. }
         | Action::EndRollout { deployment, .. }
         | Action::ForgetDeployment { deployment }
+        | Action::ExpireJob { deployment }
         | Action::AdvanceSchedule { deployment, .. }
         | Action::Autoscale { deployment, .. } => Some(*deployment),
         Action::ExpireRun { deployment } => {
