@@ -1,6 +1,6 @@
 //! Measures throughput with thousands of agents. Sessions, ledgers and TLS are real, and the runtimes are simulated.
 
-mod agents;
+pub(crate) mod agents;
 pub mod indexes;
 mod write_ahead_log;
 

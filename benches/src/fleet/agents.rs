@@ -39,7 +39,7 @@ struct AgentTask {
 }
 
 /// The running agents.
-pub(super) struct Fleet {
+pub(crate) struct Fleet {
     _dir: TempDir,
     runtimes: Vec<FakeRuntime>,
     agents: Vec<AgentTask>,
@@ -49,7 +49,7 @@ pub(super) struct Fleet {
 }
 
 impl Fleet {
-    pub(super) async fn start(cluster: &Cluster, count: usize) -> Result<Self> {
+    pub(crate) async fn start(cluster: &Cluster, count: usize) -> Result<Self> {
         // This fails if a provider is already installed, which is sufficient.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let dir = if Path::new(MEMORY_DIR).is_dir() { tempfile::tempdir_in(MEMORY_DIR)? } else { tempfile::tempdir()? };
@@ -135,12 +135,16 @@ impl Fleet {
         AgentTask { config, thread, connection, task }
     }
 
-    pub(super) fn runtimes(&self) -> &[FakeRuntime] {
+    pub(crate) fn runtimes(&self) -> &[FakeRuntime] {
         &self.runtimes
     }
 
+    pub(crate) fn data_dirs(&self) -> impl Iterator<Item = &Path> {
+        self.agents.iter().map(|agent| agent.config.data_dir.as_path())
+    }
+
     /// Aborts agents without a shutdown. Only their ledgers and their runtimes remain.
-    pub(super) fn kill(&self, numbers: Range<usize>) -> Result<()> {
+    pub(crate) fn kill(&self, numbers: Range<usize>) -> Result<()> {
         let agents = &self.agents[numbers];
         for agent in agents {
             agent.task.abort();
@@ -153,7 +157,7 @@ impl Fleet {
     }
 
     /// Starts killed agents again.
-    pub(super) fn restart(&mut self, numbers: Range<usize>) {
+    pub(crate) fn restart(&mut self, numbers: Range<usize>) {
         for number in numbers {
             let (config, thread) = (self.agents[number].config.clone(), self.agents[number].thread.clone());
             self.agents[number] = self.spawn(config, thread);
@@ -177,7 +181,7 @@ impl Fleet {
         }
     }
 
-    pub(super) async fn stop(mut self) {
+    pub(crate) async fn stop(mut self) {
         self.stop.cancel();
         while self.running.join_next().await.is_some() {}
     }

@@ -139,6 +139,14 @@ impl FakeRuntime {
         self.world().calls.clone()
     }
 
+    /// Forgets all calls and the removed instances, so that they do not count in a measurement of memory.
+    pub fn forget_history(&self) {
+        let World { calls, starts, workloads, instances, .. } = &mut *self.world();
+        calls.clear();
+        starts.retain(|instance, _| instances.contains_key(instance));
+        workloads.retain(|instance, _| instances.contains_key(instance));
+    }
+
     /// The workload of an instance, including its secrets. None when it was never prepared.
     pub fn workload(&self, instance: InstanceId) -> Option<Workload> {
         self.world().workloads.get(&instance).cloned()

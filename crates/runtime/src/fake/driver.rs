@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use ring_types::{ExitOutcome, InstanceId, RuntimeKind, RuntimeReport, Span, Timestamp};
+use ring_types::{ExitOutcome, InstanceId, Kind, RuntimeKind, RuntimeReport, Span, Timestamp};
 use tokio::sync::broadcast::error::RecvError;
 
 use super::exec;
@@ -265,6 +265,12 @@ fn start(world: &mut World, instance: InstanceId) -> Result<(), RuntimeError> {
         FakeStart::Ends(outcome) => {
             world.run(instance);
             world.end(instance, outcome);
+        }
+        FakeStart::CompletesJobs => {
+            world.run(instance);
+            if world.workloads.get(&instance).is_some_and(|workload| workload.spec.kind == Kind::Job) {
+                world.end(instance, ExitOutcome::Code(0));
+            }
         }
         FakeStart::Fails(error) => return Err(error),
         FakeStart::RunsReplyLost(error) => {

@@ -67,6 +67,8 @@ pub enum FakeStart {
     Runs,
     /// The instance has exited with this outcome before `start` returns.
     Ends(ExitOutcome),
+    /// A job has exited with code 0 before `start` returns, and a worker runs.
+    CompletesJobs,
     /// The start fails with this error on every call, and nothing runs.
     Fails(RuntimeError),
     /// The instance runs, but the caller gets this error, because the answer was lost.
