@@ -11,6 +11,7 @@ use ring_benches::fleet::{self, FleetOptions};
 use ring_benches::load::LoadDurations;
 use ring_benches::machine::Machine;
 use ring_benches::table::Table;
+use ring_benches::year::{self, YearOptions};
 use ring_benches::{
     etcd::Etcd, failover, images, ingress, jobs, logins, memory, network, out, search, services, start, swarm, volumes,
 };
@@ -39,6 +40,8 @@ enum Figure {
     Fleet,
     /// Costs of a parallel job for each index, and its results after killed agents and leaders
     Indexes,
+    /// Latencies, restart time, snapshot, memory and disk in the first and the last tenth of a year of use
+    Year,
     /// Jobs and services, compared with Docker Swarm (needs root)
     Swarm,
     /// The cluster network, compared with plain TCP, VXLAN and wireguard-go (needs root)
@@ -99,6 +102,15 @@ struct Arguments {
     /// Number of jobs that the simulated agents run
     #[arg(long, default_value_t = 5_000)]
     fleet_jobs: usize,
+    /// Number of releases in the year, and of jobs with new names
+    #[arg(long, default_value_t = 3_000)]
+    releases: usize,
+    /// Number of runs of schedules in the year
+    #[arg(long, default_value_t = 100_000)]
+    runs: usize,
+    /// Number of restarts of agents in the year
+    #[arg(long, default_value_t = 1_000)]
+    restarts: usize,
     /// Proxies to compare
     #[arg(long, value_delimiter = ',', value_parser = ingress::PROXIES, default_values = ingress::PROXIES)]
     proxies: Vec<String>,
@@ -180,6 +192,10 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Ingress => ingress::measure(&arguments.proxies, &arguments.traffic, arguments.rounds)?.into_iter().collect(),
         Figure::Fleet => vec![fleet::measure(runtime, &fleet_options(arguments))?],
         Figure::Indexes => fleet::indexes::measure(runtime)?,
+        Figure::Year => {
+            let &Arguments { releases, runs, restarts, .. } = arguments;
+            vec![year::measure(runtime, YearOptions { releases, runs, restarts })?]
+        }
         Figure::Update => services::update::measure(&service_options(arguments))?.into_iter().collect(),
         Figure::Canary => services::canary::measure(&service_options(arguments), arguments.slices)?,
         Figure::Volumes => volumes::measure(arguments.volume_mib, arguments.volume_files, arguments.rounds)?,

@@ -27,3 +27,4 @@ pub mod stats;
 pub mod swarm;
 pub mod table;
 pub mod volumes;
+pub mod year;

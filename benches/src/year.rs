@@ -1,0 +1,159 @@
+//! Runs the work of a year on real control nodes with simulated agents, and compares its first and its last tenth.
+
+mod usage;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use ring_runtime::{FakeRuntime, FakeScript, FakeStart};
+use ring_testkit::Cluster;
+use ring_testkit::cluster::Options;
+use ring_testkit::process::Memory;
+use tokio::runtime::Runtime;
+
+use crate::connection::Connection;
+use crate::fleet::agents::Fleet;
+use crate::out;
+use crate::ring::NO_LIMITS;
+use crate::stats::median;
+use crate::table::Table;
+use usage::User;
+
+const AGENTS: usize = 20;
+/// Highest number of projects. Each has one schedule, and one release in each round.
+const PROJECTS: usize = 30;
+const READS: usize = 101;
+const CONTROL_RESTARTS: usize = 5;
+const DEADLINE: Duration = Duration::from_mins(5);
+
+/// The totals of the year.
+#[derive(Debug, Clone, Copy)]
+pub struct YearOptions {
+    /// Each release also has a pipeline job with a new name.
+    pub releases: usize,
+    pub runs: usize,
+    pub restarts: usize,
+}
+
+/// A measured value with its title.
+type Figure = (&'static str, f64);
+
+struct Year<'a> {
+    runtime: &'a Runtime,
+    cluster: &'a Cluster,
+    /// The leader never restarts, so its memory shows each leak.
+    leader: usize,
+    fleet: Fleet,
+    user: User,
+    options: YearOptions,
+    rounds_per_tenth: usize,
+}
+
+pub fn measure(runtime: &Runtime, options: YearOptions) -> Result<Table> {
+    ensure!(options.releases >= 10, "--releases is {}, but each tenth needs one: use 10 or more", options.releases);
+    let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS))?;
+    let fleet = runtime.block_on(Fleet::start(&cluster, AGENTS))?;
+    for host in fleet.runtimes() {
+        host.script_default(FakeScript { start: FakeStart::CompletesJobs, ..FakeScript::default() });
+    }
+    let leader = cluster.leader()?;
+    // With ten releases of each project, the first tenth already fills the histories.
+    let projects = (options.releases / 100).clamp(1, PROJECTS);
+    let user = runtime.block_on(User::new(cluster.control(leader).api(), cluster.token(), projects))?;
+    let rounds_per_tenth = options.releases.div_ceil(projects * 10);
+    let mut year = Year { runtime, cluster: &cluster, leader, fleet, user, options, rounds_per_tenth };
+    let first = [year.run_tenth(0)?, year.at_rest()?].concat();
+    for tenth in 1..9 {
+        year.run_tenth(tenth)?;
+    }
+    let last = [year.run_tenth(9)?, year.at_rest()?].concat();
+    ensure!(cluster.leader()? == leader, "the leader changed during the measurement");
+    cluster.wait_same_state()?;
+    runtime.block_on(year.fleet.stop());
+    let title = format!("{} releases, {} runs, {} restarts", options.releases, options.runs, options.restarts);
+    let mut table = Table::new(&[&title, "first tenth", "last tenth", "ratio"]);
+    for ((title, first), (_, last)) in first.into_iter().zip(last) {
+        let cell = |value: f64| format!("{value:.0$}", if value < 20.0 { 2 } else { 0 });
+        table.row([title.to_owned(), cell(first), cell(last), cell(last / first)]);
+    }
+    Ok(table)
+}
+
+impl Year<'_> {
+    fn run_tenth(&mut self, tenth: usize) -> Result<Vec<Figure>> {
+        let rounds = self.rounds_per_tenth;
+        let leader = self.cluster.control(self.leader);
+        let mut applies = Vec::new();
+        let mut disk = 0;
+        for round in tenth * rounds..(tenth + 1) * rounds {
+            let share = |total: usize| total * round / (rounds * 10)..total * (round + 1) / (rounds * 10);
+            applies.extend(self.runtime.block_on(self.user.release(share(self.options.releases)))?);
+            self.runtime.block_on(self.user.start_runs(share(self.options.runs)))?;
+            for agent in share(self.options.restarts).map(|number| number % AGENTS) {
+                self.fleet.kill(agent..agent + 1)?;
+                self.fleet.restart(agent..agent + 1);
+            }
+            self.runtime.block_on(self.user.wait_until_done())?;
+            self.fleet.runtimes().iter().for_each(FakeRuntime::forget_history);
+            // Each compaction shrinks the database, so a single value would be arbitrary.
+            disk = disk.max(size_of_files(leader.data_dir()));
+        }
+        let memory = megabytes(leader.memory()?.own);
+        out::progress(&format!(
+            "tenth {}: the leader has {memory:.0} MB of memory and {:.0} MB on disk",
+            tenth + 1,
+            megabytes(disk)
+        ));
+        Ok(vec![("apply of a release, ms", median_ms(applies)), ("leader: largest size on disk, MB", megabytes(disk))])
+    }
+
+    /// Waits for the retention first, because the number of jobs within it depends on the speed of the machine.
+    fn at_rest(&self) -> Result<Vec<Figure>> {
+        self.runtime.block_on(self.user.wait_for_retention())?;
+        let read = |path| self.runtime.block_on(self.user.read(path, READS)).map(|(times, _)| median_ms(times));
+        Ok(vec![
+            ("leader: private memory, MB", megabytes(self.cluster.control(self.leader).memory()?.own)),
+            ("all agents: private memory, MB", megabytes(Memory::of(std::process::id().try_into()?)?.own)),
+            ("all agents: disk, MB", megabytes(self.fleet.data_dirs().map(size_of_files).sum())),
+            ("list of all deployments, ms", read("/deployments")?),
+            ("cluster status, ms", read("/cluster")?),
+            ("metrics, ms", read("/metrics")?),
+            ("snapshot, MB", megabytes(self.runtime.block_on(self.user.read("/cluster/snapshot", 1))?.1 as u64)),
+            ("restart of a control node, ms", median_ms((0..CONTROL_RESTARTS).map(|_| self.restart()).collect::<Result<_>>()?)),
+        ])
+    }
+
+    /// The time from the start of a killed follower to its first linearizable read.
+    fn restart(&self) -> Result<Duration> {
+        let follower = self.cluster.control((self.leader + 1) % self.cluster.controls().len());
+        follower.kill9()?;
+        let begin = Instant::now();
+        follower.start()?;
+        let read = async || {
+            let mut connection = Connection::open(follower.api()).await?.bearer(self.cluster.token());
+            connection.send(hyper::Method::GET, "/namespaces", "").await?.success()
+        };
+        while let Err(error) = self.runtime.block_on(read()) {
+            ensure!(begin.elapsed() < DEADLINE, "the restarted control node does not answer: {error}");
+            std::thread::sleep(Duration::from_millis(2));
+        }
+        Ok(begin.elapsed())
+    }
+}
+
+fn median_ms(times: Vec<Duration>) -> f64 {
+    median(times.into_iter().map(|time| time.as_secs_f64() * 1e3))
+}
+
+fn megabytes(bytes: u64) -> f64 {
+    bytes as f64 / 1e6
+}
+
+/// Ignores errors, because the node deletes files meanwhile.
+fn size_of_files(dir: &Path) -> u64 {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let sizes =
+        entries.map(|entry| entry.metadata().map(|one| if one.is_dir() { size_of_files(&entry.path()) } else { one.len() }));
+    sizes.filter_map(Result::ok).sum()
+}
