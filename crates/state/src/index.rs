@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use ring_types::InstanceState;
 
 use crate::{Account, ApiToken, Delivery, Deployment, IndexProgress, Instance, Node, PastRequest, SlotHome, State, may_start};
 
@@ -75,14 +76,15 @@ impl State {
         for dependency in &new.spec.depends_on {
             self.dependents.insert((new.spec.namespace.clone(), dependency.deployment.clone(), new.id));
         }
-        // These keys change while a job runs, so the old ones would stay behind.
+        // These keys change in place, so the old ones would stay behind.
         if let Some(old) = old {
-            self.remove_job_keys(old);
+            self.remove_changing_keys(old);
         }
         self.index_service(new);
         self.index_routes(new);
         self.index_canary(new);
         self.runs.extend(new.run_key());
+        self.rollback_dependents.extend(new.rollback_dependency_keys());
         self.queues.extend(new.queue_key());
         // `completed_before` is set in the log entry that creates the job, so no instance exists yet.
         let is_new = old.is_none_or(|old| old.completed_before != new.completed_before);
@@ -105,7 +107,7 @@ impl State {
         for dependency in &old.spec.depends_on {
             self.dependents.remove(&(old.spec.namespace.clone(), dependency.deployment.clone(), id));
         }
-        self.remove_job_keys(old);
+        self.remove_changing_keys(old);
         self.index_service(old);
         self.index_routes(old);
         self.index_canary(old);
@@ -113,11 +115,14 @@ impl State {
         self.every_node.remove(&id);
     }
 
-    fn remove_job_keys(&mut self, job: &Deployment) {
-        if let Some(key) = job.run_key() {
+    fn remove_changing_keys(&mut self, old: &Deployment) {
+        for key in old.rollback_dependency_keys() {
+            self.rollback_dependents.remove(&key);
+        }
+        if let Some(key) = old.run_key() {
             self.runs.remove(&key);
         }
-        if let Some(key) = job.queue_key() {
+        if let Some(key) = old.queue_key() {
             self.queues.remove(&key);
         }
     }
@@ -133,6 +138,7 @@ impl State {
             self.deployment_instances.insert((new.deployment, new.id));
             self.node_instances.insert((new.node, new.id));
         }
+        self.count_instance(old, Some(new));
         self.index_endpoint(old, Some(new));
         self.index_fallback(old, Some(new));
         self.index_target(new.deployment, new.id);
@@ -154,6 +160,7 @@ impl State {
     }
 
     pub(crate) fn unindex_instance(&mut self, old: &Instance) {
+        self.count_instance(Some(old), None);
         self.index_endpoint(Some(old), None);
         self.index_fallback(Some(old), None);
         self.index_target(old.deployment, old.id);
@@ -170,6 +177,13 @@ impl State {
             self.update_usage(old, false);
         }
         self.update_index_progress(old.deployment, old.slot);
+    }
+
+    fn count_instance(&mut self, old: Option<&Instance>, new: Option<&Instance>) {
+        for (state, count) in InstanceState::ALL.iter().zip(&mut self.instance_counts) {
+            let share = |instance: Option<&Instance>| usize::from(instance.is_some_and(|i| i.state == *state));
+            *count = *count + share(new) - share(old);
+        }
     }
 
     pub(crate) fn index_delivery(&mut self, old: Option<&Delivery>, new: &Delivery) {

@@ -1,5 +1,6 @@
-//! Names and changes of rows, and the traits through which another crate encodes them. `tables.rs` lists the kinds of rows.
+//! Names of rows, and the traits through which another crate encodes them. `tables.rs` lists the kinds of rows.
 
+use crate::Table;
 impl Table {
     /// The name of the objects in this table, such as `join_token`.
     pub fn object_name(self) -> String {

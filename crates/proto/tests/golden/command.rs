@@ -73,6 +73,7 @@ fn deployments() -> Vec<Command> {
         Command::Prune { namespace: name("shop"), all: true },
         Command::CreateNamespace { name: name("shop") },
         Command::DeleteNamespace { name: name("shop") },
+        Command::SetJobRetention { name: name("shop"), retention: Some(Span::seconds(3600)) },
         Command::SetNamespaceSecurity { name: name("shop"), security: Some(SecurityLevel::Restricted) },
     ]
 }
@@ -366,13 +367,14 @@ fn reports() -> Vec<InstanceReport> {
 }
 
 /// Not in [`actions`], because that list is one example as a whole.
-pub(crate) fn newer_actions() -> [Action; 5] {
+pub(crate) fn newer_actions() -> [Action; 6] {
     [
         Action::StepCanary { deployment: DEPLOYMENT, step: ring_state::CanaryStep::Promote, message: "passed".into() },
         Action::ReleaseInstance { instance: INSTANCE },
         Action::ForgiveInstance { instance: INSTANCE },
         Action::AdvanceSchedule { deployment: OLDER, time: AT, run: Some(DEPLOYMENT), missed: "skipped".into() },
         Action::ExpireRun { deployment: DEPLOYMENT },
+        Action::ExpireJob { deployment: DEPLOYMENT },
     ]
 }
 
