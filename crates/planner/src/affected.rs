@@ -38,7 +38,8 @@ fn is_pending(deployment: &Deployment) -> bool {
 /// Returns the deployments that changes of `keys` between `before` and `state` can affect. Updates `pending`.
 pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut PendingDeployments) -> BTreeSet<DeploymentId> {
     let mut found = BTreeSet::new();
-    let (mut capacity_changed, mut moves) = (false, false);
+    // A node with a broken cluster network accepts the instances that no longer need it.
+    let (mut capacity_changed, mut moves) = (before.network_enabled() && !state.network_enabled(), false);
     let mut changed = BTreeSet::new();
     for key in keys {
         match key {
@@ -59,6 +60,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
                 capacity_changed |= old.zip(new).is_none_or(|(old, new)| accepts_more(old, new));
                 found.extend(state.instances_on(*id).map(|instance| instance.deployment));
             }
+            RowKey::Namespace(_) => capacity_changed = true,
             RowKey::Secret(id) => {
                 if let Some(secret) = before.secret(*id).or_else(|| state.secret(*id)) {
                     add_users(state, &secret.namespace, |d| uses_secret(d, secret.name.as_str()), &mut found);

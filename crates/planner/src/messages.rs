@@ -337,6 +337,7 @@ fn describe_rejection(one: &RejectedNodes) -> String {
         RejectionReason::Data { slot, node: None } => format!("slot {slot} has its data on a node that was removed"),
         RejectionReason::Writer => format!("an earlier instance still uses the data {on}"),
         RejectionReason::Disk => format!("disk almost full {on}"),
+        RejectionReason::Network => format!("cluster network broken {on} (see `ring network status`)"),
     }
 }
 

@@ -88,7 +88,7 @@ oneof! {
         values { RuntimeMissing, Constraint, Cpu, Memory, Port, Gpus }
         records {
             NoNodes {}, NotReady {}, Cordoned {}, Full {}, Volume { volume, node }, AgentTooOld {}, Data { slot, node }, Writer {},
-            Disk {},
+            Disk {}, Network {},
         }
         tuples {}
     }

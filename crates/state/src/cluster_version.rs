@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ring_types::{ClusterVersion, Epoch, EventFilter, ExitOutcome, Feature, HookKind, NodeInfo, UnknownExit};
 
-use crate::RejectionReason::{Data, Disk, Writer};
+use crate::RejectionReason::{Data, Disk, Network, Writer};
 use crate::{
     Action, ApplyConfig, ApplyDeployment, Command, InstanceReport, JoinToken, NodeChange, NodeUpdate, Refusal, RefusalCode,
     Rekey, SealedValue, State, UserUpdate,
@@ -114,8 +114,12 @@ impl Action {
             Self::ForgiveInstance { .. } => Some(Feature::RestartsPerSlot),
             Self::AdvanceSchedule { .. } | Self::ExpireRun { .. } => Some(Feature::Schedules),
             Self::NotePlacement(note) => {
-                let mut reasons = note.failure.iter().flat_map(|failure| &failure.reasons).map(|one| &one.reason);
-                reasons.any(|reason| matches!(reason, Data { .. } | Writer | Disk)).then_some(Feature::DataPlacement)
+                let reasons = note.failure.iter().flat_map(|failure| &failure.reasons).map(|one| &one.reason);
+                Feature::newest(reasons.filter_map(|reason| match reason {
+                    Data { .. } | Writer | Disk => Some(Feature::DataPlacement),
+                    Network => Some(Feature::NetworkPlacement),
+                    _ => None,
+                }))
             }
             Self::CreateInstance { hold: false, .. }
             | Self::SetGoal { .. }

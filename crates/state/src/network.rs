@@ -5,6 +5,7 @@ mod index;
 mod view;
 
 use ring_types::network::AddressPlan;
+use ring_types::{Feature, Specification};
 
 pub(crate) use index::NetworkIndex;
 pub use view::NetworkSnapshot;
@@ -20,6 +21,16 @@ impl State {
     /// The address range. None until an operator sets it, or a node with a tunnel registers.
     pub fn address_plan(&self) -> Option<AddressPlan> {
         self.meta()?.address_plan
+    }
+
+    /// Whether a new instance would get no address on a node only because of a fault. It must not start there, because it would
+    /// count as ready while its namespace cannot reach it.
+    pub fn has_broken_network(&self, node: &Node, spec: &Specification) -> bool {
+        // A host that has never had the network offers no runtimes. An older agent does not make this distinction.
+        let is_member = node.block.is_some()
+            && node.info.level.has(Feature::NetworkPlacement)
+            && node.info.network.as_ref().is_some_and(|network| network.runtimes.contains(&spec.runtime));
+        is_member && self.network_problem(node).is_some() && self.has(Feature::NetworkPlacement) && self.is_in_network(spec)
     }
 
     /// Why a node cannot attach new instances, with the next step. A disabled network is no problem of the node.

@@ -95,4 +95,6 @@ pub enum RejectionReason {
     Writer,
     /// A disk of the node is almost full. Requires cluster version 5.
     Disk,
+    /// The instance needs a cluster address, and the cluster network of the node is broken. Requires cluster version 5.
+    Network,
 }

@@ -135,6 +135,8 @@ features! {
         /// A worker keeps the age of a contested route through its updates.
         RouteAges = "the age of a route from a manifest";
         NetworkFaults = "a node with blocked traffic";
+        /// Before, a node with a broken cluster network got instances without an address.
+        NetworkPlacement = "placement by the state of the cluster network";
         DnsZones = "a DNS zone for certificates";
         TrustRules = "a trust rule";
     }

@@ -31,6 +31,7 @@ impl Placer<'_> {
             .or_else(|| self.ingress_port(node, spec))
             .or_else(|| self.volume_elsewhere(node.id, deployment).filter(|_| !self.moves_data))
             .or_else(|| self.cordoned(node, deployment))
+            .or_else(|| self.state.has_broken_network(node, spec).then_some(RejectionReason::Network))
             .or_else(|| self.disk_full(node, deployment))
             .or_else(|| self.other_writer(node.id, deployment))
             .or_else(|| insufficient_capacity(node, usage, spec))

@@ -42,6 +42,7 @@ struct PlacementClass {
     memory: Memory,
     gpus: u32,
     agent_version: ClusterVersion,
+    needs_address: bool,
     /// The platform of a stored image.
     platform: Option<String>,
 }
@@ -343,6 +344,7 @@ fn placement_class(state: &State, deployment: &Deployment) -> Option<PlacementCl
         memory,
         gpus: spec.gpus(),
         agent_version: filter::required_agent(spec),
+        needs_address: state.is_in_network(spec),
         platform: state.image_of(deployment).map(|image| image.platform.clone()),
     })
 }

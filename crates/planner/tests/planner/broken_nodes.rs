@@ -11,7 +11,7 @@ use ring_types::{
 use crate::data_world::with_folder;
 use crate::world::{World, gated, job, needs, worker};
 
-fn edit_info(world: &mut World, node: NodeId, edit: impl FnOnce(&mut NodeInfo)) {
+pub(crate) fn edit_info(world: &mut World, node: NodeId, edit: impl FnOnce(&mut NodeInfo)) {
     let known = world.state.node(node).unwrap().clone();
     let mut info = known.info.clone();
     edit(&mut info);

@@ -7,6 +7,7 @@ mod affected;
 mod attempts;
 mod autoscale;
 mod backups;
+mod broken_networks;
 mod broken_nodes;
 mod by_slot;
 mod canaries;

@@ -16,6 +16,7 @@ pub(super) const REASONS: &[&str] = &[
     "constraint",
     "volume",
     "disk",
+    "network",
     "agent_too_old",
     "waiting",
 ];
@@ -48,6 +49,7 @@ const fn label(reason: &RejectionReason) -> &'static str {
         RejectionReason::Constraint(_) => "constraint",
         RejectionReason::Volume { .. } | RejectionReason::Data { .. } | RejectionReason::Writer => "volume",
         RejectionReason::Disk => "disk",
+        RejectionReason::Network => "network",
         RejectionReason::AgentTooOld => "agent_too_old",
     }
 }

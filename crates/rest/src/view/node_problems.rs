@@ -13,7 +13,7 @@ pub(crate) fn node_problems(state: &State, node: &Node, with_causes: bool) -> Ve
     // The last report of a silent agent is outdated.
     if node.status == NodeStatus::Ready {
         problems.extend(node.outages.iter().map(|outage| runtime_down(node, outage)));
-        problems.extend(broken_network(node));
+        problems.extend(broken_network(state, node));
         problems.extend(network_faults(node).chain(blocked_tunnels(state, node)));
         problems.extend(disk_pressure(node));
         problems.extend(failed_starts(node, with_causes));
@@ -52,10 +52,10 @@ fn runtime_down(node: &Node, outage: &RuntimeOutage) -> NodeProblem {
 }
 
 /// A host without a tunnel has never been a part of the cluster network, which can be intended.
-fn broken_network(node: &Node) -> Option<NodeProblem> {
-    let network = node.info.network.as_ref().filter(|network| network.tunnel.is_some() && node.block.is_some())?;
-    let problem = network.problem.as_deref()?;
-    let (cause, next_step) = problem.rsplit_once("; ").unwrap_or((problem, "see `ring network status`"));
+fn broken_network(state: &State, node: &Node) -> Option<NodeProblem> {
+    node.info.network.as_ref().filter(|network| network.tunnel.is_some() && node.block.is_some())?;
+    let problem = state.network_problem(node)?;
+    let (cause, next_step) = problem.rsplit_once("; ").unwrap_or((&problem, "see `ring network status`"));
     Some(NodeProblem::new(NETWORK_BLOCKED, "cannot configure the cluster network", cause, next_step))
 }
 

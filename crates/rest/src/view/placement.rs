@@ -29,6 +29,7 @@ const fn is_permanent(reason: &RejectionReason) -> bool {
         | RejectionReason::Full
         | RejectionReason::Writer
         | RejectionReason::Disk
+        | RejectionReason::Network
         | RejectionReason::Volume { node: Some(_), .. } => false,
     }
 }

@@ -273,6 +273,7 @@ impl Tx<'_> {
         node.status == NodeStatus::Ready
             && (node.schedulable || deployment.spec.every_node || self.state.returns_after_transfer(deployment, slot, node))
             && runtime
+            && !self.state.has_broken_network(node, &deployment.spec)
             && used.cpu.0.saturating_add(cpu.0) <= capacity.cpu.0.max(used.cpu.0)
             && used.memory.0.saturating_add(memory.0) <= capacity.memory.0.max(used.memory.0)
     }

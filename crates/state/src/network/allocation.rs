@@ -19,7 +19,8 @@ impl State {
         plan.blocks().find(|block| !used.contains(block) && self.network.subnets_in(*block).next().is_none())
     }
 
-    fn is_in_network(&self, spec: &Specification) -> bool {
+    /// Whether the instances of a specification get addresses on nodes with the cluster network.
+    pub fn is_in_network(&self, spec: &Specification) -> bool {
         self.network_enabled() && spec.network != NetworkMode::Host && self.namespace(&spec.namespace).is_some_and(|n| n.network)
     }
 
