@@ -18,6 +18,8 @@ pub(crate) const VIEW: &str = "view.json";
 pub(crate) const ENDPOINTS: &str = "endpoints.json";
 /// The bridges of container engines that have had all their packet filter rules.
 pub(crate) const BRIDGES: &str = "bridges.json";
+/// Exists from the first time that the host has had both the tunnel and the nftables table, until the teardown.
+pub(crate) const JOINED: &str = "joined";
 /// The last description of the host.
 pub(crate) const DESCRIPTION: &str = "description.json";
 /// This file requests the teardown and the end of the process, in all releases.

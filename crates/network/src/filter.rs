@@ -66,6 +66,11 @@ impl Filter {
         }
     }
 
+    /// Whether the kernel has accepted the last table.
+    pub(crate) fn has_table(&self) -> bool {
+        self.table.is_some()
+    }
+
     /// Applies a view. Starts no program if nothing changed.
     pub(crate) async fn apply(&mut self, view: &NetworkView) -> io::Result<()> {
         let Some(local) = view.local else { return self.remove().await };

@@ -1,6 +1,7 @@
 //! Tests of the cluster network. A lab takes long to start, so each test has several steps.
 
 mod availability;
+mod broken;
 mod enabling;
 mod firewalls;
 mod hosts;

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use crate::check::StandIn;
 use crate::data_plane::{DataPlane, Learned, failed};
-use crate::directory::{DESCRIPTION, Directory, ENDPOINTS, PORT, VIEW};
+use crate::directory::{DESCRIPTION, Directory, ENDPOINTS, JOINED, PORT, VIEW};
 use crate::dns::host_resolver;
 use crate::filter::{self, Filter};
 use crate::host::Host;
@@ -43,6 +43,8 @@ pub(super) struct State {
     learned: Learned,
     /// The host may have an interface or rules of this node.
     host_changed: bool,
+    /// See [`JOINED`]. On such a host, a failure is a fault to repair. Other hosts may be unable to have the network.
+    joined: bool,
     /// The addresses for which the host is configured.
     configured: Option<LocalNetwork>,
     /// The description without `failure`.
@@ -71,6 +73,7 @@ impl State {
             unsaved: false,
             learned: dir.read(ENDPOINTS).unwrap_or_default(),
             host_changed: dir.has(VIEW),
+            joined: dir.has(JOINED),
             offer: NodeNetwork::default(),
             failure: None,
             rounds: 0,
@@ -92,7 +95,9 @@ impl State {
     async fn inspect(&mut self) -> io::Result<()> {
         if self.offer.tunnel.is_none() {
             let foreign = !self.host_changed && self.netlink.tunnel_index().await?.is_some();
-            self.offer.problem = filter::check_requirements().and_then(|()| self.ownership.acquire(foreign)).err();
+            // A member that has lost `nft` keeps its offer, and the packet filter reports the failure.
+            let requirements = if self.joined { Ok(()) } else { filter::check_requirements() };
+            self.offer.problem = requirements.and_then(|()| self.ownership.acquire(foreign)).err();
         }
         let host = Host::new(self.netlink.interfaces().await?, &self.settings, self.view.local);
         self.offer.host_networks = host.networks(&host_resolver().servers);
@@ -161,6 +166,7 @@ impl State {
 
     async fn reconcile(&mut self, repair: bool) {
         let result = self.apply(repair).await;
+        self.joined |= self.plane.is_some() && self.filter.has_table();
         let previous = self.failure.take();
         if let Err(error) = result {
             if previous.as_ref().is_none_or(|(known, _)| *known != error) {
@@ -203,12 +209,15 @@ impl State {
             self.filter.remove().await?;
             tracing::info!("removed the cluster network from this host");
         }
-        (self.configured, self.host_changed) = (None, false);
+        (self.configured, self.host_changed, self.joined) = (None, false, false);
         self.learned.clear();
-        self.dir.delete(ENDPOINTS).and(self.dir.delete(VIEW))
+        self.dir.delete(ENDPOINTS).and(self.dir.delete(JOINED)).and(self.dir.delete(VIEW))
     }
 
     pub(super) fn save(&mut self) {
+        if self.joined && !self.dir.has(JOINED) {
+            self.dir.store(JOINED, &true);
+        }
         if self.unsaved && self.host_changed && self.view.local.is_some() {
             self.unsaved = !self.dir.store(VIEW, &self.view.to_update());
         }
@@ -228,6 +237,10 @@ impl State {
         {
             // The first text stays, because the errors of the filter can differ for each view.
             description.problem = previous.problem.clone().or_else(|| Some(error.clone()));
+            if !self.joined {
+                // The instances of this host then run without an address, and do not wait for a repair.
+                description.runtimes.clear();
+            }
         }
         if description != previous {
             self.dir.store(DESCRIPTION, &description);
