@@ -1,12 +1,12 @@
 //! Measures the time from an apply to a running container, compared with plain Docker on the same engine and with the same image.
 //!
 //! All measurements begin before the command or the first request. They end with the time of the `start` event of the engine. A
-//! container of ring is in the network of its namespace and finds others by name. Docker needs longer for such a network than for
+//! container of ring is in the cluster network and finds others by name. Docker needs longer for such a network than for
 //! its default one, so both are measured.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use hyper::Method;
 use ring_testkit::cluster::Options;
 use ring_testkit::lab::IMAGE;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::connection::Connection;
-use crate::ring::NAMESPACE;
+use crate::ring::{NAMESPACE, NO_LIMITS};
 use crate::stats::{Times, ms};
 use crate::table::Table;
 use crate::{docker_api, out};
@@ -96,9 +96,21 @@ pub fn measure(runtime: &Runtime, count: usize) -> Result<Option<Table>> {
     Ok(Some(table(&times)))
 }
 
+/// Starts three control nodes and the agent `a1`. The agent has the cluster network, which is the default outside of the lab.
+pub(crate) fn cluster_with_network(lab: &Lab) -> Result<Cluster> {
+    let options = Options::default().tls(false).config(NO_LIMITS).node_env("a1", "RING_NETWORK", "true");
+    let cluster = Cluster::in_lab_with(lab, &["c1", "c2", "c3"], &["a1"], &options)?;
+    wait::eventually(DEADLINE, "the cluster network of the agent", || {
+        let node = &cluster.get_any("/network")?["nodes"][0];
+        ensure!(node["block"].is_string() && node["problem"].is_null(), "{node}");
+        Ok(Some(()))
+    })?;
+    Ok(cluster)
+}
+
 impl<'a> TestBed<'a> {
     fn new(runtime: &Runtime, lab: &'a Lab) -> Result<Self> {
-        let cluster = Cluster::in_lab_with(lab, &["c1", "c2", "c3"], &["a1"], &Options::default().tls(false))?;
+        let cluster = cluster_with_network(lab)?;
         let docker = lab.docker("a1");
         docker.ok(["network", "create", NAMED_NETWORK])?;
         let format = "{{.TimeNano}} {{.Actor.Attributes.name}}";

@@ -2,6 +2,7 @@
 //!
 //! The services of Swarm run in the default bridge network and in an overlay network. Like containers of ring, those in an
 //! overlay network find each other by name. The events of the engine show when containers start, end and disappear.
+//! The engine is the `dockerd` in `PATH`, and the table names its version.
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -9,14 +10,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result};
 use futures::future::try_join_all;
 use hyper::Method;
-use ring_testkit::cluster::Options;
 use ring_testkit::lab::IMAGE;
 use ring_testkit::{Cluster, Docker, Lab, Process, wait};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::connection::Connection;
-use crate::ring::{NAMESPACE, NO_LIMITS};
+use crate::ring::NAMESPACE;
+use crate::start::cluster_with_network;
 use crate::stats::{Times, ms};
 use crate::table::Table;
 use crate::{docker_api, out};
@@ -89,8 +90,9 @@ pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Option<Table>> {
     }
     let lab = Lab::builder("swarm").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start()?;
     let bed = TestBed::new(runtime, &lab)?;
-    let titles =
-        ["start / removal, median", "Docker API, bridge", "Docker API, with names", "ring", "Swarm, bridge", "Swarm, overlay"];
+    let version = bed.docker.ok(["version", "--format", "{{.Server.Version}}"])?;
+    let subject = format!("start / removal, median, Docker {version}");
+    let titles = [subject.as_str(), "Docker API, bridge", "Docker API, with names", "ring", "Swarm, bridge", "Swarm, overlay"];
     let mut table = Table::new(&titles);
     // The first container of each system fills caches. It does not count.
     for system in System::ALL {
@@ -129,7 +131,7 @@ struct TestBed<'a> {
 
 impl<'a> TestBed<'a> {
     fn new(runtime: &Runtime, lab: &'a Lab) -> Result<Self> {
-        let cluster = Cluster::in_lab_with(lab, &["c1", "c2", "c3"], &["a1"], &Options::default().tls(false).config(NO_LIMITS))?;
+        let cluster = cluster_with_network(lab)?;
         let docker = lab.docker("a1");
         docker.ok(["swarm", "init", "--advertise-addr", &lab.host("a1").ip().to_string()])?;
         docker.ok(["network", "create", "--driver", "overlay", "--attachable", OVERLAY])?;
