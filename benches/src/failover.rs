@@ -60,6 +60,10 @@ pub fn measure(runtime: &Runtime, count: usize, with_etcd: bool) -> Result<Vec<T
             table.row([title.to_owned(), ms(times.median()), ms(times.max()), times.count().to_string()]);
         }
     }
+    if with_etcd {
+        table.compare("next write after a failed host", "etcd", theirs.median().div_duration_f64(host.median()));
+    }
+    table.headline(&format!("Writes continue {} after the host of the leader has failed.", ms(host.median())));
     Ok(vec![table, elections_under_load(runtime)?])
 }
 

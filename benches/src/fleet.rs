@@ -103,10 +103,10 @@ fn measure_cluster(runtime: &Runtime, (count, distant): (usize, bool), options: 
         Some(lab) => (Cluster::in_lab_with(lab, &CONTROLS, &[], &settings)?, lab.host(AGENT_HOST).place()),
         None => (Cluster::loopback_with(3, 0, &settings)?, &Place::Here),
     };
+    let _delay = lab.as_ref().map(|lab| Delay::start(lab, ROUND_TRIP)).transpose()?;
     let fleet = AgentProcesses::start(&cluster, place, count)?;
     let mut run = Run { cluster: &cluster, runtime, fleet, leader: cluster.leader()? };
     run.wait_for_count("ring_nodes", "ready", count)?;
-    let _delay = lab.as_ref().map(|lab| Delay::start(lab, ROUND_TRIP)).transpose()?;
     let idle = run.idle(count, options.idle)?;
     let throughput = run.throughput(count, options).with_context(|| cluster.log_tails())?;
     ensure!(cluster.leader()? == run.leader, "the leader changed during the measurement");

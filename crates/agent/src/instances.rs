@@ -288,10 +288,12 @@ impl Instances {
             needs_contact: record.as_ref().is_some_and(|record| record.stop_on_disconnect.is_some()),
         };
         state.entries.insert(instance, known);
-        let task = InstanceTask::new((Arc::clone(&self.context), Arc::downgrade(self)), instance, (mailbox, history), record);
+        // Without the boxes, each of the nested futures below reserves room for its own copy.
+        let task =
+            Box::new(InstanceTask::new((Arc::clone(&self.context), Arc::downgrade(self)), instance, (mailbox, history), record));
         let (all, stop, panics) = (Arc::downgrade(self), self.stop.clone(), self.panics.clone());
         self.tracker.spawn(async move {
-            let run = AssertUnwindSafe(task.run(|| remove_if_idle(&all, instance))).catch_unwind();
+            let run = AssertUnwindSafe(Box::pin(task.run(|| remove_if_idle(&all, instance)))).catch_unwind();
             if let Some(Err(_)) = stop.run_until_cancelled(run).await {
                 // The agent then stops. Its next run continues from the ledger.
                 let _ = panics.send(format!("the task of instance {instance}"));

@@ -4,6 +4,7 @@ mod addresses;
 mod event_loop;
 mod exec;
 mod forward;
+mod heartbeats;
 mod incarnation;
 mod leftovers;
 mod logs;

@@ -97,7 +97,7 @@ impl InstanceTask {
     }
 
     /// Runs until the instance and its record are removed. `finish` returns false when new updates have arrived.
-    pub(crate) async fn run(mut self, finish: impl Fn() -> bool) {
+    pub(crate) async fn run(mut self: Box<Self>, finish: impl Fn() -> bool) {
         loop {
             if let Some(update) = self.mailbox.take() {
                 self.apply_update(update);

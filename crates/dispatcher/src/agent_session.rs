@@ -231,7 +231,7 @@ impl AgentSession {
         loop {
             tokio::select! {
                 message = incoming.message() => match message {
-                    Ok(Some(message)) => self.receive(message, &registered, &mut ticket).await?,
+                    Ok(Some(message)) => self.receive(message, &registered, (&mut ticket_request, &mut ticket)).await?,
                     Ok(None) | Err(_) => return Ok(SessionEnd::Closed),
                 },
                 change = changes.next() => {
@@ -331,13 +331,16 @@ impl AgentSession {
         &self,
         message: AgentMessage,
         registered: &Registration,
-        ticket: &mut Option<Ticket>,
+        (ticket_request, ticket): (&mut TicketRequest, &mut Option<Ticket>),
     ) -> Result<(), SessionEnd> {
         use agent_message::Message as Incoming;
         match message.message {
-            Some(Incoming::Heartbeat(Heartbeat { sequence, usage, traffic })) => {
+            Some(Incoming::Heartbeat(Heartbeat { sequence, usage, traffic, round_trip_ms })) => {
+                ticket_request.round_trip_ms = round_trip_ms;
+                let pause = self.context.store.local_state().heartbeat_pause().duration();
+                let may_skip = pause.div_duration_f32(HEARTBEAT_INTERVAL) as u32;
                 self.context.heartbeats.record(self.node, registered.epoch, usage, traffic);
-                self.send(Message::Heartbeat(HeartbeatReply { sequence })).await
+                self.send(Message::Heartbeat(HeartbeatReply { sequence, may_skip })).await
             }
             Some(Incoming::Claim(request)) => enqueue(&registered.claims, (request, ticket.take())),
             Some(Incoming::Report(request)) => enqueue(&registered.reports, request),

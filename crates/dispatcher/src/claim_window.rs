@@ -14,6 +14,10 @@ use crate::ChangeNotifier;
 const TICKETS: usize = 16;
 /// Number of tickets while the planner has a backlog. An agent that waits now receives more instances in its message.
 const BACKLOG_TICKETS: usize = 2;
+/// A distant agent uses a part of a ticket, because its messages spend most of the time in the network and cause no load there.
+const PARTS: usize = 32;
+/// The longest round trip that needs a whole ticket.
+const NEAR_MS: usize = 1;
 /// The planner counts as having a backlog for this time after a full plan.
 const BACKLOG_TIME: Duration = Duration::from_millis(300);
 /// A backlog delays a session at most this long.
@@ -33,14 +37,15 @@ pub struct ClaimWindow {
 impl ClaimWindow {
     /// Creates a window whose size depends on the plans that `notifier` sees.
     pub fn new(notifier: ChangeNotifier) -> Self {
-        Self { permits: Arc::new(Mutex::new(Arc::new(Semaphore::new(TICKETS)))), notifier, timeout: TICKET_TIMEOUT }
+        Self { permits: Arc::new(Mutex::new(Arc::new(Semaphore::new(TICKETS * PARTS)))), notifier, timeout: TICKET_TIMEOUT }
     }
 }
 
 /// The permits for one ticket, after the given wait in the queue and time since the last full plan.
-fn ticket_cost(waited: Duration, since_full_plan: Option<Duration>) -> usize {
+fn ticket_cost(waited: Duration, since_full_plan: Option<Duration>, round_trip_ms: u32) -> usize {
     let has_backlog = since_full_plan.is_some_and(|time| time < BACKLOG_TIME);
-    if has_backlog && waited < MAX_BACKLOG_WAIT { TICKETS / BACKLOG_TICKETS } else { 1 }
+    let tickets = if has_backlog && waited < MAX_BACKLOG_WAIT { TICKETS / BACKLOG_TICKETS } else { 1 };
+    tickets * PARTS / (round_trip_ms as usize / NEAR_MS).clamp(1, PARTS)
 }
 
 /// A ticket of the window. Dropping it frees the ticket.
@@ -50,32 +55,35 @@ pub(super) struct Ticket {
 
 /// The request of one session for a ticket.
 #[derive(Default)]
-pub(super) struct TicketRequest(Option<oneshot::Receiver<Ticket>>);
+pub(super) struct TicketRequest {
+    waiting: Option<oneshot::Receiver<Ticket>>,
+    pub(super) round_trip_ms: u32,
+}
 
 impl TicketRequest {
     /// Joins the queue of the window, unless this request already waits.
     pub(super) fn enqueue(&mut self, window: &ClaimWindow) {
-        self.0.get_or_insert_with(|| {
+        self.waiting.get_or_insert_with(|| {
             let (grant, granted) = oneshot::channel();
             // A separate task enforces the timeout even if the session is blocked.
-            tokio::spawn(lend_ticket(window.clone(), grant));
+            tokio::spawn(lend_ticket(window.clone(), self.round_trip_ms, grant));
             granted
         });
     }
 
     /// Waits for the ticket, or forever without a request. A cancelled call keeps its place in the queue.
     pub(super) async fn granted(&mut self) -> Option<Ticket> {
-        let Some(granted) = &mut self.0 else { return std::future::pending().await };
+        let Some(granted) = &mut self.waiting else { return std::future::pending().await };
         let ticket = granted.await.ok();
-        self.0 = None;
+        self.waiting = None;
         ticket
     }
 }
 
-async fn lend_ticket(window: ClaimWindow, grant: oneshot::Sender<Ticket>) {
+async fn lend_ticket(window: ClaimWindow, round_trip_ms: u32, grant: oneshot::Sender<Ticket>) {
     let queued = Instant::now();
     let permits = window.permits.lock().await;
-    let cost = ticket_cost(queued.elapsed(), window.notifier.time_since_full_plan());
+    let cost = ticket_cost(queued.elapsed(), window.notifier.time_since_full_plan(), round_trip_ms);
     let _permit = Arc::clone(&permits).acquire_many_owned(cost as u32).await;
     drop(permits);
     let (release, released) = oneshot::channel();
@@ -106,11 +114,18 @@ mod tests {
 
     #[test]
     fn a_backlog_narrows_the_window_for_a_limited_time() {
-        let tickets = |waited, since_full_plan| TICKETS / ticket_cost(waited, since_full_plan);
+        let tickets = |waited, since_full_plan| TICKETS * PARTS / ticket_cost(waited, since_full_plan, 0);
         assert_eq!(tickets(Duration::ZERO, None), TICKETS);
         assert_eq!(tickets(Duration::ZERO, Some(Duration::ZERO)), BACKLOG_TICKETS);
         assert_eq!(tickets(Duration::ZERO, Some(BACKLOG_TIME)), TICKETS);
         assert_eq!(tickets(MAX_BACKLOG_WAIT, Some(Duration::ZERO)), TICKETS);
+    }
+
+    #[test]
+    fn distant_agents_share_a_ticket() {
+        let costs =
+            [0, NEAR_MS as u32, 8 * NEAR_MS as u32, u32::MAX].map(|round_trip| ticket_cost(Duration::ZERO, None, round_trip));
+        assert_eq!(costs, [PARTS, PARTS, PARTS / 8, 1]);
     }
 
     #[tokio::test]

@@ -80,7 +80,8 @@ pub fn check_leases(
         let fresh = leader_since.max(since);
         let last_heartbeat = heartbeat.map_or(fresh, |contact| contact.received_at.max(fresh));
         let noted = Some(last_heartbeat).filter(|_| state.has(Feature::UnreachableSince));
-        let (suspect, lost) = (last_heartbeat + options.unreachable_after, last_heartbeat + options.lost_after);
+        let pause_end = last_heartbeat + state.heartbeat_pause();
+        let (suspect, lost) = (pause_end + options.unreachable_after, pause_end + options.lost_after);
         if now >= lost {
             expired.push((&**node, noted));
         }

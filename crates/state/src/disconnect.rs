@@ -1,6 +1,6 @@
 //! Instances that an agent stops when its host loses contact, and the time at which they have certainly stopped.
 
-use ring_types::{InstanceState, NodeStatus, Span, Timestamp};
+use ring_types::{Feature, InstanceState, NodeStatus, Span, Timestamp};
 
 use crate::{Instance, Node, State};
 
@@ -9,6 +9,10 @@ use crate::{Instance, Node, State};
 /// It covers a control node that lost its leader and still answers agents (4.5 s). It also covers the check interval of an agent
 /// (1 s), slow stops and clocks with different rates.
 const STOP_MARGIN: Span = Span::seconds(15);
+/// Each additional group of this many nodes adds a second between two heartbeats.
+const NODES_PER_PAUSE_SECOND: usize = 500;
+/// After a longer pause, the keepalive messages of the connection would replace the omitted heartbeats.
+const MAX_PAUSE_SECONDS: usize = 3;
 
 impl Node {
     /// Time of the last heartbeat of an unreachable or lost node. None while the node is reachable.
@@ -19,6 +23,12 @@ impl Node {
 }
 
 impl State {
+    /// The time that agents may add between two heartbeats. The leader adds it to their leases.
+    pub fn heartbeat_pause(&self) -> Span {
+        let seconds = (self.node_count().saturating_sub(1) / NODES_PER_PAUSE_SECOND).min(MAX_PAUSE_SECONDS);
+        if self.has(Feature::HeartbeatPause) { Span::seconds(seconds as u64) } else { Span::ZERO }
+    }
+
     /// When the agent of a lost node has certainly stopped an instance because of its `stop_on_disconnect`.
     ///
     /// None if the instance has no such limit or was never claimed. Also None if the node was removed, since the operator thereby

@@ -139,6 +139,7 @@ features! {
         NetworkPlacement = "placement by the state of the cluster network";
         DnsZones = "a DNS zone for certificates";
         TrustRules = "a trust rule";
+        HeartbeatPause = "fewer heartbeats in a large cluster";
         JobRetention = "a retention for finished jobs";
         /// Before, the digest was one hash of all rows in their order.
         RowDigests = "a state digest from the hashes of single rows";

@@ -1,6 +1,5 @@
 //! The event loop of one session: heartbeats, assignments, claims, reports and streams.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,8 +8,8 @@ use futures::Stream;
 use futures::stream::{PollNext, select_with_strategy};
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::{
-    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, ExecStart, Heartbeat, IngressPart, NodeInfoUpdate, ReportReply,
-    ReportRequest, agent_message::Message as Ours, control_message::Message as Theirs,
+    AgentMessage, ClaimReply, ClaimRequest, ControlMessage, ExecStart, Heartbeat, HeartbeatReply, IngressPart, NodeInfoUpdate,
+    ReportReply, ReportRequest, agent_message::Message as Ours, control_message::Message as Theirs,
 };
 use ring_runtime::Runtime;
 use ring_types::ingress::{IngressEntry, IngressUpdate};
@@ -23,6 +22,7 @@ use tonic::Streaming;
 
 use super::addresses::Addresses;
 use super::exec::ExecSessions;
+use super::heartbeats::Heartbeats;
 use super::leftovers::Leftovers;
 use super::requests::AgentRequests;
 use super::streams::Streams;
@@ -31,11 +31,11 @@ use crate::config::ControlConnector;
 use crate::context::Context;
 use crate::drain_on_stop;
 use crate::instances::Instances;
-use crate::last_heartbeat::{SinceBoot, since_boot};
+use crate::last_heartbeat::since_boot;
 use crate::outbox::ReportBatch;
 
 /// Number of unanswered heartbeats that closes the session.
-const MAX_MISSED_HEARTBEATS: u64 = 3;
+const MAX_MISSED_HEARTBEATS: usize = 3;
 /// Delay before a failed claim or report is sent again.
 const RESEND_DELAY: Duration = Duration::from_millis(500);
 /// Limits of the heartbeat interval that a control node may request.
@@ -54,10 +54,7 @@ pub(super) struct SessionLoop {
     requests: AgentRequests,
     epoch: u64,
     heartbeat_interval: Duration,
-    /// Number of sent heartbeats, and of answered ones.
-    heartbeats: (u64, u64),
-    /// Send times of the unanswered heartbeats.
-    sent: VecDeque<SinceBoot>,
+    heartbeats: Heartbeats,
     sequence: u64,
     claim: InFlight<Vec<InstanceId>>,
     report: InFlight<ReportBatch>,
@@ -126,8 +123,7 @@ impl SessionLoop {
             requests,
             epoch: open.welcome.epoch,
             heartbeat_interval,
-            heartbeats: (0, 0),
-            sent: VecDeque::new(),
+            heartbeats: Heartbeats::default(),
             sequence: 0,
             claim: InFlight::new(),
             report: InFlight::new(),
@@ -201,21 +197,22 @@ impl SessionLoop {
     }
 
     fn tick(&mut self) -> Result<(), SessionEnd> {
-        if self.heartbeats.0 - self.heartbeats.1 >= MAX_MISSED_HEARTBEATS {
+        if self.heartbeats.unanswered() >= MAX_MISSED_HEARTBEATS {
             return Err(SessionEnd::Disconnected(format!("{MAX_MISSED_HEARTBEATS} heartbeats were not answered")));
         }
         if self.claim.is_overdue() || self.report.is_overdue() {
             return Err(SessionEnd::Disconnected("a claim or report was not answered in time".into()));
         }
-        if self.instances.needs_contact()
-            && let Err(error) = self.context.last_heartbeat.save()
-        {
+        let needs_contact = self.instances.needs_contact();
+        if needs_contact && let Err(error) = self.context.last_heartbeat.save() {
             tracing::warn!(%error, "cannot save the time of the last heartbeat");
         }
-        self.heartbeats.0 += 1;
-        self.sent.push_back(since_boot());
         let (usage, traffic) = (self.context.usage.take(), self.context.ingress.take_traffic());
-        self.send(Ours::Heartbeat(Heartbeat { sequence: self.heartbeats.0, usage, traffic }))
+        if !needs_contact && usage.is_empty() && traffic.is_none() && self.heartbeats.skip() {
+            return Ok(());
+        }
+        let heartbeat = Heartbeat { usage, traffic, ..self.heartbeats.send(since_boot()) };
+        self.send(Ours::Heartbeat(heartbeat))
     }
 
     /// Sends waiting claims and reports, unless a message of the same type is in flight.
@@ -255,7 +252,7 @@ impl SessionLoop {
             None => return Err(SessionEnd::Disconnected("the control node closed the session".into())),
         };
         match message {
-            Some(Theirs::Heartbeat(reply)) => self.heartbeat_answered(reply.sequence),
+            Some(Theirs::Heartbeat(reply)) => self.heartbeat_answered(reply),
             Some(Theirs::Assignments(message)) => {
                 let assigned = wire::read_assignments(message)
                     .map_err(|reason| SessionEnd::Disconnected(format!("unreadable assignments: {reason}")))?;
@@ -341,13 +338,9 @@ impl SessionLoop {
         Ok(())
     }
 
-    /// Records that this heartbeat and all earlier ones were answered.
-    fn heartbeat_answered(&mut self, sequence: u64) {
-        while self.heartbeats.1 < sequence.min(self.heartbeats.0) {
-            self.heartbeats.1 += 1;
-            if let Some(sent) = self.sent.pop_front() {
-                self.context.last_heartbeat.record_answer(sent);
-            }
+    fn heartbeat_answered(&mut self, reply: HeartbeatReply) {
+        if let Some(sent) = self.heartbeats.receive(reply, since_boot()) {
+            self.context.last_heartbeat.record_answer(sent);
         }
     }
 

@@ -401,7 +401,7 @@ impl Plane {
             Theirs::Heartbeat(beat) => {
                 let mut state = self.state();
                 state.heartbeats += 1;
-                (!state.faults.silent).then_some(Ours::Heartbeat(HeartbeatReply { sequence: beat.sequence }))
+                (!state.faults.silent).then_some(Ours::Heartbeat(HeartbeatReply { sequence: beat.sequence, may_skip: 0 }))
             }
             Theirs::Claim(request) => self.claim(request).map(Ours::Claim),
             Theirs::Report(request) => self.report(request).map(Ours::Report),

@@ -35,6 +35,18 @@ fn a_node_without_heartbeats_becomes_unreachable_then_lost() {
     }
 }
 
+#[test]
+fn the_leases_of_a_large_cluster_include_the_pause_between_heartbeats() {
+    for (count, lease) in [(500, 5000), (501, 6000)] {
+        let mut world = World::with_nodes(count);
+        world.apply(Command::RaiseLevel { level: ring_state::SUPPORTED_VERSION });
+        let contacts = heartbeats(&world, world.state.nodes().map(|n| n.id), world.now);
+        let has_changes =
+            |after| !check_leases(&world.state, &contacts, world.now, world.now + Span(after), &OPTIONS).changes.is_empty();
+        assert_eq!((has_changes(lease - 1), has_changes(lease)), (false, true), "{count} nodes");
+    }
+}
+
 /// The node has registered again without a heartbeat. Its lease starts with this registration.
 #[test]
 fn a_newly_registered_node_gets_the_full_grace_period() {

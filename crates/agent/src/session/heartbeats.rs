@@ -1,0 +1,66 @@
+//! The heartbeats of one session: which ones are answered, and which ones the agent may omit.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use ring_proto::agent::v1::{Heartbeat, HeartbeatReply};
+
+use crate::last_heartbeat::SinceBoot;
+
+#[derive(Default)]
+pub(super) struct Heartbeats {
+    answered: u64,
+    /// Send times of the unanswered heartbeats.
+    open: VecDeque<SinceBoot>,
+    may_skip: u32,
+    /// Longer ones include queues, so the shortest one shows the distance to the control node.
+    round_trip: Option<Duration>,
+}
+
+impl Heartbeats {
+    pub(super) fn unanswered(&self) -> usize {
+        self.open.len()
+    }
+
+    /// Returns true if the agent may omit the heartbeat that is due. Without an answer it omits none, so it notices a failure soon.
+    pub(super) fn skip(&mut self) -> bool {
+        let skips = self.may_skip > 0 && self.open.is_empty();
+        self.may_skip -= u32::from(skips);
+        skips
+    }
+
+    pub(super) fn send(&mut self, now: SinceBoot) -> Heartbeat {
+        self.open.push_back(now);
+        let round_trip_ms = self.round_trip.unwrap_or_default().as_millis() as u32;
+        Heartbeat { sequence: self.answered + self.open.len() as u64, round_trip_ms, ..Heartbeat::default() }
+    }
+
+    /// A reply also answers all earlier heartbeats. Returns the send time of the newest one that was still open.
+    pub(super) fn receive(&mut self, reply: HeartbeatReply, now: SinceBoot) -> Option<SinceBoot> {
+        let count = reply.sequence.saturating_sub(self.answered).min(self.open.len() as u64);
+        let sent = self.open.drain(..count as usize).next_back()?;
+        self.answered += count;
+        self.may_skip = reply.may_skip;
+        self.round_trip = self.round_trip.into_iter().chain([now.saturating_sub(sent)]).min();
+        Some(sent)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heartbeats_are_omitted_only_after_all_answers() {
+        let (mut heartbeats, at) = (Heartbeats::default(), Duration::from_millis);
+        let reply = |sequence| HeartbeatReply { sequence, may_skip: 2 };
+        assert_eq!([0, 10, 20].map(|time| heartbeats.send(at(time)).sequence), [1, 2, 3]);
+        assert_eq!(heartbeats.receive(reply(2), at(30)), Some(at(10)));
+        assert_eq!(heartbeats.receive(reply(1), at(31)), None);
+        assert!(!heartbeats.skip());
+        assert_eq!(heartbeats.receive(reply(9), at(90)), Some(at(20)));
+        assert_eq!([(); 3].map(|()| heartbeats.skip()), [true, true, false]);
+        let next = heartbeats.send(at(100));
+        assert_eq!((next.sequence, next.round_trip_ms, heartbeats.unanswered()), (4, 20, 1));
+    }
+}
