@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use ring_runtime::{FakeRuntime, FakeScript, FakeStart};
+use ring_runtime::{FakeExec, FakeRuntime, FakeScript, FakeStart};
 use ring_testkit::Cluster;
 use ring_testkit::cluster::Options;
 use ring_testkit::process::Memory;
@@ -55,7 +55,11 @@ pub fn measure(runtime: &Runtime, options: YearOptions) -> Result<Table> {
     let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS))?;
     let fleet = runtime.block_on(Fleet::start(&cluster, AGENTS))?;
     for host in fleet.runtimes() {
-        host.script_default(FakeScript { start: FakeStart::CompletesJobs, ..FakeScript::default() });
+        host.script_default(FakeScript {
+            start: FakeStart::CompletesJobs,
+            exec: FakeExec::Exits(0, String::new()),
+            ..FakeScript::default()
+        });
     }
     let leader = cluster.leader()?;
     // With ten releases of each project, the first tenth already fills the histories.

@@ -139,6 +139,8 @@ fn manifest(project: usize, version: usize) -> Value {
     let mut web = deployment(&name, "worker", version);
     web["replicas"] = 2.into();
     web["depends_on"] = json!([{ "deployment": migrate["name"] }]);
+    // Without a readiness check, an update would wait ten seconds for each new instance.
+    web["health_checks"] = json!([{ "type": "command", "command": "true", "readiness": true, "interval": "1s", "timeout": "1s", "min_healthy_time": "0s" }]);
     web["update"] = json!({ "parallelism": 2, "stop_delay": "0s" });
     web["volumes"] = json!([{ "type": "config", "source": name, "key": "version", "destination": "/etc/version" }]);
     let config = json!({ "name": name, "namespace": NAMESPACE, "data": { "version": version.to_string() } });

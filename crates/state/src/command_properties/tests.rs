@@ -315,12 +315,11 @@ variants! {
         Bootstrap, Apply, RestartDeployment, RollbackDeployment, RerunFailed, RunSchedule, ScaleDeployment, PromoteDeployment,
         StopDeployment, StartDeployment, LoseRuntime, Host, Transfer, Backup, Image, Trust, SuspendSchedule, ConfigureNetwork,
         SetNamespaceNetwork, Ingress, DeleteDeployments, Prune, CreateNamespace, DeleteNamespace, SetNamespaceSecurity,
-        SetJobRetention,
         PutSecret, DeleteSecret, PutConfig, DeleteConfig, CreateVolume, DeleteVolume, Plain, CreateUser, UpdateUser, DeleteUser,
         CreateToken, RevokeTokens, RotateToken, NoteTokenUse, CreateJoinToken, RevokeJoinToken, EnrolNode, EnrolMember,
         UpdateMember, ActivateMember, RemoveMember, RegisterNode, SetNodeStatus, UpdateNode, Rebalance, RaiseLevel, RemoveNode,
         Claim, Report, Audited, RecordAudit, RotateDataKey, Reseal, SettleDataKey, RotateCa, ConfirmCa, StepCa, BeginGeneration,
-        Hook, Release, Plan,
+        Hook, Release, Plan, SetJobRetention,
     }
 }
 
