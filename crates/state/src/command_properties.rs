@@ -86,9 +86,8 @@ impl Command {
             Self::Bootstrap(_) | Self::RaiseLevel { .. } | Self::RecordAudit { .. } => (ANY, Unchanged, Anytime, Objects::None),
             Self::Apply { namespaces, configs, deployments, .. } => return of_manifest(namespaces, configs, deployments),
             Self::Release(command) => return command.properties(),
-            Self::RestartDeployment(request) | Self::RollbackDeployment(request) => {
-                (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id)))
-            }
+            Self::RestartDeployment(request) => (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id))),
+            Self::RollbackDeployment(request) => (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id))),
             Self::ScaleDeployment { id, .. } => (Some(Feature::Scale), Unchanged, Anytime, Deployments(from_ref(id))),
             Self::PromoteDeployment { id } => (Some(Feature::Canaries), Unchanged, Anytime, Deployments(from_ref(id))),
             Self::StopDeployment { id } | Self::StartDeployment { id, .. } => {

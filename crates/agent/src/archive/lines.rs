@@ -28,7 +28,7 @@ impl Archive {
         // The stream owns the lock through this closure.
         Ok(lines
             .inspect(move |_| {
-                let _reading = &reading;
+                let _ = &reading;
             })
             .boxed())
     }

@@ -17,6 +17,10 @@ pub(crate) fn commands() -> Vec<Command> {
     ]
 }
 
+pub(crate) fn namespace(text: &str) -> Namespace {
+    Namespace { name: name(text), security: None, job_retention: None, network: false, created_at: AT, version: Revision(3) }
+}
+
 pub(crate) fn rows() -> [(&'static str, Row); 5] {
     let network = NodeNetwork {
         problem: Some("nft is missing".into()),
@@ -28,14 +32,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 5] {
     let info = NodeInfo { network: Some(Box::new(network)), ..object::info() };
     let spec = Arc::new(Specification { allow_from: vec!["staging".into()], ..spec::plain() });
     let (virtual_ip, network_address) = (Some([10, 175, 0, 9].into()), Some([10, 160, 0, 34].into()));
-    let namespace = Namespace {
-        name: name("production"),
-        security: None,
-        job_retention: None,
-        network: true,
-        created_at: AT,
-        version: Revision(3),
-    };
+    let namespace = Namespace { network: true, ..namespace("production") };
     [
         ("meta_network", Row::Meta(Arc::new(ClusterMeta { network_enabled: true, address_plan: Some(PLAN), ..object::meta() }))),
         ("namespace_network", Row::Namespace(Arc::new(namespace))),

@@ -57,14 +57,7 @@ fn objects() -> Vec<Row> {
     vec![
         Row::Meta(Arc::new(meta())),
         Row::Clock(Clock { now: LATER, next_event: 77 }),
-        Row::Namespace(Arc::new(Namespace {
-            name: name("shop"),
-            security: None,
-            job_retention: None,
-            created_at,
-            version,
-            network: false,
-        })),
+        Row::Namespace(Arc::new(Namespace { created_at, version, ..crate::network::namespace("shop") })),
         Row::Deployment(Arc::new(deployment())),
         Row::Instance(Arc::new(instance())),
         Row::Node(Arc::new(node())),

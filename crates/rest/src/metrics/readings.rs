@@ -64,7 +64,7 @@ impl Readings {
         let Some(mut answer) = answer else { return };
         let mut instances = BTreeMap::new();
         for (id, stats) in std::mem::take(&mut answer.instances) {
-            let found = id.parse().ok().filter(|id| !instances.contains_key(id)).and_then(|id| state.instance(id));
+            let found = id.parse::<InstanceId>().ok().filter(|id| !instances.contains_key(id)).and_then(|id| state.instance(id));
             let Some(instance) = found.filter(|i| i.node == node && i.state == InstanceState::Running) else { continue };
             let earlier = previous.as_ref().and_then(|previous| previous.instances.get(&instance.id));
             if let (Some(bytes), Some(deployment)) = (network_bytes(&stats), state.deployment(instance.deployment)) {
