@@ -7,6 +7,7 @@ mod cgroups;
 mod conntrack;
 mod counters;
 mod hairpin;
+mod host_state;
 mod iptables;
 mod overlap;
 mod rules;
@@ -20,10 +21,11 @@ use std::path::Path;
 use ring_host_network::forwarding::{Forwarding, User};
 use ring_host_network::nft;
 use ring_types::NodeId;
-use ring_types::network::{Endpoint, LocalNetwork, NetworkView};
+use ring_types::network::{LocalNetwork, NetworkView};
 
 pub(crate) use cgroups::{process_cgroup, supports_processes};
 pub(crate) use counters::{CheckCounts, lost_checks};
+use host_state::HostState;
 pub(crate) use overlap::find_overlap;
 use rules::Backends;
 pub(crate) use rules::process_subnets;
@@ -43,8 +45,8 @@ pub(crate) struct Filter {
     forwarding: Forwarding,
     /// The content of the kernel table. None if it is unknown.
     table: Option<Table>,
-    /// The rules of iptables and the local endpoints at the last configuration of the host.
-    host: Option<(iptables::Exceptions, Vec<Endpoint>)>,
+    /// The last configuration of the host. None if it is unknown.
+    host: Option<HostState>,
     /// All endpoints that tracked UDP flows can use. None if they are unknown.
     backends: Option<Backends>,
     /// Whether the kernel accepts [`rules::HALF_CLOSED`]. None before the first table.
@@ -134,16 +136,16 @@ impl Filter {
         Ok(())
     }
 
-    /// An engine adds rules and a bridge port when it starts an instance. So each change of a local endpoint repeats this step.
+    /// An engine adds a bridge port when it starts an instance. So each change of a local endpoint repeats this step.
     async fn update_host(&mut self, view: &NetworkView, local: LocalNetwork) -> io::Result<()> {
-        let endpoints: Vec<_> = view.endpoints.values().filter(|endpoint| view.is_local(endpoint.address)).cloned().collect();
-        let host = (iptables::Exceptions::new(local, rules::process_subnets(view)), endpoints);
+        let host = HostState::new(view, local);
         if self.host.as_ref() == Some(&host) {
             return Ok(());
         }
-        self.host = None;
-        self.forwarding.enable().await?;
-        host.0.apply().await?;
+        if self.host.take().is_none_or(|old| host.needs_check_since(&old)) {
+            self.forwarding.enable().await?;
+            host.exceptions.apply().await?;
+        }
         if let Err(error) = hairpin::enable(local.block).await {
             tracing::warn!(%error, "cannot enable hairpin mode; a container may not reach its own virtual IP");
         }

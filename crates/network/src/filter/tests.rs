@@ -1,6 +1,6 @@
 //! Tests of the translation from views to scripts.
 
-use ring_types::network::{AddressPlan, NodeTunnel, Peer, Service, Subnet, subnet_of};
+use ring_types::network::{AddressPlan, Endpoint, NodeTunnel, Peer, Service, Subnet, subnet_of};
 use ring_types::{InstanceId, Name, RuntimeKind};
 
 use super::*;
