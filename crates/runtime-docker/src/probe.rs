@@ -116,6 +116,11 @@ impl ProbeCache {
         self.rootless.load(Ordering::Relaxed)
     }
 
+    /// The number of processors of the engine, if it has described itself.
+    pub(crate) fn processors(&self) -> Option<u16> {
+        self.current()?.processors?.try_into().ok()
+    }
+
     /// The data directories of the engine, if it has described itself.
     pub(crate) fn directories(&self) -> Vec<PathBuf> {
         self.current().map(|facts| facts.directories).unwrap_or_default()

@@ -1,7 +1,9 @@
 //! Starts a container at most once.
 
+mod turns;
+
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -11,10 +13,12 @@ use ring_types::InstanceId;
 use tokio::time::timeout;
 
 use crate::client::{Client, error_message, status};
+use crate::config::Engine;
 use crate::containers::{Containers, absent};
 use crate::create::cause;
 use crate::state::{command_error, command_outcome, was_started};
 use crate::{devices, network};
+use turns::Turns;
 
 /// Timeout for the caller. The request itself continues.
 const CALLER_TIMEOUT: Duration = Duration::from_mins(1);
@@ -27,11 +31,24 @@ type Starting = Shared<BoxFuture<'static, Result<(), RuntimeError>>>;
 /// Start requests in progress. A second call for an instance waits for the first request. The engine may still execute a request
 /// after a timeout, so a second one could run a short workload twice.
 #[derive(Default)]
-pub(crate) struct Starts(Mutex<HashMap<InstanceId, Starting>>);
+pub(crate) struct Starts {
+    requests: Mutex<HashMap<InstanceId, Starting>>,
+    turns: OnceLock<Turns>,
+}
 
 impl Starts {
     /// Starts an instance, or waits for its start request in progress.
     pub(crate) async fn start(self: &Arc<Self>, containers: &Arc<Containers>, instance: InstanceId) -> Result<(), RuntimeError> {
+        // The caller waits for the turn, not the task of the request. Otherwise a container could start after a timeout, when the
+        // agent has already recorded it as never started.
+        let request = self.request(containers, instance);
+        match containers.probe_cache.processors().filter(|_| containers.config.engine == Engine::Docker) {
+            Some(processors) => self.turns.get_or_init(|| Turns::new(processors)).run(request).await,
+            None => request.await,
+        }
+    }
+
+    async fn request(self: &Arc<Self>, containers: &Arc<Containers>, instance: InstanceId) -> Result<(), RuntimeError> {
         let starting = self.join_or_begin(containers, instance);
         timeout(CALLER_TIMEOUT, starting).await.unwrap_or_else(|_| {
             let message = format!("the engine did not answer the start request for instance {instance} in time");
@@ -40,13 +57,13 @@ impl Starts {
     }
 
     fn join_or_begin(self: &Arc<Self>, containers: &Arc<Containers>, instance: InstanceId) -> Starting {
-        let mut starts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut starts = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
         let begin = || {
             let (starts, containers) = (Arc::clone(self), Arc::clone(containers));
             // A separate task, so that the request continues without a waiting caller.
             let task = tokio::spawn(async move {
                 let done = start_once(&containers, instance).await;
-                starts.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
+                starts.requests.lock().unwrap_or_else(PoisonError::into_inner).remove(&instance);
                 done
             });
             let lost = |error| Err(RuntimeError::new(RuntimeErrorKind::Other, format!("the start task failed: {error}")));

@@ -73,6 +73,26 @@ async fn docker_restores_replaces_and_removes_subnets() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn each_container_of_a_burst_has_its_address_at_its_first_command() {
+    let Some(daemon) = Daemon::get() else { return };
+    let runtime = &daemon.runtime();
+    let burst = (98..110).map(|host| async move {
+        let mut one = member("burst", host);
+        let script = "busybox ip address > /seen; sleep 600";
+        Arc::make_mut(&mut one.spec).command = ["sh", "-c", script].map(str::to_owned).into();
+        runtime.prepare(&one).await.unwrap();
+        runtime.start(one.instance).await.unwrap();
+        let deadline = Instant::now() + Duration::from_mins(1);
+        while !run(runtime, one.instance, &["cat", "/seen"]).await.0.contains(&format!("10.160.0.{host}/27")) {
+            assert!(Instant::now() < deadline, "container {host} had no address");
+        }
+        runtime.stop(one.instance, Span(0)).await.unwrap();
+        runtime.remove(one.instance).await.unwrap();
+    });
+    futures::future::join_all(burst).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn podman_replaces_and_removes_subnets() {
     let Some(daemon) = Daemon::podman() else { return };
     check(&daemon, &daemon.runtime(), member("early", 34)).await;
