@@ -22,7 +22,7 @@ use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
 use crate::view;
 
-/// Number of ended indexes of a parallel job in the list of its instances.
+/// Number of ended indexes of a parallel job in the brief list of its instances.
 const LISTED_INDEXES: usize = 100;
 
 /// Finds a deployment that the caller may access.
@@ -121,9 +121,9 @@ async fn get_deployment(
     conditional.answer(&app, caller, view.state, vec![Topic::Deployment(id)], read).await
 }
 
-/// The instances of a deployment. A parallel job lists its active indexes and 100 ended ones, the failed ones first.
+/// The instances of a deployment.
 #[utoipa::path(get, path = "/deployments/{id}/instances", tag = "deployments",
-    params(("id" = String, Path), ("all" = Option<bool>, Query, description = "Include all ended indexes")),
+    params(("id" = String, Path), ("brief" = Option<bool>, Query, description = "At most 100 ended indexes, failed ones first")),
     responses((status = 200, body = Vec<model::Instance>)))]
 async fn list_instances(
     caller: Caller,
@@ -132,7 +132,7 @@ async fn list_instances(
     Query(query): Query,
 ) -> Result<Json<Vec<model::Instance>>> {
     let found = find(&view.state, &caller, id)?;
-    let max_ended = if flag(&query, "all")? { usize::MAX } else { LISTED_INDEXES };
+    let max_ended = if flag(&query, "brief")? { LISTED_INDEXES } else { usize::MAX };
     Ok(Json(view::instances(&view.state, &found, max_ended)))
 }
 
