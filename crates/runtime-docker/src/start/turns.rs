@@ -14,8 +14,8 @@ const TURNS_PER_PROCESSOR: usize = 4;
 /// A longer start waits for something else, such as a network file system, and must not block the others.
 const LONGEST_TURN: Duration = Duration::from_secs(2);
 
-/// The agent cannot withdraw a waiting start, so its decision must not become much older than this.
-const LONGEST_WAIT: Duration = Duration::from_secs(10);
+/// The agent cannot withdraw a waiting start, so the wait has to fit into the margin of `stop_on_disconnect`.
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 pub(super) struct Turns {
     free: Semaphore,
