@@ -196,3 +196,21 @@ async fn install_and_kill(step: &str) {
     member.stop().await;
     leader.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_crashed_member_has_its_applied_state_without_a_leader() {
+    let cluster = common::Cluster::of(2).await;
+    let member = &cluster.members[0];
+    for n in 0..=20 {
+        member.store.propose(request(n as u128 + 1), namespace(&name(n))).await.unwrap();
+    }
+    // The files of a running member are those that a crash would leave.
+    let root = tempfile::tempdir().unwrap();
+    let config = StoreConfig { data_dir: root.path().join("copy"), ..member.config.clone() };
+    assert!(Command::new("cp").arg("-a").args([&member.dir, &config.data_dir]).status().unwrap().success());
+    cluster.stop().await;
+
+    let store = Store::open(config, Arc::new(Plain)).await.unwrap();
+    assert!(count(&store.local_state()) >= 20, "only the last write may wait for a leader");
+    store.shutdown().await;
+}
