@@ -111,7 +111,7 @@ fn the_list_of_instances_limits_ended_indexes() {
     spec["parallelism"] = 10.into();
     let id = cluster.apply_one(spec).unwrap();
     cluster.wait_final(&id).unwrap();
-    for (query, count) in [("", 100), ("?all=true", 101)] {
+    for (query, count) in [("?brief=true", 100), ("", 101)] {
         let listed = cluster.get_any(&format!("/deployments/{id}/instances{query}")).unwrap();
         assert_eq!(listed.as_array().unwrap().len(), count);
         assert!(listed.as_array().unwrap().iter().any(|instance| instance["slot"] == 100), "the failed index");

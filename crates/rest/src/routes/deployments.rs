@@ -132,7 +132,7 @@ async fn list_instances(
     Query(query): Query,
 ) -> Result<Json<Vec<model::Instance>>> {
     let found = find(&view.state, &caller, id)?;
-    let max_ended = if flag(&query, "brief")? { LISTED_INDEXES } else { usize::MAX };
+    let max_ended = flag(&query, "brief")?.then_some(LISTED_INDEXES);
     Ok(Json(view::instances(&view.state, &found, max_ended)))
 }
 

@@ -121,8 +121,8 @@ const fn phase(phase: RolloutPhase) -> model::RolloutPhase {
 
 /// The instances of a deployment, newest first. Of a parallel job, it reads the open indexes and `max_ended` others, the failed
 /// ones first.
-pub(crate) fn instances(state: &State, deployment: &Deployment, max_ended: usize) -> Vec<model::Instance> {
-    let Some(progress) = state.index_progress(deployment.id) else {
+pub(crate) fn instances(state: &State, deployment: &Deployment, max_ended: Option<usize>) -> Vec<model::Instance> {
+    let Some((progress, max_ended)) = state.index_progress(deployment.id).zip(max_ended) else {
         return newest_first(state, deployment, state.instances_of(deployment.id).collect());
     };
     let of_index = |index| state.instances_of_slot(deployment.id, index);
