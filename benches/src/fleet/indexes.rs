@@ -108,7 +108,7 @@ fn run_with_faults(runtime: &Runtime, cluster: &Cluster, fleet: &mut Fleet) -> R
         cluster.control(leader).wait_ready()?;
     }
     end_instances(runtime, fleet, size.saturating_sub(ended), || Ok(()))?;
-    let run = Run { cluster, runtime, fleet, leader: cluster.leader()? };
+    let run = Run { cluster, runtime, fleet: &*fleet, leader: cluster.leader()? };
     run.wait_for_count("ring_deployments", "failed", 1)?;
     let time = begin.elapsed().as_millis() as usize;
     check_results(&run, &id, size)?;
