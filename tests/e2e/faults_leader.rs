@@ -128,3 +128,21 @@ fn followers_notice_a_failed_host_but_leave_a_paused_leader_to_the_election_time
     })
     .unwrap();
 }
+
+#[test]
+fn a_leader_behind_a_firewall_is_replaced() {
+    let Some((lab, cluster)) = lab_cluster::with_processes("leader-blocked") else { return };
+    for target in ["DROP", "REJECT"] {
+        let leader = cluster.leader().unwrap();
+        let (node, follower, key) = (cluster.control(leader), other_controls(&cluster, leader)[0], new_key());
+        let port = node.cluster_address().port().to_string();
+        let rule = |verb| lab.host(node.name()).exec("iptables", [verb, "INPUT", "-p", "tcp", "--dport", &port, "-j", target]);
+        rule("-I").unwrap().ok().unwrap();
+        wait::until(IN_TIME, "a write through a follower", || {
+            cluster.post(follower, "/namespaces", &json!({ "name": target }), &key).is_ok_and(|answer| answer.status < 300)
+        })
+        .unwrap();
+        rule("-D").unwrap().ok().unwrap();
+        cluster.wait_same_state().unwrap();
+    }
+}

@@ -137,7 +137,7 @@ pub enum ProposeError {
         missing: Vec<MissingMember>,
     },
     /// The leader did not respond in time. The command may still be applied. A retry with the same request id returns its result.
-    #[error("no response in time, and the change may still happen{}: retry with the same request id",
+    #[error("no response in time, and the change may still happen{}: check the result, or retry with the same Idempotency-Key",
         if missing.is_empty() { String::new() } else { format!(" ({})", listed(missing)) })]
     Unknown {
         /// The members that do not respond.

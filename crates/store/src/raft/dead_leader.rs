@@ -1,4 +1,4 @@
-//! Elections before the election timeout, when a majority sees that the process or the host of the leader has failed.
+//! Elections before the election timeout, when a majority sees that the process, the host or the port of the leader has failed.
 //!
 //! See docs/design/0034-dead-leader.md.
 
@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use ring_proto::raft::v1 as wire;
@@ -28,18 +28,28 @@ const ATTEMPTS_AFTER_CLOSE: u32 = 5;
 const CANDIDATE_DELAY: Duration = Duration::from_millis(300);
 /// An answer may take this many round trips. A first request also needs the handshakes of TCP and TLS.
 const ROUND_TRIPS: u32 = 5;
+/// Interval and duration of the probes of a leader that still sends messages, and the number of them that have to fail.
+const PORT_CHECK: Duration = Duration::from_secs(1);
+const PORT_FAILURES: u32 = 3;
 
 /// What this member has recently seen of the leader.
 pub(crate) struct LeaderContact {
     last_message: Mutex<Instant>,
-    /// The term whose leader has failed.
+    /// The term whose leader has failed. A message clears it.
     failed_term: Mutex<Option<u64>>,
+    /// The term whose leader accepts no connections.
+    blocked_term: Mutex<Option<u64>>,
     closed: Notify,
 }
 
 impl LeaderContact {
     pub(crate) fn new() -> Arc<Self> {
-        Arc::new(Self { last_message: Mutex::new(Instant::now()), failed_term: Mutex::default(), closed: Notify::new() })
+        Arc::new(Self {
+            last_message: Mutex::new(Instant::now()),
+            failed_term: Mutex::default(),
+            blocked_term: Mutex::default(),
+            closed: Notify::new(),
+        })
     }
 
     pub(crate) fn record_message(&self) {
@@ -72,10 +82,10 @@ impl Drop for LeaderConnection {
 /// Watches each leader in turn. The task ends with the replica.
 pub(crate) async fn run(replica: Weak<Replica>, mut leadership: watch::Receiver<Leadership>) {
     loop {
-        leadership.mark_unchanged();
+        let term = leadership.borrow_and_update().term;
         let changed = tokio::select! {
             changed = leadership.changed() => changed,
-            _ = watch_leader(&replica) => leadership.changed().await,
+            _ = join(watch_leader(&replica, term), watch_port(&replica, term)) => leadership.changed().await,
         };
         if changed.is_err() {
             return;
@@ -84,7 +94,7 @@ pub(crate) async fn run(replica: Weak<Replica>, mut leadership: watch::Receiver<
 }
 
 /// Returns if this member follows no leader. Long waits do not keep the replica alive.
-async fn watch_leader(weak: &Weak<Replica>) -> Option<()> {
+async fn watch_leader(weak: &Weak<Replica>, term: u64) -> Option<()> {
     let (contact, timing) = weak.upgrade().map(|replica| (Arc::clone(&replica.leader_contact), replica.config.timing))?;
     // Where the leader has accepted a connection, and how long that took. At an outdated address, a failure proves nothing.
     let mut reachable: Option<(String, Duration)> = None;
@@ -109,9 +119,25 @@ async fn watch_leader(weak: &Weak<Replica>) -> Option<()> {
         };
         let replica = weak.upgrade()?;
         if replica.leader_address()? == address {
+            *contact.failed_term.lock() = Some(term);
             // After this time, the normal election has started, or the leader still has its majority.
             let _ = timeout(timing.election_max, replica.replace_leader(reason, reply_time)).await;
             *contact.failed_term.lock() = None;
+        }
+    }
+}
+
+/// Behind a firewall, a leader can still send its heartbeats, but gets neither requests nor the heartbeats of agents.
+async fn watch_port(weak: &Weak<Replica>, term: u64) -> Option<()> {
+    let mut failures = 0;
+    loop {
+        sleep(PORT_CHECK).await;
+        let address = weak.upgrade()?.leader_address()?;
+        failures = if probe(&address, PORT_CHECK).await == Port::Open { 0 } else { failures + 1 };
+        let replica = weak.upgrade()?;
+        *replica.leader_contact.blocked_term.lock() = (failures >= PORT_FAILURES).then_some(term);
+        if failures >= PORT_FAILURES {
+            let _ = timeout(PORT_CHECK * 2, replica.replace_leader("its cluster port is unreachable", PORT_CHECK)).await;
         }
     }
 }
@@ -136,22 +162,23 @@ impl Replica {
 
     pub(crate) fn voter_status(&self) -> wire::VoterStatus {
         let last_log = self.raft.data_metrics().borrow_watched().last_log;
-        wire::VoterStatus { failed_term: *self.leader_contact.failed_term.lock(), last_log: last_log.as_ref().map(log_id_to) }
+        let blocked_term = *self.leader_contact.blocked_term.lock();
+        let failed_term = blocked_term.max(*self.leader_contact.failed_term.lock());
+        wire::VoterStatus { failed_term, last_log: last_log.as_ref().map(log_id_to) }
     }
 
-    /// Starts an election when a majority agrees and the better candidates have had their time. A message of the leader ends it.
+    /// Starts an election when a majority agrees and the better candidates have had their time.
     async fn replace_leader(&self, reason: &str, reply_time: Duration) -> Option<()> {
         let (me, metrics) = (node_id(self.config.member), self.metrics());
         let leader = metrics.current_leader?;
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
         voters.iter().find(|id| **id == me)?;
-        *self.leader_contact.failed_term.lock() = Some(metrics.current_term);
         let mut agreed_at = None;
         loop {
             let others = voters.iter().filter(|id| ![me, leader].contains(id));
             let answers = join_all(others.map(|id| self.ask_voter(&metrics, *id, reply_time))).await;
             let own = self.voter_status();
-            own.failed_term?;
+            own.failed_term.filter(|term| *term == metrics.current_term)?;
             if let Some(rank) = rank((me, own), &answers.into_iter().flatten().collect::<Vec<_>>(), voters.len())
                 && agreed_at.get_or_insert_with(Instant::now).elapsed() >= CANDIDATE_DELAY.max(reply_time) * rank
             {
