@@ -197,20 +197,29 @@ async fn install_and_kill(step: &str) {
     leader.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crashed_member_has_its_applied_state_without_a_leader() {
-    let cluster = common::Cluster::of(2).await;
-    let member = &cluster.members[0];
-    for n in 0..=20 {
-        member.store.propose(request(n as u128 + 1), namespace(&name(n))).await.unwrap();
-    }
-    // The files of a running member are those that a crash would leave.
-    let root = tempfile::tempdir().unwrap();
+/// The state with which the first member would start after a crash, without a leader.
+async fn state_after_crash(cluster: common::Cluster) -> ring_state::State {
+    let (member, root) = (&cluster.members[0], tempfile::tempdir().unwrap());
     let config = StoreConfig { data_dir: root.path().join("copy"), ..member.config.clone() };
     assert!(Command::new("cp").arg("-a").args([&member.dir, &config.data_dir]).status().unwrap().success());
     cluster.stop().await;
-
     let store = Store::open(config, Arc::new(Plain)).await.unwrap();
-    assert!(count(&store.local_state()) >= 20, "only the last write may wait for a leader");
     store.shutdown().await;
+    store.local_state()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_crash_only_the_last_write_waits_for_a_leader() {
+    let cluster = common::Cluster::of(2).await;
+    for n in 0..=20 {
+        cluster.members[0].store.propose(request(n as u128 + 1), namespace(&name(n))).await.unwrap();
+    }
+    assert!(count(&state_after_crash(cluster).await) >= 20);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_crash_never_takes_back_a_revocation() {
+    let cluster = common::Cluster::of(2).await;
+    let revoked = cluster.members[0].store.propose(request(1), ring_state::Command::RevokeTokens { ids: Vec::new() }).await;
+    assert!(state_after_crash(cluster).await.revision() >= revoked.unwrap().revision);
 }

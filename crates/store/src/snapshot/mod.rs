@@ -28,6 +28,7 @@ use crate::disk::failure::Failure;
 use crate::disk::identity::{storage_error, sync_dir};
 use crate::lock::Mutex;
 use crate::raft::types::{SnapshotMeta, Types};
+use crate::state::row_writer::RowWriter;
 
 type Snapshot = SnapshotOf<Types, SnapshotFile>;
 
@@ -166,14 +167,16 @@ fn remove(path: &Path) -> Result<(), StoreError> {
 
 /// Writes a snapshot of a view in a separate thread.
 pub(crate) struct SnapshotBuilder {
+    /// Dropped early, because it keeps the database open.
+    rows: Option<Arc<RowWriter>>,
     snapshots: Arc<Snapshots>,
     state: State,
     meta: SnapshotMeta,
 }
 
 impl SnapshotBuilder {
-    pub(crate) const fn new(snapshots: Arc<Snapshots>, state: State, meta: SnapshotMeta) -> Self {
-        Self { snapshots, state, meta }
+    pub(crate) const fn new(rows: Arc<RowWriter>, snapshots: Arc<Snapshots>, state: State, meta: SnapshotMeta) -> Self {
+        Self { rows: Some(rows), snapshots, state, meta }
     }
 }
 
@@ -181,6 +184,10 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        // openraft purges the log after the snapshot, and a recovery reads only the rows and the log.
+        if let Some(rows) = self.rows.take() {
+            rows.write().await?;
+        }
         let (snapshots, state, meta) = (Arc::clone(&self.snapshots), self.state.clone(), self.meta.clone());
         let built = tokio::task::spawn_blocking(move || snapshots.build(&state, &meta)).await.map_err(io::Error::other)?;
         built.map_err(|error| {

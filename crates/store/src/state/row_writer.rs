@@ -10,49 +10,71 @@ use std::time::{Duration, Instant};
 use fail::fail_point;
 use ring_state::{RowKey, State};
 use rocksdb::WriteBatch;
+use tokio::task::spawn_blocking;
 
 use crate::disk::{Disk, Loaded};
+use crate::lock::Mutex;
 
-/// The first change after this time writes all rows. So the missing rows stand for at most this much work.
-const INTERVAL: Duration = Duration::from_secs(2);
-/// Limits the time for which one write delays the log.
+/// The first change after this time starts a write. So the missing rows stand for at most this much work.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// Limits the time for which one write blocks the database.
 const MAX_CHANGES: usize = 1 << 17;
 
-/// Dropping the writer writes the remaining rows.
 pub(crate) struct RowWriter {
     disk: Arc<Disk>,
-    /// The state in the database.
-    stored: State,
-    stored_at: Instant,
-    /// None if the database is up to date.
+    /// The state in the database. A write holds the lock. None after a failed write, because the next one would lack its rows.
+    stored: Mutex<Option<State>>,
+    unwritten: Mutex<Unwritten>,
+}
+
+#[derive(Default)]
+struct Unwritten {
     latest: Option<Loaded>,
     changed: Vec<RowKey>,
+    since: Option<Instant>,
+    is_due: bool,
 }
 
 impl RowWriter {
-    pub(crate) fn new(disk: Arc<Disk>, stored: State) -> Self {
-        Self { disk, stored, stored_at: Instant::now(), latest: None, changed: Vec::new() }
+    pub(crate) fn new(disk: Arc<Disk>, stored: State) -> Arc<Self> {
+        Arc::new(Self { disk, stored: Mutex::new(Some(stored)), unwritten: Mutex::default() })
     }
 
     /// Records the state after a batch of entries.
-    pub(crate) fn add(&mut self, latest: Loaded, changed: &[RowKey]) -> io::Result<()> {
-        // A start reads these two rows before it applies the log.
-        let is_urgent = changed.iter().any(|key| matches!(key, RowKey::Meta | RowKey::Level));
+    pub(crate) fn add(self: &Arc<Self>, latest: Loaded, changed: &[RowKey]) {
         self.disk.note_applied(latest.applied);
-        self.latest = Some(latest);
-        self.changed.extend_from_slice(changed);
-        if is_urgent || self.changed.len() >= MAX_CHANGES || self.stored_at.elapsed() >= INTERVAL { self.write() } else { Ok(()) }
+        let mut unwritten = self.unwritten.lock();
+        unwritten.latest = Some(latest);
+        unwritten.changed.extend_from_slice(changed);
+        let age = unwritten.since.get_or_insert_with(Instant::now).elapsed();
+        if !unwritten.is_due && (age >= INTERVAL || unwritten.changed.len() >= MAX_CHANGES) {
+            unwritten.is_due = true;
+            let writer = Arc::clone(self);
+            // An error stops the store.
+            spawn_blocking(move || writer.write_blocking());
+        }
+    }
+
+    /// Returns when the database has all changes so far.
+    pub(crate) async fn write(self: Arc<Self>) -> io::Result<()> {
+        spawn_blocking(move || self.write_blocking()).await.map_err(io::Error::other)?
     }
 
     /// Writes all changes in one atomic batch.
-    pub(crate) fn write(&mut self) -> io::Result<()> {
-        let Some(Loaded { state, applied, membership }) = self.latest.take() else { return Ok(()) };
-        self.changed.sort_unstable();
-        self.changed.dedup();
+    pub(crate) fn write_blocking(&self) -> io::Result<()> {
+        let mut stored = self.stored.lock();
+        let before = stored.take().ok_or_else(|| io::Error::other("an earlier write of rows has failed"))?;
+        let Unwritten { latest, mut changed, .. } = std::mem::take(&mut *self.unwritten.lock());
+        let Some(Loaded { state, applied, membership }) = latest else {
+            *stored = Some(before);
+            return Ok(());
+        };
+        changed.sort_unstable();
+        changed.dedup();
         let mut batch = WriteBatch::default();
-        for key in &self.changed {
+        for key in &changed {
             let row = state.row(key);
-            if row.is_some() || self.stored.row(key).is_some() {
+            if row.is_some() || before.row(key).is_some() {
                 self.disk.put_row(&mut batch, key, row.as_ref());
             }
         }
@@ -60,14 +82,7 @@ impl RowWriter {
         fail_point!("apply-before-write");
         self.disk.write(batch)?;
         fail_point!("apply-after-write");
-        (self.stored, self.stored_at, self.changed) = (state, Instant::now(), Vec::new());
+        *stored = Some(state);
         Ok(())
-    }
-}
-
-impl Drop for RowWriter {
-    fn drop(&mut self) {
-        // The error is already reported, and the log still has the entries.
-        let _ = self.write();
     }
 }

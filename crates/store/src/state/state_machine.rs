@@ -27,8 +27,7 @@ const MAX_BATCH: usize = 1024;
 /// Rows, view and snapshots of one member.
 pub(crate) struct StateMachine {
     disk: Arc<Disk>,
-    // Dropped before the flusher, whose last sync then includes the remaining rows.
-    rows: RowWriter,
+    rows: Arc<RowWriter>,
     flusher: Flusher,
     state: State,
     applied: Option<LogId>,
@@ -43,6 +42,7 @@ struct PendingBatch {
     changed: Vec<RowKey>,
     answers: Vec<(ApplyResponder<Types>, EntryReply)>,
     entries: usize,
+    revokes_access: bool,
 }
 
 impl StateMachine {
@@ -72,13 +72,14 @@ impl StateMachine {
             .map_err(|e| self.disk.damaged(format!("this release cannot read log entry {index}: {e}")))?;
         let applied = self.state.apply(Revision(index), &entry);
         self.disk.check_version(self.state.cluster_version()).map_err(|newer| self.disk.report_error(newer))?;
+        round.revokes_access |= entry.command.revokes_access();
         round.changed.extend(applied.rows);
         Ok(EntryReply(Some(Committed { revision: applied.revision, reply: applied.reply })))
     }
 
     /// Publishes the new state and then sends the replies.
-    fn commit(&mut self, round: PendingBatch) -> io::Result<()> {
-        let PendingBatch { mut changed, answers, entries } = round;
+    async fn commit(&mut self, round: PendingBatch) -> io::Result<()> {
+        let PendingBatch { mut changed, answers, entries, revokes_access } = round;
         if entries == 0 {
             return Ok(());
         }
@@ -87,13 +88,25 @@ impl StateMachine {
         // A large plan creates more events than a deployment keeps. Watchers never see the others.
         let before = self.view.state();
         changed.retain(|key| !matches!(key, RowKey::Event(..)) || self.state.row(key).is_some() || before.row(key).is_some());
-        self.rows
-            .add(Loaded { state: self.state.clone(), applied: self.applied, membership: self.membership.clone() }, &changed)?;
+        self.rows.add(Loaded { state: self.state.clone(), applied: self.applied, membership: self.membership.clone() }, &changed);
+        // After a crash, a member answers stale reads before a leader commits its last batch again.
+        // A start also reads the two rows of the cluster before it applies the log.
+        if revokes_access || changed.iter().any(|key| matches!(key, RowKey::Meta | RowKey::Level)) {
+            Arc::clone(&self.rows).write().await?;
+            self.flusher.sync().await?;
+        }
         self.view.publish(&self.state, self.applied, changed.into());
         for (responder, answer) in answers {
             responder.send(answer);
         }
         Ok(())
+    }
+}
+
+impl Drop for StateMachine {
+    fn drop(&mut self) {
+        // The last sync of the flusher follows. After an error, the log still has the entries.
+        let _ = self.rows.write_blocking();
     }
 }
 
@@ -115,22 +128,20 @@ impl RaftStateMachine<Types> for StateMachine {
             let answer = self.apply_entry(&mut round, &entry)?;
             round.answers.extend(responder.map(|responder| (responder, answer)));
             if round.entries == MAX_BATCH {
-                self.commit(std::mem::take(&mut round))?;
+                self.commit(std::mem::take(&mut round)).await?;
             }
         }
-        self.commit(round)
+        self.commit(round).await
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        // openraft purges the log after the snapshot. After an error, the store stops, and the database rejects the purge too.
-        let _ = self.rows.write();
         let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
-        SnapshotBuilder::new(Arc::clone(&self.snapshots), self.state.clone(), meta)
+        SnapshotBuilder::new(Arc::clone(&self.rows), Arc::clone(&self.snapshots), self.state.clone(), meta)
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
         // Older rows must never be written after those of the snapshot.
-        self.rows.write()?;
+        Arc::clone(&self.rows).write().await?;
         let (disk, snapshots, wanted) = (Arc::clone(&self.disk), Arc::clone(&self.snapshots), meta.clone());
         let state = tokio::task::spawn_blocking(move || install(&disk, &snapshots, &wanted, &snapshot));
         self.state = state.await.map_err(io::Error::other)??;
