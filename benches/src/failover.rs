@@ -106,7 +106,7 @@ fn elections_under_load(runtime: &Runtime) -> Result<Table> {
     let cluster = Cluster::in_lab_with(&lab, &CONTROLS, &[], &options)?;
     let objects = runtime.block_on(ConfigObject::make(cluster.control(0).api(), cluster.token(), LOAD_CLIENTS))?;
     cluster.wait_same_state()?;
-    let term = || cluster.get_any("/cluster")?["term"].as_u64().context("the status has no term");
+    let term = || ring::gauge(cluster.control(0), "ring_raft_term");
     let mut table = Table::new(&["delay of each sync", "commits/s", "failed writes", "elections"]);
     for delay in SYNC_DELAYS {
         let before = term()?;

@@ -24,7 +24,7 @@ use crate::connection::Connection;
 use crate::cpu::Reading;
 use crate::failover::write_until_success;
 use crate::out;
-use crate::ring::{CONTROLS, ConfigObject, NAMESPACE, NO_LIMITS, RingWriter};
+use crate::ring::{CONTROLS, ConfigObject, NAMESPACE, NO_LIMITS, RingWriter, gauge};
 use crate::stats::median;
 use crate::table::Table;
 use delay::Delay;
@@ -137,12 +137,14 @@ impl Run<'_, AgentProcesses> {
             .map(|number| deployment(&format!("worker-{number}"), "worker", REPLICAS.min(options.instances - number * REPLICAS)))
             .collect();
         out::progress(&format!("{count} agents: starting {} instances", options.instances));
+        let first_entry = self.log_entries()?;
         let (begin, before, agents) = (Instant::now(), self.readings()?, Reading::now(&self.fleet.pids())?);
         self.apply(&workers)?;
         self.wait_for_count("ring_instances", "running", options.instances)?;
         let rate = options.instances as f64 / begin.elapsed().as_secs_f64();
         let (cpu, agents) = (self.used_since(&before)?, Reading::now(&self.fleet.pids())?.since(&agents));
         out::progress(&format!("{count} agents: {rate:.0} instances/s"));
+        let middle_entry = self.log_entries()?;
         self.fleet.end_jobs_at_once()?;
         let begin = Instant::now();
         for first in (0..options.jobs).step_by(JOBS) {
@@ -157,6 +159,8 @@ impl Run<'_, AgentProcesses> {
         Ok(vec![
             ("instances/s", rate),
             ("jobs/s", jobs),
+            ("log entries per 1,000 instances", (middle_entry - first_entry) * 1e3 / options.instances as f64),
+            ("log entries per 1,000 jobs", (self.log_entries()? - middle_entry) * 1e3 / options.jobs as f64),
             ("CPU per instance: leader, µs", each(cpu.leader)),
             ("CPU per instance: each follower, µs", each(cpu.follower)),
             ("CPU per instance: agent, µs", each(agents.servers)),
@@ -218,7 +222,7 @@ impl<F> Run<'_, F> {
     fn wait_for_count(&self, figure: &str, label: &str, wanted: usize) -> Result<()> {
         let begin = Instant::now();
         self.runtime.block_on(async {
-            let mut connection = Connection::open(self.leader_api()).await?.bearer(self.cluster.token());
+            let mut connection = Connection::open(self.leader_api()).await?;
             loop {
                 let text = connection.send(Method::GET, "/metrics", "").await?.body;
                 let found = metric_value(&String::from_utf8_lossy(&text), figure, label);
@@ -229,6 +233,10 @@ impl<F> Run<'_, F> {
                 tokio::time::sleep(PAUSE).await;
             }
         })
+    }
+
+    fn log_entries(&self) -> Result<f64> {
+        gauge(self.cluster.control(self.leader), "ring_raft_last_log_index")
     }
 
     fn leader_api(&self) -> SocketAddr {

@@ -96,3 +96,9 @@ fn body(name: &str, value: &str) -> String {
 pub fn addresses(cluster: &Cluster) -> Vec<SocketAddr> {
     cluster.controls().iter().map(ring_testkit::RingNode::api).collect()
 }
+
+/// A metric without labels. The request has no token, because the control node would then also ask all agents.
+pub fn gauge(node: &ring_testkit::RingNode, name: &str) -> Result<f64> {
+    let metrics = node.http("GET", "/metrics").send()?.body;
+    metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).with_context(|| format!("{name} is missing"))
+}

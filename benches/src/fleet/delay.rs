@@ -14,7 +14,7 @@ const INTERVAL: Duration = Duration::from_micros(500);
 /// A host routes its own packets to the device. When they return from there, it forwards them despite their local source.
 const SETUP: &str = "sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.delay.accept_local=1
     sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.delay.rp_filter=0
-    ip link set delay txqueuelen 65536 up
+    ip link set delay txqueuelen 10000 up
     ip route add default dev delay table 100
 ";
 

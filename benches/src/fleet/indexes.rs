@@ -65,7 +65,7 @@ fn with_fleet<T>(runtime: &Runtime, work: impl FnOnce(&Cluster, &mut Fleet) -> R
 
 fn measure_costs(run: &Run<'_>, size: usize) -> Result<Vec<Figure>> {
     let mut log = WriteAheadLog::new(run.cluster.control(run.leader).data_dir());
-    let (state, entries, bytes) = (state_bytes(run)?, log_entries(run)?, log.written()?);
+    let (state, entries, bytes) = (state_bytes(run)?, run.log_entries()?, log.written()?);
     let (begin, before) = (Instant::now(), run.readings()?);
     let id = run.cluster.apply_one(parallel_job(size))?;
     end_instances(run.runtime, run.fleet, size, || log.open_new_files())?;
@@ -73,7 +73,7 @@ fn measure_costs(run: &Run<'_>, size: usize) -> Result<Vec<Figure>> {
     let figures = vec![
         ("time, ms", begin.elapsed().as_secs_f64() * 1e3),
         ("CPU of the leader, ms", run.used_since(&before)?.leader * 1e3),
-        ("log entries", log_entries(run)? - entries),
+        ("log entries", run.log_entries()? - entries),
         ("write-ahead log, bytes", (log.written()? - bytes) as f64),
         ("state, bytes", state_bytes(run)? - state),
     ];
@@ -199,12 +199,6 @@ fn get(run: &Run<'_>, path: &str) -> Result<Answer> {
         let mut connection = Connection::open(run.leader_api()).await?.bearer(run.cluster.token());
         connection.send(Method::GET, path, "").await
     })
-}
-
-fn log_entries(run: &Run<'_>) -> Result<f64> {
-    let metrics = String::from_utf8(get(run, "/metrics")?.body.to_vec())?;
-    let value = metrics.lines().find_map(|line| line.strip_prefix("ring_raft_last_log_index "));
-    Ok(value.context("the metrics contain no log index")?.parse()?)
 }
 
 /// The size of a snapshot, which contains all rows without compression.
