@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use ring_state::{RowKey, State, limits};
+use ring_state::{RowKey, State};
 use ring_store::{Change, Store, Update, Watch};
 use ring_types::{DeploymentId, InstanceId, Name, NodeId, TokenId, UserId};
 use tokio::sync::Notify;
@@ -17,8 +17,8 @@ use ring_ca::pki::affects_trust;
 #[cfg(test)]
 mod tests;
 
-/// A change with this many new instances comes from a plan that probably reached its size limit.
-const FULL_PLAN: usize = limits::ACTIONS_PER_PLAN * 9 / 10;
+/// A change with this many new instances comes from a plan that probably reached a limit. The lowest one is that of 512 jobs.
+const FULL_PLAN: usize = 400;
 
 /// The rows that a subscriber follows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

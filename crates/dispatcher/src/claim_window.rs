@@ -16,10 +16,10 @@ const TICKETS: usize = 16;
 const BACKLOG_TICKETS: usize = 2;
 /// A distant agent uses a part of a ticket, because its messages spend most of the time in the network and cause no load there.
 const PARTS: usize = 32;
-/// The longest round trip that needs a whole ticket.
-const NEAR_MS: usize = 1;
+/// Each multiple of this round trip lets one more agent share a ticket.
+const NEAR_MS: usize = 4;
 /// The planner counts as having a backlog for this time after a full plan.
-const BACKLOG_TIME: Duration = Duration::from_millis(300);
+const BACKLOG_TIME: Duration = Duration::from_millis(800);
 /// A backlog delays a session at most this long.
 const MAX_BACKLOG_WAIT: Duration = Duration::from_secs(2);
 /// A ticket becomes free after this time, so that slow or disconnected agents cannot block the others.

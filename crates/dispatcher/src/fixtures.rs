@@ -24,7 +24,7 @@ pub(crate) fn instance(number: u32) -> InstanceId {
 pub(crate) fn run(state: &mut State, command: Command) -> BTreeSet<RowKey> {
     let entry = Entry { at: Timestamp(1), request: RequestId::NONE, command };
     let revision = Revision(state.revision().0 + 1);
-    state.apply(revision, &entry).rows.into_iter().map(|change| change.key).collect()
+    state.apply(revision, &entry).rows.into_iter().collect()
 }
 
 /// A state with two claimed instances on one node.
