@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ring_state::{Deployment, Instance, Node, RowKey, State, may_run};
 use ring_types::ingress::RouteDefinition;
-use ring_types::{DeploymentId, Name};
+use ring_types::{DeploymentId, Name, TransferId};
 
 use crate::job::queue;
 
@@ -77,12 +77,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
                     found.extend(state.volume_mounts(&volume.namespace, &volume.name).map(|user| user.deployment.id));
                 }
             }
-            RowKey::Transfer(id) => {
-                let advanced = state.transfer(*id).filter(|new| {
-                    before.transfer(*id).is_none_or(|old| old.phase != new.phase || old.keeps_lock != new.keeps_lock)
-                });
-                found.extend(advanced.into_iter().flat_map(|one| state.transfer_users(one)).map(|user| user.deployment.id));
-            }
+            RowKey::Transfer(id) => add_transfer_users(before, state, *id, &mut found),
             // A slot that no longer has a home can use any node.
             RowKey::SlotHome(key) if state.slot_home(key).is_none() => {
                 found.extend(state.deployments_named(&key.namespace, &key.name).map(|d| d.id));
@@ -107,6 +102,13 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
         found.extend(next_migrations(state));
     }
     found
+}
+
+fn add_transfer_users(before: &State, state: &State, id: TransferId, found: &mut BTreeSet<DeploymentId>) {
+    let advanced = state
+        .transfer(id)
+        .filter(|new| before.transfer(id).is_none_or(|old| old.phase != new.phase || old.keeps_lock != new.keeps_lock));
+    found.extend(advanced.into_iter().flat_map(|one| state.transfer_users(one)).map(|user| user.deployment.id));
 }
 
 fn uses_secret(Deployment { spec, .. }: &Deployment, name: &str) -> bool {
