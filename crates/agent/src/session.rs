@@ -44,6 +44,8 @@ const OUTPUT_QUEUE: usize = 8;
 const LARGEST_MESSAGE: usize = 64 * 1024 * 1024;
 /// First delay before the next connection attempt.
 const REDIAL_FIRST: Duration = Duration::from_millis(100);
+/// Longest additional delay, for each omitted heartbeat and each of the first three failures.
+const REDIAL_SPREAD: Duration = Duration::from_secs(2);
 
 /// Connection of the agent to the control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -74,6 +76,8 @@ pub(crate) struct Sessions {
     addresses: Addresses,
     incarnation: KnownIncarnation,
     runs: Runs,
+    /// The heartbeats that the last session could omit. The number grows with the cluster.
+    pause: u32,
 }
 
 /// A session after the welcome message.
@@ -96,7 +100,7 @@ impl Sessions {
         let addresses = Addresses::load(&config.data_dir, &config.control_addresses);
         let followed = KnownIncarnation::load(&config.data_dir);
         let runs = Runs::begin(&config.data_dir, config.connector.fingerprint());
-        Self { config, context, instances, info, connection, addresses, incarnation: followed, runs }
+        Self { config, context, instances, info, connection, addresses, incarnation: followed, runs, pause: 0 }
     }
 
     /// Runs one session after another. Returns the reason when the node was removed from the cluster.
@@ -120,7 +124,10 @@ impl Sessions {
                 SessionEnd::Disconnected(reason) => reason,
             };
             failures = if welcomed { 1 } else { failures + 1 };
-            let delay = backoff(failures, (REDIAL_FIRST, self.config.timing.max_reconnect_delay));
+            // Thousands of simultaneous handshakes would time out, and their repetitions would keep the control nodes busy.
+            let pause = if self.instances.needs_contact() { 0 } else { self.pause };
+            let spread = (REDIAL_SPREAD * pause * failures.min(3)).mul_f64(rand::random());
+            let delay = backoff(failures, (REDIAL_FIRST, self.config.timing.max_reconnect_delay)) + spread;
             // A disconnected node retries without end, so only the first failure and then every twentieth is a warning.
             if welcomed || failures % 20 == 1 {
                 tracing::warn!(why = reason, failures, "not connected to a control node; instances keep running");
@@ -149,8 +156,12 @@ impl Sessions {
             node_name: open.welcome.node_name.clone(),
             epoch: Some(epoch),
         });
-        let exchange = SessionLoop::new(Arc::clone(&self.context), Arc::clone(&self.instances), &open, self.info.clone());
-        (true, exchange.run(open.inbound, &mut self.addresses).await)
+        let mut exchange = SessionLoop::new(Arc::clone(&self.context), Arc::clone(&self.instances), &open, self.info.clone());
+        let end = exchange.run(open.inbound, &mut self.addresses).await;
+        if exchange.heartbeats.has_answer() {
+            self.pause = exchange.heartbeats.may_skip;
+        }
+        (true, end)
     }
 
     fn hello(&mut self) -> Hello {

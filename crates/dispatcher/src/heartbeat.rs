@@ -26,6 +26,7 @@ use super::traffic::{self, TrafficError, UnsentReports};
 
 /// Interval between two messages to the leader.
 const SEND_INTERVAL: Duration = Duration::from_millis(500);
+const CONNECT_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest wait for the reply of the leader.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Without leader contact for this time, a control node serves no agents.
@@ -162,10 +163,29 @@ impl HeartbeatForwarder {
     pub async fn run(self, stop: CancellationToken) {
         let mut ticks = tokio::time::interval(SEND_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let send_batches = async {
+            loop {
+                ticks.tick().await;
+                self.send_batch().await;
+            }
+        };
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = send_batches => {}
+            () = self.connect_ahead() => {}
+        }
+    }
+
+    /// In a large cluster, a connection to a new leader would wait behind those of agents, until this control node ends its own
+    /// sessions too.
+    async fn connect_ahead(&self) {
         loop {
-            tokio::select! {
-                () = stop.cancelled() => return,
-                _ = ticks.tick() => self.send_batch().await,
+            tokio::time::sleep(CONNECT_INTERVAL).await;
+            if self.store.local_state().heartbeat_pause() > Span::ZERO {
+                for other in self.peers.others() {
+                    let empty = ContactsRequest { member_id: self.store.status().id.0, contacts: Vec::new() };
+                    let _ = tokio::time::timeout(CONNECT_INTERVAL, self.send(other, empty)).await;
+                }
             }
         }
     }

@@ -54,7 +54,7 @@ pub(super) struct SessionLoop {
     requests: AgentRequests,
     epoch: u64,
     heartbeat_interval: Duration,
-    heartbeats: Heartbeats,
+    pub(super) heartbeats: Heartbeats,
     sequence: u64,
     claim: InFlight<Vec<InstanceId>>,
     report: InFlight<ReportBatch>,
@@ -132,7 +132,7 @@ impl SessionLoop {
     }
 
     /// Runs until the session ends.
-    pub(super) async fn run(mut self, mut inbound: Streaming<ControlMessage>, addresses: &mut Addresses) -> SessionEnd {
+    pub(super) async fn run(&mut self, mut inbound: Streaming<ControlMessage>, addresses: &mut Addresses) -> SessionEnd {
         let mut ticks = interval(self.heartbeat_interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let context = Arc::clone(&self.context);

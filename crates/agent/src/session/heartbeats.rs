@@ -12,7 +12,9 @@ pub(super) struct Heartbeats {
     answered: u64,
     /// Send times of the unanswered heartbeats.
     open: VecDeque<SinceBoot>,
-    may_skip: u32,
+    /// The length of a pause in heartbeats, and the part of it that has passed.
+    pub(super) may_skip: u32,
+    skipped: u32,
     /// Longer ones include queues, so the shortest one shows the distance to the control node.
     round_trip: Option<Duration>,
 }
@@ -22,10 +24,14 @@ impl Heartbeats {
         self.open.len()
     }
 
+    pub(super) const fn has_answer(&self) -> bool {
+        self.answered > 0
+    }
+
     /// Returns true if the agent may omit the heartbeat that is due. Without an answer it omits none, so it notices a failure soon.
     pub(super) fn skip(&mut self) -> bool {
-        let skips = self.may_skip > 0 && self.open.is_empty();
-        self.may_skip -= u32::from(skips);
+        let skips = self.skipped < self.may_skip && self.open.is_empty();
+        self.skipped += u32::from(skips);
         skips
     }
 
@@ -40,7 +46,7 @@ impl Heartbeats {
         let count = reply.sequence.saturating_sub(self.answered).min(self.open.len() as u64);
         let sent = self.open.drain(..count as usize).next_back()?;
         self.answered += count;
-        self.may_skip = reply.may_skip;
+        (self.may_skip, self.skipped) = (reply.may_skip, 0);
         self.round_trip = self.round_trip.into_iter().chain([now.saturating_sub(sent)]).min();
         Some(sent)
     }

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use ring_proto::raft::v1 as wire;
@@ -31,6 +31,7 @@ const ROUND_TRIPS: u32 = 5;
 /// Interval and duration of the probes of a leader that still sends messages, and the number of them that have to fail.
 const PORT_CHECK: Duration = Duration::from_secs(1);
 const PORT_FAILURES: u32 = 3;
+const CONNECT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What this member has recently seen of the leader.
 pub(crate) struct LeaderContact {
@@ -85,7 +86,7 @@ pub(crate) async fn run(replica: Weak<Replica>, mut leadership: watch::Receiver<
         let term = leadership.borrow_and_update().term;
         let changed = tokio::select! {
             changed = leadership.changed() => changed,
-            _ = join(watch_leader(&replica, term), watch_port(&replica, term)) => leadership.changed().await,
+            _ = join3(watch_leader(&replica, term), watch_port(&replica, term), connect_ahead(&replica)) => leadership.changed().await,
         };
         if changed.is_err() {
             return;
@@ -138,6 +139,19 @@ async fn watch_port(weak: &Weak<Replica>, term: u64) -> Option<()> {
         *replica.leader_contact.blocked_term.lock() = (failures >= PORT_FAILURES).then_some(term);
         if failures >= PORT_FAILURES {
             let _ = timeout(PORT_CHECK * 2, replica.replace_leader("its cluster port is unreachable", PORT_CHECK)).await;
+        }
+    }
+}
+
+/// In a large cluster, a new connection would wait behind those of all agents of the failed leader.
+async fn connect_ahead(weak: &Weak<Replica>) -> Option<()> {
+    loop {
+        sleep(CONNECT_INTERVAL).await;
+        let replica = weak.upgrade()?;
+        if !replica.view.state().heartbeat_pause().duration().is_zero() {
+            let metrics = replica.metrics();
+            let others = metrics.membership_config.nodes().filter(|(id, _)| **id != metrics.id);
+            join_all(others.map(|(id, peer)| replica.peers.connect_ahead(*id, &peer.address))).await;
         }
     }
 }

@@ -197,6 +197,14 @@ impl Peers {
         join_all(members).await
     }
 
+    /// Opens the connections that an election and a new leader need, and replaces closed ones.
+    pub(crate) async fn connect_ahead(&self, id: u64, address: &str) {
+        for kind in [ChannelKind::Control, ChannelKind::Append, ChannelKind::Forward] {
+            let Ok(mut client) = self.client(id, address, kind).await else { return };
+            let _ = timeout(PING, client.ping(self.addressed_request(id, wire::PingRequest {}))).await;
+        }
+    }
+
     /// None if the member does not respond in time.
     pub(crate) async fn ping(&self, id: u64, address: &str, time: Duration) -> Option<wire::PingReply> {
         let pending_reply = async {
