@@ -60,6 +60,8 @@ impl<'a> Jobs<'a> {
         let mut one = job(name, runtime, &script);
         if runtime == Runtime::Docker {
             one["volumes"] = json!([{ "type": "bind", "source": self.dir, "destination": self.dir }]);
+            // The container then stays, so the final check can ask Docker for its exit code.
+            one["logs"] = json!({ "archive": false });
         }
         one["placement"] = json!({ "nodes": JOB_HOSTS });
         if attempts > 1 {
