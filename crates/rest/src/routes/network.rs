@@ -125,7 +125,7 @@ async fn get_node_tunnels(
 #[utoipa::path(get, path = "/nodes/{id}/paths", tag = "nodes",
     params(("id" = String, Path), ("target" = Option<String>, Query,
         description = "`HOST:PORT` for the test of outgoing traffic. Needs `nodes:write` and access to all namespaces")),
-    responses((status = 200, body = Vec<PathCheck>)))]
+    responses((status = 200, body = Vec<PathCheck>), (status = 422, body = ring_api::problem::Problem)))]
 async fn check_node_paths(
     Shared(app): Shared<App>,
     caller: Caller,
