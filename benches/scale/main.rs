@@ -204,14 +204,14 @@ fn measure(figure: Figure, runtime: &Runtime, arguments: &Arguments) -> Result<V
         Figure::Failover => failover::measure(runtime, arguments.kills, !arguments.no_etcd)?,
         Figure::Logins => vec![logins::measure(runtime, arguments.jobs)?],
         Figure::Jobs => vec![jobs::measure(runtime, arguments.jobs)?],
-        Figure::Swarm => swarm::measure(runtime, arguments.rounds)?.into_iter().collect(),
+        Figure::Swarm => swarm::measure(runtime, arguments.rounds)?,
         Figure::Network => network::measure(arguments.rounds)?,
         Figure::Ingress => ingress::measure(&arguments.proxies, &arguments.traffic, arguments.rounds)?.into_iter().collect(),
         Figure::Fleet => vec![fleet::measure(runtime, &fleet_options(arguments))?],
         Figure::Indexes => fleet::indexes::measure(runtime)?,
         Figure::Year => {
             let &Arguments { releases, runs, restarts, .. } = arguments;
-            vec![year::measure(runtime, YearOptions { releases, runs, restarts })?]
+            year::measure(runtime, YearOptions { releases, runs, restarts })?
         }
         Figure::Update => services::update::measure(&service_options(arguments))?.into_iter().collect(),
         Figure::Canary => services::canary::measure(&service_options(arguments), arguments.slices)?,

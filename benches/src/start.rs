@@ -154,7 +154,7 @@ impl<'a> TestBed<'a> {
 
     async fn docker_api(&mut self, name: &str, network: &str) -> Result<u128> {
         let began = now()?;
-        docker_api::create_and_start(&mut self.daemon, name, (IMAGE, &COMMAND), network).await?;
+        docker_api::create_and_start(&mut self.daemon, name, (IMAGE, &COMMAND), Some(network)).await?;
         Ok(began)
     }
 

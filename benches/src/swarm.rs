@@ -2,8 +2,9 @@
 //!
 //! The services of Swarm run in the default bridge network and in an overlay network. Like containers of ring, those in an
 //! overlay network find each other by name. The events of the engine show when containers start, end and disappear.
-//! The engine is the `dockerd` in `PATH`, and the table names its version.
+//! The engine is the `dockerd` in `PATH`.
 
+use std::iter::once;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -18,7 +19,7 @@ use tokio::runtime::Runtime;
 use crate::connection::Connection;
 use crate::ring::NAMESPACE;
 use crate::start::cluster_with_network;
-use crate::stats::{Times, ms};
+use crate::stats::{Times, median, ms};
 use crate::table::Table;
 use crate::{docker_api, out};
 
@@ -31,6 +32,8 @@ const OVERLAY: &str = "figures-overlay";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum System {
+    /// The lower bound for each program that starts containers with Docker.
+    DockerOffline,
     DockerBridge,
     DockerNamed,
     Ring,
@@ -39,7 +42,19 @@ enum System {
 }
 
 impl System {
-    const ALL: [Self; 5] = [Self::DockerBridge, Self::DockerNamed, Self::Ring, Self::SwarmBridge, Self::SwarmOverlay];
+    const ALL: [Self; 6] =
+        [Self::DockerOffline, Self::DockerBridge, Self::DockerNamed, Self::Ring, Self::SwarmBridge, Self::SwarmOverlay];
+
+    const fn title(self) -> &'static str {
+        match self {
+            Self::DockerOffline => "API, no network",
+            Self::DockerBridge => "API, bridge",
+            Self::DockerNamed => "API, with names",
+            Self::Ring => "ring",
+            Self::SwarmBridge => "Swarm's bridge",
+            Self::SwarmOverlay => "Swarm's overlay",
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -74,26 +89,25 @@ impl Case {
 
     fn title(self) -> String {
         match self {
-            Self::Jobs(1) => "1 job, until it ends".to_owned(),
+            Self::Jobs(1) => "1 job".to_owned(),
             Self::Jobs(count) => format!("{count} jobs"),
-            Self::Replicas(1) => "1 replica, until it runs".to_owned(),
+            Self::Replicas(1) => "1 replica".to_owned(),
             Self::Replicas(count) => format!("{count} replicas"),
         }
     }
 }
 
-/// Runs each case `rounds` times on each system, in turns. Returns the table, or `None` if the host cannot run the lab.
-pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Option<Table>> {
+/// Runs each case `rounds` times on each system, in turns. Returns no tables if the host cannot run the lab.
+pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Vec<Table>> {
     if let Some(reason) = ring_testkit::lab::unsupported(true) {
         out::progress(&format!("SKIPPED: swarm: {reason}"));
-        return Ok(None);
+        return Ok(Vec::new());
     }
     let lab = Lab::builder("swarm").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start()?;
     let bed = TestBed::new(runtime, &lab)?;
-    let version = bed.docker.ok(["version", "--format", "{{.Server.Version}}"])?;
-    let subject = format!("start / removal, median, Docker {version}");
-    let titles = [subject.as_str(), "Docker API, bridge", "Docker API, with names", "ring", "Swarm, bridge", "Swarm, overlay"];
-    let mut table = Table::new(&titles);
+    let table = |subject| Table::new(&once(subject).chain(System::ALL.map(System::title)).collect::<Vec<_>>());
+    let (mut starts, mut removals) = (table("start"), table("removal"));
+    out::progress(&format!("Docker {}", bed.docker.ok(["version", "--format", "{{.Server.Version}}"])?));
     // The first container of each system fills caches. It does not count.
     for system in System::ALL {
         runtime.block_on(bed.run(Case::Replicas(1), system, 0))?;
@@ -108,18 +122,15 @@ pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Option<Table>> {
                 removed.push(removal);
             }
         }
-        let start = |system: System| Times::new(times[system as usize].0.clone()).median();
-        for (system, name) in [(System::SwarmBridge, "Swarm's bridge"), (System::SwarmOverlay, "Swarm's overlay")] {
-            table.compare(&case.title(), name, start(system).div_duration_f64(start(System::Ring)));
+        for system in [System::SwarmBridge, System::SwarmOverlay] {
+            let pairs = times[system as usize].0.iter().zip(&times[System::Ring as usize].0);
+            starts.compare(&case.title(), system.title(), median(pairs.map(|(theirs, &ours)| theirs.div_duration_f64(ours))));
         }
-        let cells = times
-            .into_iter()
-            .map(|(started, removed)| format!("{} / {}", ms(Times::new(started).median()), ms(Times::new(removed).median())));
-        let [docker, named, ring, bridge, overlay]: [String; 5] =
-            cells.collect::<Vec<_>>().try_into().map_err(|_| anyhow::anyhow!("one cell for each system is required"))?;
-        table.row([case.title(), docker, named, ring, bridge, overlay]);
+        let cell = |rounds: &[Duration]| ms(Times::new(rounds.to_vec()).median());
+        starts.row(once(case.title()).chain(times.iter().map(|(started, _)| cell(started))));
+        removals.row(once(case.title()).chain(times.iter().map(|(_, removed)| cell(removed))));
     }
-    Ok(Some(table))
+    Ok(vec![starts, removals])
 }
 
 /// A cluster, and a Docker engine that is also a one-node Swarm.
@@ -175,8 +186,12 @@ impl<'a> TestBed<'a> {
     /// Returns the ids or names of the objects that the caller has to remove.
     async fn create(&self, case: Case, system: System, name: &str) -> Result<Vec<String>> {
         match system {
-            System::DockerBridge | System::DockerNamed => {
-                let network = if system == System::DockerNamed { NAMED } else { "bridge" };
+            System::DockerOffline | System::DockerBridge | System::DockerNamed => {
+                let network = match system {
+                    System::DockerNamed => Some(NAMED),
+                    System::DockerBridge => Some("bridge"),
+                    _ => None,
+                };
                 let names: Vec<_> = (0..case.count()).map(|number| format!("{name}{number}")).collect();
                 try_join_all(names.iter().map(async |name| {
                     let mut daemon = self.daemon().await?;
@@ -210,7 +225,7 @@ impl<'a> TestBed<'a> {
 
     async fn remove(&self, system: System, ids: &[String]) -> Result<()> {
         match system {
-            System::DockerBridge | System::DockerNamed => {
+            System::DockerOffline | System::DockerBridge | System::DockerNamed => {
                 let removed = ids.iter().map(async |name| {
                     let mut daemon = self.daemon().await?;
                     daemon.send(Method::DELETE, &format!("/containers/{name}?force=true"), "").await?.success()

@@ -2,6 +2,7 @@
 
 mod usage;
 
+use std::iter::once;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -50,7 +51,7 @@ struct Year<'a> {
     rounds_per_tenth: usize,
 }
 
-pub fn measure(runtime: &Runtime, options: YearOptions) -> Result<Table> {
+pub fn measure(runtime: &Runtime, options: YearOptions) -> Result<Vec<Table>> {
     ensure!(options.releases >= 10, "--releases is {}, but each tenth needs one: use 10 or more", options.releases);
     let cluster = Cluster::loopback_with(3, 0, &Options::default().config(NO_LIMITS))?;
     let fleet = runtime.block_on(Fleet::start(&cluster, AGENTS))?;
@@ -67,21 +68,34 @@ pub fn measure(runtime: &Runtime, options: YearOptions) -> Result<Table> {
     let user = runtime.block_on(User::new(cluster.control(leader).api(), cluster.token(), projects))?;
     let rounds_per_tenth = options.releases.div_ceil(projects * 10);
     let mut year = Year { runtime, cluster: &cluster, leader, fleet, user, options, rounds_per_tenth };
-    let first = [year.run_tenth(0)?, year.at_rest()?].concat();
-    for tenth in 1..9 {
-        year.run_tenth(tenth)?;
+    let mut tenths = vec![year.run_tenth(0)?];
+    let first = year.at_rest()?;
+    for tenth in 1..10 {
+        tenths.push(year.run_tenth(tenth)?);
     }
-    let last = [year.run_tenth(9)?, year.at_rest()?].concat();
+    let last = year.at_rest()?;
     ensure!(cluster.leader()? == leader, "the leader changed during the measurement");
     cluster.wait_same_state()?;
     runtime.block_on(year.fleet.stop());
     let title = format!("{} releases, {} runs, {} restarts", options.releases, options.runs, options.restarts);
     let mut table = Table::new(&[&title, "first tenth", "last tenth", "ratio"]);
     for ((title, first), (_, last)) in first.into_iter().zip(last) {
-        let cell = |value: f64| format!("{value:.0$}", if value < 20.0 { 2 } else { 0 });
         table.row([title.to_owned(), cell(first), cell(last), cell(last / first)]);
     }
-    Ok(table)
+    Ok(vec![table, trend(&tenths)])
+}
+
+/// Two values cannot tell a leak from a cache that fills, so this table has all ten.
+fn trend(tenths: &[Vec<Figure>]) -> Table {
+    let mut table = Table::new(&["under load, in tenth", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10"]);
+    for (row, &(title, _)) in tenths[0].iter().enumerate() {
+        table.row(once(title.to_owned()).chain(tenths.iter().map(|figures| cell(figures[row].1))));
+    }
+    table
+}
+
+fn cell(value: f64) -> String {
+    format!("{value:.0$}", if value < 20.0 { 2 } else { 0 })
 }
 
 impl Year<'_> {
@@ -103,13 +117,13 @@ impl Year<'_> {
             // Each compaction shrinks the database, so a single value would be arbitrary.
             disk = disk.max(size_of_files(leader.data_dir()));
         }
-        let memory = megabytes(leader.memory()?.own);
-        out::progress(&format!(
-            "tenth {}: the leader has {memory:.0} MB of memory and {:.0} MB on disk",
-            tenth + 1,
-            megabytes(disk)
-        ));
-        Ok(vec![("apply of a release, ms", median_ms(applies)), ("leader: largest size on disk, MB", megabytes(disk))])
+        out::progress(&format!("{} of 10 tenths are complete", tenth + 1));
+        Ok(vec![
+            ("apply of a release, ms", median_ms(applies)),
+            ("leader: private memory, MB", megabytes(leader.memory()?.own)),
+            ("leader: largest size on disk, MB", megabytes(disk)),
+            ("all agents: private memory, MB", own_megabytes()?),
+        ])
     }
 
     /// Waits for the retention first, because the number of jobs within it depends on the speed of the machine.
@@ -118,7 +132,7 @@ impl Year<'_> {
         let read = |path| self.runtime.block_on(self.user.read(path, READS)).map(|(times, _)| median_ms(times));
         Ok(vec![
             ("leader: private memory, MB", megabytes(self.cluster.control(self.leader).memory()?.own)),
-            ("all agents: private memory, MB", megabytes(Memory::of(std::process::id().try_into()?)?.own)),
+            ("all agents: private memory, MB", own_megabytes()?),
             ("all agents: disk, MB", megabytes(self.fleet.data_dirs().map(size_of_files).sum())),
             ("list of all deployments, ms", read("/deployments")?),
             ("cluster status, ms", read("/cluster")?),
@@ -148,6 +162,11 @@ impl Year<'_> {
 
 fn median_ms(times: Vec<Duration>) -> f64 {
     median(times.into_iter().map(|time| time.as_secs_f64() * 1e3))
+}
+
+/// The agents run in this process.
+fn own_megabytes() -> Result<f64> {
+    Ok(megabytes(Memory::of(std::process::id().try_into()?)?.own))
 }
 
 fn megabytes(bytes: u64) -> f64 {
