@@ -32,6 +32,8 @@ use processes::AgentProcesses;
 pub use processes::run_agents;
 
 const DEADLINE: Duration = Duration::from_mins(5);
+/// A longer recovery from a killed leader counts as infinite. That is a result, so the other values of the round remain valid.
+const RECOVERY: Duration = Duration::from_mins(1);
 /// Pause between two requests for the progress.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Round trip between all hosts of a cluster with distant agents.
@@ -80,19 +82,25 @@ pub fn measure(runtime: &Runtime, options: &FleetOptions) -> Result<Table> {
     let first = columns.iter().flatten().next().context("--agents and --rounds select no measurement")?;
     for (row, (title, _)) in first.iter().enumerate() {
         let values = columns.iter().map(|rounds| median(rounds.iter().map(|figures| figures[row].1)));
-        let cells = values.map(|value| format!("{value:.0$}", usize::from(value < 20.0)));
-        table.row(once((*title).to_owned()).chain(cells));
+        table.row(once((*title).to_owned()).chain(values.map(cell)));
     }
+    // The last figure is the recovery, whose median would hide one failure.
+    let slowest = columns.iter().map(|rounds| rounds.iter().map(|own| own[own.len() - 1].1).fold(0.0, f64::max));
+    table.row(once("the same in the slowest round".to_owned()).chain(slowest.map(cell)));
     // The first two figures of a round are the rates of instances and jobs.
     let scaling = columns.iter().map(|rounds| median(rounds.iter().zip(&columns[0]).map(|(own, first)| own[0].1 / first[0].1)));
     table.row(once(format!("instances/s, relative to {}", titles[0])).chain(scaling.map(|ratio| format!("{ratio:.2}"))));
     let jobs = columns.iter().map(|rounds| median(rounds.iter().map(|own| own[1].1 / own[0].1)));
     table.row(once("jobs/s, relative to instances/s".to_owned()).chain(jobs.map(|ratio| format!("{ratio:.2}"))));
-    if let Some((count, rounds)) = options.agents.iter().zip(&columns).next_back() {
-        let rate = median(rounds.iter().map(|figures| figures[0].1));
-        table.headline(&format!("Three control nodes start {rate:.0} simulated instances per second on {count} agents."));
-    }
+    let near = cases.iter().zip(&columns).filter(|((_, distant), _)| !distant);
+    let rates: Vec<_> =
+        near.map(|(case, rounds)| format!("{:.0} on {}", median(rounds.iter().map(|own| own[0].1)), title(case))).collect();
+    table.headline(&format!("Simulated instances that three control nodes start per second: {}.", rates.join(", ")));
     Ok(table)
+}
+
+fn cell(value: f64) -> String {
+    if value.is_infinite() { format!("over {}", RECOVERY.as_millis()) } else { format!("{value:.0$}", usize::from(value < 20.0)) }
 }
 
 fn measure_cluster(runtime: &Runtime, (count, distant): (usize, bool), options: &FleetOptions) -> Result<Vec<Figure>> {
@@ -200,10 +208,12 @@ impl Run<'_, AgentProcesses> {
         leader.kill9()?;
         self.runtime.block_on(write_until_success(&mut writers, DEADLINE))?;
         let written = begin.elapsed();
-        self.fleet.wait_connected_without(&gone)?;
+        let has_recovered = self.fleet.wait_connected_without(&gone, begin + RECOVERY)?;
+        let recovery = if has_recovered { begin.elapsed().as_secs_f64() * 1e3 } else { f64::INFINITY };
+        out::progress(&format!("leader killed: all sessions open after {} ms", cell(recovery)));
         Ok(vec![
             ("leader killed: next write, ms", written.as_secs_f64() * 1e3),
-            ("leader killed: all sessions open, ms", begin.elapsed().as_secs_f64() * 1e3),
+            ("leader killed: all sessions open, ms", recovery),
         ])
     }
 }
@@ -270,6 +280,11 @@ fn metric_value(metrics: &str, figure: &str, label: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_missed_recovery_is_shown_with_its_deadline() {
+        assert_eq!([1.26, 847.2, f64::INFINITY].map(cell), ["1.3", "847", "over 60000"]);
+    }
 
     #[test]
     fn a_figure_is_found_by_its_label() {

@@ -1,9 +1,10 @@
 //! Runs the agents of a fleet in child processes, because one process cannot open the files of 10,000 agents.
 //!
-//! The parent sends one line of JSON for each step, and the child answers with an empty line when the step is complete.
+//! The parent sends one line of JSON for each step, and the child answers with an empty line when the step is complete, or with [`LATE`].
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Stdio};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use ring_testkit::Cluster;
@@ -12,11 +13,11 @@ use ring_testkit::place::Place;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use super::DEADLINE;
 use super::agents::Fleet;
 use crate::out;
 
 const AGENTS_PER_PROCESS: usize = 2_500;
+const LATE: &str = "late";
 
 /// Dropping this value stops the agents.
 pub(super) struct AgentProcesses(Vec<(Child, BufReader<ChildStdout>)>);
@@ -41,11 +42,18 @@ impl AgentProcesses {
     }
 
     pub(super) fn end_jobs_at_once(&mut self) -> Result<()> {
-        self.0.iter_mut().try_for_each(|process| request(process, &json!({ "end_jobs": true })))
+        self.0.iter_mut().try_for_each(|process| request(process, &json!({ "end_jobs": true })).map(drop))
     }
 
-    pub(super) fn wait_connected_without(&mut self, gone: &str) -> Result<()> {
-        self.0.iter_mut().try_for_each(|process| request(process, &json!({ "connected_without": gone })))
+    /// Returns whether each agent had a session with another control node before the deadline.
+    pub(super) fn wait_connected_without(&mut self, gone: &str, deadline: Instant) -> Result<bool> {
+        for process in &mut self.0 {
+            let within = deadline.saturating_duration_since(Instant::now());
+            if request(process, &json!({ "connected_without": gone, "within": within }))?.trim_end() == LATE {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }
 
@@ -58,10 +66,11 @@ impl Drop for AgentProcesses {
     }
 }
 
-fn request((child, answers): &mut (Child, BufReader<ChildStdout>), step: &Value) -> Result<()> {
+fn request((child, answers): &mut (Child, BufReader<ChildStdout>), step: &Value) -> Result<String> {
     writeln!(child.stdin.as_mut().context("the child has no input")?, "{step}")?;
-    ensure!(answers.read_line(&mut String::new())? > 0, "a process with agents has ended");
-    Ok(())
+    let mut answer = String::new();
+    ensure!(answers.read_line(&mut answer)? > 0, "a process with agents has ended");
+    Ok(answer)
 }
 
 /// The main function of a child.
@@ -72,11 +81,15 @@ pub fn run_agents() -> Result<()> {
     let fleet = runtime.block_on(Fleet::join(token, addresses, first..end))?;
     out::line("");
     for line in lines {
-        match serde_json::from_str::<Value>(&line?)?["connected_without"].as_str() {
-            Some(gone) => runtime.block_on(async { tokio::time::timeout(DEADLINE, fleet.wait_connected_without(gone)).await })?,
-            None => fleet.end_jobs_at_once(),
+        let step: Value = serde_json::from_str(&line?)?;
+        if let Some(gone) = step["connected_without"].as_str() {
+            let within: Duration = serde_json::from_value(step["within"].clone())?;
+            let connected = runtime.block_on(async { tokio::time::timeout(within, fleet.wait_connected_without(gone)).await });
+            out::line(if connected.is_ok() { "" } else { LATE });
+        } else {
+            fleet.end_jobs_at_once();
+            out::line("");
         }
-        out::line("");
     }
     runtime.block_on(fleet.stop());
     Ok(())
