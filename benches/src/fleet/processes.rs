@@ -1,6 +1,6 @@
 //! Runs the agents of a fleet in child processes, because one process cannot open the files of 10,000 agents.
 //!
-//! The parent sends one line of JSON for each step, and the child answers with an empty line when the step is complete, or with [`LATE`].
+//! The parent sends one line of JSON for each step. The child answers with an empty line after the step, or with [`LATE`].
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Stdio};
