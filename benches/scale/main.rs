@@ -157,6 +157,8 @@ struct Arguments {
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
+    // The simulated agents return free memory like real ones.
+    tikv_jemalloc_ctl::background_thread::write(true).map_err(anyhow::Error::msg)?;
     if arguments.run_agents {
         return fleet::run_agents();
     }

@@ -24,6 +24,7 @@ mod logs;
 mod loss_suppression;
 mod lossy_proxy;
 mod malformed_input;
+mod memory;
 mod mounted_files;
 mod otlp_receiver;
 mod outdated_copy;

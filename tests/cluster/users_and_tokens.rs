@@ -34,18 +34,6 @@ fn password_file(dir: &Path, content: &str) -> String {
     path.to_str().unwrap().to_owned()
 }
 
-/// The hash of a password needs 19 MiB. A new control node needs less in total if it releases this memory after each login.
-#[test]
-fn logins_leave_no_memory_behind() {
-    let cluster = Cluster::loopback(1, 0).unwrap();
-    let node = cluster.control(0);
-    for _ in 0..8 {
-        assert_eq!(login(node, "admin", "wrong").status, 401);
-    }
-    let kept = node.memory().unwrap().own;
-    assert!(kept < 19 << 20, "{kept} bytes are still in use");
-}
-
 #[test]
 fn a_lost_password_is_replaced_on_a_control_nodes_own_host() {
     let cluster = Cluster::loopback(3, 1).unwrap();

@@ -25,6 +25,7 @@ use ring_agent::AgentError;
 use ring_cli::output::print_error_message;
 use ring_cli::{Exit, JoinAs, NodeCommand, NodeSettings};
 use ring_server::node::NodeError;
+use tikv_jemalloc_ctl::{background_thread, max_background_threads};
 
 pub(super) use micro_vms::Drivers;
 
@@ -76,6 +77,7 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
         _ => {}
     }
     let _export = logging::start_with_telemetry(settings, &command);
+    release_free_memory();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers()).enable_all().build();
     match runtime.context("cannot start the async runtime").and_then(|runtime| runtime.block_on(dispatch(settings, command))) {
         Ok(()) => ExitCode::SUCCESS,
@@ -87,6 +89,13 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
             let (hint, exit) = if was_removed(&error) { (Some(REJOIN_HINT), Exit::Removed) } else { (None, Exit::General) };
             print_error_message(&settings.config.locate(&format!("{error:#}")), hint, exit)
         }
+    }
+}
+
+/// jemalloc otherwise returns free pages only during further allocations, so an idle thread would keep those of its last burst.
+fn release_free_memory() {
+    if let Err(error) = max_background_threads::write(1).and_then(|()| background_thread::write(true)) {
+        tracing::warn!(%error, "cannot start the thread that returns free memory to the system");
     }
 }
 
