@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ring_state::{Action, Command, Instance, InstanceReport, Reply, Row, State};
-use ring_types::{Cpu, DeploymentId, InstanceState, Port, Protocol, Resources};
+use ring_types::{Cpu, DeploymentId, InstanceState, Port, Protocol, Resources, Span};
 
 use crate::out;
 use crate::process::{processor_time, processor_time_since, resident_memory};
@@ -45,23 +45,23 @@ pub(crate) fn measure(empty: &World, deployments: u32, replicas: u32) -> (World,
     let running = resident_memory();
     let built = (processor_time_since(begin_processor), begin.elapsed());
     assert_eq!(world.state.instances().filter(|i| i.state == InstanceState::Running).count(), spent.placements);
-    let mut table = Table::new(&["filling the cluster", "measured", "goal"]);
-    let mut row = |what: &str, measured: String, aim: &str| table.row([what.to_owned(), measured, aim.to_owned()]);
+    let mut table = Table::new(&["filling the cluster", "measured"]);
+    let mut row = |what: &str, measured: String| table.row([what.to_owned(), measured]);
     let rate = |time: Duration| format!("{:.0}/s", spent.placements as f64 / time.as_secs_f64());
-    row("instances placed", spent.placements.to_string(), "");
-    row("placements: planned", rate(spent.planned), "50,000/s");
-    row("placements: checked and applied", rate(spent.applied), "");
+    row("instances placed", spent.placements.to_string());
+    row("placements: planned", rate(spent.planned));
+    row("placements: checked and applied", rate(spent.applied));
     let seconds = |time: Duration| format!("{:.1} s", time.as_secs_f64());
-    row("processor time until all instances are running", seconds(built.0), "60 s");
-    row("elapsed time until all instances are running", seconds(built.1), "");
+    row("processor time until all instances are running", seconds(built.0));
+    row("elapsed time until all instances are running", seconds(built.1));
     let each = |bytes: u64| format!("{} bytes", bytes / spent.placements as u64);
-    row("memory of an instance, placed, with its event (difference of VmRSS)", each(placed.saturating_sub(before)), "");
-    row("memory of an instance, running, with its events (difference of VmRSS)", each(running.saturating_sub(before)), "");
+    row("memory of an instance, placed, with its event (difference of VmRSS)", each(placed.saturating_sub(before)));
+    row("memory of an instance, running, with its events (difference of VmRSS)", each(running.saturating_sub(before)));
     out::progress("load the rows again");
     let (took, indexes, rows) = load(&world.state);
-    row("part of the maps and indexes", each(indexes), "");
-    row("size of an instance record", format!("{} bytes", size_of::<Instance>()), "");
-    row(&format!("state created from its {rows} rows, as after a restart"), seconds(took), "");
+    row("part of the maps and indexes", each(indexes));
+    row("size of an instance record", format!("{} bytes", size_of::<Instance>()));
+    row(&format!("state created from its {rows} rows, as after a restart"), seconds(took));
     (world, table)
 }
 
@@ -110,6 +110,8 @@ fn start(world: &mut World) {
         world.run(Command::Claim { node, epoch, instances });
         world.run(Command::Report { node, epoch: None, reports });
     }
+    // The status of a deployment is final only after its instances have run for a while.
+    world.now = world.now + Span::seconds(60);
 }
 
 fn running(world: &World, instance: &Arc<Instance>) -> InstanceReport {
