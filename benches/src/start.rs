@@ -28,6 +28,7 @@ const COMMAND: [&str; 3] = ["sh", "-c", "trap 'exit 0' TERM; sleep 3600 & wait"]
 const DEFAULT_NETWORK: &str = "bridge";
 /// A network in which containers find each other by name.
 const NAMED_NETWORK: &str = "figures";
+const RESIDENT: &str = "resident";
 
 #[derive(Debug, Clone, Copy)]
 enum StartMethod {
@@ -82,7 +83,10 @@ pub fn measure(runtime: &Runtime, count: usize) -> Result<Option<Table>> {
     let lab = Lab::builder("figures").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start()?;
     let mut site = TestBed::new(runtime, &lab)?;
     let mut times: Vec<Vec<Duration>> = vec![Vec::new(); StartMethod::ALL.len()];
-    // The first round creates networks and fills caches. It does not count.
+    // ring deletes a network with its last container. This worker keeps it, as the named network of Docker stays too.
+    site.ring_apply(RESIDENT)?;
+    site.start_time(RESIDENT)?;
+    // The first round fills caches. It does not count.
     for round in 0..=count {
         for (way, times) in StartMethod::ALL.into_iter().zip(&mut times) {
             let time = runtime.block_on(site.start(way, round)).with_context(|| site.cluster.log_tails())?;
@@ -209,7 +213,7 @@ fn now() -> Result<u128> {
 }
 
 fn table(times: &[Times]) -> Table {
-    let titles = ["to a running container", "median", "p99", "n", "added to Docker", "target", "added to Docker with a network"];
+    let titles = ["to a running container", "median", "p99", "n", "added to Docker", "added to Docker with a network"];
     let mut table = Table::new(&titles);
     for (way, own) in StartMethod::ALL.into_iter().zip(times) {
         let more = way.baselines().map(|floors| {
@@ -219,16 +223,7 @@ fn table(times: &[Times]) -> Table {
             })
         });
         let [plain, named] = more.unwrap_or_default();
-        let aim = if plain.is_empty() { String::new() } else { "at most +50 ms".to_owned() };
-        table.row([
-            way.title().to_owned(),
-            ms(own.median()),
-            ms(own.percentile(99.0)),
-            own.count().to_string(),
-            plain,
-            aim,
-            named,
-        ]);
+        table.row([way.title().to_owned(), ms(own.median()), ms(own.percentile(99.0)), own.count().to_string(), plain, named]);
     }
     table
 }

@@ -113,6 +113,8 @@ impl Year<'_> {
                 self.fleet.restart(agent..agent + 1);
             }
             self.runtime.block_on(self.user.wait_until_done())?;
+            // The leader keeps the state of the last request for its digest, so this must be equally old in all tenths.
+            self.runtime.block_on(self.user.read("/cluster", 1))?;
             self.fleet.runtimes().iter().for_each(FakeRuntime::forget_history);
             // Each compaction shrinks the database, so a single value would be arbitrary.
             disk = disk.max(size_of_files(leader.data_dir()));

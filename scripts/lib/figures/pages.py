@@ -63,7 +63,9 @@ def headlines(results: dict[str, Result]) -> str:
             ratios.setdefault(comparison.competitor, []).append(comparison.advantage)
         ranges = [f"{min(values):.2f} to {max(values):.2f} times as fast as {other}" for other, values in ratios.items()]
         if ranges:
-            sentences.append(f"ring {activity} {', and '.join(ranges)}{versions(results[name])}.")
+            sentence = f"ring {activity} {', and '.join(ranges)}{versions(results[name])}."
+            # "etcd (etcd 3.5)" becomes "etcd 3.5".
+            sentences.append(re.sub(r"\b(\w+) \(\1 ([\d.]+)\)", r"\1 \2", sentence))
     return "\n".join([f"On one machine with {results['build'].value('hardware')}:", "", *(f"- {one}" for one in sentences)])
 
 
