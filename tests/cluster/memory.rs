@@ -29,7 +29,8 @@ fn logins_leave_no_memory_behind() {
     for _ in 0..8 {
         assert_eq!(node.http("POST", "/login").json(&login).send().unwrap().status, 401);
     }
-    wait_for_memory(node, "the release of the hashes", |own| own < 19 * MIB);
+    let kept = node.memory().unwrap().own;
+    assert!(kept < 19 * MIB, "{kept} bytes are still in use");
 }
 
 /// Most of these connections use the additional threads of the API, which have no work afterwards.

@@ -94,6 +94,9 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
 
 /// jemalloc otherwise returns free pages only during further allocations, so an idle thread would keep those of its last burst.
 fn release_free_memory() {
+    // This creates the arena for blocks of 8 MiB and more, such as those of argon2. It returns them immediately only if it is
+    // older than the background thread.
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(8 << 20)));
     if let Err(error) = max_background_threads::write(1).and_then(|()| background_thread::write(true)) {
         tracing::warn!(%error, "cannot start the thread that returns free memory to the system");
     }
