@@ -26,7 +26,7 @@ use rocksdb::{
 };
 use tokio::sync::watch;
 
-use self::failure::Failure;
+use self::failure::{Failure, ReportOrder};
 use self::identity::DataDir;
 use self::sync_marker::SyncMarker;
 use crate::StoreError;
@@ -63,6 +63,7 @@ pub(crate) struct Disk {
     synced: AtomicU64,
     replay_end: Mutex<Option<LogId>>,
     failure: Failure,
+    report_order: ReportOrder,
     closed: watch::Sender<()>,
 }
 
@@ -95,6 +96,7 @@ impl Disk {
             synced: AtomicU64::new(found),
             replay_end: Mutex::default(),
             failure,
+            report_order: ReportOrder::default(),
             closed: watch::channel(()).0,
         }))
     }
@@ -131,7 +133,7 @@ impl Disk {
 
     /// Writes a batch. It is visible immediately, and durable after the next flush.
     pub(crate) fn write(&self, batch: WriteBatch) -> std::io::Result<()> {
-        self.db.write(batch).map_err(|e| self.fail("write to", &e))
+        self.report_order.write(|| self.db.write(batch), |e| self.fail("write to", &e))
     }
 
     /// Makes all previous writes durable.
@@ -142,7 +144,7 @@ impl Disk {
             cause: "no space left on device".to_owned(),
         })));
         let written = self.db.latest_sequence_number();
-        self.db.flush_wal(true).map_err(|e| self.fail("sync", &e))?;
+        self.report_order.sync(|| self.db.flush_wal(true), |e| self.fail("sync", &e))?;
         self.synced.fetch_max(written, Ordering::Relaxed);
         Ok(())
     }
