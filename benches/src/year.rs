@@ -125,6 +125,7 @@ impl Year<'_> {
             ("leader: private memory, MB", megabytes(leader.memory()?.own)),
             ("leader: largest size on disk, MB", megabytes(disk)),
             ("all agents: private memory, MB", own_megabytes()?),
+            ("all agents: threads", std::fs::read_dir("/proc/self/task")?.count() as f64),
         ])
     }
 

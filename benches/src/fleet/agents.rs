@@ -162,6 +162,8 @@ impl Fleet {
 
     /// Starts killed agents again.
     pub(crate) fn restart(&mut self, numbers: Range<usize>) {
+        // The set keeps the memory of an aborted task until it is joined.
+        while self.running.try_join_next().is_some() {}
         for number in numbers {
             let (config, thread) = (self.agents[number].config.clone(), self.agents[number].thread.clone());
             self.agents[number] = self.spawn(config, thread);
