@@ -14,6 +14,8 @@ use ring_types::{
 };
 
 const FOLLOW: LogRequest = LogRequest { tail: None, since: None, follow: true };
+/// The time for all lines has no limit, because it depends on the load of the machine.
+const LINE_DEADLINE: std::time::Duration = std::time::Duration::from_mins(2);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn containers_and_their_host() {
@@ -227,8 +229,18 @@ async fn flood(runtime: &dyn Runtime, wait_for_end: bool) -> Vec<(LogSource, u32
     if wait_for_end {
         assert_eq!(outcome(runtime, job.instance).await, ExitOutcome::Code(0));
     }
-    let rest = lines.map(|line| number(line.unwrap())).collect::<Vec<_>>();
-    let rest = tokio::time::timeout(std::time::Duration::from_mins(2), rest).await.expect("timed out");
+    // A task shares its thread with the connection, as in the agent. The thread of the test would need two switches for each line.
+    let rest = tokio::spawn(async move {
+        let mut rest = Vec::new();
+        loop {
+            match tokio::time::timeout(LINE_DEADLINE, lines.next()).await {
+                Ok(Some(line)) => rest.push(number(line.unwrap())),
+                Ok(None) => return rest,
+                Err(elapsed) => panic!("the output stalled after {} lines: {elapsed}", rest.len()),
+            }
+        }
+    });
+    let rest = rest.await.unwrap();
     runtime.remove(job.instance).await.unwrap();
     rest
 }
