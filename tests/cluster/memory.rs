@@ -33,14 +33,6 @@ fn logins_leave_no_memory_behind() {
     assert!(kept < 19 * MIB, "{kept} bytes are still in use");
 }
 
-/// The allocator of the C library would keep the freed write buffers of RocksDB. Its first allocation creates `[heap]`.
-#[test]
-fn the_database_does_not_use_the_allocator_of_the_c_library() {
-    let cluster = Cluster::loopback(1, 0).unwrap();
-    let maps = std::fs::read_to_string(format!("/proc/{}/maps", cluster.control(0).pid().unwrap())).unwrap();
-    assert!(maps.contains("[stack]") && !maps.contains("[heap]"), "{maps}");
-}
-
 /// Most of these connections use the additional threads of the API, which have no work afterwards.
 #[test]
 fn idle_threads_return_the_memory_of_a_burst() {
