@@ -168,7 +168,6 @@ fn a_slow_disk_affects_only_its_node() {
     assert_eq!(cluster.leader().unwrap(), leader, "a slow follower must not change the leader");
     disks[slow].slow_syncs(Duration::ZERO);
     wait_write(&cluster, slow, "after");
-    // A slow disk of the leader may cause an election, but no other effect.
     disks[leader].slow_syncs(Duration::from_millis(700));
     for n in 0..3 {
         wait_write(&cluster, (leader + 2) % 3, &format!("m{n}"));
@@ -182,4 +181,61 @@ fn a_slow_disk_affects_only_its_node() {
         let names = cluster.get_from(control, "/namespaces").unwrap().body;
         assert!((0..10).all(|n| names.contains(&format!("\"n{n}\""))), "{names}");
     }
+}
+
+fn term(cluster: &Cluster) -> String {
+    let metrics = cluster.get_from(0, "/metrics").unwrap().body;
+    metrics.lines().find_map(|line| line.strip_prefix("ring_raft_term ")).unwrap().to_owned()
+}
+
+/// Blocks all file operations of the leader once. Returns the leader and its term.
+fn stall_leader(cluster: &Cluster, disks: &[FaultyDisk], time: Duration) -> (usize, String) {
+    // Requests go to the first node, which must not lead: the test client reads the CA certificate from its disk.
+    let leader = wait::eventually(IN_TIME, "another leader than the first node", || {
+        cluster.post(0, "/cluster/transfer-leader", &json!({ "to": 2 }), &new_key())?;
+        Ok(Some(cluster.leader()?).filter(|leader| *leader != 0))
+    })
+    .unwrap();
+    wait_write(cluster, leader, "before");
+    let before = term(cluster);
+    disks[leader].slow_syncs(time);
+    wait_write(cluster, 0, "stalled");
+    wait::until(IN_TIME, "a slow sync", || disks[leader].delayed() > 0).unwrap();
+    disks[leader].slow_syncs(Duration::ZERO);
+    (leader, before)
+}
+
+/// RocksDB opens a new log file when a memtable of 8 MiB is full. Here that takes longer than the election timeout.
+#[test]
+fn a_leader_keeps_its_term_while_its_database_waits_for_the_disk() {
+    let Some((_lab, disks, cluster)) = start("slow-leader") else { return };
+    let write_configs = |numbers: std::ops::Range<usize>| {
+        for n in numbers {
+            let config = json!({ "namespace": "test", "name": format!("c{n}"), "data": { "k": "x".repeat(256 << 10) } });
+            let answer = cluster.post(0, "/configs", &config, &new_key()).unwrap();
+            assert!(answer.status < 300, "config {n}: {}", answer.body);
+        }
+    };
+    // The memtable must become full early in the stall.
+    write_configs(0..26);
+    let (leader, before) = stall_leader(&cluster, &disks, Duration::from_secs(7));
+    write_configs(26..36);
+    // This returns when the disk works again.
+    std::fs::write(disks[leader].path().join("probe"), "").unwrap();
+    wait_write(&cluster, 0, "after");
+    assert_eq!(term(&cluster), before, "{}", cluster.log_tails());
+    cluster.wait_same_state().unwrap();
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_is_replaced_and_catches_up_later() {
+    let Some((_lab, disks, cluster)) = start("hung-leader") else { return };
+    let (leader, before) = stall_leader(&cluster, &disks, Duration::from_secs(20));
+    wait::until(IN_TIME, "an election", || term(&cluster) != before).unwrap();
+    wait_write(&cluster, 0, "meanwhile");
+    let log = cluster.control(leader).tail();
+    assert!(log.contains("has not completed a write for 10 s"), "{log}");
+    wait_write(&cluster, leader, "after");
+    assert_ne!(cluster.leader().unwrap(), leader);
+    cluster.wait_same_state().unwrap();
 }

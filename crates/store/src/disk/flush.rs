@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use fail::fail_point;
 use openraft::storage::IOFlushed;
@@ -10,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::StoreError;
 use crate::disk::Disk;
+use crate::lock::Mutex;
 use crate::raft::types::Types;
 
 /// Maximum number of writes that wait for a sync. Further writers have to wait.
@@ -34,6 +36,17 @@ impl SyncRequest {
     }
 }
 
+/// The start of the current flush. Unlike a [`Flusher`], a copy does not keep the database open.
+#[derive(Clone, Default)]
+pub(crate) struct FlushTimer(Arc<Mutex<Option<Instant>>>);
+
+impl FlushTimer {
+    /// Zero between two flushes.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.0.lock().map_or(Duration::ZERO, |start| start.elapsed())
+    }
+}
+
 /// The queue to the flush thread. The thread ends after a last sync when all copies are dropped.
 ///
 /// To stop a replica, wait until the database is closed. Otherwise the process can abort, because the thread is still in RocksDB.
@@ -44,6 +57,7 @@ struct Queue {
     /// None while the queue is dropped.
     sender: Option<mpsc::Sender<SyncRequest>>,
     thread: Option<JoinHandle<()>>,
+    timer: FlushTimer,
 }
 
 impl Drop for Queue {
@@ -65,11 +79,17 @@ impl Flusher {
     pub(crate) fn start(disk: Arc<Disk>) -> Result<Self, StoreError> {
         let (sender, receiver) = mpsc::channel(QUEUE);
         let path = disk.dir().root().to_owned();
-        let thread = thread::Builder::new().name("ring-flush".to_owned()).spawn(move || run(&disk, receiver));
+        let timer = FlushTimer::default();
+        let thread_timer = timer.clone();
+        let thread = thread::Builder::new().name("ring-flush".to_owned()).spawn(move || run(&disk, receiver, &thread_timer));
         match thread {
-            Ok(thread) => Ok(Self(Arc::new(Queue { sender: Some(sender), thread: Some(thread) }))),
+            Ok(thread) => Ok(Self(Arc::new(Queue { sender: Some(sender), thread: Some(thread), timer }))),
             Err(e) => Err(StoreError::Disk { action: "start the flush thread for", path, cause: e.to_string() }),
         }
+    }
+
+    pub(crate) fn timer(&self) -> FlushTimer {
+        self.0.timer.clone()
     }
 
     /// Completes `request` after the next sync.
@@ -86,9 +106,10 @@ impl Flusher {
     }
 }
 
-fn run(disk: &Disk, mut queue: mpsc::Receiver<SyncRequest>) {
+fn run(disk: &Disk, mut queue: mpsc::Receiver<SyncRequest>, timer: &FlushTimer) {
     let mut round = Vec::new();
     while queue.blocking_recv_many(&mut round, QUEUE) > 0 {
+        *timer.0.lock() = Some(Instant::now());
         fail_point!("log-before-flush");
         let result = disk.flush();
         fail_point!("log-after-flush");
@@ -97,6 +118,7 @@ fn run(disk: &Disk, mut queue: mpsc::Receiver<SyncRequest>) {
         }
         // Errors are already reported, here and below.
         let _ = result.and_then(|()| disk.write_marker());
+        *timer.0.lock() = None;
     }
     // Also sync the applied rows, although the log could restore them.
     let _ = disk.flush().and_then(|()| disk.write_marker());

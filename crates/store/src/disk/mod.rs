@@ -2,8 +2,9 @@
 //!
 //! All data shares one write-ahead log. So the state on disk is never newer than the Raft log, and the vote is never older.
 //! Writes go to the memtable and to the buffer of the write-ahead log. `flush` makes all of them durable. Only the flush thread
-//! calls it, see [`flush`].
+//! calls it, see [`flush`]. Async code adds its writes to the [`batch_queue`].
 
+pub(crate) mod batch_queue;
 pub(crate) mod failpoint;
 pub(crate) mod failure;
 pub(crate) mod flush;
@@ -26,6 +27,7 @@ use rocksdb::{
 };
 use tokio::sync::watch;
 
+use self::batch_queue::BatchQueue;
 use self::failure::{Failure, ReportOrder};
 use self::identity::DataDir;
 use self::sync_marker::SyncMarker;
@@ -59,6 +61,7 @@ pub(crate) struct Disk {
     db: DB,
     dir: DataDir,
     marker: SyncMarker,
+    queue: BatchQueue,
     /// Number of the last synced write.
     synced: AtomicU64,
     replay_end: Mutex<Option<LogId>>,
@@ -93,6 +96,7 @@ impl Disk {
             db,
             dir,
             marker: mark,
+            queue: BatchQueue::default(),
             synced: AtomicU64::new(found),
             replay_end: Mutex::default(),
             failure,
@@ -131,18 +135,29 @@ impl Disk {
         self.db.cf_handle(name).expect("the column family is open")
     }
 
-    /// Writes a batch. It is visible immediately, and durable after the next flush.
+    pub(crate) fn queue(&self) -> &BatchQueue {
+        &self.queue
+    }
+
+    /// Writes a batch, which can block. It is visible immediately, and durable after the next flush.
     pub(crate) fn write(&self, batch: WriteBatch) -> std::io::Result<()> {
+        // Rows must follow the log entries that changed them.
+        self.queue.drain(|queued| self.write_batch(queued))?;
+        self.write_batch(batch)
+    }
+
+    fn write_batch(&self, batch: WriteBatch) -> std::io::Result<()> {
         self.report_order.write(|| self.db.write(batch), |e| self.fail("write to", &e))
     }
 
-    /// Makes all previous writes durable.
+    /// Makes all previous writes durable, including the queued ones.
     pub(crate) fn flush(&self) -> std::io::Result<()> {
         fail_point!("sync-fails", |_| Err(self.report_error(StoreError::Disk {
             action: "sync",
             path: self.dir.database(),
             cause: "no space left on device".to_owned(),
         })));
+        self.queue.drain(|queued| self.write_batch(queued))?;
         let written = self.db.latest_sequence_number();
         self.report_order.sync(|| self.db.flush_wal(true), |e| self.fail("sync", &e))?;
         self.synced.fetch_max(written, Ordering::Relaxed);

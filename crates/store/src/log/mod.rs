@@ -1,6 +1,8 @@
 //! The Raft log and the vote on disk.
 
 mod entry_cache;
+#[cfg(test)]
+mod tests;
 
 use std::fmt::Debug;
 use std::io;
@@ -26,6 +28,8 @@ const VOTE: &[u8] = b"vote";
 const PURGED: &[u8] = b"purged";
 /// Approximate size of the entries in one message to a follower.
 const MESSAGE_BYTES: usize = 1 << 20;
+/// Size of the queued writes above which Raft waits for the disk. A leader then sends no heartbeats, so a faster member replaces it.
+const MAX_UNWRITTEN_BYTES: usize = 64 << 20;
 
 /// The vote and the limits of the log, with its latest entries.
 #[derive(Debug, Default)]
@@ -36,6 +40,19 @@ struct LogSummary {
     first: Option<u64>,
     last: Option<LogId>,
     cache: EntryCache,
+}
+
+impl LogSummary {
+    /// The part of `start..end` that the log has.
+    fn clamp(&self, start: u64, end: u64) -> (u64, u64) {
+        (start.max(self.first.unwrap_or(u64::MAX)), end.min(self.last.map_or(0, |last| last.index + 1)))
+    }
+
+    /// None if the database is needed.
+    fn read_cached(&self, start: u64, end: u64, limit: usize) -> Option<Vec<Entry>> {
+        let (start, end) = self.clamp(start, end);
+        if start < end { self.cache.read(start, end, limit) } else { Some(Vec::new()) }
+    }
 }
 
 /// Reads the log. Each replication task has its own reader.
@@ -59,6 +76,25 @@ impl LogStore {
 
     fn summary(&self) -> MutexGuard<'_, LogSummary> {
         self.reader.summary.lock()
+    }
+
+    /// Readers see the entries immediately.
+    fn queue_entries(&self, entries: impl IntoIterator<Item = Entry>) {
+        let disk = &self.reader.disk;
+        let (mut batch, mut appended) = (WriteBatch::default(), Vec::new());
+        for entry in entries {
+            batch.put_cf(disk.log(), entry.log_id.index.to_be_bytes(), codec::frame_entry(&entry));
+            appended.push(entry);
+        }
+        disk.put_replay_end(&mut batch);
+        let mut known = self.summary();
+        let number = disk.queue().push(batch);
+        known.first = known.first.or(appended.first().map(|e| e.log_id.index));
+        known.last = appended.last().map(|e| e.log_id).or(known.last);
+        for entry in appended {
+            known.cache.push(entry, number);
+        }
+        known.cache.trim(disk.queue().written());
     }
 }
 
@@ -129,24 +165,35 @@ pub(crate) fn put_empty_log(disk: &Disk, batch: &mut WriteBatch, upto: &LogId, v
 
 impl LogReader {
     /// Returns the entries of `start..end`: at least one, and at most about `limit` bytes.
-    fn read(&self, start: u64, end: u64, limit: usize) -> io::Result<Vec<Entry>> {
+    async fn read(&self, start: u64, end: u64, limit: usize) -> io::Result<Vec<Entry>> {
+        if let Some(entries) = self.summary.lock().read_cached(start, end, limit) {
+            return Ok(entries);
+        }
+        let reader = self.clone();
+        tokio::task::spawn_blocking(move || reader.read_blocking(start, end, limit)).await.map_err(io::Error::other)?
+    }
+
+    fn read_blocking(&self, start: u64, end: u64, limit: usize) -> io::Result<Vec<Entry>> {
+        let known = self.summary.lock();
+        if let Some(entries) = known.read_cached(start, end, limit) {
+            return Ok(entries);
+        }
+        let (start, end) = known.clamp(start, end);
+        // At the indexes of the cache, the database can lack entries or still have replaced ones.
+        let stored_end = known.cache.first_index().map_or(end, |first| first.min(end));
+        // A read with a limit may end early, and the next one uses the cache.
+        let cached = if limit == usize::MAX { known.cache.read(stored_end, end, limit) } else { None };
+        // The snapshot is created under the lock, so that it matches the limits.
+        let snapshot = self.disk.db().snapshot();
+        drop(known);
+
         let mut options = ReadOptions::default();
-        // The iterator is created under the lock, so that it matches the limits.
-        let (start, end, items) = {
-            let known = self.summary.lock();
-            let start = start.max(known.first.unwrap_or(u64::MAX));
-            let end = end.min(known.last.map_or(0, |l| l.index + 1));
-            if start >= end {
-                return Ok(Vec::new());
-            }
-            if let Some(entries) = known.cache.read(start, end, limit) {
-                return Ok(entries);
-            }
-            options.set_iterate_upper_bound(end.to_be_bytes());
-            let mode = IteratorMode::From(&start.to_be_bytes(), Direction::Forward);
-            (start, end, self.disk.db().iterator_cf_opt(self.disk.log(), options, mode))
-        };
-        collect(start, end, limit, items).map_err(|e| self.disk.damaged(e))
+        options.set_iterate_upper_bound(stored_end.to_be_bytes());
+        let items =
+            snapshot.iterator_cf_opt(self.disk.log(), options, IteratorMode::From(&start.to_be_bytes(), Direction::Forward));
+        let mut entries = collect(start, stored_end, limit, items).map_err(|e| self.disk.damaged(e))?;
+        entries.extend(cached.into_iter().flatten());
+        Ok(entries)
     }
 }
 
@@ -185,11 +232,11 @@ impl RaftLogReader<Types> for LogReader {
             Bound::Excluded(end) => *end,
             Bound::Unbounded => u64::MAX,
         };
-        self.read(start, end, usize::MAX)
+        self.read(start, end, usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end, MESSAGE_BYTES)
+        self.read(start, end, MESSAGE_BYTES).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -217,7 +264,7 @@ impl RaftLogStorage<Types> for LogStore {
         let disk = &self.reader.disk;
         let mut batch = WriteBatch::default();
         batch.put_cf(disk.meta(), VOTE, codec::vote_to(vote).encode_to_vec());
-        disk.write(batch)?;
+        disk.queue().push(batch);
         fail_point!("vote-after-write");
         self.flusher.sync().await?;
         self.summary().vote = Some(*vote);
@@ -229,24 +276,10 @@ impl RaftLogStorage<Types> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let disk = &self.reader.disk;
-        let (mut batch, mut appended) = (WriteBatch::default(), Vec::new());
-        for entry in entries {
-            batch.put_cf(disk.log(), entry.log_id.index.to_be_bytes(), codec::frame_entry(&entry));
-            appended.push(entry);
+        if self.reader.disk.queue().unwritten_bytes() > MAX_UNWRITTEN_BYTES {
+            self.flusher.sync().await?;
         }
-        disk.put_replay_end(&mut batch);
-        fail_point!("log-before-write");
-        disk.write(batch)?;
-        fail_point!("log-after-write");
-        {
-            let mut known = self.summary();
-            known.first = known.first.or(appended.first().map(|e| e.log_id.index));
-            known.last = appended.last().map(|e| e.log_id).or(known.last);
-            for entry in appended {
-                known.cache.push(entry);
-            }
-        }
+        self.queue_entries(entries);
         self.flusher.enqueue(SyncRequest::Append(callback)).await
     }
 
@@ -256,7 +289,7 @@ impl RaftLogStorage<Types> for LogStore {
         let mut batch = WriteBatch::default();
         batch.delete_range_cf(disk.log(), from.to_be_bytes(), u64::MAX.to_be_bytes());
         let mut known = self.summary();
-        disk.write(batch)?;
+        disk.queue().push(batch);
         known.cache.truncate_after(last.map(|l| l.index));
         known.first = known.first.filter(|first| *first < from);
         known.last = known.last.min(last).max(known.purged);
@@ -270,7 +303,7 @@ impl RaftLogStorage<Types> for LogStore {
         let mut batch = WriteBatch::default();
         batch.put_cf(disk.meta(), PURGED, codec::log_id_to(&upto).encode_to_vec());
         batch.delete_range_cf(disk.log(), from.to_be_bytes(), (upto.index + 1).to_be_bytes());
-        disk.write(batch)?;
+        disk.queue().push(batch);
         fail_point!("purge-after-write");
         known.purged = known.purged.max(Some(upto));
         known.first = known.first.map(|first| first.max(upto.index + 1));

@@ -8,4 +8,5 @@ pub(crate) mod members;
 #[cfg(test)]
 mod openraft_tests;
 pub(crate) mod replica;
+mod stalled_disk;
 pub(crate) mod types;

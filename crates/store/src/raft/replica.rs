@@ -14,10 +14,11 @@ use tokio::time::timeout;
 
 use crate::disk::Disk;
 use crate::disk::failure::Failure;
-use crate::disk::flush::Flusher;
+use crate::disk::flush::{FlushTimer, Flusher};
 use crate::disk::identity::DataDir;
 use crate::log::LogStore;
 use crate::raft::dead_leader::{self, LeaderContact};
+use crate::raft::stalled_disk;
 use crate::raft::types::{DataMetrics, Metrics, Peer, Raft, ServerMetrics, Types, index_of, node_id};
 use crate::request::forward::Forwarder;
 use crate::request::write_queue::WriteQueue;
@@ -52,6 +53,7 @@ pub(crate) struct Replica {
 /// The parts that are loaded from the data directory.
 struct LoadedParts {
     log: LogStore,
+    flush_timer: FlushTimer,
     machine: StateMachine,
     view: Arc<View>,
     snapshots: Arc<Snapshots>,
@@ -76,9 +78,10 @@ fn open(
     *closing = Some(closed.clone());
     let loaded = disk.load()?;
     let flusher = Flusher::start(Arc::clone(&disk))?;
+    let flush_timer = flusher.timer();
     let log = LogStore::open(Arc::clone(&disk), flusher.clone())?;
     let (machine, view) = StateMachine::new(disk, flusher, loaded, Arc::clone(&snapshots));
-    Ok(LoadedParts { log, machine, view, snapshots, closed })
+    Ok(LoadedParts { log, flush_timer, machine, view, snapshots, closed })
 }
 
 fn raft_config(config: &StoreConfig) -> Result<Arc<Config>, StoreError> {
@@ -167,6 +170,7 @@ impl Replica {
             stopping,
         });
         tokio::spawn(dead_leader::run(Arc::downgrade(&replica), replica.leadership.clone()));
+        tokio::spawn(stalled_disk::run(Arc::downgrade(&replica), opened.flush_timer));
         Ok(replica)
     }
 

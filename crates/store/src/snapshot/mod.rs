@@ -54,7 +54,9 @@ pub(crate) struct Snapshots {
     folder: PathBuf,
     cluster: ClusterId,
     failure: Failure,
+    /// Async code reads it, so no file operation may run under this lock.
     current: Mutex<Option<Snapshot>>,
+    replacing: Mutex<()>,
     temporary: AtomicU64,
 }
 
@@ -62,7 +64,8 @@ impl Snapshots {
     /// Opens the directory, deletes incomplete files and keeps the newest complete snapshot.
     pub(crate) fn open(folder: PathBuf, cluster: ClusterId, failure: Failure) -> Result<Arc<Self>, StoreError> {
         fs::create_dir_all(&folder).map_err(|e| storage_error("create", &folder, &e))?;
-        let snapshots = Self { folder, cluster, failure, current: Mutex::new(None), temporary: AtomicU64::new(0) };
+        let snapshots =
+            Self { folder, cluster, failure, current: Mutex::new(None), replacing: Mutex::new(()), temporary: AtomicU64::new(0) };
         let mut files = snapshots.files("snap")?;
         files.sort();
         for path in files.into_iter().rev() {
@@ -114,6 +117,7 @@ impl Snapshots {
 
     /// Makes a complete and synced file the current snapshot, and deletes older ones.
     pub(crate) fn replace_current(&self, file: &SnapshotFile, meta: &SnapshotMeta) -> Result<SnapshotFile, StoreError> {
+        let _replacing = self.replacing.lock();
         let path = self.folder.join(name(meta));
         if file.path != path {
             let source = if file.path.starts_with(&self.folder) { file.path.clone() } else { self.copy(&file.path)? };
@@ -125,10 +129,9 @@ impl Snapshots {
         let adopted = SnapshotFile { file: Arc::clone(&file.file), path, bytes: file.bytes };
         let mut current = self.current.lock();
         let newer = current.as_ref().is_none_or(|c| c.meta.last_log_id <= meta.last_log_id);
-        if newer {
-            *current = Some(Snapshot { meta: meta.clone(), snapshot: adopted.clone() });
-        }
+        let _closed_later = newer.then(|| current.replace(Snapshot { meta: meta.clone(), snapshot: adopted.clone() }));
         let keep = current.as_ref().map(|c| c.snapshot.path.clone());
+        drop(current);
         for path in self.files("snap")? {
             if Some(&path) != keep.as_ref() {
                 remove(&path)?;
