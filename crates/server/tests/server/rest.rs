@@ -256,12 +256,11 @@ async fn event_streams_are_complete_and_resumable() {
     let admin = control.admin().await;
     let id = admin.post("/deployments", &job("ns", "one")).await.expect(200)["deployments"][0]["id"].clone();
     let path = format!("/deployments/{}", id.as_str().unwrap());
-    let follower = {
-        let (admin, path) = (admin.clone(), format!("{path}/events?follow=true"));
-        tokio::spawn(async move { admin.stream(&path, &[]).await })
-    };
+    let mut follower = admin.open(&format!("{path}/events?follow=true")).await;
+    let first = follower.chunk().await.unwrap().unwrap();
     admin.delete(&path).await.expect(200);
-    let text = follower.await.unwrap();
+    let mut text = String::from_utf8(first.to_vec()).unwrap();
+    text += &follower.text().await.unwrap();
     assert!(text.contains("\"kind\":\"created\"") && text.trim_end().ends_with("event: end\ndata: end"), "{text:?}");
     control.stop().await;
 }
