@@ -16,7 +16,7 @@ use ring_runtime_host::locks::Locks;
 use ring_types::{InstanceId, Timestamp};
 use tokio::time::{Instant, sleep};
 
-use crate::client::{Client, status};
+use crate::client::{Client, error_message, status};
 use crate::config::DockerConfig;
 use crate::network::Networks;
 use crate::outages::SharedOutages;
@@ -90,7 +90,7 @@ impl Containers {
         // The cached id may be outdated. The second attempt finds the container by its label.
         for _ in 0..2 {
             let Some(id) = &self.id(instance).await? else { return Ok(None) };
-            match self.read_states(|docker| async move { docker.inspect_container(id, None).await }).await? {
+            match self.inspect_container(id).await? {
                 Ok(container) => return Ok(Some(container)),
                 Err(error) if status(&error) == Some(404) => self.forget(instance),
                 Err(error) => return Err(self.failed(&format!("instance {instance}"), &error)),
@@ -99,8 +99,12 @@ impl Containers {
         Ok(None)
     }
 
-    /// Requests containers. Between the exit of a process and its cleanup, Podman reports a state that the client library does
-    /// not support. The request is then repeated until the cleanup has finished.
+    /// Inspects a container by its id or name. Returns an outer error when the engine is unavailable.
+    pub(crate) async fn inspect_container(&self, id: &str) -> Result<Result<ContainerInspectResponse, Error>, RuntimeError> {
+        self.read_states(|docker| async move { docker.inspect_container(id, None).await }).await
+    }
+
+    /// Requests containers, and repeats the request while one of them is exiting.
     async fn read_states<T, Answer>(&self, call: impl Fn(Docker) -> Answer) -> Result<Result<T, Error>, RuntimeError>
     where
         Answer: Future<Output = Result<T, Error>>,
@@ -109,7 +113,7 @@ impl Containers {
         loop {
             let request = self.client.request(&call).await?;
             match request {
-                Err(Error::JsonDataError { .. }) if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
+                Err(error) if is_exiting(&error) && Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
                 answer => return Ok(answer),
             }
         }
@@ -128,7 +132,15 @@ impl Containers {
     }
 
     pub(crate) async fn list(&self, filters: HashMap<String, Vec<String>>) -> Result<Vec<ContainerSummary>, RuntimeError> {
-        let options = &ListContainersOptions { all: true, filters: Some(filters), ..ListContainersOptions::default() };
+        self.list_at_most(filters, None).await
+    }
+
+    pub(crate) async fn list_at_most(
+        &self,
+        filters: HashMap<String, Vec<String>>,
+        limit: Option<i32>,
+    ) -> Result<Vec<ContainerSummary>, RuntimeError> {
+        let options = &ListContainersOptions { all: true, limit, filters: Some(filters), ..ListContainersOptions::default() };
         let listed = self.read_states(|docker| async move { docker.list_containers(Some(options.clone())).await }).await?;
         listed.map_err(|error| self.failed("the containers of this host", &error))
     }
@@ -209,6 +221,12 @@ impl Containers {
     }
 }
 
+/// Recognises the replies of Podman between the exit of a process and its cleanup. It reports a state that the client library does
+/// not support, or fails to read `/proc/PID`.
+fn is_exiting(error: &Error) -> bool {
+    matches!(error, Error::JsonDataError { .. }) || (status(error) == Some(500) && error_message(error).contains(" /proc/"))
+}
+
 pub(crate) fn has_terminal(container: &ContainerInspectResponse) -> bool {
     container.config.as_ref().is_some_and(|config| config.tty == Some(true))
 }
@@ -223,4 +241,50 @@ fn boot_time() -> Option<Timestamp> {
 /// The error for an instance without a container.
 pub(crate) fn absent(instance: InstanceId) -> RuntimeError {
     RuntimeError::new(RuntimeErrorKind::NotFound, format!("instance {instance} has no container"))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::UnixListener;
+
+    use super::*;
+    use crate::config::Engine;
+
+    /// Reads an exit code from a Podman that sends the given reply first, and then an exited container.
+    async fn exit_code_after(status: u16, body: &'static str) -> Result<Option<i64>, RuntimeError> {
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("sock");
+        let listener = UnixListener::bind(&socket).unwrap();
+        tokio::spawn(async move {
+            for (status, body) in [(200, "OK"), (status, body), (200, r#"{"State":{"Status":"exited","ExitCode":3}}"#)] {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                assert_ne!(stream.read(&mut [0; 4096]).await.unwrap(), 0);
+                let reply = format!("HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                stream.write_all(reply.as_bytes()).await.unwrap();
+            }
+        });
+        let host = Some(socket.display().to_string());
+        let containers = Containers::new(DockerConfig { host, engine: Engine::Podman, ..DockerConfig::default() });
+        let instance = "00000000-0000-0000-0000-000000000001".parse().unwrap();
+        containers.remember(instance, "id".to_owned());
+        Ok(containers.inspect(instance).await?.and_then(|container| container.state?.exit_code))
+    }
+
+    #[tokio::test]
+    async fn an_inspection_during_an_exit_returns_the_exit_code() {
+        for (status, body) in [
+            (200, r#"{"State":{"Status":"stopped"}}"#),
+            (500, r#"{"message":"read /proc/7/cgroup: no such process"}"#),
+            (500, r#"{"message":"open /proc/7/cgroup: no such file or directory"}"#),
+        ] {
+            assert_eq!(exit_code_after(status, body).await.unwrap(), Some(3), "{body}");
+        }
+    }
+
+    #[tokio::test]
+    async fn other_errors_of_an_inspection_are_returned() {
+        let error = exit_code_after(500, r#"{"message":"layer not known"}"#).await.unwrap_err();
+        assert!(error.message.ends_with("layer not known"), "{error}");
+    }
 }

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bollard::errors::Error;
 use bollard::models::{ContainerInspectResponse, Network, NetworkCreateRequest};
-use bollard::query_parameters::{ListContainersOptions, ListNetworksOptions};
+use bollard::query_parameters::ListNetworksOptions;
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload};
 use ring_types::{InstanceId, NetworkMode, StartFailure};
 
@@ -175,9 +175,7 @@ async fn remove(containers: &Containers, name: &str) -> Result<(), RuntimeError>
 async fn is_used(containers: &Containers, name: &str) -> Result<bool, RuntimeError> {
     let filter = HashMap::from([("network".to_owned(), vec![name.to_owned()])]);
     // Each removal of a container sends this request, and a parallel job can leave thousands of containers.
-    let options = ListContainersOptions { all: true, limit: Some(1), filters: Some(filter), ..ListContainersOptions::default() };
-    let listed = containers.client.request(|docker| async move { docker.list_containers(Some(options)).await }).await?;
-    Ok(!listed.map_err(|error| containers.failed("the containers of this host", &error))?.is_empty())
+    Ok(!containers.list_at_most(filter, Some(1)).await?.is_empty())
 }
 
 /// Removes networks without containers that an earlier run of the agent left. Runs only once.

@@ -166,8 +166,7 @@ async fn create_container(
 
 /// Handles an occupied container name. If the container belongs to this instance, an earlier answer was lost, and it is used.
 async fn adopt(containers: &Containers, workload: &Workload, conflict: &Error) -> Result<(), RuntimeError> {
-    let name = labels::container_name(workload);
-    let request = containers.client.request(|docker| async move { docker.inspect_container(&name, None).await }).await?;
+    let request = containers.inspect_container(&labels::container_name(workload)).await?;
     let existing = request.map_err(|error| containers.failed("cannot inspect the existing container", &error))?;
     let labels = existing.config.and_then(|config| config.labels).unwrap_or_default();
     match (labels::instance(&labels), existing.id) {
