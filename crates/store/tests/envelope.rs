@@ -16,7 +16,7 @@ fn ping(cluster: ClusterId, from: u64, to: u64) -> Request<PingRequest> {
     addressed(PingRequest {}, cluster, from, to)
 }
 
-fn addressed<T>(message: T, cluster: ClusterId, from: u64, to: u64) -> Request<T> {
+pub(crate) fn addressed<T>(message: T, cluster: ClusterId, from: u64, to: u64) -> Request<T> {
     let mut request = Request::new(message);
     for (name, value) in [("ring-cluster", cluster.to_string()), ("ring-from", from.to_string()), ("ring-to", to.to_string())] {
         request.metadata_mut().insert(name, value.parse().unwrap());

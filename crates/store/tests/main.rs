@@ -10,3 +10,4 @@ mod envelope;
 mod failure;
 mod kill;
 mod levels;
+mod votes;

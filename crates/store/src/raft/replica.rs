@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::Fatal;
+use openraft::errors::{Fatal, RaftError};
 use openraft::{Config, Instant as _, SnapshotPolicy};
 use ring_types::MemberId;
 use tokio::sync::watch;
@@ -146,9 +146,12 @@ impl Replica {
         let raft = Raft::new(me, raft_config, network, opened.log, opened.machine).await;
         let raft = match raft {
             Ok(raft) => raft,
-            Err(fatal) => {
+            Err(error) => {
                 wait_closed(opened.closed).await;
-                return Err(stop_error(&failure, &fatal));
+                return Err(match error {
+                    RaftError::Fatal(fatal) => stop_error(&failure, &fatal),
+                    RaftError::APIError(invalid) => StoreError::Config { cause: invalid.to_string() },
+                });
             }
         };
         let (leadership_sender, leadership) = watch::channel(Leadership::default());
@@ -212,7 +215,7 @@ impl Replica {
             term: metrics.current_term,
             leader: metrics.current_leader.map(MemberId),
             voters: membership.voter_ids().map(MemberId).collect(),
-            learners: membership.learner_ids().map(MemberId).collect(),
+            learners: membership.non_write_voter_ids().map(MemberId).collect(),
             last_log: metrics.last_log_index.unwrap_or(0),
             committed: index_of(metrics.cluster_committed.as_ref()),
             applied: index_of(metrics.last_applied.as_ref()),

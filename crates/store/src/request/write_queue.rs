@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use openraft::errors::Fatal;
-use openraft::raft::WriteResult;
+use openraft::raft::{WriteOption, WriteResult};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::raft::types::{EncodedEntry, Raft, Types};
@@ -42,7 +42,8 @@ async fn run(raft: Raft, mut queue: mpsc::Receiver<QueuedWrite>) {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, QUEUE).await > 0 {
         let (entries, replies): (Vec<_>, Vec<_>) = batch.drain(..).unzip();
-        let outcomes = raft.client_write_many(entries).await.unwrap_or_else(|fatal| stream::repeat(fatal).map(Err).boxed());
+        let written = raft.client_write_many(entries, WriteOption::default()).await;
+        let outcomes = written.unwrap_or_else(|fatal| stream::repeat(fatal).map(Err).boxed());
         // The task continues after the timeout.
         let _ = tokio::time::timeout(MAX_DELAY, tokio::spawn(send_replies(outcomes, replies))).await;
     }

@@ -42,8 +42,8 @@ impl Window {
 
     /// A guard for the reader of the replies. Dropping it ends the requests.
     ///
-    /// Dropping only the replies does not end the call while requests continue. With a full window, openraft would keep a lock
-    /// and a log reader until the connection breaks.
+    /// Dropping only the replies does not end the call while requests continue. With a full window, openraft would keep a log
+    /// reader, and so the database, open until the connection breaks.
     pub(crate) fn close_guard(&self) -> DropGuard {
         self.closed.clone().drop_guard()
     }
@@ -100,8 +100,8 @@ where
 struct AppendStream<S> {
     /// None after the end of the stream.
     input: Option<S>,
-    /// A read of the next request has started but not finished. It must continue, because openraft holds a lock for all streams
-    /// to this member until then.
+    /// A read of the next request has started but not finished. It must continue, because it can hold the lock of the log
+    /// reader, for which the next stream to this member and each purge wait.
     read_pending: bool,
     window: Arc<Window>,
     urgency: Arc<CommitUrgency>,

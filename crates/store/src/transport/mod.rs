@@ -5,3 +5,4 @@ pub(crate) mod network;
 pub(crate) mod peers;
 pub(crate) mod probe;
 pub(crate) mod service;
+mod vote_request;

@@ -11,8 +11,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
@@ -26,6 +26,7 @@ use crate::raft::types::{LogId, Peer, Types, Vote};
 use crate::snapshot::SnapshotFile;
 use crate::transport::append_stream::{Window, append_requests};
 use crate::transport::peers::{ChannelKind, Client, Peers};
+use crate::transport::vote_request;
 
 /// Size of one part of a snapshot.
 const PIECE_BYTES: usize = 1 << 20;
@@ -115,14 +116,7 @@ impl PeerConnection {
 
     /// Requests a vote. It always uses the control channel.
     async fn request_vote(&self, rpc: VoteRequest<Types>, within: Duration, pre: bool) -> Result<VoteResponse<Types>, RpcError> {
-        let message = self.peers.addressed_request(
-            self.target,
-            wire::VoteRequest {
-                vote: Some(vote_to(&rpc.vote)),
-                last_log: rpc.last_log_id.as_ref().map(log_id_to),
-                leadership_transfer: rpc.leadership_transfer,
-            },
-        );
+        let message = self.peers.addressed_request(self.target, vote_request::encode(&rpc));
         let call = async move |mut client: Client| if pre { client.pre_vote(message).await } else { client.vote(message).await };
         let reply = self.call(ChannelKind::Control, RPCTypes::Vote, within, call).await?;
         let vote = vote_from(reply.vote).map_err(unreadable)?;
@@ -140,7 +134,7 @@ impl PeerConnection {
     }
 
     /// The next reply of a stream. Missing replies are an error only while requests are pending.
-    async fn next_reply(&self, open: &mut OpenStream) -> Option<Result<StreamAppendResult<Types>, RpcError>> {
+    async fn next_reply(&self, open: &mut OpenStream) -> Option<Result<AppendResult<Types>, RpcError>> {
         loop {
             match timeout(self.reply_timeout, open.replies.next()).await {
                 Ok(None) => {
@@ -204,25 +198,25 @@ fn matched(id: Option<&LogId>) -> wire::append_reply::Matched {
     wire::append_reply::Matched { log_id: id.map(log_id_to) }
 }
 
-pub(crate) fn append_reply(result: &StreamAppendResult<Types>) -> wire::AppendReply {
+pub(crate) fn append_reply(result: &AppendResult<Types>) -> wire::AppendReply {
     use wire::append_reply::Result as Reply;
     let result = match result {
         Ok(id) => Reply::Matched(matched(id.as_ref())),
-        Err(StreamAppendError::Conflict(id)) => Reply::Conflict(matched(Some(id))),
-        Err(StreamAppendError::HigherVote(vote)) => Reply::HigherVote(vote_to(vote)),
+        Err(AppendError::Conflict { log_id, hint: _ }) => Reply::Conflict(matched(Some(log_id))),
+        Err(AppendError::HigherVote(vote)) => Reply::HigherVote(vote_to(vote)),
     };
     wire::AppendReply { result: Some(result) }
 }
 
-fn append_result(reply: wire::AppendReply) -> Result<StreamAppendResult<Types>, CodecError> {
+fn append_result(reply: wire::AppendReply) -> Result<AppendResult<Types>, CodecError> {
     use wire::append_reply::Result as Reply;
     Ok(match reply.result.ok_or(CodecError::Missing("the result of an append request"))? {
         Reply::Matched(matched) => Ok(matched.log_id.map(log_id_from)),
         Reply::Conflict(at) => {
             let id = at.log_id.ok_or(CodecError::Missing("the position of a conflict"))?;
-            Err(StreamAppendError::Conflict(log_id_from(id)))
+            Err(AppendError::Conflict { log_id: log_id_from(id), hint: None })
         }
-        Reply::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_from(Some(vote))?)),
+        Reply::HigherVote(vote) => Err(AppendError::HigherVote(vote_from(Some(vote))?)),
     })
 }
 
@@ -258,24 +252,18 @@ impl RaftNetworkV2<Types> for PeerConnection {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RpcError> {
-        let last = rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id);
+    ) -> Result<AppendResult<Types>, RpcError> {
         let message = self.peers.addressed_request(self.target, append_to(&rpc));
         let call = async move |mut client: Client| client.append(message).await;
         let reply = self.call(self.channel_kind, RPCTypes::AppendEntries, option.soft_ttl(), call).await?;
-        Ok(match append_result(reply).map_err(unreadable)? {
-            Ok(matched) if matched == last => AppendEntriesResponse::Success,
-            Ok(matched) => AppendEntriesResponse::PartialSuccess(matched),
-            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-        })
+        append_result(reply).map_err(unreadable)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Types>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::ready;
 use futures::{Stream, StreamExt};
 use openraft::errors::{Fatal, RaftError};
-use openraft::raft::{AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::type_config::alias::SnapshotOf;
 use ring_proto::raft::v1 as wire;
 use ring_proto::raft::v1::raft_service_server::RaftService;
@@ -25,6 +25,7 @@ use crate::raft::replica::Replica;
 use crate::raft::types::{Types, Vote};
 use crate::snapshot::{SnapshotFile, read_snapshot};
 use crate::transport::network::{append_from, append_reply};
+use crate::transport::vote_request;
 
 /// Longest time between two parts of a received snapshot.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,6 +58,10 @@ impl RaftEndpoint {
             }
             _ => Ok(request.into_inner()),
         }
+    }
+
+    fn read_vote_request(&self, request: Request<wire::VoteRequest>) -> Result<VoteRequest<Types>, Status> {
+        vote_request::decode(self.check_request(request)?, self.replica.metrics().vote).map_err(|e| malformed(&e))
     }
 
     async fn receive(&self, stream: &mut Streaming<wire::SnapshotPiece>, path: PathBuf) -> Result<Vote, Status> {
@@ -120,13 +125,6 @@ fn unwrapped<T>(result: Result<T, RaftError<Types>>) -> Result<T, Status> {
     })
 }
 
-fn vote_request(message: wire::VoteRequest) -> Result<VoteRequest<Types>, Status> {
-    let vote = vote_from(message.vote).map_err(|e| malformed(&e))?;
-    let mut request = VoteRequest::new(vote, message.last_log.map(log_id_from));
-    request.leadership_transfer = message.leadership_transfer;
-    Ok(request)
-}
-
 fn vote_reply(response: &VoteResponse<Types>) -> Response<wire::VoteReply> {
     Response::new(wire::VoteReply {
         vote: Some(vote_to(&response.vote)),
@@ -154,21 +152,16 @@ impl RaftService for RaftEndpoint {
     async fn append(&self, request: Request<wire::AppendRequest>) -> Reply<wire::AppendReply> {
         let rpc = append_from(self.check_request(request)?).map_err(|e| malformed(&e))?;
         self.replica.leader_contact.record_message();
-        let (previous, last) = (rpc.prev_log_id, rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id));
-        let response = unwrapped(self.replica.raft.append_entries(rpc).await)?;
-        if previous.is_none() && matches!(response, AppendEntriesResponse::Conflict) {
-            return Err(Status::internal("a conflict without a previous log entry"));
-        }
-        Ok(Response::new(append_reply(&response.into_stream_result(previous, last))))
+        Ok(Response::new(append_reply(&unwrapped(self.replica.raft.append_entries(rpc).await)?)))
     }
 
     async fn vote(&self, request: Request<wire::VoteRequest>) -> Reply<wire::VoteReply> {
-        let rpc = vote_request(self.check_request(request)?)?;
+        let rpc = self.read_vote_request(request)?;
         Ok(vote_reply(&unwrapped(self.replica.raft.vote(rpc).await)?))
     }
 
     async fn pre_vote(&self, request: Request<wire::VoteRequest>) -> Reply<wire::VoteReply> {
-        let rpc = vote_request(self.check_request(request)?)?;
+        let rpc = self.read_vote_request(request)?;
         Ok(vote_reply(&unwrapped(self.replica.raft.pre_vote(rpc).await)?))
     }
 
