@@ -76,7 +76,7 @@ impl World {
             }
         }
         let all = self.state.deployments().map(|deployment| deployment.id).collect();
-        let when = PlanTime { now: Timestamp(2_000_000), leading_since: Timestamp(0) };
+        let when = PlanTime::new(Timestamp(2_000_000), Timestamp(0));
         let planned = plan(&self.state, &all, when, &mut Ids(1 << 64));
         self.apply(Command::Plan { actions: planned.actions });
     }

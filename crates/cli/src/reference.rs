@@ -147,6 +147,8 @@ fn environment() -> String {
         ),
         ("RING_CERTIFICATE_LIFETIME", "lifetime of certificates that this control node issues; default: 90d"),
         ("RING_AUTOSCALE_PAUSE", "minimum time between two autoscaling changes, for tests; default: 30s up and 5m down"),
+        ("RING_READY_AFTER", "time until an update accepts an instance without a health check, for tests; default: 10s"),
+        ("RING_NEW_LEADER_WAIT", "time for which a new leader pauses updates, for tests; default: 5s"),
         ("RING_ROLLOUT_DEADLINE", "maximum time until a rolling update is ready"),
         ("RING_LOG_FORMAT", "`json`: nodes log JSON lines"),
         ("RUST_LOG", "log filter of a node, such as `info` or `ring_server=debug`"),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ring_planner::{AutoscaleOptions, LeaseOptions};
+use ring_planner::{AutoscaleOptions, LeaseOptions, Waits};
 use ring_types::Span;
 
 use crate::DeliveryOptions;
@@ -14,6 +14,7 @@ pub struct ControllerOptions {
     pub leases: LeaseOptions,
     /// Conditions and delays of autoscaling.
     pub autoscale: AutoscaleOptions,
+    pub waits: Waits,
     /// Retries of deliveries to webhooks.
     pub deliveries: DeliveryOptions,
     /// Longest time between two ready instances when a worker restarts for a changed config.
@@ -33,6 +34,7 @@ impl Default for ControllerOptions {
         Self {
             leases: LeaseOptions::default(),
             autoscale: AutoscaleOptions::default(),
+            waits: Waits::default(),
             deliveries: DeliveryOptions::default(),
             rollout_deadline: ring_state::limits::ROLLOUT_DEADLINE,
             sweep_interval: Duration::from_secs(30),

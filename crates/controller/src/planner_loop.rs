@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ring_planner::{IdSource, Plan, PlanTime};
+use ring_planner::{IdSource, Plan, PlanTime, Waits};
 use ring_state::{Command, Reply, State};
 use ring_store::{ProposeError, Update};
 use ring_types::{DeploymentId, InstanceId, Revision, Span, Timestamp};
@@ -55,6 +55,7 @@ impl<C: Cluster> Controller<C> for PlannerController {
             changes,
             queue,
             leading_since,
+            waits: self.options.waits,
             clock_sample: ClockSample::now(),
             retry_after: self.options.retry_delay,
             last_skipped: BTreeSet::new(),
@@ -71,6 +72,7 @@ struct PlannerLoop<C: Cluster> {
     changes: C::Changes,
     queue: WorkQueue,
     leading_since: Timestamp,
+    waits: Waits,
     clock_sample: ClockSample,
     retry_after: Duration,
     /// Deployments of the last plan, if the state machine skipped one of its actions.
@@ -116,7 +118,7 @@ impl<C: Cluster> PlannerLoop<C> {
         if batch.is_empty() {
             return Ok(());
         }
-        let when = PlanTime { now, leading_since: self.leading_since };
+        let when = PlanTime { now, leading_since: self.leading_since, waits: self.waits };
         let begun = Instant::now();
         let plan = plan_blocking(self.queue.view.clone(), batch.clone(), when).await;
         self.queue.record_plan(&plan);

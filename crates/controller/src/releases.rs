@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ring_planner::{PlanTime, plan_releases};
+use ring_planner::{PlanTime, Waits, plan_releases};
 use ring_store::ProposeError;
 use ring_types::Timestamp;
 use tokio::time::sleep;
@@ -31,7 +31,7 @@ impl<C: Cluster> Controller<C> for Releases {
                 leading_since = cluster.now();
             }
             last_sample = sample;
-            match advance_releases(&cluster, leading_since).await {
+            match advance_releases(&cluster, leading_since, self.0.waits).await {
                 Ok(()) => sleep(CHECK_INTERVAL).await,
                 Err(ProposeError::Shutdown | ProposeError::Storage(_)) => return,
                 Err(error) => {
@@ -43,8 +43,8 @@ impl<C: Cluster> Controller<C> for Releases {
     }
 }
 
-async fn advance_releases<C: Cluster>(cluster: &C, leading_since: Timestamp) -> Result<(), ProposeError> {
-    let commands = plan_releases(&cluster.local(), PlanTime { now: cluster.now(), leading_since }, &mut FreshIds);
+async fn advance_releases<C: Cluster>(cluster: &C, leading_since: Timestamp, waits: Waits) -> Result<(), ProposeError> {
+    let commands = plan_releases(&cluster.local(), PlanTime { now: cluster.now(), leading_since, waits }, &mut FreshIds);
     for command in commands {
         cluster.propose(command.into()).await?;
     }

@@ -38,7 +38,7 @@ mod worker;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ring_state::{Action, State};
-use ring_types::{DeploymentId, InstanceId, Timestamp};
+use ring_types::{DeploymentId, InstanceId, Span, Timestamp};
 
 pub use affected::{PendingDeployments, affected};
 pub use autoscale::{AutoscaleOptions, Load, autoscale};
@@ -81,6 +81,30 @@ pub struct PlanTime {
     pub now: Timestamp,
     /// The start of the current leadership. Reports from before this time may still be missing.
     pub leading_since: Timestamp,
+    pub waits: Waits,
+}
+
+impl PlanTime {
+    /// Uses the default waits.
+    pub fn new(now: Timestamp, leading_since: Timestamp) -> Self {
+        Self { now, leading_since, waits: Waits::default() }
+    }
+}
+
+/// The delays of updates and releases that no manifest sets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Waits {
+    /// An instance without a health check is ready after this time.
+    pub ready_after: Span,
+    /// After an election, the leader stops no instance of an old version for this time, and no deadline of an update or a release
+    /// expires. The leader first needs the reports of the agents and the status of the nodes.
+    pub new_leader: Span,
+}
+
+impl Default for Waits {
+    fn default() -> Self {
+        Self { ready_after: Span::seconds(10), new_leader: Span::seconds(5) }
+    }
 }
 
 /// Plans the deployments in `dirty`. The cost depends only on these deployments.

@@ -4,8 +4,7 @@ use ring_state::{Deployment, EndRelease, Release, ReleaseCommand, ReleaseMember,
 use ring_types::{DeploymentId, DeploymentStatus, InstanceState, Kind, ReleaseStatus, Span, Timestamp};
 
 use crate::deployment::dependencies;
-use crate::rollout::{self, NEW_LEADER_WAIT};
-use crate::{IdSource, PlanTime};
+use crate::{IdSource, PlanTime, rollout};
 
 /// The progress of one member.
 enum Progress {
@@ -27,7 +26,7 @@ fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn 
     let end = |status, message, id_seed| ReleaseCommand::End(EndRelease { release: release.key(), status, message, id_seed });
     for member in &release.members {
         let Some(id) = member.deployment else { continue };
-        match progress(state, release, member, id, when.now) {
+        match progress(state, release, member, id, when) {
             Progress::Withdrawn(status, message) => return Some(end(status, message, None)),
             Progress::Failed(message) => failure = failure.or(Some(message)),
             _ if member.finished => {}
@@ -43,7 +42,7 @@ fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn 
     }
 }
 
-fn progress(state: &State, release: &Release, member: &ReleaseMember, id: DeploymentId, now: Timestamp) -> Progress {
+fn progress(state: &State, release: &Release, member: &ReleaseMember, id: DeploymentId, when: PlanTime) -> Progress {
     let (kind, name) = (member.spec.kind, &member.spec.name);
     let Some(deployment) = state.deployment(id).filter(|d| !d.deleting) else {
         // A completed job may be deleted, and a finished worker may be replaced.
@@ -60,7 +59,7 @@ fn progress(state: &State, release: &Release, member: &ReleaseMember, id: Deploy
     if state.is_final(deployment) || is_too_large {
         return Progress::Failed(failure_message(release, deployment));
     }
-    if kind == Kind::Worker && (member.finished || runs(state, release, deployment, now)) {
+    if kind == Kind::Worker && (member.finished || runs(state, release, deployment, when)) {
         return Progress::Finished(id);
     }
     Progress::Waiting
@@ -77,9 +76,9 @@ fn withdrawn(state: &State, release: &Release, member: &ReleaseMember) -> Progre
 
 /// Whether a worker runs completely. Without an update, its instances need the same readiness that an update requires, because the
 /// status `running` also applies to a process that exits after two seconds.
-fn runs(state: &State, release: &Release, worker: &Deployment, now: Timestamp) -> bool {
+fn runs(state: &State, release: &Release, worker: &Deployment, when: PlanTime) -> bool {
     let was_updated = worker.rollout.is_some() && worker.created_at >= release.created_at;
-    let is_ready = || was_updated || rollout::progress(state, worker, now).ready >= worker.desired_replicas();
+    let is_ready = || was_updated || rollout::progress(state, worker, when).ready >= worker.desired_replicas();
     !worker.is_rolling_out() && worker.status == DeploymentStatus::Running && is_ready()
 }
 
@@ -95,7 +94,7 @@ fn failure_message(release: &Release, deployment: &Deployment) -> String {
 
 /// Describes a member that has exceeded its deadline. An update has its own deadline, and ends with its own failure.
 fn overdue_message(state: &State, release: &Release, deployment: &Deployment, when: PlanTime) -> Option<String> {
-    if deployment.is_rolling_out() || when.now < when.leading_since + NEW_LEADER_WAIT {
+    if deployment.is_rolling_out() || when.now < when.leading_since + when.waits.new_leader {
         return None;
     }
     let spec = &deployment.spec;

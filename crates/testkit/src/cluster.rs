@@ -47,6 +47,12 @@ impl Options {
         self
     }
 
+    /// Shortens the fixed waits of updates. It suits tests that kill no leader during an update, and need no instance to fail in time.
+    #[must_use]
+    pub fn short_waits(self) -> Self {
+        self.env("RING_READY_AFTER", "2s").env("RING_NEW_LEADER_WAIT", "500ms")
+    }
+
     /// Sets an environment variable of one node.
     #[must_use]
     pub fn node_env(mut self, node: &str, name: &str, value: impl Into<String>) -> Self {

@@ -135,7 +135,7 @@ impl World {
     }
 
     pub(crate) fn plan(&mut self, dirty: &BTreeSet<DeploymentId>) -> Plan {
-        plan(&self.state, dirty, PlanTime { now: self.now, leading_since: Timestamp(0) }, &mut self.ids)
+        plan(&self.state, dirty, PlanTime::new(self.now, Timestamp(0)), &mut self.ids)
     }
 
     /// Adds as many secrets and configs as deployments, and a small namespace that sorts after all others.

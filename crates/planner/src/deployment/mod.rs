@@ -14,7 +14,7 @@ use ring_types::{DeploymentStatus, Goal, InstanceState, Kind, NodeId, OnNodeLoss
 use crate::placement::{InstanceCounts, NoFeasibleNode, Placer, same_reason};
 use crate::plan_builder::PlanBuilder;
 use crate::rollout::handover::{self, Handover};
-use crate::{IdSource, PlanTime, job, worker};
+use crate::{IdSource, PlanTime, Waits, job, worker};
 use backoff::EventTimes;
 use dependencies::UnmetDependency;
 use references::MissingReference;
@@ -26,6 +26,7 @@ pub(crate) struct DeploymentPlanner<'a, 't> {
     pub(crate) deployment: &'a Deployment,
     pub(crate) now: Timestamp,
     pub(crate) leading_since: Timestamp,
+    pub(crate) waits: Waits,
     pub(crate) views: Vec<InstanceView<'a>>,
     pub(crate) placer: &'t mut Placer<'a>,
     pub(crate) ids: &'t mut dyn IdSource,
@@ -87,12 +88,13 @@ pub(crate) fn reconcile<'a>(
 ) {
     let views = view::instances_to_plan(state, deployment);
     let desired = deployment.desired_replicas();
-    let PlanTime { now, leading_since } = when;
+    let PlanTime { now, leading_since, waits } = when;
     let mut planner = DeploymentPlanner {
         state,
         deployment,
         now,
         leading_since,
+        waits,
         views,
         placer,
         ids,
@@ -112,6 +114,10 @@ pub(crate) fn reconcile<'a>(
 }
 
 impl DeploymentPlanner<'_, '_> {
+    pub(crate) fn when(&self) -> PlanTime {
+        PlanTime { now: self.now, leading_since: self.leading_since, waits: self.waits }
+    }
+
     fn delete(&mut self) {
         let (namespace, name) = (&self.deployment.spec.namespace, &self.deployment.spec.name);
         let followed = self.state.deployment_named(namespace, name).is_some();
@@ -176,7 +182,7 @@ impl DeploymentPlanner<'_, '_> {
         if let Some(message) = renames::waiting_message(self.state, self.deployment) {
             return Some(Blocker::Dependency(UnmetDependency::Waiting(message)));
         }
-        if let Handover::Waiting(message) = handover::check(self.state, self.deployment, self.now) {
+        if let Handover::Waiting(message) = handover::check(self.state, self.deployment, self.when()) {
             return Some(Blocker::Dependency(UnmetDependency::Waiting(message)));
         }
         if let Some(message) = job::queue::waiting_message(self.state, self.deployment) {

@@ -111,7 +111,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
             self.make_room_for(held, child);
             return;
         }
-        let progress = crate::rollout::progress(self.state, child, self.now);
+        let progress = crate::rollout::progress(self.state, child, self.when());
         // Missing instances have stopped for the next new instance.
         self.stopped_for_update = progress.unready > 0 || self.placer.has_created(child.id);
         if self.is_new_leader() || !needs_next_instance(self.state, child, progress, self.placer) {

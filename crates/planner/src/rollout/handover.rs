@@ -7,6 +7,7 @@ use ring_types::ingress::RouteKey;
 use ring_types::{DeploymentId, Name, Timestamp};
 
 use super::progress;
+use crate::PlanTime;
 use crate::deployment::dependencies;
 
 /// The effect of moving routes on an update. The most severe variant is the last.
@@ -35,18 +36,18 @@ impl Handover {
 }
 
 /// Returns the state of all routes that an update gives away.
-pub(crate) fn check(state: &State, update: &Deployment, now: Timestamp) -> Handover {
+pub(crate) fn check(state: &State, update: &Deployment, when: PlanTime) -> Handover {
     let recipients = state.route_recipients(update);
-    recipients.iter().map(|(key, recipient)| check_route(state, update, key, recipient, now)).max().unwrap_or_default()
+    recipients.iter().map(|(key, recipient)| check_route(state, update, key, recipient, when)).max().unwrap_or_default()
 }
 
-fn check_route(state: &State, update: &Deployment, key: &RouteKey, recipient: &Deployment, now: Timestamp) -> Handover {
+fn check_route(state: &State, update: &Deployment, key: &RouteKey, recipient: &Deployment, when: PlanTime) -> Handover {
     let name = format!("{}/{}", recipient.spec.namespace, recipient.spec.name);
     if recipient.deleting || state.is_final(recipient) {
         let cause = if recipient.deleting { "was deleted" } else { "has failed" };
         return Handover::Failed(format!("route {key} cannot move, because '{name}' {cause}; the old version keeps the route"));
     }
-    let ready = progress(state, recipient, now).ready;
+    let ready = progress(state, recipient, when).ready;
     if recipient.stopped || needs_resources(state, update, recipient) {
         return Handover::Done;
     }
@@ -111,11 +112,11 @@ pub(crate) fn follows(state: &State, update: &Deployment, dependent: &Deployment
 }
 
 /// Returns until when recipients have delayed an update. A recipient counts while it has a deadline of its own.
-pub(crate) fn delayed_until(state: &State, update: &Deployment, now: Timestamp) -> Option<Timestamp> {
+pub(crate) fn delayed_until(state: &State, update: &Deployment, when: PlanTime) -> Option<Timestamp> {
     let delays = state.route_recipients(update).into_iter().filter_map(|(key, recipient)| {
-        match check_route(state, update, &key, recipient, now) {
-            Handover::Waiting(_) if recipient.is_rolling_out() => Some(now),
-            Handover::Waiting(_) => dependencies::delayed_until(state, recipient, now).max(Some(recipient.created_at)),
+        match check_route(state, update, &key, recipient, when) {
+            Handover::Waiting(_) if recipient.is_rolling_out() => Some(when.now),
+            Handover::Waiting(_) => dependencies::delayed_until(state, recipient, when.now).max(Some(recipient.created_at)),
             _ => Some(recipient.updated_at),
         }
     });
@@ -123,6 +124,6 @@ pub(crate) fn delayed_until(state: &State, update: &Deployment, now: Timestamp) 
 }
 
 /// Returns the next time at which an instance of a recipient becomes ready without a change of the state.
-pub(crate) fn next_check(state: &State, update: &Deployment, now: Timestamp) -> Option<Timestamp> {
-    state.route_recipients(update).iter().filter_map(|(_, recipient)| progress(state, recipient, now).next_ready_at).min()
+pub(crate) fn next_check(state: &State, update: &Deployment, when: PlanTime) -> Option<Timestamp> {
+    state.route_recipients(update).iter().filter_map(|(_, recipient)| progress(state, recipient, when).next_ready_at).min()
 }

@@ -19,21 +19,14 @@ use ring_types::{CheckAction, DeploymentStatus, FailingCheck, Goal, InstanceId, 
 use crate::deployment::backoff::EventTimes;
 use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{DeploymentPlanner, PlacementMode, dependencies};
-use crate::messages;
 use crate::placement::InstanceCounts;
 use crate::status::DerivedStatus;
+use crate::{PlanTime, messages};
 use pairs::OtherVersions;
 
-/// An instance without a health check is ready after this time.
-const READY_AFTER: Span = Span::seconds(10);
-
-/// The same time for an update that replaces all instances at once. The old version has already stopped and returns if the new
-/// one exits.
+/// The longest [`Waits::ready_after`](crate::Waits) of an update that replaces all instances at once. The old version has already
+/// stopped, and returns if the new one exits.
 const READY_AFTER_REPLACE: Span = Span::seconds(3);
-
-/// After an election, the leader stops no instance of an old version for this time, and no deadline of an update or a release
-/// expires. The leader first needs the reports of the agents and the status of the nodes.
-pub(crate) const NEW_LEADER_WAIT: Span = Span::seconds(5);
 
 /// The role of a deployment among the versions with the same name.
 #[derive(Clone, Copy)]
@@ -72,7 +65,8 @@ pub(crate) enum Readiness {
     NotReady,
 }
 
-fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times: &EventTimes, now: Timestamp) -> Readiness {
+fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times: &EventTimes, when: PlanTime) -> Readiness {
+    let PlanTime { now, waits, .. } = when;
     let spec = &deployment.spec;
     if instance.completes_slot(spec) {
         return Readiness::Ready;
@@ -94,7 +88,7 @@ fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times:
     if !failing.is_empty() {
         return Readiness::NotReady;
     }
-    let unchecked = if deployment.replaces_at_once() { READY_AFTER_REPLACE } else { READY_AFTER };
+    let unchecked = if deployment.replaces_at_once() { waits.ready_after.min(READY_AFTER_REPLACE) } else { waits.ready_after };
     let window = spec.health_checks.iter().map(|check| check.min_healthy_time).max().unwrap_or(unchecked);
     let status_since = state.node(instance.node).map_or(now, |node| node.status_since);
     let until = times.healthy_since(instance).max(status_since) + window;
@@ -102,14 +96,14 @@ fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times:
 }
 
 /// Counts the ready instances of a deployment.
-pub(crate) fn progress(state: &State, deployment: &Deployment, now: Timestamp) -> RolloutProgress {
-    let times = EventTimes::from_events(state, deployment, now);
+pub(crate) fn progress(state: &State, deployment: &Deployment, when: PlanTime) -> RolloutProgress {
+    let times = EventTimes::from_events(state, deployment, when.now);
     let mut progress = RolloutProgress::default();
     // With data, a slot above the replicas replaces no other one, and stops in this plan.
     let has_data = state.has_slot_data(deployment);
     let counted = state.instances_of(deployment.id).filter(|i| may_run(i) || i.completes_slot(&deployment.spec));
     for instance in counted.filter(|instance| !has_data || state.wants_slot(deployment, instance.slot)) {
-        match readiness(state, instance, deployment, &times, now) {
+        match readiness(state, instance, deployment, &times, when) {
             Readiness::Ready => progress.ready += 1,
             Readiness::ReadyAt(at) => {
                 progress.unready += 1;
@@ -122,10 +116,10 @@ pub(crate) fn progress(state: &State, deployment: &Deployment, now: Timestamp) -
 }
 
 /// Returns the slots in which a deployment has a ready instance.
-pub(crate) fn ready_slots(state: &State, deployment: &Deployment, now: Timestamp) -> BTreeSet<u32> {
-    let times = EventTimes::from_events(state, deployment, now);
+pub(crate) fn ready_slots(state: &State, deployment: &Deployment, when: PlanTime) -> BTreeSet<u32> {
+    let times = EventTimes::from_events(state, deployment, when.now);
     let ready =
-        state.instances_of(deployment.id).filter(|i| matches!(readiness(state, i, deployment, &times, now), Readiness::Ready));
+        state.instances_of(deployment.id).filter(|i| matches!(readiness(state, i, deployment, &times, when), Readiness::Ready));
     ready.map(|instance| instance.slot).collect()
 }
 
@@ -138,8 +132,8 @@ fn next_instances(child: &Deployment, progress: RolloutProgress) -> u32 {
 impl<'a> DeploymentPlanner<'a, '_> {
     /// Returns the readiness of an instance of this deployment.
     pub(crate) fn readiness(&mut self, instance: &Instance) -> Readiness {
-        let (state, deployment, now) = (self.state, self.deployment, self.now);
-        readiness(state, instance, deployment, self.event_times(), now)
+        let when = self.when();
+        readiness(self.state, instance, self.deployment, self.event_times(), when)
     }
 
     pub(crate) fn role(&self) -> RolloutRole<'a> {
@@ -161,22 +155,22 @@ impl<'a> DeploymentPlanner<'a, '_> {
             RolloutRole::Parent(child) if child.keeps_parent() => return RolloutProgress::default(),
             RolloutRole::Child if self.deployment.keeps_parent() => {
                 self.desired = self.deployment.phase_replicas();
-                progress(state, self.deployment, self.now)
+                progress(state, self.deployment, self.when())
             }
             RolloutRole::Parent(child) if child.replaces_at_once() => {
                 if state.can_switch(child) {
                     self.desired = 0;
                 }
-                progress(state, child, self.now)
+                progress(state, child, self.when())
             }
             RolloutRole::Child if self.deployment.replaces_at_once() => {
                 if !state.has_switched(self.deployment) {
                     self.placement = PlacementMode::OnHold { evicted: None };
                 }
-                progress(state, self.deployment, self.now)
+                progress(state, self.deployment, self.when())
             }
             RolloutRole::Parent(child) if child.replaces_by_slot() => {
-                let progress = progress(state, child, self.now);
+                let progress = progress(state, child, self.when());
                 // Without data, a drain can leave instances in slots above the replicas, which no new instance stops.
                 if !state.has_slot_data(self.deployment) {
                     self.desired = parent_replicas(self.deployment.desired_replicas(), child.desired_replicas(), progress.ready);
@@ -185,16 +179,16 @@ impl<'a> DeploymentPlanner<'a, '_> {
                 progress
             }
             RolloutRole::Parent(child) => {
-                let progress = progress(state, child, self.now);
+                let progress = progress(state, child, self.when());
                 self.desired = parent_replicas(self.deployment.desired_replicas(), child.desired_replicas(), progress.ready);
-                self.desired = self.desired.max(handover::check(state, child, self.now).kept(self.deployment));
+                self.desired = self.desired.max(handover::check(state, child, self.when()).kept(self.deployment));
                 // The next instances of the new version have priority.
                 let reserved = next_instances(child, progress);
                 self.max_new = surge.map(|surge| surge.saturating_sub(reserved));
                 progress
             }
             RolloutRole::Child => {
-                let progress = progress(state, self.deployment, self.now);
+                let progress = progress(state, self.deployment, self.when());
                 // An old instance frees capacity for the one on hold only while no other new instance is starting.
                 let needs_room = !self.deployment.replaces_by_slot() && hold::held_instance(state, self.deployment).is_some();
                 let next = if needs_room { 0 } else { next_instances(self.deployment, progress) };
@@ -210,7 +204,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
 
     /// Returns true if the leader is too new to continue a rollout. Requests a new plan for the end of this time.
     pub(crate) fn is_new_leader(&mut self) -> bool {
-        let wait_until = self.leading_since + NEW_LEADER_WAIT;
+        let wait_until = self.leading_since + self.waits.new_leader;
         if self.now < wait_until {
             self.out.wake_at(wait_until);
         }
@@ -230,7 +224,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
         // The old version cannot stop before the end of `keep_previous`, so that time does not count either.
         let delayed_until =
             dependencies::delayed_until(self.state, self.deployment, self.now).max(self.deployment.keeps_parent_until());
-        let delayed_until = delayed_until.max(handover::delayed_until(self.state, self.deployment, self.now));
+        let delayed_until = delayed_until.max(handover::delayed_until(self.state, self.deployment, self.when()));
         let start = delayed_until.map_or(rollout.progress_at, |until| until.max(rollout.progress_at));
         let due = start + self.deployment.rollout_deadline() + start_period(self.deployment);
         if due > self.now {
@@ -241,9 +235,9 @@ impl<'a> DeploymentPlanner<'a, '_> {
 
     /// Returns the state of the routes that this update gives away, and requests a new plan for the time at which it can change.
     pub(crate) fn handover(&mut self) -> handover::Handover {
-        let found = handover::check(self.state, self.deployment, self.now);
+        let found = handover::check(self.state, self.deployment, self.when());
         if found != handover::Handover::Done
-            && let Some(at) = handover::next_check(self.state, self.deployment, self.now)
+            && let Some(at) = handover::next_check(self.state, self.deployment, self.when())
         {
             self.out.wake_at(at);
         }
@@ -304,7 +298,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
         let others: u32 = others.map(|other| self.state.substitute_count(other)).sum();
         // Instances that the old version is going to stop for the current update do not count.
         let retained = self.state.child_of(parent).filter(|child| !child.keeps_parent()).map_or(u32::MAX, |child| {
-            let ready = progress(self.state, child, self.now).ready;
+            let ready = progress(self.state, child, self.when()).ready;
             parent_replicas(parent.desired_replicas(), child.desired_replicas(), ready)
         });
         let short = parent.desired_replicas().saturating_sub(self.state.serving_count(parent).min(retained) + others) as usize;

@@ -273,7 +273,7 @@ fn create_all(planner: &mut DeploymentPlanner<'_, '_>, missing: Vec<NewInstance>
 fn has_starting_replacement(planner: &DeploymentPlanner<'_, '_>) -> bool {
     let child = planner.deployment;
     let is_rolling = child.is_rolling_out() && !child.replaces_at_once();
-    is_rolling && (planner.placer.has_created(child.id) || rollout::progress(planner.state, child, planner.now).unready > 0)
+    is_rolling && (planner.placer.has_created(child.id) || rollout::progress(planner.state, child, planner.when()).unready > 0)
 }
 
 /// Creates an instance. `Err(None)` means that the rolling update has to wait for capacity.

@@ -94,7 +94,7 @@ fn release(world: &mut World, on_failure: OnReleaseFailure, specs: &[Specificati
 fn wait(world: &mut World, span: Span) {
     world.advance(span);
     world.settle();
-    let (when, mut seed) = (PlanTime { now: world.now, leading_since: world.leading_since }, Seed(world.new_uuid()));
+    let (when, mut seed) = (PlanTime::new(world.now, world.leading_since), Seed(world.new_uuid()));
     for command in plan_releases(&world.state, when, &mut seed) {
         assert_eq!(world.apply(command.clone().into()), Reply::Planned { skipped: 0 });
         assert_eq!(world.apply(command.into()), Reply::Planned { skipped: 1 });

@@ -194,7 +194,7 @@ impl World {
 
     /// Plans some deployments without a change of the state.
     pub(crate) fn plan(&mut self, dirty: &BTreeSet<DeploymentId>) -> Plan {
-        plan(&self.state, dirty, PlanTime { now: self.now, leading_since: self.leading_since }, &mut self.ids)
+        plan(&self.state, dirty, PlanTime::new(self.now, self.leading_since), &mut self.ids)
     }
 
     /// Plans and applies once. The state machine may skip only actions that earlier actions of the same plan prevent.

@@ -58,6 +58,12 @@ pub(super) fn settings(settings: &NodeSettings) -> anyhow::Result<Settings> {
         let pause = pause.parse::<Span>().context("RING_AUTOSCALE_PAUSE")?;
         (found.controllers.autoscale.up_after, found.controllers.autoscale.down_after) = (pause, pause);
     }
+    if let Some(wait) = variable("RING_READY_AFTER") {
+        found.controllers.waits.ready_after = wait.parse().context("RING_READY_AFTER")?;
+    }
+    if let Some(wait) = variable("RING_NEW_LEADER_WAIT") {
+        found.controllers.waits.new_leader = wait.parse().context("RING_NEW_LEADER_WAIT")?;
+    }
     if let Some(deadline) = variable("RING_ROLLOUT_DEADLINE") {
         found.rollout_deadline = span_or_seconds(&deadline).context("RING_ROLLOUT_DEADLINE")?;
     }

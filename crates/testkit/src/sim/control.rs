@@ -118,7 +118,7 @@ impl Control {
     /// Returns the times of the leader at this time of the simulation, if there is a leader.
     pub(crate) fn plan_time(&self, now: i64) -> Option<PlanTime> {
         let now = Timestamp(now + self.skew).max(self.tip().clock());
-        self.leader.map(|_| PlanTime { now, leading_since: self.leading_since })
+        self.leader.map(|_| PlanTime::new(now, self.leading_since))
     }
 
     pub(crate) fn new_session(&mut self, node: usize, member: usize) -> u64 {
@@ -447,7 +447,7 @@ impl Sim {
         }
         let dirty = std::mem::take(&mut driver.dirty);
         driver.timers.retain(|id, _| !dirty.contains(id));
-        let when = PlanTime { now, leading_since: control.leading_since };
+        let when = PlanTime::new(now, control.leading_since);
         let mut plan = plan(&view, &dirty, when, &mut Ids(rng));
         super::mutate::corrupt_plan(self.options.mutation, &mut plan.actions);
         driver.dirty.extend(&plan.remaining);
