@@ -18,6 +18,7 @@ use ring_benches::{
 use tokio::runtime::Runtime;
 
 /// The agents of the fleet run in this process, so it uses the allocator of `ring`.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -158,6 +159,7 @@ struct Arguments {
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
     // The simulated agents return free memory like real ones.
+    #[cfg(feature = "jemalloc")]
     tikv_jemalloc_ctl::background_thread::write(true).map_err(anyhow::Error::msg)?;
     if arguments.run_agents {
         return fleet::run_agents();
@@ -166,7 +168,7 @@ fn main() -> Result<()> {
         return services::server::run();
     }
     let machine = Machine::inspect()?;
-    let binary = ring_testkit::cli::binary().context("the release build is missing: run `cargo build --release` first")?;
+    let binary = ring_testkit::cli::binary().context("the release build is missing: run `cargo build --release --features jemalloc` first")?;
     let runtime = Runtime::new()?;
     let mut failed = Vec::new();
     for &figure in Figure::value_variants() {

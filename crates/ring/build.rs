@@ -1,4 +1,4 @@
-//! Links test builds at a fixed address.
+//! Links test builds at a fixed address, and warns about an optimised node without its allocator.
 
 use std::env;
 
@@ -9,5 +9,9 @@ fn main() {
     // Releases stay position-independent, so that the kernel randomises their addresses.
     if is("PROFILE", "debug") && is("CARGO_CFG_TARGET_OS", "linux") && is("CARGO_CFG_TARGET_ENV", "gnu") {
         println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
+    // A profile cannot enable a feature.
+    if is("PROFILE", "release") && is("CARGO_FEATURE_NODE", "1") && !is("CARGO_FEATURE_JEMALLOC", "1") {
+        println!("cargo::warning=without jemalloc, a control node is slower and keeps more memory: add `--features jemalloc`");
     }
 }

@@ -14,14 +14,14 @@ from pages import BLOCK, CHART, PAGE, README
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAMS = {
     "bin/cargo": r"""
-        [ "$6" = -- ] || { echo '| other |'; exit; }
-        echo "$7" >>calls
-        case "$7" in
+        [ "$8" = -- ] || { echo '| other |'; exit; }
+        echo "$9" >>calls
+        case "$9" in
             "$FAIL") echo '| partial |'; exit 1 ;;
             "$KILL") kill -9 $PPID; exit ;;
-            "$SKIP") echo "SKIPPED: $7: needs root" >&2; exit ;;
+            "$SKIP") echo "SKIPPED: $9: needs root" >&2; exit ;;
         esac
-        printf '| %s |\n| - |\n\ncomparison: a < b | peer | 0.5000\nheadline: About %s.\n' "$7" "$7"
+        printf '| %s |\n| - |\n\ncomparison: a < b | peer | 0.5000\nheadline: About %s.\n' "$9" "$9"
     """,
     "scripts/release": """
         [ "$1" != --setup ] || exit 0

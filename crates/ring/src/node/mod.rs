@@ -25,7 +25,6 @@ use ring_agent::AgentError;
 use ring_cli::output::print_error_message;
 use ring_cli::{Exit, JoinAs, NodeCommand, NodeSettings};
 use ring_server::node::NodeError;
-use tikv_jemalloc_ctl::{background_thread, max_background_threads};
 
 pub(super) use micro_vms::Drivers;
 
@@ -77,6 +76,7 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
         _ => {}
     }
     let _export = logging::start_with_telemetry(settings, &command);
+    #[cfg(feature = "jemalloc")]
     release_free_memory();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers()).enable_all().build();
     match runtime.context("cannot start the async runtime").and_then(|runtime| runtime.block_on(dispatch(settings, command))) {
@@ -93,7 +93,10 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
 }
 
 /// jemalloc otherwise returns free pages only during further allocations, so an idle thread would keep those of its last burst.
+#[cfg(feature = "jemalloc")]
 fn release_free_memory() {
+    use tikv_jemalloc_ctl::{background_thread, max_background_threads};
+
     // This creates the arena for blocks of 8 MiB and more, such as those of argon2. It returns them immediately only if it is
     // older than the background thread.
     drop(std::hint::black_box(Vec::<u8>::with_capacity(8 << 20)));
