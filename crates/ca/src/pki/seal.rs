@@ -1,15 +1,13 @@
 //! The secret key of a cluster. It encrypts data keys and the key of the certificate authority, and derives tokens.
 
+use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use chacha20poly1305::aead::{Aead, Payload};
-use chacha20poly1305::{ChaCha20Poly1305, KeyInit, Nonce};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 const KEY_LEN: usize = 32;
-const NONCE_LEN: usize = 12;
 
 /// The reason why encryption or decryption failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,8 +69,12 @@ impl SecretKey {
     /// [`SealError::Seal`] when the cipher fails, for example for more than 256 GiB.
     pub fn seal(&self, context: &str, clear: &[u8]) -> Result<Vec<u8>, SealError> {
         let nonce: [u8; NONCE_LEN] = rand::random();
-        let payload = Payload { msg: clear, aad: context.as_bytes() };
-        let sealed = self.cipher().encrypt(&Nonce::from(nonce), payload).map_err(|_| SealError::Seal)?;
+        // A buffer that grows for the tag would leave the clear text in freed memory.
+        let mut sealed = Zeroizing::new(Vec::with_capacity(clear.len() + CHACHA20_POLY1305.tag_len()));
+        sealed.extend_from_slice(clear);
+        self.cipher()?
+            .seal_in_place_append_tag(Nonce::from(&nonce), Aad::from(context), &mut *sealed)
+            .map_err(|_| SealError::Seal)?;
         Ok([nonce.as_slice(), &sealed].concat())
     }
 
@@ -81,10 +83,12 @@ impl SecretKey {
     /// # Errors
     /// [`SealError::Open`] when the key or context is wrong, or the value is damaged.
     pub fn open(&self, context: &str, sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, SealError> {
-        let (nonce, sealed) = sealed.split_at_checked(NONCE_LEN).ok_or(SealError::Open)?;
-        let payload = Payload { msg: sealed, aad: context.as_bytes() };
-        let nonce = Nonce::try_from(nonce).map_err(|_| SealError::Open)?;
-        self.cipher().decrypt(&nonce, payload).map(Zeroizing::new).map_err(|_| SealError::Open)
+        let (nonce, sealed) = sealed.split_first_chunk::<NONCE_LEN>().ok_or(SealError::Open)?;
+        let mut clear = Zeroizing::new(sealed.to_vec());
+        let opened = self.cipher()?.open_in_place(Nonce::from(nonce), Aad::from(context), &mut clear);
+        let length = opened.map_err(|_| SealError::Open)?.len();
+        clear.truncate(length);
+        Ok(clear)
     }
 
     /// Derives 32 bytes from the key and `context`. A repeated request gets the same bytes, although nothing is stored.
@@ -102,8 +106,8 @@ impl SecretKey {
         hex::encode(self.derive(&[b"backup", repository.as_bytes()]))
     }
 
-    fn cipher(&self) -> ChaCha20Poly1305 {
-        ChaCha20Poly1305::new((&self.0).into())
+    fn cipher(&self) -> Result<LessSafeKey, SealError> {
+        UnboundKey::new(&CHACHA20_POLY1305, &self.0).map(LessSafeKey::new).map_err(|_| SealError::Key)
     }
 }
 
@@ -128,6 +132,13 @@ mod tests {
         *damaged.last_mut().unwrap() ^= 1;
         assert_eq!(key.open("secret/1", &damaged), Err(SealError::Open));
         assert_eq!(key.open("secret/1", &sealed[..5]), Err(SealError::Open));
+    }
+
+    /// OpenSSL has encrypted this value.
+    #[test]
+    fn a_stored_value_is_the_nonce_and_the_output_of_chacha20_poly1305() {
+        let stored = hex::decode("090909090909090909090909940c88bfca61a6852e51ecbdc7805f7be46fa4ff").unwrap();
+        assert_eq!(SecretKey([7; KEY_LEN]).open("secret/1", &stored).unwrap().as_slice(), b"hush");
     }
 
     #[test]

@@ -6,8 +6,7 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
-use chacha20poly1305::aead::Aead as _;
-use chacha20poly1305::{ChaCha20Poly1305, KeyInit as _, Nonce};
+use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring_types::Timestamp;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
@@ -15,7 +14,6 @@ use sha2::{Digest as _, Sha256};
 
 use crate::env::env_var;
 
-const NONCE_BYTES: usize = 12;
 const MAX_BYTES: u64 = 4096;
 
 #[derive(Serialize, Deserialize)]
@@ -29,7 +27,7 @@ pub(super) struct Cached {
 pub(super) struct Cache {
     folder: PathBuf,
     name: String,
-    cipher: ChaCha20Poly1305,
+    key: [u8; 32],
 }
 
 impl Cache {
@@ -38,8 +36,12 @@ impl Cache {
         Self {
             folder: env_var("RUNNER_TEMP").map_or_else(std::env::temp_dir, PathBuf::from),
             name: format!("ring-job-{}", hex::encode(&Sha256::digest(key)[..16])),
-            cipher: ChaCha20Poly1305::new(&key),
+            key: key.into(),
         }
+    }
+
+    fn cipher(&self) -> Option<LessSafeKey> {
+        UnboundKey::new(&CHACHA20_POLY1305, &self.key).ok().map(LessSafeKey::new)
     }
 
     pub(super) fn read(&self) -> Option<Cached> {
@@ -48,14 +50,15 @@ impl Cache {
         let (file, mut bytes) =
             (OpenOptions::new().read(true).custom_flags(flags).open(self.folder.join(&self.name)), Vec::new());
         file.ok()?.take(MAX_BYTES).read_to_end(&mut bytes).ok()?;
-        let (nonce, sealed) = bytes.split_first_chunk::<NONCE_BYTES>()?;
-        serde_json::from_slice(&self.cipher.decrypt(&Nonce::from(*nonce), sealed).ok()?).ok()
+        let (nonce, sealed) = bytes.split_first_chunk_mut::<NONCE_LEN>()?;
+        serde_json::from_slice(self.cipher()?.open_in_place(Nonce::from(&*nonce), Aad::empty(), sealed).ok()?).ok()
     }
 
     pub(super) fn write(&self, cached: &Cached) {
-        let nonce: [u8; NONCE_BYTES] = rand::random();
-        if let Ok(clear) = serde_json::to_vec(cached)
-            && let Ok(sealed) = self.cipher.encrypt(&Nonce::from(nonce), clear.as_slice())
+        let nonce: [u8; NONCE_LEN] = rand::random();
+        if let Ok(mut sealed) = serde_json::to_vec(cached)
+            && let Some(cipher) = self.cipher()
+            && cipher.seal_in_place_append_tag(Nonce::from(&nonce), Aad::empty(), &mut sealed).is_ok()
             && let Ok(mut file) = tempfile::NamedTempFile::new_in(&self.folder)
             && file.write_all(&[&nonce[..], &sealed].concat()).is_ok()
         {
