@@ -168,7 +168,8 @@ fn main() -> Result<()> {
         return services::server::run();
     }
     let machine = Machine::inspect()?;
-    let binary = ring_testkit::cli::binary().context("the release build is missing: run `cargo build --release --features jemalloc` first")?;
+    let binary = ring_testkit::cli::binary()
+        .context("the release build is missing: run `cargo build --release --features jemalloc` first")?;
     let runtime = Runtime::new()?;
     let mut failed = Vec::new();
     for &figure in Figure::value_variants() {

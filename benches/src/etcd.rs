@@ -202,7 +202,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn both_clients_write_to_every_member() {
         if let Err(error) = Etcd::version() {
-            return ring_testkit::report::skipped("both_clients_write_to_every_member", &format!("{error:#}"));
+            return ring_guard::skip(format!("{error:#}"));
         }
         let etcd = tokio::task::spawn_blocking(|| Etcd::start(false)).await.unwrap().unwrap();
         for mut client in GrpcWriter::many(etcd.addresses(), 3).await.unwrap() {

@@ -48,7 +48,7 @@ type Rounds = Vec<Vec<Cost>>;
 
 /// Returns `None` if the lab cannot run.
 pub fn measure(megabytes: u64, rounds: usize) -> Result<Option<Table>> {
-    if !has_programs("images", &["docker-registry"]) {
+    if !has_programs(&["docker-registry"]) {
         return Ok(None);
     }
     let mut table = Table::new(&[&format!("image of {megabytes} MB"), "whole image", "5 MB changed", "sent for the change"]);

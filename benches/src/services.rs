@@ -81,7 +81,7 @@ struct Ring {
 impl Ring {
     /// Returns `None` if the lab cannot run.
     fn start(name: &str) -> Result<Option<Self>> {
-        if !has_programs(name, &["haproxy", "taskset"]) {
+        if !has_programs(&["haproxy", "taskset"]) {
             return Ok(None);
         }
         let Some(mut net) = NetworkLab::start(Lab::builder(name).docker_hosts([RING_HOST, SWARM_HOST]))? else { return Ok(None) };

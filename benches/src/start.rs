@@ -77,7 +77,7 @@ struct TestBed<'a> {
 /// Starts `count` containers with each method, in turns. Returns the table, or `None` if the host cannot run the lab.
 pub fn measure(runtime: &Runtime, count: usize) -> Result<Option<Table>> {
     if let Some(reason) = ring_testkit::lab::unsupported(true) {
-        out::progress(&format!("SKIPPED: start: {reason}"));
+        ring_guard::skip(reason);
         return Ok(None);
     }
     let lab = Lab::builder("figures").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start()?;

@@ -100,7 +100,7 @@ impl Case {
 /// Runs each case `rounds` times on each system, in turns. Returns no tables if the host cannot run the lab.
 pub fn measure(runtime: &Runtime, rounds: usize) -> Result<Vec<Table>> {
     if let Some(reason) = ring_testkit::lab::unsupported(true) {
-        out::progress(&format!("SKIPPED: swarm: {reason}"));
+        ring_guard::skip(reason);
         return Ok(Vec::new());
     }
     let lab = Lab::builder("swarm").hosts(["c1", "c2", "c3"]).docker_hosts(["a1"]).start()?;

@@ -9,12 +9,13 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use ring_guard::Need;
 use ring_testkit::command::{command, run_within};
 use ring_testkit::lab::has_programs;
 use ring_testkit::process::Memory;
 use ring_testkit::volumes::with_volume;
 use ring_testkit::work::{IN_TIME, Runtime, worker};
-use ring_testkit::{Cluster, Process, ports, report, wait};
+use ring_testkit::{Cluster, Process, ports, wait};
 
 use crate::out;
 use crate::stats::median;
@@ -49,11 +50,10 @@ struct Round {
 
 /// Returns one table for `files` files and one for a single file, with median times and the highest memory.
 pub fn measure(mebibytes: u64, files: u64, rounds: usize) -> Result<Vec<Table>> {
-    if !rustix::process::geteuid().is_root() {
-        report::skipped("volumes", "needs root (mounts)");
+    if !ring_guard::has(&[Need::Mounts]) {
         return Ok(Vec::new());
     }
-    if !has_programs("volumes", &["restic", "rsync", "python3"]) {
+    if !has_programs(&["restic", "rsync", "python3"]) {
         return Ok(Vec::new());
     }
     let mut tables = Vec::new();

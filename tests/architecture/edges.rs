@@ -142,7 +142,7 @@ const WITHOUT_STORE: &[&str] = &[
 ];
 
 /// Crates that only tests may use.
-const FOR_TESTS: [&str; 2] = ["testkit", "features"];
+const FOR_TESTS: [&str; 3] = ["testkit", "guard", "features"];
 
 fn dependencies(name: &str) -> BTreeSet<String> {
     let text = std::fs::read_to_string(root().join("crates").join(name).join("Cargo.toml")).unwrap();
@@ -164,7 +164,7 @@ fn crates_have_only_allowed_dependencies() {
 
 #[test]
 fn test_support_is_for_tests() {
-    for name in crate_names() {
+    for name in crate_names().into_iter().filter(|name| name != "testkit") {
         for support in FOR_TESTS.map(|support| format!("ring-{support}")) {
             assert!(!dependencies(&name).contains(&support), "{name} may use {support} only as a dev-dependency");
         }

@@ -10,4 +10,5 @@ mod language;
 mod lock_files;
 mod purity;
 mod size;
+mod skips;
 mod versions;

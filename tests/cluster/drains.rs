@@ -154,6 +154,9 @@ fn a_second_signal_skips_the_drain_wait() {
 
 #[test]
 fn drain_and_remove_name_the_data_and_the_other_role_of_a_host() {
+    if !ring_guard::has(&[ring_guard::Need::Mounts]) {
+        return;
+    }
     let cluster = Cluster::single_host().unwrap();
     let mut db = worker("db", Runtime::Process, SERVER_SCRIPT);
     db["volumes"] = json!([{ "type": "volume", "source": "data", "destination": "/data" }]);

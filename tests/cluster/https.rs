@@ -104,7 +104,7 @@ fn output_and_commands_pass_through_tls() {
 
 #[test]
 fn curl_gets_the_early_reply_to_a_large_upload() {
-    if !ring_testkit::lab::has_programs("early-reply", &["curl"]) {
+    if !ring_testkit::lab::has_programs(&["curl"]) {
         return;
     }
     let cluster = Cluster::loopback_with(1, 0, &Options::default().tls(true)).unwrap();

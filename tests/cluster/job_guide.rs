@@ -53,6 +53,9 @@ fn the_page_needs_the_build_id() {
 
 #[test]
 fn the_polling_script_reports_the_job_result_at_every_control_node() {
+    if !ring_testkit::lab::has_programs(&["jq"]) {
+        return;
+    }
     let cluster = Cluster::loopback(3, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     for control in 0..3 {
@@ -69,6 +72,9 @@ fn the_polling_script_reports_the_job_result_at_every_control_node() {
 
 #[test]
 fn a_job_is_run_again_by_deleting_it_first() {
+    if !ring_testkit::lab::has_programs(&["jq"]) {
+        return;
+    }
     let cluster = Cluster::loopback(3, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let runs = dir.path().join("runs");
@@ -85,6 +91,9 @@ fn a_job_is_run_again_by_deleting_it_first() {
 
 #[test]
 fn applying_an_unchanged_job_runs_nothing() {
+    if !ring_testkit::lab::has_programs(&["jq"]) {
+        return;
+    }
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let runs = dir.path().join("runs");

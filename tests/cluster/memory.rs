@@ -6,10 +6,20 @@ use std::net::TcpStream;
 use anyhow::ensure;
 use ring_testkit::cluster::Options;
 use ring_testkit::work::IN_TIME;
-use ring_testkit::{Cluster, RingNode, wait};
+use ring_testkit::{Cluster, RingCli, RingNode, wait};
 use serde_json::json;
 
 const MIB: u64 = 1 << 20;
+
+/// The allocator of the C library keeps free memory.
+fn has_jemalloc() -> bool {
+    let ring = RingCli::new().unwrap().env("_RJEM_MALLOC_CONF", "stats_print:true");
+    let has_statistics = ring.run(["--version"]).unwrap().stderr.contains("jemalloc");
+    if !has_statistics {
+        ring_guard::skip("ring was built without `--features jemalloc`");
+    }
+    has_statistics
+}
 
 fn wait_for_memory(node: &RingNode, what: &str, fits: impl Fn(u64) -> bool) {
     wait::eventually(IN_TIME, what, || {
@@ -23,6 +33,9 @@ fn wait_for_memory(node: &RingNode, what: &str, fits: impl Fn(u64) -> bool) {
 /// The hash of a password needs 19 MiB, which is more than the rest of a new control node.
 #[test]
 fn logins_leave_no_memory_behind() {
+    if !has_jemalloc() {
+        return;
+    }
     let cluster = Cluster::loopback(1, 0).unwrap();
     let node = cluster.control(0);
     let login = json!({ "username": "admin", "password": "wrong" });
@@ -36,6 +49,9 @@ fn logins_leave_no_memory_behind() {
 /// Most of these connections use the additional threads of the API, which have no work afterwards.
 #[test]
 fn idle_threads_return_the_memory_of_a_burst() {
+    if !has_jemalloc() {
+        return;
+    }
     let cluster = Cluster::loopback_with(1, 0, &Options::default().tls(false)).unwrap();
     let node = cluster.control(0);
     let head = format!(

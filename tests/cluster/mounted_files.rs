@@ -15,6 +15,9 @@ fn mount_points(dir: &Path, names: &[&str]) {
 
 #[test]
 fn instances_get_secrets_and_configs_of_any_bytes() {
+    if !ring_guard::has(&[ring_guard::Need::Mounts]) {
+        return;
+    }
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name).display().to_string();
@@ -39,6 +42,9 @@ fn instances_get_secrets_and_configs_of_any_bytes() {
 
 #[test]
 fn a_changed_config_restarts_the_workers_that_follow_it() {
+    if !ring_guard::has(&[ring_guard::Need::Mounts]) {
+        return;
+    }
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name).display().to_string();

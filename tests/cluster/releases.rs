@@ -59,6 +59,9 @@ fn wait_history(cluster: &Cluster, statuses: &[&str]) -> Vec<Value> {
 
 #[test]
 fn a_release_completes_after_its_client_and_two_leaders_are_killed() {
+    if !ring_guard::has(&[ring_guard::Need::Mounts]) {
+        return;
+    }
     let (cluster, dir) = (Cluster::loopback(3, 1).unwrap(), tempfile::tempdir().unwrap());
     let dir = dir.path();
     let release = |version: &str| {
@@ -105,6 +108,9 @@ fn a_release_completes_after_its_client_and_two_leaders_are_killed() {
 
 #[test]
 fn a_failed_release_rolls_back_all_members_without_a_client() {
+    if !ring_guard::has(&[ring_guard::Need::Mounts]) {
+        return;
+    }
     let (cluster, dir) = (Cluster::loopback(1, 1).unwrap(), tempfile::tempdir().unwrap());
     let dir = dir.path();
     for version in ["one", "two"] {

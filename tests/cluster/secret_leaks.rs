@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use memchr::memmem;
+use ring_guard::Need;
 use ring_testkit::cluster::Options;
 use ring_testkit::flags::Role;
 use ring_testkit::issuer::Issuer;
@@ -134,8 +135,7 @@ fn with_secrets(mut deployment: Value, texts: &TestTexts) -> Value {
     deployment["environment"] = json!({ "SECRET": { "secretRef": "environment" } });
     deployment["labels"] = json!({ "found": texts.label });
     deployment["config"] = json!({ "username": "robot", "password": texts.registry });
-    // A mount needs a separate mount namespace, and so requires root.
-    if rustix::process::geteuid().is_root() {
+    if ring_guard::has(&[Need::Mounts]) {
         deployment["volumes"] = json!([
             { "type": "secret", "source": "file", "destination": "/etc/ring-test/secret" },
             { "type": "config", "source": "settings", "key": "app", "destination": "/etc/ring-test/config" },
@@ -346,7 +346,7 @@ fn secrets_never_appear_in_plaintext() {
 /// The cluster has one control node, because trace logs on a busy machine cause elections, which end transfers.
 #[test]
 fn the_secrets_of_backups_never_appear_in_plaintext() {
-    let Some(server) = S3Server::start_or_skip("secrets of backups", Ipv4Addr::LOCALHOST).unwrap() else { return };
+    let Some(server) = S3Server::start_or_skip(Ipv4Addr::LOCALHOST).unwrap() else { return };
     let cluster = Cluster::loopback_with(1, 1, &Options::default().env("RUST_LOG", "trace")).unwrap();
     let (secrets, replies) = (use_bucket(&cluster, &server), tempfile::tempdir().unwrap());
     save_replies(&cluster, replies.path());

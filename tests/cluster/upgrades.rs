@@ -6,12 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use ring_guard::Need;
 use ring_state::SUPPORTED_VERSION;
 use ring_testkit::cluster::Options;
 use ring_testkit::flags::Role;
 use ring_testkit::http::Response;
 use ring_testkit::work::{Gate, IN_TIME, Runtime, job, manifest, new_key, on, worker};
-use ring_testkit::{Cluster, previous_release, report, wait};
+use ring_testkit::{Cluster, previous_release, wait};
 use serde_json::{Value, json};
 
 use crate::cluster::schedules::{EACH_SECOND, runs, wait_event};
@@ -24,7 +25,7 @@ const SERVER_SCRIPT: &str = "trap 'exit 0' TERM; while :; do sleep 0.1; done";
 fn previous_binary() -> Option<PathBuf> {
     let found = previous_release();
     if found.is_none() {
-        report::skipped("upgrades", "the previous release is not built: run scripts/previous");
+        ring_guard::skip("the previous release is not built: run scripts/previous");
     }
     found
 }
@@ -239,8 +240,8 @@ fn check_version_5_is_rejected(cluster: &Cluster, worker: &str) {
 #[test]
 fn an_upgrade_ties_a_running_worker_to_its_folder_without_a_restart() {
     let Some(old) = previous_binary() else { return };
-    if !rustix::process::geteuid().is_root() {
-        return report::skipped("upgrades", "a process needs root for a mount");
+    if !ring_guard::has(&[Need::Mounts]) {
+        return;
     }
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::loopback_with(1, 2, &with_binary(&old)).unwrap();

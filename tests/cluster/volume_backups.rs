@@ -6,12 +6,13 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
+use ring_guard::Need;
 use ring_testkit::cluster::Options;
 use ring_testkit::lab::has_programs;
 use ring_testkit::s3::{BUCKET, S3Server, with_credentials};
 use ring_testkit::volumes::{restic, with_volume};
 use ring_testkit::work::{IN_TIME, Runtime, worker};
-use ring_testkit::{Cluster, RingCli, report, wait};
+use ring_testkit::{Cluster, RingCli, wait};
 use serde_json::json;
 
 use crate::cluster::schedules::EACH_SECOND;
@@ -48,7 +49,7 @@ fn cluster_with_notes(s3: &S3Server, content: &[u8]) -> Cluster {
 
 #[test]
 fn a_wrong_key_a_missing_bucket_and_a_damaged_pack_give_one_error_and_change_nothing() {
-    let Some(mut s3) = S3Server::start_or_skip("backup errors", Ipv4Addr::LOCALHOST).unwrap() else { return };
+    let Some(mut s3) = S3Server::start_or_skip(Ipv4Addr::LOCALHOST).unwrap() else { return };
     let content: Vec<u8> = rand::random_iter().take(100_000).collect();
     let cluster = cluster_with_notes(&s3, &content);
     let ring = with_credentials(cluster.cli());
@@ -91,7 +92,7 @@ fn a_wrong_key_a_missing_bucket_and_a_damaged_pack_give_one_error_and_change_not
 
 #[test]
 fn a_volume_that_its_ready_node_cannot_find_counts_as_lost() {
-    let Some(s3) = S3Server::start_or_skip("missing volume", Ipv4Addr::LOCALHOST).unwrap() else { return };
+    let Some(s3) = S3Server::start_or_skip(Ipv4Addr::LOCALHOST).unwrap() else { return };
     let cluster = cluster_with_notes(&s3, b"kept");
     cluster.ring(BACK_UP).unwrap();
     assert!(cluster.ring("volume restore test/notes --to notes").is_err());
@@ -103,10 +104,10 @@ fn a_volume_that_its_ready_node_cannot_find_counts_as_lost() {
 
 #[test]
 fn a_schedule_keeps_the_last_backups_and_reports_a_failure_everywhere() {
-    if !rustix::process::geteuid().is_root() {
-        return report::skipped("backup schedule", "needs root (mounts)");
+    if !ring_guard::has(&[Need::Mounts]) {
+        return;
     }
-    if !has_programs("backup schedule", &["restic"]) {
+    if !has_programs(&["restic"]) {
         return;
     }
     let dir = tempfile::tempdir().unwrap();

@@ -38,7 +38,7 @@ struct Databases<'a> {
 
 #[test]
 fn databases_keep_each_acknowledged_transaction_or_ring_warns_first() {
-    if !postgres::is_installed("databases") {
+    if !postgres::is_installed() {
         return;
     }
     let Some(lab) = Lab::builder("databases").hosts(["c1"]).docker_hosts(HOSTS).start_or_skip() else { return };

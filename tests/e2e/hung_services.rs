@@ -2,9 +2,9 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 use std::time::{Duration, Instant};
 
+use ring_guard::Need;
 use ring_testkit::lab::{IMAGE, Lab};
 use ring_testkit::work::{IN_TIME, Runtime, job, manifest, on, worker};
 use ring_testkit::{Cluster, Process, report, wait};
@@ -98,8 +98,7 @@ fn send_partial_layers(mut stream: TcpStream) -> std::io::Result<()> {
 }
 
 fn start_registries(lab: &Lab) -> Option<Registries> {
-    if !Path::new("/usr/bin/docker-registry").exists() {
-        report::skipped("stalled pulls", "docker-registry is not installed");
+    if !ring_guard::has(&[Need::Program("docker-registry")]) {
         return None;
     }
     let (host, docker, dir) = (lab.host("a1"), lab.docker("a1"), lab.dir().join("registry"));

@@ -5,10 +5,11 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ring_guard::Need;
 use ring_testkit::cluster::Options;
 use ring_testkit::lab::{Builder, IMAGE, Lab};
 use ring_testkit::work::{IN_TIME, Runtime, worker};
-use ring_testkit::{Cluster, Process, command, report, wait};
+use ring_testkit::{Cluster, Process, command, wait};
 use serde_json::{Value, json};
 
 /// The address of the registry on each host.
@@ -17,8 +18,7 @@ const MIB: u64 = 1 << 20;
 
 /// Starts the hosts `a1`, which runs instances, and `c1`, which builds images. Their registries share one directory.
 fn start_lab(name: &str, configure: impl FnOnce(Builder) -> Builder) -> Option<(Vec<Process>, Lab)> {
-    if !Path::new("/usr/bin/docker-registry").exists() {
-        report::skipped(name, "docker-registry is not installed");
+    if !ring_guard::has(&[Need::Program("docker-registry")]) {
         return None;
     }
     let lab = configure(Lab::builder(name).docker_hosts(["a1", "c1"])).start_or_skip()?;

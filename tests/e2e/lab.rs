@@ -208,7 +208,7 @@ fn a_lab_leaks_no_resources() {
 #[test]
 fn the_next_run_removes_the_lab_of_a_killed_run() {
     if let Some(reason) = unsupported(true) {
-        return report::skipped("stale", &reason);
+        return ring_guard::skip(reason);
     }
     let logs = Lab::builder("stale-logs").hosts(["a"]).start().unwrap();
     let this = std::env::current_exe().unwrap().display().to_string();

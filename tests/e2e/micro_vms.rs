@@ -7,10 +7,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
+use ring_guard::Need;
 use ring_testkit::cluster::Options;
 use ring_testkit::lab::{IMAGE, Lab};
 use ring_testkit::work::{IN_TIME, NAMESPACE, manifest};
-use ring_testkit::{Cluster, Docker, cli, report, wait};
+use ring_testkit::{Cluster, Docker, cli, wait};
 use serde_json::{Value, json};
 
 use crate::e2e::lab_cluster;
@@ -29,9 +30,7 @@ fn copy_image_files(docker: &Docker, dir: &Path) {
 
 /// Starts two agents with Docker and micro-VMs. Returns `None` if the host does not support this.
 fn start(name: &str) -> Option<(Lab, Cluster)> {
-    if !Path::new("/dev/kvm").exists() {
-        // Most CI machines have no KVM, so `RING_REQUIRE_LAB` does not apply.
-        report::line(&format!("SKIPPED: {name}: the runtime needs /dev/kvm, which is missing"));
+    if !ring_guard::has(&[Need::Device("/dev/kvm")]) {
         return None;
     }
     let lab = Lab::builder(name).docker_hosts(AGENTS).hosts(lab_cluster::CONTROLS).start_or_skip()?;

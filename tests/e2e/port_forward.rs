@@ -8,7 +8,7 @@ use serde_json::json;
 
 #[test]
 fn psql_works_through_one_forward_during_an_update() {
-    if !postgres::is_installed("port-forward") {
+    if !postgres::is_installed() {
         return;
     }
     let Some(lab) = Lab::builder("port-forward").hosts(["c1", "c2", "laptop"]).docker_hosts(["a1"]).start_or_skip() else {

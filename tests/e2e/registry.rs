@@ -4,10 +4,11 @@ mod releases;
 
 use std::path::Path;
 
+use ring_guard::Need;
 use ring_testkit::cluster::Options;
 use ring_testkit::lab::{IMAGE, Lab};
 use ring_testkit::work::{IN_TIME, Runtime, job, manifest, worker};
-use ring_testkit::{Cluster, Process, command, report, wait};
+use ring_testkit::{Cluster, Process, command, wait};
 use serde_json::{Value, json};
 
 use crate::e2e::lab_cluster;
@@ -30,8 +31,7 @@ impl Registry {
     }
 
     fn start_on(name: &str, hosts: &[&str]) -> Option<Self> {
-        if !["docker-registry", "htpasswd"].iter().all(|program| Path::new("/usr/bin").join(program).exists()) {
-            report::skipped(name, "docker-registry or htpasswd is not installed");
+        if !ring_guard::has(&[Need::Program("docker-registry"), Need::Program("htpasswd")]) {
             return None;
         }
         let (lab, cluster) =

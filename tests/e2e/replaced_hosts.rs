@@ -43,7 +43,7 @@ fn only_node(nodes: impl Fn() -> anyhow::Result<Value>) -> (Value, Value) {
 #[test]
 fn a_wiped_host_and_a_removed_host_continue_with_their_database() {
     let Some(lab) = Lab::builder("replace").hosts(["c1"]).docker_hosts(["a1"]).start_or_skip() else { return };
-    if !postgres::is_installed("replace") {
+    if !postgres::is_installed() {
         return;
     }
     postgres::load_image(&lab).unwrap();
@@ -118,7 +118,7 @@ fn single_host(lab: &Lab) -> (RingNode, ring_testkit::RingCli) {
 #[test]
 fn the_only_host_gets_its_database_back_from_a_snapshot() {
     let Some(lab) = Lab::builder("restore").docker_hosts(["h1"]).start_or_skip() else { return };
-    if !postgres::is_installed("restore") {
+    if !postgres::is_installed() {
         return;
     }
     postgres::load_image(&lab).unwrap();

@@ -43,7 +43,7 @@ fn write_offset(file: &Path, seconds: i64) -> Result<()> {
 pub(crate) fn is_supported() -> bool {
     let there = Path::new(FAKETIME_LIBRARY).exists();
     if !there {
-        report::skipped("clock", "libfaketime is not installed: run scripts/setup --tests");
+        ring_guard::skip("libfaketime is not installed: run scripts/setup --tests");
     }
     there
 }

@@ -40,7 +40,7 @@ pub(super) struct Proxy {
 
 impl Setup {
     pub(super) fn start() -> Result<Option<Self>> {
-        if !has_programs("ingress-figures", &["nginx", "haproxy", "caddy", "h2load", "openssl", "taskset"]) {
+        if !has_programs(&["nginx", "haproxy", "caddy", "h2load", "openssl", "taskset"]) {
             return Ok(None);
         }
         let allowed = sched_getaffinity(None)?;

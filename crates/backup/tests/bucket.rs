@@ -10,7 +10,7 @@ use std::{env, fs, thread};
 
 use ring_backup::{Keep, Progress, Repository, Target};
 
-use crate::common::{Fixture, PASSWORD, PATH, assert_fails, noise, skip};
+use crate::common::{Fixture, PASSWORD, PATH, assert_fails, noise};
 
 struct Server(Child);
 
@@ -56,7 +56,7 @@ fn a_bucket_holds_a_repository() {
     let root = test.empty_folder();
     // A page has at most 1,000 entries.
     (0..1010).for_each(|number| fs::create_dir_all(root.join(format!("backups/my site/many/{number}"))).unwrap());
-    let Some((_server, address)) = serve(&root) else { return skip("no rclone with `serve s3` is installed") };
+    let Some((_server, address)) = serve(&root) else { return ring_guard::skip("no rclone with `serve s3` is installed") };
     for (bucket, secret, cause) in [("backups", "wrong", "credentials"), ("missing", "hidden", "does not exist")] {
         let bad = target(&address, bucket, secret);
         assert_fails(bad.verify(), cause);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
 use ring_backup::{Backup, Error, Progress, Repository, Target};
+use ring_guard::Need;
 use sha2::{Digest, Sha256};
 
 pub(crate) const PASSWORD: &str = "0f3a9c";
@@ -54,25 +54,13 @@ impl Fixture {
     }
 
     pub(crate) fn restic(&self, arguments: &[&str]) -> Option<String> {
+        ring_guard::has(&[Need::Program("restic")]).then_some(())?;
         let mut command = Command::new("restic");
         command.env("RESTIC_PASSWORD", PASSWORD).args(["--no-cache", "--no-lock", "-r"]).arg(&self.stored).args(arguments);
-        let output = command.output().inspect_err(|_| skip("restic is not installed")).ok()?;
+        let output = command.output().unwrap();
         assert!(output.status.success(), "{output:?}");
         Some(String::from_utf8_lossy(&output.stdout).into())
     }
-}
-
-pub(crate) fn skip(reason: &str) {
-    // The test harness hides the normal output of successful tests.
-    let _ = std::io::stderr().write_all(format!("\nSKIPPED: backups: {reason}\n").as_bytes());
-}
-
-pub(crate) fn require_root() -> bool {
-    let root = rustix::process::geteuid().is_root();
-    if !root {
-        skip("the test needs root to change owners");
-    }
-    root
 }
 
 pub(crate) fn noise(length: u32) -> Vec<u8> {

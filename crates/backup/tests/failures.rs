@@ -7,9 +7,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 
 use ring_backup::{Repository, Target};
+use ring_guard::Need;
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
-use crate::common::{Fixture, PASSWORD, PATH, assert_fails, describe, noise, require_root, skip};
+use crate::common::{Fixture, PASSWORD, PATH, assert_fails, describe, noise};
 
 #[test]
 fn no_repository_is_created_over_another() {
@@ -64,7 +65,7 @@ fn a_bad_source_fails() {
 
 #[test]
 fn missing_permissions_fail() {
-    if !require_root() {
+    if !ring_guard::has(&[Need::Owners]) {
         return;
     }
     let mut test = Fixture::new();
@@ -90,7 +91,7 @@ fn a_full_disk_fails_a_restore() {
     test.write("file", noise(200_000));
     let (backup, small) = (test.back_up(), test.empty_folder());
     if mount("tmpfs", &small, "tmpfs", MountFlags::empty(), c"size=64k").is_err() {
-        return skip("the test needs root to mount a small disk");
+        return ring_guard::skip("the test needs root to mount a small disk");
     }
     let result = test.repository.restore(&backup.id, &small);
     unmount(&small, UnmountFlags::DETACH).unwrap();

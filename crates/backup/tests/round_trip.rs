@@ -11,9 +11,10 @@ use std::process::Command;
 use std::sync::atomic::Ordering::Relaxed;
 
 use ring_backup::Keep;
+use ring_guard::Need;
 use rustix::fs::{XattrFlags, inotify, lsetxattr};
 
-use crate::common::{Fixture, assert_fails, describe, noise, require_root};
+use crate::common::{Fixture, assert_fails, describe, noise};
 
 /// Gives user 7 read access.
 const ACL: &[u8] =
@@ -21,7 +22,7 @@ const ACL: &[u8] =
 
 #[test]
 fn all_kinds_of_files_survive_with_ring_and_restic() {
-    if !require_root() {
+    if !ring_guard::has(&[Need::Owners, Need::SpecialFiles]) {
         return;
     }
     let mut test = Fixture::new();

@@ -29,7 +29,7 @@ struct Workstation {
 fn with_engine(name: &str, kind: Kind, test: impl AsyncFnOnce(&Workstation) + Send + 'static) {
     let builder = match kind {
         Kind::Docker => Lab::builder(name).docker_hosts(["w"]),
-        Kind::Podman if has_programs(name, &["podman"]) => Lab::builder(name).hosts(["w"]),
+        Kind::Podman if has_programs(&["podman"]) => Lab::builder(name).hosts(["w"]),
         Kind::Podman => return,
     };
     let Some(lab) = builder.start_or_skip() else { return };

@@ -132,7 +132,7 @@ async fn privileged(daemon: &Daemon, others: &str) {
             assert_ne!(texts(&runtime, job.instance, LogRequest::default()).await[0], others);
         }
         Err(error) if error.message.contains("unable to apply caps") => {
-            println!("SKIPPED: this host lacks capabilities that a privileged container needs");
+            ring_guard::not_applicable("this host lacks capabilities that a privileged container needs");
         }
         Err(error) => panic!("{error}"),
     }

@@ -98,7 +98,7 @@ async fn a_file_server(daemon: &Daemon) {
     let options = daemon.docker(&["volume", "inspect", "--format", "{{json .Options}}", &name]);
     assert_eq!(options, r#"{"device":"127.0.0.1:/export/shop","o":"addr=127.0.0.1,rw,nfsvers=4","type":"nfs"}"#);
     if fs::read_to_string("/proc/filesystems").unwrap().contains("nfs") {
-        println!("SKIPPED: the failing NFS mount, because this kernel supports NFS and would try it");
+        ring_guard::not_applicable("the failing NFS mount, because this kernel supports NFS and would try it");
     } else {
         let refused = runtime.start(job.instance).await.unwrap_err();
         assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::FileSystem), "{refused}");

@@ -1,11 +1,11 @@
 //! Tests of image pulls from a real registry that requires a login.
 
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::common::{Daemon, IMAGE, workload};
+use ring_guard::Need;
 use ring_runtime::{RegistryLogin, Runtime, RuntimeErrorKind, Workload};
 use ring_types::{PullPolicy, StartFailure};
 use rustix::process::{Pid, Signal, kill_process};
@@ -25,8 +25,7 @@ struct Registry {
 impl Registry {
     /// Starts a registry. Prints the reason and returns None when the programs are missing.
     fn start(daemon: &Daemon) -> Option<Self> {
-        if !Path::new("/usr/bin/docker-registry").exists() || !Path::new("/usr/bin/htpasswd").exists() {
-            println!("SKIPPED: docker-registry or htpasswd is not installed");
+        if !ring_guard::has(&[Need::Program("docker-registry"), Need::Program("htpasswd")]) {
             return None;
         }
         let pid = daemon.pid()?;

@@ -103,7 +103,7 @@ mod tests {
         let open = || SecretFiles::<Vec<Content>>::open("ring-vault-test");
         let first = open();
         if first.dir.is_none() {
-            println!("SKIPPED: this host has no tmpfs");
+            ring_guard::skip("this host has no tmpfs");
             return;
         }
         let instance: InstanceId = format!("{:032x}", u128::from(std::process::id()) << 64).parse().unwrap();

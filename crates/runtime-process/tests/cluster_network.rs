@@ -5,17 +5,21 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use crate::common::{id, launch, open, printed, shell};
+use ring_guard::Need;
 use ring_runtime::conformance::exec::run;
 use ring_runtime::{ClusterAttachment, Runtime};
 use ring_types::Span;
 
 #[tokio::test]
 async fn a_process_and_its_commands_use_the_group_and_the_resolver_of_the_address() {
+    if !ring_guard::has(&[Need::Mounts, Need::Cgroups]) {
+        return;
+    }
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let tops = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"].map(Path::new);
     let Some(top) = tops.iter().find(|top| runtime.supports_cluster_network() && top.join("cgroup.controllers").exists()) else {
-        println!("SKIPPED: needs root and cgroup v2");
+        ring_guard::skip("cgroup v2 is not mounted");
         return;
     };
     let group = top.join(format!("ring/net-{}/10.160.0.34", id()));

@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 use crate::common::{DEADLINE, launch, open, outcome, printed, shell, workload};
+use ring_guard::Need;
 use ring_runtime::conformance::exec::run;
 use ring_runtime::conformance::mounts::{self, volume, with_files};
 use ring_runtime::{Runtime, RuntimeErrorKind};
@@ -17,21 +18,13 @@ use tokio::process::Command;
 
 const FOREVER: &str = "trap 'exit 0' TERM; echo ready; while :; do sleep 0.05; done";
 
-fn root() -> bool {
-    let root = rustix::process::geteuid().is_root();
-    if !root {
-        println!("SKIPPED: mount namespaces need root");
-    }
-    root
-}
-
 fn readable(dir: &Path) {
     fs::set_permissions(dir, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
 #[tokio::test]
 async fn mounts_pass_the_conformance_suite() {
-    if !root() {
+    if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
     let temp = tempfile::tempdir().unwrap();
@@ -42,7 +35,7 @@ async fn mounts_pass_the_conformance_suite() {
 
 #[tokio::test]
 async fn mounts_are_private_and_secrets_are_not_written_to_disk() {
-    if !root() {
+    if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
     let temp = tempfile::tempdir().unwrap();
@@ -75,7 +68,7 @@ fn kept(instance: &str) -> bool {
 
 #[tokio::test]
 async fn named_volumes_are_retained_and_anonymous_ones_removed() {
-    if !root() {
+    if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
     let temp = tempfile::tempdir().unwrap();
@@ -121,7 +114,7 @@ async fn unsupported_mounts_are_reported() {
 
 #[tokio::test]
 async fn a_mount_that_fails_is_a_start_failure_and_can_be_retried() {
-    if !root() {
+    if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
     let temp = tempfile::tempdir().unwrap();
@@ -154,7 +147,7 @@ async fn an_identical_source_and_destination_need_no_mount() {
 
 #[tokio::test]
 async fn exec_uses_the_user_directory_group_and_environment_of_the_instance() {
-    if !root() {
+    if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
     let temp = tempfile::tempdir().unwrap();

@@ -265,7 +265,7 @@ async fn limits_are_enforced_and_oom_kills_are_reported() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     if !runtime.probe().await.version.contains("cpu and memory limits") {
-        println!("SKIPPED: this host has no writable control groups");
+        ring_guard::skip("this host has no writable control groups");
         return;
     }
     let mut greedy = workload(&["tail", "/dev/zero"]);

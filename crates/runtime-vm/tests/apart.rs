@@ -1,8 +1,8 @@
 //! Runs tests in a separate network.
 
-use std::path::Path;
 use std::process::Command;
 
+use ring_guard::Need;
 use rustix::thread::UnshareFlags;
 
 #[expect(deprecated, reason = "the replacement is unsafe because of other flags")]
@@ -12,15 +12,11 @@ fn leave_the_network() -> std::io::Result<()> {
 
 /// Runs a test in a network namespace that has only a loopback interface.
 pub(crate) fn apart<F: Future<Output = ()>>(test: impl FnOnce() -> F + Send + 'static) {
+    if !ring_guard::has(&[Need::Taps, Need::Iptables]) {
+        return;
+    }
     let done = std::thread::spawn(move || {
-        if let Err(error) = leave_the_network() {
-            crate::loud::skipped(&format!("cannot create a network namespace: {error}"));
-            return;
-        }
-        if !Path::new("/dev/net/tun").exists() {
-            crate::loud::skipped("/dev/net/tun is missing");
-            return;
-        }
+        leave_the_network().unwrap();
         let up = Command::new("ip").args(["link", "set", "lo", "up"]).status();
         assert!(up.unwrap().success());
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(test());

@@ -9,7 +9,6 @@
 mod apart;
 mod image;
 mod lives;
-mod loud;
 mod net;
 mod tiny;
 mod vm;

@@ -11,12 +11,13 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
+use ring_guard::Need;
 use serde_json::{Value, json};
 
 use crate::cluster::Options;
 use crate::lab::Builder;
 use crate::work::{self, IN_TIME, Runtime};
-use crate::{Cluster, Lab, Process, RingNode, report, wait};
+use crate::{Cluster, Lab, Process, RingNode, wait};
 
 /// The host of the control node and of the mock resolver.
 pub const CONTROL: &str = "c1";
@@ -46,8 +47,7 @@ impl NetworkLab {
         controls: &[&str],
         adapt: impl FnOnce(&Lab, Options) -> Result<Options>,
     ) -> Result<Option<Self>> {
-        if let Some(missing) = [PYTHON, "/usr/sbin/nft", "/dev/net/tun"].into_iter().find(|path| !Path::new(path).exists()) {
-            report::skipped("cluster network", &format!("{missing} is missing"));
+        if !ring_guard::has(&[Need::Program(PYTHON), Need::Nftables, Need::Taps]) {
             return Ok(None);
         }
         let Some(lab) = hosts.hosts(controls.iter().copied()).resolver(CONTROL).start_or_skip() else { return Ok(None) };

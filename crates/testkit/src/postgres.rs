@@ -17,7 +17,6 @@ pub use client::{Client, Server};
 
 use crate::command::{command, run};
 use crate::lab::{Docker, Lab};
-use crate::report;
 use crate::work::NAMESPACE;
 
 /// The image that [`load_image`] creates.
@@ -29,10 +28,10 @@ const PORT: u16 = 5432;
 const LABEL: &str = "database";
 
 /// Returns true if PostgreSQL is installed. Otherwise, reports the test as skipped.
-pub fn is_installed(test: &str) -> bool {
+pub fn is_installed() -> bool {
     let installed = programs().is_some();
     if !installed {
-        report::skipped(test, "PostgreSQL is missing (scripts/setup --tests installs it)");
+        ring_guard::skip("PostgreSQL is missing (scripts/setup --tests installs it)");
     }
     installed
 }

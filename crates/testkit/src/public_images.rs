@@ -15,8 +15,8 @@ use crate::{Lab, Process, http::Request, postgres};
 pub const REGISTRY: &str = "127.0.0.1:5000";
 
 /// Returns true if all packages are installed. Otherwise, reports the test as skipped.
-pub fn are_installed(test: &str) -> bool {
-    has_programs(test, &["docker-registry", "nginx", "redis-server", "redis-cli"]) && postgres::is_installed(test)
+pub fn are_installed() -> bool {
+    has_programs(&["docker-registry", "nginx", "redis-server", "redis-cli"]) && postgres::is_installed()
 }
 
 /// Starts a server on each Docker host, and pushes the images from the workstation. All servers share one folder.

@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 
 use crate::command::find_tool;
 use crate::work::IN_TIME;
-use crate::{Process, RingCli, ports, report, wait};
+use crate::{Process, RingCli, ports, wait};
 
 /// The name of the bucket.
 pub const BUCKET: &str = "backups";
@@ -48,10 +48,9 @@ struct Hold {
 
 impl S3Server {
     /// Starts a server at an address of this machine. Without a suitable rclone, reports the test as skipped.
-    pub fn start_or_skip(test: &str, ip: Ipv4Addr) -> Result<Option<Self>> {
+    pub fn start_or_skip(ip: Ipv4Addr) -> Result<Option<Self>> {
         let Some(program) = find_tool("rclone", "rclone", &["serve", "s3"], "--auth-key") else {
-            // Debian 12 has no package for this server, so `RING_REQUIRE_LAB` does not demand it.
-            report::line(&format!("SKIPPED: {test}: `rclone serve s3` is missing (scripts/setup --tests installs it)"));
+            ring_guard::skip("`rclone serve s3` is missing (scripts/setup --tests installs it)");
             return Ok(None);
         };
         let listener = TcpListener::bind((ip, 0))?;

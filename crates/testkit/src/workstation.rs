@@ -53,11 +53,10 @@ impl Workstation {
 }
 
 /// Returns the program of Docker Compose. Without it, reports the comparison as skipped.
-pub fn compose_or_skip(test: &str) -> Option<PathBuf> {
+pub fn compose_or_skip() -> Option<PathBuf> {
     let program = find_tool("compose", "docker-compose", &["ls"], "--filter");
     if program.is_none() {
-        // Debian 12 has only version 1, so `RING_REQUIRE_LAB` does not demand the program.
-        report::line(&format!("SKIPPED: {test}: the part with `docker-compose` (scripts/setup --tests installs it)"));
+        ring_guard::skip("Docker Compose 2 is missing (scripts/setup --tests installs it)");
     }
     program
 }

@@ -1,8 +1,9 @@
 //! Exchanges valid archives with other programs.
 
+use ring_guard::Need;
 use ring_transfer::{export, import, measure};
 
-use crate::common::{Folder, Move, assert_fails, has_root, runs_if, without_root};
+use crate::common::{Folder, Move, assert_fails, without_root};
 
 const TAR: &str = "tar --xattrs --xattrs-include='*' --numeric-owner";
 
@@ -18,7 +19,6 @@ fn assert_basics(archive: &[u8], source: &Folder) {
 
 #[test]
 fn import_and_gnu_tar_restore_an_export() {
-    has_root();
     let (source, other) = (Folder::with_all_kinds(), Folder::new());
     std::os::unix::net::UnixListener::bind(source.path().join("socket")).unwrap();
     source.run("touch -d @-0.25 hole");
@@ -42,10 +42,10 @@ fn import_reads_the_formats_of_gnu_tar() {
 #[test]
 fn import_reads_busybox_and_git() {
     let source = Folder::with("d=$(printf %090d 1); mkdir $d; echo a > $d/$d; ln -s $d/$d link");
-    if runs_if(!source.run("command -v busybox || true").is_empty(), "busybox is missing") {
+    if ring_guard::has(&[Need::Program("busybox")]) {
         assert_basics(&source.run("busybox tar -c ."), &source);
     }
-    if has_root() {
+    if ring_guard::has(&[Need::Owners, Need::Program("git")]) {
         let git = "env -i PATH=\"$PATH\" git";
         let commit = format!("{git} init -q; {git} add .; {git} -c user.name=a -c user.email=a@b commit -qm a");
         let archive = source.run(&format!("{commit}; {git} archive HEAD"));
@@ -89,7 +89,7 @@ fn paths_can_be_longer_than_a_system_call_accepts_but_have_a_depth_limit() {
 #[test]
 fn an_ordinary_user_copies_only_readable_files_of_that_user() {
     without_root(|| {
-        let source = Folder::with_all_kinds();
+        let source = Folder::with_ordinary_kinds();
         assert_exact(&Folder::imported(&source.exported()).unwrap(), &source);
         assert_fails(Folder::imported(&source.run("tar --owner=0 -c empty")), "does not run as root");
         source.run("chmod 0 tail");

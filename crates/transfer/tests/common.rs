@@ -2,27 +2,19 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
-use std::io::Write;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use ring_guard::Need;
 use ring_transfer::{Error, Pass, Receiver, Sender, export, import};
 use rustix::fs::{Gid, Uid, XattrFlags};
 use tempfile::TempDir;
 
 pub(crate) const BLOCK: u64 = 64 << 10;
 
-pub(crate) fn runs_if(condition: bool, reason: &str) -> bool {
-    if !condition {
-        // The test harness hides the normal output of successful tests.
-        let _ = writeln!(std::io::stderr(), "\nSKIPPED: volume transfer: {reason}");
-    }
-    condition
-}
-
-pub(crate) fn has_root() -> bool {
-    runs_if(rustix::process::geteuid().is_root(), "owners, devices and capabilities need root")
+pub(crate) fn has_special_files() -> bool {
+    ring_guard::has(&[Need::Owners, Need::SpecialFiles])
 }
 
 pub(crate) fn without_root(test: impl FnOnce() + Send + 'static) {
@@ -52,6 +44,18 @@ impl Folder {
     }
 
     pub(crate) fn with_all_kinds() -> Self {
+        let folder = Self::with_ordinary_kinds();
+        if has_special_files() {
+            // A new owner clears the set-id bits.
+            folder.run("chown -h 3000000:70 . program link fifo; mknod whiteout c 0 0; chmod 6755 program");
+            folder.set("link", "trusted.a", b"b");
+            folder.set_capability();
+        }
+        folder
+    }
+
+    /// All kinds of files that need no root.
+    pub(crate) fn with_ordinary_kinds() -> Self {
         let folder = Self::with(
             r#"long=$(printf %0200d 1); odd=$(printf '\377\n=')
             mkdir -p "$long/$long" shared locked; echo a > "$long/$long/$odd"; echo b > "$odd"; echo c > locked/file
@@ -66,11 +70,6 @@ impl Folder {
         folder.set("locked/file", "system.posix_acl_access", &acl);
         folder.set("shared", "system.posix_acl_default", &acl);
         folder.set(".", "user.empty", b"");
-        if rustix::process::geteuid().is_root() {
-            folder.run("chown -h 3000000:70 . program link fifo; mknod whiteout c 0 0");
-            folder.set("link", "trusted.a", b"b");
-            folder.set_capability();
-        }
         folder.run("chmod 6755 program; chmod 3777 shared; chmod 555 locked; chmod 750 .");
         folder
     }

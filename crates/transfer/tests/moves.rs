@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use ring_transfer::{Receiver, Sender, measure};
 
-use crate::common::{BLOCK, Folder, Move, assert_fails, has_root, runs_if, without_root};
+use crate::common::{BLOCK, Folder, Move, assert_fails, has_special_files, without_root};
 
 const HIDDEN_WRITE: &str = "touch -r program time; echo x | dd of=program conv=notrunc; touch -r time program; rm time";
 
-fn check_changes() {
-    let mut moving = Move::new(Folder::with_all_kinds());
+fn check_changes(source: Folder) {
+    let mut moving = Move::new(source);
     assert_eq!(moving.pass(false).sent, measure(moving.source.path()).unwrap().bytes);
     for (script, sent) in [
         (HIDDEN_WRITE, BLOCK),
@@ -33,15 +33,15 @@ fn check_changes() {
 
 #[test]
 fn a_pass_sends_only_changed_blocks() {
-    check_changes();
-    without_root(check_changes);
+    check_changes(Folder::with_all_kinds());
+    without_root(|| check_changes(Folder::with_ordinary_kinds()));
 }
 
 #[test]
 fn a_move_keeps_devices_and_restores_capabilities_after_a_write() {
     fn assert_send<T: Send + Sync>() {}
     assert_send::<(Sender, Receiver, ring_transfer::Error)>();
-    if has_root() {
+    if has_special_files() {
         let mut moving = Move::new(Folder::with_all_kinds());
         moving.source.run("mknod character c 240 300; mknod block b 240 1");
         moving.pass(false);
@@ -68,8 +68,8 @@ fn write_to_map(folder: &Folder) -> impl FnOnce() + use<> {
 fn a_pass_skips_only_files_that_cannot_have_changed() {
     let folders = ["/dev/shm", env!("CARGO_TARGET_TMPDIR")].map(|dir| Folder(tempfile::tempdir_in(dir).unwrap()));
     let is_possible = !folders[1].run("python3 -V >&2 && stat -fc %T . | grep -E 'ext2|xfs|btrfs' || true").is_empty();
-    if !runs_if(is_possible, "unchanged files need Python, and ext4, XFS or Btrfs") {
-        return;
+    if !is_possible {
+        return ring_guard::skip("unchanged files need Python, and ext4, XFS or Btrfs");
     }
     let [(in_memory, mut memory), (on_disk, mut disk)] = folders.map(|folder| {
         folder.run("mkdir old; echo 1234567 > old/same; echo a > program; echo abc > mapped");

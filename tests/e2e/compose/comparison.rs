@@ -33,7 +33,7 @@ const PROJECTS: [(Project, &[Step]); 5] = [
 /// The projects run at the same time, so that equal names of services and volumes meet in one cluster.
 #[test]
 fn five_projects_answer_as_with_docker_compose() {
-    if !public_images::are_installed("compose") {
+    if !public_images::are_installed() {
         return;
     }
     let hosts = Lab::builder("compose").docker_hosts(HOSTS).docker_hosts([workstation::HOST]);
@@ -41,7 +41,7 @@ fn five_projects_answer_as_with_docker_compose() {
     net.join(&HOSTS).unwrap();
     let laptop = Workstation::new(&net.lab, &net.cluster).unwrap();
     let _registry = public_images::serve(&net.lab, &laptop).unwrap();
-    let compose = workstation::compose_or_skip("compose");
+    let compose = workstation::compose_or_skip();
     let compare = |project: &Project, steps: &[Step]| {
         let original = compose.as_deref().map(|program| Checkout::new(&net.lab, &laptop, project, Tool::Compose(program)));
         if let Some(original) = &original {

@@ -18,10 +18,10 @@ const DOMAIN: &str = "shop.example.test";
 #[test]
 fn the_tutorial_leads_from_a_laptop_to_three_hosts() {
     let name = "compose-tutorial";
-    if !public_images::are_installed(name) || !has_programs(name, &["pebble", "pebble-challtestsrv", "openssl", "unshare"]) {
+    if !public_images::are_installed() || !has_programs(&["pebble", "pebble-challtestsrv", "openssl", "unshare"]) {
         return;
     }
-    let Some(compose) = workstation::compose_or_skip(name) else { return };
+    let Some(compose) = workstation::compose_or_skip() else { return };
     let hosts = Lab::builder(name).docker_hosts(HOSTS).docker_hosts([workstation::HOST]).hosts([pebble::HOST]);
     let Some(mut net) = NetworkLab::start_with(hosts, &[CONTROL], pebble::with_test_resolver).unwrap() else { return };
     net.join(&HOSTS).unwrap();

@@ -17,7 +17,7 @@ const INGRESS: [&str; 2] = ["i1", "i2"];
 
 #[test]
 fn no_request_fails_during_updates_a_drain_a_node_failure_and_an_upgrade() {
-    if !has_programs("ingress-load", &["openssl"]) {
+    if !has_programs(&["openssl"]) {
         return;
     }
     let hosts = Lab::builder("ingress-load").hosts(INGRESS).hosts(["w1", "client"]).docker_hosts(["w2"]);

@@ -18,7 +18,7 @@ const FLAGS: &str = "--headless --no-sandbox --disable-gpu --no-first-run --no-p
 
 #[test]
 fn a_browser_keeps_its_websocket_session_during_a_rolling_update() {
-    if !has_programs("browser", &["chromium", "certutil", "openssl"]) {
+    if !has_programs(&["chromium", "certutil", "openssl"]) {
         return;
     }
     let Some(mut net) = NetworkLab::start(Lab::builder("browser").hosts(["a1", "a2", "desktop"])).unwrap() else { return };

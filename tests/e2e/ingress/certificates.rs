@@ -27,7 +27,7 @@ const KEY_MARKERS: [&[u8]; 2] = [b"PRIVATE KEY-----", b"\x30\x6b\x02\x01\x01\x04
 /// Pebble validates the first three orders at three different ingress nodes.
 #[test]
 fn three_ingress_nodes_share_certificates_through_failures_and_renewals() {
-    if !has_programs("certificates", &["pebble", "pebble-challtestsrv", "openssl", "unshare"]) {
+    if !has_programs(&["pebble", "pebble-challtestsrv", "openssl", "unshare"]) {
         return;
     }
     let hosts = Lab::builder("certificates").hosts(INGRESS).hosts([pebble::HOST]);

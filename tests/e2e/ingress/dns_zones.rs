@@ -33,7 +33,7 @@ struct Test<'a> {
 
 #[test]
 fn a_hook_gets_wildcard_and_private_certificates_through_failures() {
-    if !has_programs("dns zones", &["pebble", "named", "rndc", "nsupdate", "dig", "openssl", "unshare"]) {
+    if !has_programs(&["pebble", "named", "rndc", "nsupdate", "dig", "openssl", "unshare"]) {
         return;
     }
     let hosts = Lab::builder("dns-zones").hosts([EDGE, PRIMARY, SECONDARY]);

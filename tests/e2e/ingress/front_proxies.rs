@@ -51,7 +51,7 @@ struct Test<'a> {
 
 #[test]
 fn orders_renewals_and_client_addresses_pass_a_cdn_and_a_load_balancer() {
-    if !has_programs("front proxies", &["pebble", "pebble-challtestsrv", "nginx", "haproxy", "openssl", "unshare"]) {
+    if !has_programs(&["pebble", "pebble-challtestsrv", "nginx", "haproxy", "openssl", "unshare"]) {
         return;
     }
     let hosts = Lab::builder("front-proxies").hosts([EDGE, FRONT, pebble::HOST]);

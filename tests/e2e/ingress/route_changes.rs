@@ -23,7 +23,7 @@ struct Shop {
 
 impl Shop {
     fn start(name: &str) -> Option<Self> {
-        if !has_programs(name, &["openssl"]) {
+        if !has_programs(&["openssl"]) {
             return None;
         }
         let mut net = NetworkLab::start(Lab::builder(name).hosts(["i1", "w1", "client"])).unwrap()?;
@@ -168,7 +168,7 @@ fn instances_with_tls_need_a_trusted_certificate(shop: &Shop) {
 #[test]
 fn an_ingress_node_of_the_previous_release_never_publishes_a_protected_route() {
     let Some(previous) = previous_release() else {
-        return report::skipped("old-ingress", "the previous release is not built: run scripts/previous");
+        return ring_guard::skip("the previous release is not built: run scripts/previous");
     };
     let Some(shop) = Shop::start("old-ingress") else { return };
     shop.put_logins("ana:first\n").unwrap();

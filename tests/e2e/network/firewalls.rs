@@ -97,7 +97,7 @@ fn assert_requests_continue(net: &NetworkLab) {
 
 #[test]
 fn ufw_blocks_nothing_and_the_printed_command_opens_firewalld() {
-    if !Firewalls::are_unpacked("firewalls") {
+    if !Firewalls::are_unpacked() {
         return;
     }
     let Some(mut net) = NetworkLab::start(hosts("firewalls")).unwrap() else { return };

@@ -49,7 +49,7 @@ fn announced_names_resolve_in_the_namespace(net: &NetworkLab) {
 }
 
 fn musl_uses_the_search_domains(net: &NetworkLab, client: &str) {
-    if !has_programs("search domains with musl", &["musl-gcc"]) {
+    if !has_programs(&["musl-gcc"]) {
         return;
     }
     let (source, program) = (net.lab.dir().join("lookup.c"), net.lab.dir().join("shared/lookup"));

@@ -45,11 +45,11 @@ fn each_backup_of_a_database_under_load_and_faults_has_consistent_balances() {
     use BackupPhase::{Committing, Frozen, Opening, Uploading};
     use RestorePhase::{Downloading, Stopping};
 
-    if !has_programs("backups", &["restic"]) {
+    if !has_programs(&["restic"]) {
         return;
     }
     let Some(database) = &Database::start("backups").unwrap() else { return };
-    let Some(s3) = &mut S3Server::start_or_skip("backups", database.lab.own_ip()).unwrap() else { return };
+    let Some(s3) = &mut S3Server::start_or_skip(database.lab.own_ip()).unwrap() else { return };
     s3.create_target(database.cluster.cli()).unwrap();
     set_policy(database, json!({ "target": TARGET, "mode": "pause", "max_pause": "2m" })).unwrap();
     let sample = [(Frozen, Fault::KillAgent), (Uploading, Fault::RestartS3), (Committing, Fault::KillLeader)];

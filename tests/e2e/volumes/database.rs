@@ -49,7 +49,7 @@ impl Database {
     /// Returns `None` if the test cannot run.
     pub(super) fn start(test: &str) -> Result<Option<Self>> {
         let hosts = Lab::builder(test).hosts(AGENTS).hosts(CONTROLS);
-        let Some(lab) = postgres::is_installed(test).then(|| hosts.start_or_skip()).flatten() else { return Ok(None) };
+        let Some(lab) = postgres::is_installed().then(|| hosts.start_or_skip()).flatten() else { return Ok(None) };
         // Transfers sync the disk that all hosts share. A stalled log would cause an election, and so an unplanned fault.
         let mut options = Options::default();
         for control in CONTROLS {

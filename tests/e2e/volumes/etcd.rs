@@ -19,7 +19,7 @@ const BROKEN: &str = "ring-test/etcd:broken";
 
 #[test]
 fn three_members_keep_their_quorum_in_an_update_and_a_rollback() {
-    if !has_programs("etcd", &["etcd", "etcdctl"]) {
+    if !has_programs(&["etcd", "etcdctl"]) {
         return;
     }
     let Some(mut net) = NetworkLab::start(Lab::builder("etcd").docker_hosts(HOSTS)).unwrap() else { return };

@@ -23,7 +23,7 @@ struct Case<'a> {
 
 #[test]
 fn files_keep_all_properties_in_each_transfer_and_runtime() {
-    if !has_programs("fidelity", &["restic"]) {
+    if !has_programs(&["restic"]) {
         return;
     }
     let Some(lab) = Lab::builder("fidelity").hosts(["c1"]).docker_hosts(["a1", "a2"]).with_podman().start_or_skip() else {

@@ -16,7 +16,7 @@ const WORKERS: [(&str, &str); 2] = [("orders", "a1"), ("photos", "a2")];
 #[test]
 fn the_bucket_and_the_key_restore_cluster_secrets_and_volumes() {
     let Some(lab) = Lab::builder("lost-hosts").hosts(["c1", "a1", "a2", "c2", "a3"]).start_or_skip() else { return };
-    let Some(s3) = S3Server::start_or_skip("lost-hosts", lab.own_ip()).unwrap() else { return };
+    let Some(s3) = S3Server::start_or_skip(lab.own_ip()).unwrap() else { return };
     let cluster = Cluster::in_lab(&lab, &["c1"], &["a1", "a2"]).unwrap();
     deploy_and_back_up(&lab, &cluster, &s3).unwrap();
     let key = fs::read(cluster.control(0).data_dir().join("secret-key")).unwrap();

@@ -16,8 +16,7 @@ use super::support::{Applied, HOME, apply, options};
 #[test]
 fn each_difference_to_compose_is_reported() {
     let Some(program) = find_compose() else {
-        println!("SKIPPED: docker-compose is not installed");
-        return;
+        return ring_guard::skip("Docker Compose 2 is missing (scripts/setup --tests installs it)");
     };
     let corpus = env::var_os("RING_COMPOSE_FILES").map(|list| fs::read_to_string(list).unwrap());
     let own = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compose/projects")).unwrap();

@@ -9,7 +9,6 @@
 #[path = "../../static_build.rs"]
 mod static_build;
 
-use std::io::Write as _;
 use std::os::unix::fs::symlink;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -17,6 +16,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+use ring_guard::Need;
 use ring_guest::{
     Exec, Hello, Source, StartError, TerminalSize, ToGuest, ToHost, VERSION, Welcome, WorkloadExit, WorkloadSpec, WorkloadState,
     read_frame, write_frame,
@@ -66,9 +66,7 @@ impl Guest {
 
     /// `change` gets the root directory of the image.
     pub(crate) fn start_with_image(change: fn(&Path), before: &str, shares: &[(&str, &Path)]) -> Option<Self> {
-        if !rustix::process::geteuid().is_root() {
-            // The test harness hides the normal output of successful tests.
-            let _ = std::io::stderr().write_all(b"\nSKIPPED: init of micro-VMs: the tests need root to create namespaces\n");
+        if !ring_guard::has(&[Need::Mounts, Need::Networks, Need::StaticBusybox]) {
             return None;
         }
         let dir = tempfile::tempdir().unwrap();

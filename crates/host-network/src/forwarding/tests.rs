@@ -1,10 +1,10 @@
 //! Each test has its own network namespace.
 
-use std::io::Write as _;
 use std::process::Command;
 
+use ring_guard::Need;
+
 use super::*;
-use crate::{iptables, nft};
 
 const GUARD: &str = r#"iifname { "lo", "eth0" } oifname { "lo", "eth0" } drop"#;
 
@@ -15,16 +15,11 @@ fn unshare_network() -> io::Result<()> {
 
 /// Runs a test on a host that has the interface `eth0`, and does not forward packets.
 fn on_host(test: impl AsyncFnOnce(&Path, Forwarding, Forwarding) + Send + 'static) {
+    if !ring_guard::has(&[Need::Taps, Need::Nftables, Need::Iptables]) {
+        return;
+    }
     let thread = std::thread::spawn(|| {
-        if nft::path().is_none()
-            || iptables::path().is_none()
-            || !Path::new("/dev/net/tun").exists()
-            || unshare_network().is_err()
-        {
-            // The test harness hides the normal output of successful tests.
-            let _ = io::stderr().write_all(b"\nSKIPPED: IP forwarding: the tests need root, nft, iptables and /dev/net/tun\n");
-            return;
-        }
+        unshare_network().unwrap();
         set("0").unwrap();
         shell("ip tuntap add eth0 mode tap");
         let dir = tempfile::tempdir().unwrap();

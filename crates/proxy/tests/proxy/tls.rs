@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::Arc;
 
+use ring_guard::Need;
 use ring_proxy::ListenerKind;
 use ring_types::ingress::{
     CHALLENGE_PATH, IngressEntry, IngressKey, IngressUpdate, Route, RouteTls, ServedCertificate, ServedRoute,
@@ -119,6 +120,9 @@ async fn a_client_with_tls_1_2_can_use_both_http_versions() {
 
 #[tokio::test]
 async fn a_temporary_certificate_lets_the_first_challenge_pass() {
+    if !ring_guard::has(&[Need::Program("curl")]) {
+        return;
+    }
     let (mut lab, _instance) = Lab::simple();
     lab.options.acme_thumbprint = Some("print".into());
     lab.serve(Route { tls: RouteTls::Auto, ..route("s.test", "/app") }, &[]);

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use ring_guard::Need;
 use ring_runtime::conformance::{launch as launch_instance, outcome, texts};
 use ring_runtime::{AnonymousVolumes, LogRequest, Runtime as _, Workload};
 use ring_runtime_docker::{DockerConfig, DockerRuntime, Engine};
@@ -51,12 +52,7 @@ impl Daemon {
     }
 
     fn start() -> Option<Self> {
-        if !Path::new("/usr/sbin/dockerd").exists() && !Path::new("/usr/bin/dockerd").exists() {
-            println!("SKIPPED: dockerd is not installed");
-            return None;
-        }
-        if !rustix::process::geteuid().is_root() {
-            println!("SKIPPED: a Docker daemon needs root");
+        if !ring_guard::has(ring_guard::DOCKER) {
             return None;
         }
         let dir = tempfile::Builder::new().prefix("ring-docker").tempdir().unwrap();
@@ -69,8 +65,7 @@ impl Daemon {
 
     /// Starts a separate Podman service. Prints the reason and returns None when that is not possible.
     pub(crate) fn podman() -> Option<Self> {
-        if !Path::new("/usr/bin/podman").exists() || !rustix::process::geteuid().is_root() {
-            println!("SKIPPED: podman is not installed, or the test does not run as root");
+        if !ring_guard::has(ring_guard::DOCKER) || !ring_guard::has(&[Need::Program("podman")]) {
             return None;
         }
         let dir = tempfile::Builder::new().prefix("ring-podman").tempdir().unwrap();

@@ -13,8 +13,6 @@ mod hand;
 mod memory;
 mod ours;
 
-#[path = "../../tests/loud.rs"]
-mod loud;
 // These files are shared with the other benchmarks.
 #[allow(dead_code, unreachable_pub, unused_imports)]
 #[path = "../../../../benches/src/machine.rs"]

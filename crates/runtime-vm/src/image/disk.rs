@@ -109,6 +109,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_directory_becomes_a_file_system() {
+        if !ring_guard::has(&[ring_guard::Need::Program("/sbin/debugfs")]) {
+            return;
+        }
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path().join("tree");
         fs::create_dir_all(dir.join("a/b")).unwrap();
@@ -131,6 +134,9 @@ mod tests {
 
     #[tokio::test]
     async fn failures_have_a_reason() {
+        if !ring_guard::has(&[ring_guard::Need::Program("/sbin/debugfs")]) {
+            return;
+        }
         let temp = tempfile::tempdir().unwrap();
         let failed = create_ext4(temp.path().to_owned(), Path::new("/no/such/dir/disk")).await.unwrap_err().to_string();
         assert!(failed.contains("mke2fs") && failed.contains("/no/such/dir/disk"), "{failed}");

@@ -1,7 +1,6 @@
 //! Tests images from a real Docker engine.
 
 use std::io::Write;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -22,8 +21,7 @@ struct Daemon {
 impl Daemon {
     /// Prints a message and returns None if Docker is missing.
     fn start() -> Option<Self> {
-        if !Path::new("/usr/sbin/dockerd").exists() || !rustix::process::geteuid().is_root() {
-            crate::loud::skipped("dockerd is missing, or the test does not run as root");
+        if !ring_guard::has(ring_guard::DOCKER) {
             return None;
         }
         let dir = tempfile::Builder::new().prefix("ring-images").tempdir().unwrap();

@@ -62,8 +62,9 @@ struct TestStore {
 }
 
 impl TestStore {
-    fn new() -> Self {
-        Self { dir: tempfile::tempdir().unwrap(), registry: Registry::start() }
+    fn new() -> Option<Self> {
+        ring_guard::has(&[ring_guard::Need::Program("/sbin/debugfs")])
+            .then(|| Self { dir: tempfile::tempdir().unwrap(), registry: Registry::start() })
     }
 
     /// Returns a store without an engine.
@@ -94,7 +95,7 @@ fn app() -> Image {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_image_of_a_registry_becomes_a_file_system_once() {
-    let place = TestStore::new();
+    let Some(place) = TestStore::new() else { return };
     let app = app();
     let told = place.registry.put("team/app", "1", &app);
     let images = place.images();
@@ -143,7 +144,7 @@ fn forget_volumes(root: &RootImage) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_volumes_of_an_image_are_added_to_an_old_cache() {
-    let place = TestStore::new();
+    let Some(place) = TestStore::new() else { return };
     let database = image(&json!({"Volumes": {"/data": {}, "/logs": null}}), &[&[("bin/app", "x")]]);
     place.registry.put("team/app", "1", &database);
     let images = place.images();
@@ -160,7 +161,7 @@ async fn the_volumes_of_an_image_are_added_to_an_old_cache() {
 
 #[tokio::test]
 async fn a_token_server_with_a_fault_is_no_wrong_login() {
-    let place = TestStore::new();
+    let Some(place) = TestStore::new() else { return };
     place.registry.put("team/app", "1", &app());
     let images = place.images();
     let job = place.job("1", PullPolicy::Always, Some("pw"));
@@ -183,7 +184,7 @@ async fn a_token_server_with_a_fault_is_no_wrong_login() {
 
 #[tokio::test]
 async fn pull_policies_are_respected() {
-    let place = TestStore::new();
+    let Some(place) = TestStore::new() else { return };
     place.registry.put("team/app", "1", &app());
     let images = place.images();
     let refused = |job| {
@@ -225,7 +226,7 @@ async fn pull_policies_are_respected() {
 
 #[tokio::test]
 async fn a_private_registry_requires_a_login() {
-    let place = TestStore::new();
+    let Some(place) = TestStore::new() else { return };
     place.registry.put("team/app", "1", &app());
     place.registry.state().login = Some("ann:s3cret".to_owned());
     let images = place.images();
@@ -255,7 +256,7 @@ async fn a_private_registry_requires_a_login() {
 
 #[tokio::test]
 async fn content_with_a_wrong_digest_is_rejected() {
-    let place = TestStore::new();
+    let Some(place) = TestStore::new() else { return };
     let images = place.images();
     let failed = async |tag: &str| images.ensure(&place.job(tag, PullPolicy::Always, None)).await.unwrap_err();
     // The content does not match the digest.
@@ -316,7 +317,7 @@ fn missing_ca_certificates_are_reported_with_advice() {
         assert!(output.status.success() && stdout.contains("1 passed"), "{stdout}");
         return;
     }
-    let place = TestStore::new();
+    let Some(place) = TestStore::new() else { return };
     place.registry.put("team/app", "1", &app());
     let (images, job) = (place.images(), place.job("1", PullPolicy::Always, None));
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -327,7 +328,7 @@ fn missing_ca_certificates_are_reported_with_advice() {
 
 #[tokio::test]
 async fn a_cancelled_pull_leaves_no_files() {
-    let place = TestStore::new();
+    let Some(place) = TestStore::new() else { return };
     let app = app();
     place.registry.put("team/app", "1", &app);
     place.registry.state().held = true;
@@ -357,7 +358,7 @@ async fn wait_requested(registry: &Registry, layer: &str) {
 
 #[tokio::test]
 async fn unused_images_are_removed() {
-    let place = TestStore::new();
+    let Some(place) = TestStore::new() else { return };
     place.registry.put("team/app", "1", &app());
     let images = place.images();
     let job = place.job("1", PullPolicy::IfNotPresent, None);
@@ -372,7 +373,8 @@ async fn unused_images_are_removed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stored_image_is_fetched_once_and_needs_its_source() {
-    let (place, files) = (TestStore::new(), tempfile::tempdir().unwrap());
+    let Some(place) = TestStore::new() else { return };
+    let files = tempfile::tempdir().unwrap();
     std::fs::write(files.path().join("version"), "one").unwrap();
     let mut layer = tar::Builder::new(Vec::new());
     layer.append_path_with_name(files.path().join("version"), "version").unwrap();

@@ -17,7 +17,7 @@ use rustix::process::Signal;
 
 use crate::apart;
 use crate::tiny::vmm as tiny;
-use crate::vm::world::{Boots, FOREVER, World, is_root, launch, outcome, printed, within};
+use crate::vm::world::{Boots, FOREVER, World, can_boot, launch, outcome, printed, within};
 use counted::ResourceCounts;
 
 const CONCURRENT: usize = 4;
@@ -126,7 +126,7 @@ fn etc() -> MountSpec {
 #[test]
 fn life_cycles_with_a_simulated_vmm_leak_no_resources() {
     let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     apart::apart(|| async {

@@ -16,7 +16,7 @@ fn available_filters() -> Vec<PacketFilter> {
     let is_there = |program: &str| std::process::Command::new(program).arg("--version").output().is_ok();
     let all = [("iptables", PacketFilter::Iptables), ("nft", PacketFilter::Nft)];
     for (program, _) in all.iter().filter(|(program, _)| !is_there(program)) {
-        crate::loud::skipped(&format!("{program} is not installed"));
+        ring_guard::skip(format!("{program} is not installed"));
     }
     all.into_iter().filter(|(program, _)| is_there(program)).map(|(_, filter)| filter).collect()
 }

@@ -8,6 +8,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ring_guard::Need;
 use ring_runtime_vm::net::{Network, NetworkAttachment, NetworkConfig};
 use ring_types::{InstanceId, Name, Port, Protocol};
 use rustix::thread::UnshareFlags;
@@ -40,6 +41,7 @@ fn unshare_network() -> io::Result<()> {
 impl NetworkNamespace {
     /// Prints a message and returns None if the test cannot create namespaces or taps.
     pub(crate) fn new() -> Option<Self> {
+        ring_guard::has(&[Need::Networks, Need::Taps]).then_some(())?;
         let (jobs, mut waiting) = mpsc::unbounded_channel::<Job>();
         let (ready, made) = std::sync::mpsc::channel();
         std::thread::spawn(move || {
@@ -55,17 +57,6 @@ impl NetworkNamespace {
             });
         });
         let made = made.recv().expect("the thread reports its result");
-        let missing = match &made {
-            Err(error) => Some(error.to_string()),
-            Ok(_) => ["/dev/net/tun", "/proc/sys/net/ipv4/ip_forward"]
-                .into_iter()
-                .find(|path| !std::path::Path::new(path).exists())
-                .map(|path| format!("{path} is missing")),
-        };
-        if let Some(missing) = missing {
-            crate::loud::skipped(&format!("cannot create a network namespace with taps: {missing}"));
-            return None;
-        }
         let thread = made.expect("the namespace exists");
         Some(Self { jobs, thread })
     }

@@ -32,9 +32,9 @@ pub(crate) fn program() -> Option<PathBuf> {
 pub(crate) fn usable() -> Option<PathBuf> {
     let found = program();
     if found.is_none() {
-        crate::loud::skipped("cloud-hypervisor is missing; set RING_TEST_CLOUD_HYPERVISOR to its path");
+        ring_guard::skip("cloud-hypervisor is missing; set RING_TEST_CLOUD_HYPERVISOR to its path");
     } else if File::options().read(true).write(true).open("/dev/kvm").is_err() {
-        crate::loud::skipped("/dev/kvm is missing or not accessible");
+        ring_guard::skip("/dev/kvm is missing or not accessible");
         return None;
     }
     found
@@ -54,7 +54,7 @@ pub(crate) fn kernel(dir: &Path) -> Option<PathBuf> {
         .args([sources.join("start.S"), sources.join("guest.c")])
         .output();
     let Ok(output) = built else {
-        crate::loud::skipped("the C compiler is missing");
+        ring_guard::skip("the C compiler is missing");
         return None;
     };
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -2,11 +2,11 @@
 
 use ring_runtime::conformance;
 
-use super::world::{Boots, World, is_root};
+use super::world::{Boots, World, can_boot};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_driver_passes_the_conformance_suite() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::new(Boots::Init);
@@ -20,7 +20,7 @@ async fn the_driver_passes_the_conformance_suite() {
 /// Uses a simulated virtiofsd and the real init.
 #[tokio::test(flavor = "multi_thread")]
 async fn mounts_pass_the_conformance_suite() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::new(Boots::Init);

@@ -5,14 +5,14 @@ use ring_types::{ExitOutcome, Memory, NetworkMode, Span, StartFailure, UnknownEx
 use rustix::process::Signal;
 use std::sync::Arc;
 
-use super::world::{Boots, FOLLOW, FOREVER, World, is_root, launch, outcome, printed, swept, texts, within};
+use super::world::{Boots, FOLLOW, FOREVER, World, can_boot, launch, outcome, printed, swept, texts, within};
 
 const LOST: ExitOutcome = ExitOutcome::Unknown(UnknownExit::VmLost);
 
 /// If a guest ends without a reported exit status, the instance is lost. Its log contains the cause, and it never runs again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_guest_that_ends_without_an_exit_status_is_lost() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     type Act = fn(&World, ring_types::InstanceId);
@@ -43,7 +43,7 @@ async fn a_guest_that_ends_without_an_exit_status_is_lost() {
 /// The same faults while no agent is running.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_guest_that_died_during_agent_downtime_is_lost() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::new(Boots::Init);
@@ -93,7 +93,7 @@ async fn a_vmm_that_cannot_boot_has_started_nothing() {
 /// A retry can succeed after a timeout of the VMM.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_start_can_be_retried_after_a_transient_failure() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let mut world = World::with(Boots::Init, &["hang-api"]);
@@ -109,7 +109,7 @@ async fn a_start_can_be_retried_after_a_transient_failure() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_vmm_that_does_not_exit_is_killed() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::with(Boots::Init, &["stay-after-shutdown"]);
@@ -147,7 +147,7 @@ async fn a_hanging_vmm_is_stopped() {
 /// Sockets of an earlier VMM must not prevent a start.
 #[tokio::test(flavor = "multi_thread")]
 async fn stale_sockets_are_removed() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::new(Boots::Init);
@@ -215,7 +215,7 @@ async fn workloads_with_unmet_host_requirements_are_rejected() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn memory_is_not_overcommitted() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let mut world = World::new(Boots::Init);

@@ -13,7 +13,7 @@ use ring_types::{
     ExitOutcome, MountSpec, Permission, Port, Protocol, Span, Specification, StartFailure, UnknownExit, VolumeDriver, VolumeKind,
 };
 
-use super::world::{Boots, FOLLOW, World, is_root, launch, outcome, printed, swept, texts, until, within};
+use super::world::{Boots, FOLLOW, World, can_boot, launch, outcome, printed, swept, texts, until, within};
 use crate::apart::{apart, taps};
 
 /// Creates the same files as `virtiofsd`, and then waits forever.
@@ -86,7 +86,7 @@ fn find_text(dir: &Path, words: &str) -> Option<std::path::PathBuf> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_image_has_shares_and_a_seed_disk_while_it_runs() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = world();
@@ -142,7 +142,7 @@ fn kill_share(world: &World, job: &Workload) {
 /// agent was running.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_guest_whose_virtiofsd_dies_is_lost_with_a_reason() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::new(Boots::Init);
@@ -172,7 +172,7 @@ async fn a_guest_whose_virtiofsd_dies_is_lost_with_a_reason() {
 /// `virtiofsd` also ends when its VM shuts down. This is no error.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_virtiofsd_that_ends_with_its_guest_is_no_loss() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = world();

@@ -8,7 +8,7 @@ use ring_runtime::{AnonymousVolumes, Runtime, RuntimeErrorKind, Workload};
 use ring_runtime_vm::VmRuntime;
 use ring_types::{Kind, Span, StartFailure};
 
-use super::world::{Boots, FOLLOW, FOREVER, World, is_root, launch, outcome, printed, texts};
+use super::world::{Boots, FOLLOW, FOREVER, World, can_boot, launch, outcome, printed, texts};
 
 /// Creates a host whose image has a file in its volume `/db`.
 fn world() -> World {
@@ -44,7 +44,7 @@ fn storage(world: &World) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slot_keeps_the_volume_of_its_image_and_never_starts_without_it() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let mut world = world();
@@ -71,7 +71,7 @@ async fn a_slot_keeps_the_volume_of_its_image_and_never_starts_without_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_volume_of_a_job_is_deleted_with_it() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = world();
@@ -87,7 +87,7 @@ async fn the_volume_of_a_job_is_deleted_with_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_instance_with_the_record_of_an_earlier_release_is_adopted_unchanged() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let mut world = World::new(Boots::Init);
@@ -113,7 +113,7 @@ async fn an_instance_with_the_record_of_an_earlier_release_is_adopted_unchanged(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_virtiofsd_a_new_slot_gets_a_warning_and_a_slot_with_data_does_not_start() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let mut world = world();
@@ -140,7 +140,7 @@ async fn a_broken_configured_virtiofsd_fails_the_start() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unknown_volumes_of_a_cached_image_cause_a_warning() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let mut world = world();

@@ -9,7 +9,7 @@ use ring_runtime::{Observed, Runtime};
 use ring_types::{ExitOutcome, Span, UnknownExit};
 
 use super::guest::SimulatedGuest;
-use super::world::{Boots, FOLLOW, FOREVER, World, is_root, launch, outcome, printed, swept, texts, until, within};
+use super::world::{Boots, FOLLOW, FOREVER, World, can_boot, launch, outcome, printed, swept, texts, until, within};
 
 const LOST: ExitOutcome = ExitOutcome::Unknown(UnknownExit::VmLost);
 
@@ -216,7 +216,7 @@ async fn a_guest_that_has_not_come_up_was_not_started() {
 /// Uses the real init. The workload writes output and ends while no agent is running.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_adopted_instance_supports_logs_exec_and_exit() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::new(Boots::Init);
@@ -243,7 +243,7 @@ async fn an_adopted_instance_supports_logs_exec_and_exit() {
 /// The agent is killed while it stops the instances.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_agent_completes_an_interrupted_stop() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::new(Boots::Init);

@@ -6,7 +6,7 @@ use ring_runtime::{InstanceStats, Observed, Runtime};
 use ring_runtime_vm::VmRuntime;
 use ring_types::{ExitOutcome, InstanceId, Memory, Span};
 
-use super::world::{Boots, World, is_root, launch, outcome, swept, within};
+use super::world::{Boots, World, can_boot, launch, outcome, swept, within};
 
 /// Runs a command health check like the agent.
 async fn is_ready(runtime: &VmRuntime, instance: InstanceId) -> bool {
@@ -19,7 +19,7 @@ async fn measured(runtime: &VmRuntime, instance: InstanceId) -> InstanceStats {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_old_instance_serves_until_the_new_one_is_ready() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::new(Boots::Init);
@@ -53,7 +53,7 @@ async fn the_old_instance_serves_until_the_new_one_is_ready() {
 /// Autoscaling needs the processor time of each instance. Other instances must not affect this value.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_busy_instance_is_distinguished_from_an_idle_one() {
-    if !is_root() {
+    if !can_boot() {
         return;
     }
     let world = World::new(Boots::Init);

@@ -38,7 +38,7 @@ impl FullHost {
     /// Prints a message and returns None if the kernel is missing.
     fn new() -> Option<Self> {
         let Some(kernel) = std::env::var_os("RING_TEST_KERNEL") else {
-            crate::loud::skipped("RING_TEST_KERNEL is not set; run scripts/test-micro-vms for this test");
+            ring_guard::skip("RING_TEST_KERNEL is not set; run scripts/test-micro-vms for this test");
             return None;
         };
         let binary = tiny::usable()?;
@@ -339,7 +339,7 @@ async fn the_driver_passes_the_conformance_suite_with_a_stock_kernel() {
 async fn mounts_pass_the_conformance_suite_with_a_real_virtiofsd() {
     let Some(stock) = FullHost::new() else { return };
     if stock.world.config.shares.program.is_none() {
-        crate::loud::skipped("virtiofsd is missing; set RING_TEST_VIRTIOFSD to its path");
+        ring_guard::skip("virtiofsd is missing; set RING_TEST_VIRTIOFSD to its path");
         return;
     }
     let runtime = stock.open().await;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::StreamExt;
+use ring_guard::Need;
 use ring_runtime::{LogRequest, Observed, Runtime, RuntimeError, Workload};
 use ring_runtime_vm::shares::SharesConfig;
 use ring_runtime_vm::{HostResources, RootImage, RootfsProvider, Timeouts, VmConfig, VmRuntime};
@@ -250,12 +251,9 @@ fn image(root: &Path) {
     fs::write(etc.join("passwd"), "root:x:0:0:root:/root:/bin/sh\n").unwrap();
 }
 
-pub(crate) fn is_root() -> bool {
-    let root = rustix::process::geteuid().is_root();
-    if !root {
-        crate::loud::skipped("the tests need root to create namespaces");
-    }
-    root
+/// Whether the simulated VMM can run the real init.
+pub(crate) fn can_boot() -> bool {
+    ring_guard::has(&[Need::Mounts, Need::Networks, Need::StaticBusybox])
 }
 
 pub(crate) async fn launch(runtime: &VmRuntime, workload: &Workload) {

@@ -8,8 +8,8 @@ use anyhow::{Context, Result};
 use super::host::Host;
 use crate::command::{command, run};
 use crate::process::Process;
+use crate::wait;
 use crate::work::IN_TIME;
-use crate::{report, wait};
 
 /// A host on which the commands of both firewalls work. Neither firewall is active at first.
 #[derive(Debug)]
@@ -21,10 +21,10 @@ pub struct Firewalls {
 
 impl Firewalls {
     /// Returns false after a `SKIPPED:` line if the packages are missing.
-    pub fn are_unpacked(test: &str) -> bool {
+    pub fn are_unpacked() -> bool {
         let found = packages().is_dir();
         if !found {
-            report::skipped(test, "firewalld and ufw are missing (scripts/setup --tests unpacks them)");
+            ring_guard::skip("firewalld and ufw are missing (scripts/setup --tests unpacks them)");
         }
         found
     }

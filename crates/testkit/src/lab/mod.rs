@@ -9,8 +9,6 @@
 //!
 //! The routing of this machine only gets one interface with this /24. Several labs can run at the same time. Each has a slot `N`
 //! with a file lock. The kernel releases the lock when a test process dies, and the next lab removes the leftovers.
-//!
-//! With `RING_REQUIRE_LAB`, tests fail instead of being skipped if the lab cannot run.
 
 mod disk;
 mod docker;
@@ -118,9 +116,11 @@ impl Builder {
     /// If the lab does not start on a supported machine.
     pub fn start_or_skip(self) -> Option<Lab> {
         let name = self.name.clone();
-        let no_podman = (self.podman && !support::in_path("podman")).then(|| "`podman` is missing".to_owned());
-        if let Some(reason) = unsupported(!self.docker.is_empty()).or(no_podman) {
-            report::skipped(&name, &reason);
+        if self.podman && !has_programs(&["podman"]) {
+            return None;
+        }
+        if let Some(reason) = unsupported(!self.docker.is_empty()) {
+            ring_guard::skip(reason);
             return None;
         }
         match self.start() {

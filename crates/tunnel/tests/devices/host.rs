@@ -1,12 +1,13 @@
 //! Hosts from network namespaces. A namespace has no name, and ends with the test.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::net::UdpSocket;
 use std::os::fd::{AsFd, AsRawFd};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use ring_guard::Need;
 use ring_tunnel::{DeviceKind, PeerConfig, Tunnel, TunnelConfig, generate_key, public_key};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
@@ -21,12 +22,8 @@ pub(crate) struct Host {
 impl Host {
     /// Two connected hosts. Host N has 192.0.2.N and fd00::N outside the tunnel, and 10.0.N.1 inside.
     pub(crate) fn pair() -> Option<(Self, Self)> {
-        let (Ok(a), Ok(b)) = (Self::new(1), Self::new(2)) else {
-            let reason = "network namespaces and /dev/net/tun need root";
-            assert!(std::env::var_os("RING_REQUIRE_LAB").is_none(), "RING_REQUIRE_LAB is set: {reason}");
-            writeln!(io::stderr(), "SKIPPED: {}: {reason}", std::thread::current().name().unwrap_or("devices")).unwrap();
-            return None;
-        };
+        ring_guard::has(&[Need::Networks, Need::Taps]).then_some(())?;
+        let [a, b] = [1, 2].map(|number| Self::new(number).unwrap());
         a.ip(&format!(
             "link add outer type veth peer name outer netns /proc/{}/fd/{}",
             std::process::id(),
@@ -41,7 +38,6 @@ impl Host {
     }
 
     fn new(number: u8) -> io::Result<Self> {
-        File::open("/dev/net/tun")?;
         let mut child = Command::new("unshare")
             .args(["--net", "sh", "-c", "echo; read line"])
             .stdin(Stdio::piped())

@@ -51,10 +51,7 @@ impl Nginx {
     async fn start(servers: &str, address: Option<SocketAddr>) -> Option<Self> {
         let is_installed = |program: &&str| Command::new(program).arg("-V").output().is_ok();
         let Some(program) = ["nginx", "/usr/sbin/nginx"].into_iter().find(is_installed).filter(|_| is_installed(&"curl")) else {
-            #[allow(clippy::print_stdout)]
-            {
-                println!("SKIPPED: nginx or curl is not installed");
-            }
+            ring_guard::skip("nginx or curl is not installed");
             return None;
         };
         let dir = tempfile::tempdir().unwrap();

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use fatfs::{FileSystem, FsOptions};
+use ring_guard::Need;
 use serde_json::Value;
 
 use super::*;
@@ -118,8 +119,7 @@ async fn a_seed_disk_has_its_settings_and_user_data_has_no_secret() {
 async fn other_tools_can_read_the_disk() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let path = written(dir.path()).await;
-    if Command::new("mdir").arg("--version").output().is_err() {
-        println!("NOT RUN: mtools is not installed");
+    if !ring_guard::has(&[Need::Program("mtype")]) {
         return;
     }
     let run = |program: &str, arguments: &[&str]| {
@@ -130,7 +130,7 @@ async fn other_tools_can_read_the_disk() {
     assert!(run("mlabel", &["-s", "::"]).contains("CIDATA"));
     assert_eq!(run("mtype", &["::ring-file-0"]), "s3cr3t-of-a-file");
     assert_eq!(run("mtype", &["::user-data"]), read(&path, "user-data"));
-    if Command::new("fsck.vfat").arg("--help").output().is_ok() {
+    if ring_guard::has(&[Need::Program("fsck.vfat")]) {
         let checked = Command::new("fsck.vfat").arg("-n").arg(&path).output().unwrap();
         assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stdout));
     }
@@ -212,8 +212,10 @@ async fn the_script_puts_everything_in_its_place_and_a_second_run_changes_nothin
         umount /etc/environment
         cat /etc/environment
     "#;
-    let run = Command::new("unshare").args(["--mount", "sh", "-c", script, "sh"]).arg(dir.path().join("disk")).output();
-    let Ok(done) = run.filter_namespaces() else { return };
+    if !ring_guard::has(&[Need::Mounts]) {
+        return;
+    }
+    let done = Command::new("unshare").args(["--mount", "sh", "-c", script, "sh"]).arg(dir.path().join("disk")).output().unwrap();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     let said = String::from_utf8_lossy(&done.stdout).into_owned();
     let parts: Vec<&str> = said.split("==\n").collect();
@@ -241,24 +243,9 @@ fn shell_only_values_reach_shells() {
         printf %s "$COLOR"
         cat /etc/environment
     "#;
-    let run = Command::new("unshare").args(["--mount", "sh", "-c", script, "sh"]).arg(dir.path()).output();
-    let Ok(done) = run.filter_namespaces() else { return };
-    assert_eq!(String::from_utf8_lossy(&done.stdout), "#ff0000\n", "{}", String::from_utf8_lossy(&done.stderr));
-}
-
-trait Namespaces {
-    fn filter_namespaces(self) -> io::Result<std::process::Output>;
-}
-
-impl Namespaces for io::Result<std::process::Output> {
-    /// Prints a message if no mount namespace can be created.
-    fn filter_namespaces(self) -> Self {
-        let refused = match self {
-            Ok(done) if !String::from_utf8_lossy(&done.stderr).contains("unshare failed") => return Ok(done),
-            Ok(done) => String::from_utf8_lossy(&done.stderr).into_owned(),
-            Err(error) => error.to_string(),
-        };
-        println!("NOT RUN: cannot create a mount namespace: {refused}");
-        Err(io::Error::other(refused))
+    if !ring_guard::has(&[Need::Mounts]) {
+        return;
     }
+    let done = Command::new("unshare").args(["--mount", "sh", "-c", script, "sh"]).arg(dir.path()).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&done.stdout), "#ff0000\n", "{}", String::from_utf8_lossy(&done.stderr));
 }

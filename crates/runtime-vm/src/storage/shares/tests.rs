@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
+use ring_guard::Need;
 use ring_types::{Kind, MountSpec, Name, Permission, RuntimeKind, VolumeDriver, VolumeKind};
 
 use super::version::version;
@@ -31,13 +32,14 @@ impl TestHost {
 
     /// Uses the real program. Prints a message and returns None if it is missing.
     async fn real() -> Option<Self> {
+        ring_guard::has(&[Need::Mounts]).then_some(())?;
         let world = Self::bare();
         let missing = match find_virtiofsd(&world.config) {
             Ok(program) => version(&program).await.err(),
             Err(missing) => Some(missing),
         };
         if let Some(missing) = &missing {
-            println!("NOT RUN: {missing}");
+            ring_guard::skip(missing);
         }
         missing.is_none().then_some(world)
     }
@@ -114,8 +116,7 @@ const SERVES: &str = r#"while [ $# -gt 0 ]; do case $1 in --socket-path) socket=
 
 #[tokio::test]
 async fn every_kind_of_volume_becomes_a_share_and_configs_and_secrets_do_not() {
-    if !rustix::process::geteuid().is_root() {
-        println!("NOT RUN: mount namespaces need root");
+    if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
     let world = TestHost::new(SERVES);
@@ -169,7 +170,7 @@ async fn share_errors_name_their_cause() {
         TestHost { config: SharesConfig { program: Some("/no/virtiofsd".into()), ..world.config.clone() }, ..TestHost::bare() };
     let none = none.start(&of(volume(VolumeKind::Bind, "/etc", "/x", read))).await.unwrap_err();
     assert!(none.message.contains("/no/virtiofsd") && none.message.contains("install"), "{none}");
-    if rustix::process::geteuid().is_root() {
+    if ring_guard::has(&[Need::Mounts]) {
         let dies = world.start(&of(volume(VolumeKind::Bind, "/etc", "/x", read))).await.unwrap_err();
         assert!(dies.message.contains("/etc") && dies.message.contains("no such luck"), "{dies}");
         assert!(world.alive().is_empty());
@@ -183,8 +184,7 @@ async fn share_errors_name_their_cause() {
 
 #[tokio::test]
 async fn a_new_volume_belongs_to_the_group_when_the_user_is_the_images() {
-    if !rustix::process::geteuid().is_root() {
-        println!("NOT RUN: mount namespaces need root");
+    if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
     let world = TestHost::new(SERVES);
@@ -215,8 +215,7 @@ async fn options_of(version: &str) -> (Vec<String>, usize) {
 
 #[tokio::test]
 async fn the_version_is_queried_once_and_selects_the_options() {
-    if !rustix::process::geteuid().is_root() {
-        println!("NOT RUN: mount namespaces need root");
+    if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
     for (version, read_only) in [("1.5.1", false), ("1.11.0", false), ("1.13.0", true), ("1.13.2", true), ("2.0.0", true)] {
@@ -239,8 +238,7 @@ async fn the_older_program_of_the_same_name_is_refused() {
 
 #[tokio::test]
 async fn an_unrecorded_daemon_is_stopped() {
-    if !rustix::process::geteuid().is_root() {
-        println!("NOT RUN: mount namespaces need root");
+    if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
     let world = TestHost::new(SERVES);

@@ -126,8 +126,8 @@ mod tests {
 
     #[test]
     fn the_file_system_loses_unsynced_data_and_fails_on_demand() {
-        if let Some(reason) = super::super::unsupported(false) {
-            return crate::report::skipped("faulty disk", &reason);
+        if !ring_guard::has(&[ring_guard::Need::Mounts, ring_guard::Need::Device("/dev/fuse")]) {
+            return;
         }
         let dir = tempfile::tempdir().unwrap();
         let disk = FaultyDisk::at(&dir.path().join("disk")).unwrap();
