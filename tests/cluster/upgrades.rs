@@ -1,5 +1,7 @@
 //! Tests a rolling upgrade from the previous release, and the rejection of this release by an upgraded cluster.
 
+mod elections;
+
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,23 +14,15 @@ use ring_testkit::cluster::Options;
 use ring_testkit::flags::Role;
 use ring_testkit::http::Response;
 use ring_testkit::work::{Gate, IN_TIME, Runtime, job, manifest, new_key, on, worker};
-use ring_testkit::{Cluster, previous_release, wait};
+use ring_testkit::{Cluster, releases, wait};
 use serde_json::{Value, json};
 
 use crate::cluster::schedules::{EACH_SECOND, runs, wait_event};
 
 /// The time limit until the rejected previous release stops.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(30);
+const CURRENT: u64 = SUPPORTED_VERSION.0 as u64;
 const SERVER_SCRIPT: &str = "trap 'exit 0' TERM; while :; do sleep 0.1; done";
-
-/// Returns the binary of the previous release. If it was not built, the test is reported as skipped.
-fn previous_binary() -> Option<PathBuf> {
-    let found = previous_release();
-    if found.is_none() {
-        ring_guard::skip("the previous release is not built: run scripts/previous");
-    }
-    found
-}
 
 fn with_binary(binary: &Path) -> Options {
     Options::default().binary(binary)
@@ -90,10 +84,22 @@ fn restricted_job() -> Value {
 
 #[test]
 fn a_cluster_is_upgraded_node_by_node_while_it_works() {
-    let Some(old) = previous_binary() else { return };
+    let Some(old) = releases::previous() else { return };
+    upgrade_while_working(old);
+}
+
+#[test]
+fn a_cluster_of_an_older_release_is_upgraded_node_by_node_while_it_works() {
+    let Some(old) = releases::older() else { return };
+    assert!(upgrade_while_working(old) < CURRENT);
+}
+
+/// Returns the cluster version before the upgrade.
+fn upgrade_while_working(old: PathBuf) -> u64 {
     let dir = tempfile::tempdir().unwrap();
     let gate = Gate::new(&dir.path().join("gate")).unwrap();
     let cluster = Cluster::loopback_with(3, 2, &with_binary(&old)).unwrap();
+    let (previous, _) = cluster_version(&cluster, 0);
     let job = cluster.apply_one(on(gate.job("j", Runtime::Process, 7), "a1")).unwrap();
     gate.wait_started("j").unwrap();
     let id = apply_worker(&cluster);
@@ -121,7 +127,13 @@ fn a_cluster_is_upgraded_node_by_node_while_it_works() {
     let ended = cluster.wait_status(&job, "failed").unwrap();
     assert_eq!((&ended["exit_status"]["code"], gate.starts("j")), (&json!(7), 1));
     assert_eq!(cluster.deployment(&id).unwrap()["restart_count"], 0);
-    check_new_version(&cluster, &old);
+    check_security_level(&cluster);
+    if previous < CURRENT {
+        check_return_is_rejected(&cluster, &old);
+    } else {
+        upgrade_control(&cluster, &AcknowledgedWrites::default(), 0, Some(&old));
+    }
+    previous
 }
 
 /// Restarts an agent with the current binary.
@@ -136,25 +148,31 @@ fn upgrade_agent(cluster: &Cluster, agent: usize) {
 /// Upgrades the control nodes one after another. The first one returns to the previous release once.
 fn upgrade_controls(cluster: &Cluster, written: &AcknowledgedWrites, old: &Path, worker: &str) {
     let (previous, _) = cluster_version(cluster, 0);
-    assert!(previous < u64::from(SUPPORTED_VERSION.0));
+    let lagging = |names: &[&str]| names.iter().filter(|_| previous < CURRENT).map(ToString::to_string).collect::<Vec<_>>();
     upgrade_control(cluster, written, 0, None);
     assert_eq!(apply_worker(cluster), worker, "an unchanged manifest must not replace instances");
-    assert_eq!(cluster_version(cluster, 0), (previous, vec!["c2".to_owned(), "c3".to_owned()]));
+    assert_eq!(cluster_version(cluster, 0), (previous, lagging(&["c2", "c3"])));
     let told = cluster.cli_to(0).ok(["cluster", "status"]).unwrap();
-    assert!(told.contains(&format!("{previous}; {SUPPORTED_VERSION} needs an upgrade of c2, c3")), "{told}");
+    assert_eq!(
+        told.contains(&format!("{previous}; {SUPPORTED_VERSION} needs an upgrade of c2, c3")),
+        previous < CURRENT,
+        "{told}"
+    );
     upgrade_control(cluster, written, 0, Some(old));
     upgrade_control(cluster, written, 0, None);
     upgrade_control(cluster, written, 1, None);
-    assert_eq!(cluster_version(cluster, 1), (previous, vec!["c3".to_owned()]));
+    assert_eq!(cluster_version(cluster, 1), (previous, lagging(&["c3"])));
     upgrade_agent(cluster, 1);
     cluster.post(0, "/namespaces", &json!({ "name": "closed" }), &new_key()).unwrap();
     if previous < 4 {
         check_version_4_is_rejected(cluster);
     }
-    check_version_5_is_rejected(cluster, worker);
+    if previous < 5 {
+        check_version_5_is_rejected(cluster, worker);
+    }
     upgrade_control(cluster, written, 2, None);
     wait::until(IN_TIME, "the new cluster version on all control nodes", || {
-        (0..3).all(|control| cluster_version(cluster, control) == (u64::from(SUPPORTED_VERSION.0), Vec::new()))
+        (0..3).all(|control| cluster_version(cluster, control) == (CURRENT, Vec::new()))
     })
     .unwrap();
     assert_eq!(apply_worker(cluster), worker, "a new default must not replace instances");
@@ -166,13 +184,14 @@ fn set_security_level(cluster: &Cluster) -> Response {
     request.header("Idempotency-Key", &new_key()).json(&json!({ "level": "baseline" })).send().unwrap()
 }
 
-/// Checks a feature of the new cluster version, and the rejection of the previous release.
-fn check_new_version(cluster: &Cluster, old: &Path) {
+fn check_security_level(cluster: &Cluster) {
     let closed = set_security_level(cluster);
     assert_eq!(closed.status, 200, "{}", closed.body);
     let refused = cluster.post(0, "/deployments", &manifest([restricted_job()]), &new_key()).unwrap();
     assert!(refused.status == 422 && refused.body.contains("security level"), "{} {}", refused.status, refused.body);
+}
 
+fn check_return_is_rejected(cluster: &Cluster, old: &Path) {
     let digest = cluster.wait_same_state().unwrap();
     cluster.control(0).stop().unwrap();
     cluster.control(0).use_binary(Some(old));
@@ -187,8 +206,8 @@ fn check_new_version(cluster: &Cluster, old: &Path) {
 }
 
 #[test]
-fn a_host_of_the_previous_release_is_not_admitted() {
-    let Some(old) = previous_binary() else { return };
+fn a_host_of_an_older_release_is_not_admitted() {
+    let Some(old) = releases::older() else { return };
     let cluster = Cluster::loopback(1, 0).unwrap();
     let token = cluster.join_token(Role::Control).unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -238,8 +257,8 @@ fn check_version_5_is_rejected(cluster: &Cluster, worker: &str) {
 }
 
 #[test]
-fn an_upgrade_ties_a_running_worker_to_its_folder_without_a_restart() {
-    let Some(old) = previous_binary() else { return };
+fn an_upgrade_from_an_older_release_ties_a_running_worker_to_its_folder_without_a_restart() {
+    let Some(old) = releases::older() else { return };
     if !ring_guard::has(&[Need::Mounts]) {
         return;
     }
@@ -254,7 +273,7 @@ fn an_upgrade_ties_a_running_worker_to_its_folder_without_a_restart() {
 
     upgrade_control(&cluster, &AcknowledgedWrites::default(), 0, None);
     (0..2).for_each(|agent| upgrade_agent(&cluster, agent));
-    wait::until(IN_TIME, "the new cluster version", || cluster_version(&cluster, 0).0 == u64::from(SUPPORTED_VERSION.0)).unwrap();
+    wait::until(IN_TIME, "the new cluster version", || cluster_version(&cluster, 0).0 == CURRENT).unwrap();
     let diff = cluster.cli().run(["diff", "-f", file.to_str().unwrap()]).unwrap();
     assert!(diff.success() && diff.stderr.contains("stays on the node with its host folder"), "{}{}", diff.stdout, diff.stderr);
     let old_client = cluster.cli().clone().binary(&old);
@@ -275,7 +294,7 @@ fn an_upgrade_ties_a_running_worker_to_its_folder_without_a_restart() {
 
 #[test]
 fn the_previous_client_reads_scheduled_and_parallel_jobs() {
-    let Some(old) = previous_binary() else { return };
+    let Some(old) = releases::previous() else { return };
     let cluster = Cluster::loopback(1, 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let gate = Gate::new(dir.path()).unwrap();

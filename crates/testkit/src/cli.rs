@@ -148,13 +148,3 @@ pub fn binary() -> Result<PathBuf> {
         None => bail!("no `ring` binary near {}: run `cargo build`, or set RING_BIN", test.display()),
     }
 }
-
-/// Returns the binary of the previous release. `scripts/previous` builds it, and `RING_PREVIOUS_RELEASE` selects
-/// an older one. None if it is missing.
-pub fn previous_release() -> Option<PathBuf> {
-    let target = std::env::current_exe().ok()?.ancestors().nth(3)?.to_owned();
-    let commit = std::env::var("RING_PREVIOUS_RELEASE");
-    let commit = commit.as_deref().unwrap_or(include_str!("../../../tests/previous-release").trim());
-    let path = target.join("previous").join(format!("ring-{commit}"));
-    path.is_file().then_some(path)
-}

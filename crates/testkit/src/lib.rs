@@ -38,6 +38,7 @@ pub mod ports;
 pub mod postgres;
 pub mod process;
 pub mod public_images;
+pub mod releases;
 pub mod report;
 pub mod s3;
 pub mod sim;
@@ -48,7 +49,7 @@ pub mod wait;
 pub mod work;
 pub mod workstation;
 
-pub use cli::{RingCli, previous_release};
+pub use cli::RingCli;
 pub use cluster::Cluster;
 pub use command::Outcome;
 pub use lab::{Docker, Host, Lab};

@@ -10,7 +10,7 @@ use ring_testkit::ingress::wait_status;
 use ring_testkit::lab::has_programs;
 use ring_testkit::network::NetworkLab;
 use ring_testkit::work::{IN_TIME, NAMESPACE, manifest};
-use ring_testkit::{Lab, cli, previous_release, report, wait};
+use ring_testkit::{Lab, cli, releases, report, wait};
 use serde_json::{Value, json};
 
 use super::load::{LOGIN, Load};
@@ -166,10 +166,8 @@ fn instances_with_tls_need_a_trusted_certificate(shop: &Shop) {
 }
 
 #[test]
-fn an_ingress_node_of_the_previous_release_never_publishes_a_protected_route() {
-    let Some(previous) = previous_release() else {
-        return ring_guard::skip("the previous release is not built: run scripts/previous");
-    };
+fn an_ingress_node_of_an_older_release_never_publishes_a_protected_route() {
+    let Some(previous) = releases::older() else { return };
     let Some(shop) = Shop::start("old-ingress") else { return };
     shop.put_logins("ana:first\n").unwrap();
     let mut worker = shop.worker("web", json!({ "basic_auth": "users", "path": "/admin" }));
