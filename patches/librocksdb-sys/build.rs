@@ -8,7 +8,7 @@ use std::{env, fs};
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 /// Fewer units need less processor time, but more memory for each compiler, and they use fewer cores.
-const UNITS: usize = 8;
+const UNITS: usize = 4;
 
 /// Prefixes of source files that ring does not use. The linker reports a missing one.
 const UNUSED: &[&str] = &[
@@ -49,17 +49,45 @@ const DEFINES: &[&str] = &[
 
 fn main() -> Result<()> {
     println!("cargo::rerun-if-changed=sources/Cargo.lock");
-    println!("cargo::rerun-if-env-changed=RING_ROCKSDB_SOURCES");
+    for name in ["RING_ROCKSDB_SOURCES", "ROCKSDB_LIB_DIR", "ROCKSDB_INCLUDE_DIR"] {
+        println!("cargo::rerun-if-env-changed={name}");
+    }
     if env::var("CARGO_CFG_TARGET_OS")? != "linux" || env::var("CARGO_CFG_TARGET_POINTER_WIDTH")? != "64" {
         return Err("control nodes need 64-bit Linux: build only the client with --no-default-features".into());
+    }
+    if let Some(libraries) = env::var_os("ROCKSDB_LIB_DIR").filter(|path| !path.is_empty()) {
+        return link_installed(Path::new(&libraries));
     }
     let sources = env::var_os("RING_ROCKSDB_SOURCES").map_or_else(download, |path| Ok(PathBuf::from(path)))?;
     // With relative paths, a compiler cache serves all profiles and checkouts.
     env::set_current_dir(env::var("OUT_DIR")?)?;
-    let header = sources.join("rocksdb/include/rocksdb/c.h");
-    let bindings = bindgen::builder().header(header.to_string_lossy()).allowlist_file(".*/rocksdb/c\\.h").generate()?;
-    bindings.write_to_file("bindings.rs")?;
+    write_bindings(&sources.join("rocksdb/include"))?;
     compile(&sources)
+}
+
+fn write_bindings(headers: &Path) -> Result<()> {
+    let builder = bindgen::builder().header(headers.join("rocksdb/c.h").to_string_lossy()).allowlist_file(".*/rocksdb/c\\.h");
+    Ok(builder.generate()?.write_to_file(Path::new(&env::var("OUT_DIR")?).join("bindings.rs"))?)
+}
+
+/// Uses a shared library of this machine. Another version could write files that a release of ring cannot read.
+fn link_installed(libraries: &Path) -> Result<()> {
+    let (_, version) = env!("CARGO_PKG_VERSION").split_once('+').ok_or("Cargo.toml names no version of RocksDB")?;
+    let (series, _) = version.rsplit_once('.').ok_or("the version of RocksDB in Cargo.toml needs three parts")?;
+    let library = libraries.join("librocksdb.so");
+    println!("cargo::rerun-if-changed={}", library.display());
+    let advice = format!("set it to the absolute path of the folder with RocksDB {series}, or unset it to compile RocksDB");
+    let file = library.canonicalize().map_err(|error| format!("ROCKSDB_LIB_DIR: {}: {error}: {advice}", library.display()))?;
+    if file.file_stem().is_none_or(|stem| *stem != *format!("librocksdb.so.{series}")) {
+        return Err(format!("ROCKSDB_LIB_DIR: {} is another version: {advice}", file.display()).into());
+    }
+    let beside = libraries.ancestors().skip(1).take(2).map(|prefix| prefix.join("include"));
+    let mut folders = env::var_os("ROCKSDB_INCLUDE_DIR").map(PathBuf::from).into_iter().chain(beside);
+    let headers = folders.find(|folder| folder.join("rocksdb/c.h").is_file());
+    write_bindings(&headers.ok_or("cannot find rocksdb/c.h: set ROCKSDB_INCLUDE_DIR to the folder that contains it")?)?;
+    println!("cargo::rustc-link-search=native={}", libraries.display());
+    println!("cargo::rustc-link-lib=dylib=rocksdb");
+    Ok(())
 }
 
 /// Returns the folder of the published crate.
