@@ -21,6 +21,7 @@ const LOSSES: usize = 6;
 
 /// Starts three control nodes. Each has a disk that fails on request.
 fn start(name: &str) -> Option<(Lab, Vec<FaultyDisk>, Cluster)> {
+    ring_guard::has(&[ring_guard::Need::Device("/dev/fuse")]).then_some(())?;
     let lab = Lab::builder(name).hosts(CONTROLS).start_or_skip()?;
     let disks: Vec<_> = CONTROLS.iter().map(|host| lab.faulty_disk(host, "ailing").unwrap()).collect();
     let place = |options: Options, (host, disk): (&&str, &FaultyDisk)| options.data_dir(host, disk.path());

@@ -46,7 +46,7 @@ fn min_duration() -> Duration {
 
 #[test]
 fn random_faults_lose_no_acknowledged_write_and_every_job_runs_once() {
-    if !postgres::is_installed() {
+    if !postgres::is_installed() || !ring_guard::has(&[ring_guard::Need::Device("/dev/fuse")]) {
         return;
     }
     let daemons = DockerOptions { live_restore: true, ..DockerOptions::default() };
