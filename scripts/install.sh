@@ -54,6 +54,10 @@ check_host() {
         aarch64 | arm64) machine=aarch64 debian=arm64 ;;
         *) die "there is no release for the processor type $machine" ;;
     esac
+    # macOS has LibreSSL, and its runners at GitHub have OpenSSL 1.1 first in PATH. sudo can remove `brew` from PATH.
+    for folder in /usr/local/opt/openssl@3/bin /opt/homebrew/opt/openssl@3/bin; do
+        if [ "$system" != Linux ] && [ -x "$folder/openssl" ]; then PATH=$folder:$PATH; fi
+    done
     for tool in openssl tar gzip; do
         has "$tool" || die "the program $tool is missing: install it, then run this script again"
     done

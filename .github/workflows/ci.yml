@@ -6,6 +6,11 @@ on:
     branches: ["**"]
   pull_request:
   workflow_call:
+    inputs:
+      all:
+        description: Run all stages of scripts/test.
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -17,34 +22,49 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: ${{ inputs.all && 300 || 120 }}
     # The tests create network namespaces and start Docker daemons.
     container:
       image: rust:1.95-bookworm
       options: --privileged
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           # The upgrade tests build the previous release.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 22
+      # It installs the tools that Debian 12 lacks, such as an S3 server and Compose 2.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # Keeps the built dependencies and the installed cargo subcommands.
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true
       # The patched build of RocksDB is a path dependency, which the cache above omits. It also omits the programs of the tests.
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             ~/.cache/ccache
             ~/.cache/ring-tests
-          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/previous-release', 'scripts/check-api', 'scripts/lib/install-docker', 'scripts/lib/newer-debian.sh') }}
+          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/*-release', 'scripts/check-api', 'scripts/lib/install-docker', 'scripts/lib/newer-debian.sh') }}
           restore-keys: native-
       - run: scripts/lib/prepare-cgroups
-      - run: .ci/run
+      - if: inputs.all
+        name: Install the programs of the stages with micro-VMs
+        run: |
+          apt-get update && apt-get install -y --no-install-recommends qemu-system-x86 libcap-ng-dev libseccomp-dev clang
+          scripts/lib/install-tool virtiofsd
+          curl -fsSL -o /usr/local/bin/cloud-hypervisor \
+            https://github.com/cloud-hypervisor/cloud-hypervisor/releases/download/v53.0/cloud-hypervisor-static
+          chmod 755 /usr/local/bin/cloud-hypervisor
+      - run: .ci/run ${{ inputs.all && '--all' || '' }}
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: test-times
-          path: target/nextest/*/junit.xml
+          path: target/nextest/*.xml

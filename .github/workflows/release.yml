@@ -16,6 +16,8 @@ env:
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
+    with:
+      all: true
 
   # The builds use no cache, so that a release depends only on its commit.
   linux:
@@ -28,14 +30,14 @@ jobs:
     timeout-minutes: 180
     container: rust:1.95-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
       # scripts/release downloads the packages of the container image.
       - run: apt-get update && scripts/setup
       - run: scripts/release --unsigned target/files
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: unsigned-${{ matrix.runner }}
           path: target/files
@@ -52,12 +54,12 @@ jobs:
     env:
       RUSTUP_TOOLCHAIN: "1.95"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: scripts/release --unsigned target/files
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: unsigned-${{ matrix.runner }}
           path: target/files
@@ -68,8 +70,8 @@ jobs:
     needs: [linux, macos]
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v6
+      - uses: actions/download-artifact@v8
         with:
           pattern: unsigned-*
           merge-multiple: true
@@ -80,7 +82,7 @@ jobs:
           RING_RELEASE_KEY: ${{ secrets.RING_RELEASE_KEY }}
       - if: github.event_name != 'push'
         run: RING_RELEASE_KEY=$(openssl genpkey -algorithm ed25519) scripts/release --sign files
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: files
@@ -96,15 +98,13 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v6
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: files
       - if: runner.os == 'macOS'
-        run: |
-          brew install openssl@3
-          echo "$(brew --prefix openssl@3)/bin" >>"$GITHUB_PATH"
+        run: brew install openssl@3
       - run: sudo env PATH="$PATH" RING_INSTALL_URL="file://$PWD/files" sh files/install.sh
       - if: runner.os == 'macOS'
         run: scripts/lib/smoke-test --client /usr/local/bin/ring
@@ -126,7 +126,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: files
