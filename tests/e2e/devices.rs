@@ -31,8 +31,13 @@ fn start(name: &str) -> Option<(Lab, Cluster, [String; 2])> {
 }
 
 #[test]
-fn a_container_waits_for_its_device_and_has_all_options() {
-    let Some((lab, cluster, _)) = start("options") else { return };
+fn containers_get_their_options_devices_and_gpus() {
+    let Some((lab, cluster, gpus)) = start("devices") else { return };
+    a_container_waits_for_its_device_and_has_all_options(&lab, &cluster);
+    two_jobs_have_different_gpus_and_a_third_job_waits(&lab, &cluster, &gpus);
+}
+
+fn a_container_waits_for_its_device_and_has_all_options(lab: &Lab, cluster: &Cluster) {
     let device = lab.dir().join("probe");
     let mut one = job("options", Runtime::Docker, SCRIPT);
     one["devices"] = json!([format!("{}:/dev/probe:rw", device.display())]);
@@ -55,9 +60,7 @@ fn a_container_waits_for_its_device_and_has_all_options() {
     assert_eq!(cluster.cli().ok(["deployment", "logs", &id]).unwrap(), OUTPUT.trim_end());
 }
 
-#[test]
-fn two_jobs_have_different_gpus_and_a_third_job_waits() {
-    let Some((lab, cluster, gpus)) = start("gpus") else { return };
+fn two_jobs_have_different_gpus_and_a_third_job_waits(lab: &Lab, cluster: &Cluster, gpus: &[String; 2]) {
     let apply = |name: &str| {
         let gate = Gate::new(&lab.dir().join(name)).unwrap();
         let mut one = gate.job(name, Runtime::Docker, 0);
@@ -67,7 +70,7 @@ fn two_jobs_have_different_gpus_and_a_third_job_waits() {
     let script = format!("test -c $RING_GPUS && echo $RING_GPUS {}/gpu?", lab.dir().display());
     let assert_only_gpu = |id: &str, gpu: &str| {
         cluster.wait_status(id, "running").unwrap();
-        let seen = lab.docker("a1").ok(["exec", &container(&lab, "a1", id), "sh", "-c", &script]).unwrap();
+        let seen = lab.docker("a1").ok(["exec", &container(lab, "a1", id), "sh", "-c", &script]).unwrap();
         assert_eq!(seen, format!("{gpu} {gpu}"));
     };
     let (first, _) = apply("first");

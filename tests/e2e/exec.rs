@@ -34,14 +34,20 @@ fn process_list(lab: &Lab, host: &str, id: &str) -> String {
 }
 
 #[test]
-fn a_shell_in_a_container_of_another_host_is_used_from_a_terminal() {
+fn commands_run_in_containers_of_other_hosts() {
     let Some((lab, cluster, ids)) = start("exec") else { return };
+    a_shell_in_a_container_of_another_host_is_used_from_a_terminal(&lab, &cluster, &ids);
+    // This step ends with a disconnected host.
+    container_exec_handles_large_output_exit_codes_and_termination(&lab, &cluster, &ids);
+}
+
+fn a_shell_in_a_container_of_another_host_is_used_from_a_terminal(lab: &Lab, cluster: &Cluster, ids: &[String; 2]) {
     for control in 0..3 {
-        for (host, id) in ["a1", "a2"].iter().zip(&ids) {
+        for (host, id) in ["a1", "a2"].iter().zip(ids) {
             let shell = exec_command(&cluster.cli_to(control), &format!("w-{host}"), &["-it"], &["sh"]);
             let mut terminal = Terminal::spawn(&shell, (33, 111)).unwrap();
             let before = terminal.modes().unwrap();
-            let name = container(&lab, host, id)[..12].to_owned();
+            let name = container(lab, host, id)[..12].to_owned();
             terminal.type_in("echo in-$(hostname)-$TERM\n").unwrap();
             terminal.wait_output(&format!("in-{name}-xterm"), IN_TIME).unwrap();
             for (rows, columns) in [(33, 111), (44, 122)] {
@@ -62,9 +68,7 @@ fn a_shell_in_a_container_of_another_host_is_used_from_a_terminal() {
     }
 }
 
-#[test]
-fn container_exec_handles_large_output_exit_codes_and_termination() {
-    let Some((lab, cluster, ids)) = start("exec-much") else { return };
+fn container_exec_handles_large_output_exit_codes_and_termination(lab: &Lab, cluster: &Cluster, ids: &[String; 2]) {
     let dir = lab.dir().join("exec");
     std::fs::create_dir_all(&dir).unwrap();
     let lines: String = (1..=600_000).map(|n: u32| n.to_string() + "\n").collect();
@@ -83,9 +87,9 @@ fn container_exec_handles_large_output_exit_codes_and_termination() {
     let args = ["deployment", "exec", "test/w-a2", "--", "sh", "-c", "trap '' HUP TERM; echo up; sleep 4321; sleep 4322"];
     let client = cluster.cli().spawn("ring", &log, args).unwrap();
     client.wait_log("up", IN_TIME).unwrap();
-    assert!(process_list(&lab, "a2", &ids[1]).contains("sleep 4321"));
+    assert!(process_list(lab, "a2", &ids[1]).contains("sleep 4321"));
     client.kill9().unwrap();
-    wait::until(IN_TIME, "the end of the command", || !process_list(&lab, "a2", &ids[1]).contains("sleep 432")).unwrap();
+    wait::until(IN_TIME, "the end of the command", || !process_list(lab, "a2", &ids[1]).contains("sleep 432")).unwrap();
     // If the host is disconnected, the client must get an error instead of waiting.
     let client =
         cluster.cli().spawn("ring", &log, ["deployment", "exec", "test/w-a2", "--", "sh", "-c", "echo up; sleep 4323"]).unwrap();
@@ -93,6 +97,6 @@ fn container_exec_handles_large_output_exit_codes_and_termination() {
     lab.isolate("a2").unwrap();
     let code = client.wait_exit(IN_TIME).unwrap().code();
     assert!(code == Some(3) && client.log().unwrap().contains("error: "), "{code:?}: {}", client.log().unwrap());
-    wait::until(IN_TIME, "the end of the command", || !process_list(&lab, "a2", &ids[1]).contains("sleep 4323")).unwrap();
+    wait::until(IN_TIME, "the end of the command", || !process_list(lab, "a2", &ids[1]).contains("sleep 4323")).unwrap();
     lab.heal().unwrap();
 }

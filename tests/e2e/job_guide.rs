@@ -44,8 +44,14 @@ fn start(name: &str) -> Option<(Lab, Cluster)> {
 }
 
 #[test]
-fn a_migration_is_watched_followed_and_run_again() {
-    let Some((lab, cluster)) = start("page-job") else { return };
+fn the_guide_works_with_docker() {
+    let Some((lab, cluster)) = start("job-guide") else { return };
+    // This step expects an empty cluster.
+    a_release_brings_the_migration_and_the_application(&lab, &cluster);
+    a_migration_is_watched_followed_and_run_again(&lab, &cluster);
+}
+
+fn a_migration_is_watched_followed_and_run_again(lab: &Lab, cluster: &Cluster) {
     let ring = cluster.cli().clone();
     let secret = |value: &str| ring.ok(["secret", "create", "database-url", "-n", "production", "-v", value]).unwrap();
     secret("postgres://good");
@@ -79,9 +85,7 @@ fn a_migration_is_watched_followed_and_run_again() {
     }
 }
 
-#[test]
-fn a_release_brings_the_migration_and_the_application() {
-    let Some((lab, cluster)) = start("page-release") else { return };
+fn a_release_brings_the_migration_and_the_application(lab: &Lab, cluster: &Cluster) {
     let ring = cluster.cli().clone().in_dir(lab.dir());
     ring.ok(["secret", "create", "database-url", "-n", "production", "-v", "postgres://good"]).unwrap();
     ring.ok(["apply", "-f", "release.yaml"]).unwrap();

@@ -35,7 +35,7 @@ impl Registry {
             return None;
         }
         let (lab, cluster) =
-            lab_cluster::start(Lab::builder(name).docker_hosts(hosts.iter().copied()), hosts, &Options::default())?;
+            lab_cluster::start(Lab::builder(name).docker_hosts(hosts.iter().copied()), hosts, &Options::default().short_waits())?;
         let dir = lab.dir().join("registry");
         std::fs::create_dir(&dir).unwrap();
         let users = command::run(command::command("htpasswd", ["-nbB", "ann", PASSWORD])).unwrap().ok().unwrap();
@@ -128,8 +128,16 @@ impl Registry {
 }
 
 #[test]
-fn a_private_image_is_pulled_with_a_manifest_password_or_a_secret() {
-    let Some(registry) = Registry::start("registry") else { return };
+fn jobs_pull_from_a_private_registry() {
+    let Some(mut registry) = Registry::start("registry") else { return };
+    wrong_credentials_are_reported_until_they_are_corrected(&registry);
+    registry.remove_local_image();
+    a_private_image_is_pulled_with_a_manifest_password_or_a_secret(&registry);
+    registry.remove_local_image();
+    a_registry_that_does_not_answer_is_waited_for(&mut registry);
+}
+
+fn a_private_image_is_pulled_with_a_manifest_password_or_a_secret(registry: &Registry) {
     registry.create_secret("plain", &json!({ "username": "ann", "password": PASSWORD }).to_string());
     let file = std::fs::read_to_string(Path::new(&registry.client_dir()).join("config.json")).unwrap();
     registry.create_secret("docker", &file);
@@ -158,9 +166,7 @@ fn a_private_image_is_pulled_with_a_manifest_password_or_a_secret() {
     );
 }
 
-#[test]
-fn wrong_credentials_are_reported_until_they_are_corrected() {
-    let Some(registry) = Registry::start("registry-wrong") else { return };
+fn wrong_credentials_are_reported_until_they_are_corrected(registry: &Registry) {
     let refused = registry.apply("refused", &json!({ "username": "ann", "password": "wrong-word" }));
     let shown = registry.cluster.wait_status(&refused, "image_pull_back_off").unwrap();
     assert!(shown["message"].as_str().unwrap().contains("check registry and credentials"), "{shown}");
@@ -242,9 +248,7 @@ fn a_rollback_runs_the_old_digest_of_a_moved_tag() {
     runs(back["id"].as_str().unwrap(), &good);
 }
 
-#[test]
-fn a_registry_that_does_not_answer_is_waited_for() {
-    let Some(mut registry) = Registry::start("registry-away") else { return };
+fn a_registry_that_does_not_answer_is_waited_for(registry: &mut Registry) {
     let login = json!({ "username": "ann", "password": PASSWORD });
     let before = registry.apply("before", &login);
     registry.cluster.wait_status(&before, "completed").unwrap();

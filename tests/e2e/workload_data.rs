@@ -37,32 +37,39 @@ fn wait_removed(cluster: &Cluster, id: &str) {
 }
 
 #[test]
-fn a_database_has_its_settings_its_secrets_and_its_data_wherever_it_is_replaced() {
+fn containers_have_their_files_and_volumes() {
     let Some((lab, cluster)) = lab_cluster::with_docker("carries") else { return };
+    // The first two steps count the volumes of a host.
+    an_anonymous_volume_is_removed_with_its_instance(&lab, &cluster);
+    a_new_volume_of_the_same_name_begins_empty(&lab, &cluster);
+    a_database_has_its_settings_its_secrets_and_its_data_wherever_it_is_replaced(&lab, &cluster);
+}
+
+fn a_database_has_its_settings_its_secrets_and_its_data_wherever_it_is_replaced(lab: &Lab, cluster: &Cluster) {
     let ring = cluster.cli().clone();
     let applied = ring.run(["apply", "-f", MANIFEST]).unwrap();
     assert_eq!(applied.code, Some(0));
     assert!(applied.stderr.contains("secret 'db-password' does not exist"), "{}", applied.stderr);
-    assert_eq!(newest_version(&cluster, "db")["status"], "config_error");
+    assert_eq!(newest_version(cluster, "db")["status"], "config_error");
     ring.ok(["secret", "create", "db-password", "-n", "production", "-v", "hush-hush"]).unwrap();
     ring.ok(["secret", "create", "db-tls-key", "-n", "production", "-v", "-----KEY-----"]).unwrap();
 
-    let (id, node) = wait_running(&cluster, "db");
+    let (id, node) = wait_running(cluster, "db");
     let settings = "max_connections = 50\nlog_level = info\nPrices are shown as $amount, whatever $amount is here.";
-    assert_eq!(exec_in_container(&lab, &node, &id, "cat /etc/db/db.conf /etc/db/motd"), settings);
-    assert_eq!(exec_in_container(&lab, &node, &id, "cat /run/db/tls.key; echo \" $DB_PASSWORD\""), "-----KEY----- hush-hush");
-    assert_eq!(exec_in_container(&lab, &node, &id, "echo x > /run/db/tls.key || echo refused").lines().last(), Some("refused"));
-    let mounted = exec_in_container(&lab, &node, &id, "grep ' /run/db/tls.key ' /proc/mounts");
+    assert_eq!(exec_in_container(lab, &node, &id, "cat /etc/db/db.conf /etc/db/motd"), settings);
+    assert_eq!(exec_in_container(lab, &node, &id, "cat /run/db/tls.key; echo \" $DB_PASSWORD\""), "-----KEY----- hush-hush");
+    assert_eq!(exec_in_container(lab, &node, &id, "echo x > /run/db/tls.key || echo refused").lines().last(), Some("refused"));
+    let mounted = exec_in_container(lab, &node, &id, "grep ' /run/db/tls.key ' /proc/mounts");
     assert!(mounted.contains(" tmpfs "), "a secret must not be on a disk: {mounted}");
 
     // Two replacements must start on the node that has the data.
-    exec_in_container(&lab, &node, &id, "echo precious > /data/kept");
+    exec_in_container(lab, &node, &id, "echo precious > /data/kept");
     let mut newest = id;
     for _ in 0..2 {
         ring.ok(["apply", "-f", MANIFEST, "--force"]).unwrap();
-        let (next, place) = wait_running(&cluster, "db");
+        let (next, place) = wait_running(cluster, "db");
         assert_eq!(place, node, "the new instance must be on the node with the data");
-        assert_eq!(exec_in_container(&lab, &place, &next, "cat /data/kept"), "precious");
+        assert_eq!(exec_in_container(lab, &place, &next, "cat /data/kept"), "precious");
         newest = next;
     }
     let volume = ring.json(["volume", "inspect", "production/db-data", "-o", "json"]).unwrap();
@@ -72,7 +79,7 @@ fn a_database_has_its_settings_its_secrets_and_its_data_wherever_it_is_replaced(
     ring.ok(["secret", "delete", "-f", "production/db-password"]).unwrap();
     ring.ok(["config", "delete", "-f", "production/db-settings"]).unwrap();
     ring.ok(["deployment", "delete", "production/db"]).unwrap();
-    wait_removed(&cluster, &newest);
+    wait_removed(cluster, &newest);
     let stored = format!("ring_{}:/data", volume["id"].as_str().unwrap());
     let kept = ["run", "--rm", "--volume", &stored, ring_testkit::lab::IMAGE, "cat", "/data/kept"];
     assert_eq!(lab.docker(&node).ok(kept).unwrap(), "precious");
@@ -92,23 +99,21 @@ fn run_with_volume(cluster: &Cluster, runtime: Runtime, dir: &str, script: &str)
     printed
 }
 
-#[test]
-fn a_new_volume_of_the_same_name_begins_empty() {
-    let Some((lab, cluster)) = lab_cluster::with_docker("same-name") else { return };
+fn a_new_volume_of_the_same_name_begins_empty(lab: &Lab, cluster: &Cluster) {
     let dir = lab.dir().join("data");
     std::fs::create_dir(&dir).unwrap();
     let dir = dir.display().to_string();
     let ring = cluster.cli();
     let (write, read) = (format!("echo precious > {dir}/kept"), format!("ls {dir}"));
     for runtime in [Runtime::Docker, Runtime::Process] {
-        run_with_volume(&cluster, runtime, &dir, &write);
-        assert_eq!(run_with_volume(&cluster, runtime, &dir, &read), "kept");
+        run_with_volume(cluster, runtime, &dir, &write);
+        assert_eq!(run_with_volume(cluster, runtime, &dir, &read), "kept");
         let deleted = ring.run(["volume", "delete", "test/data"]).unwrap();
         assert!(deleted.stderr.contains("its data stays on a1, stored under the id"), "{}", deleted.stderr);
         ring.ok(["namespace", "delete", "test"]).unwrap();
-        assert_eq!(run_with_volume(&cluster, runtime, &dir, &read), "", "the new volume has data of a deleted volume");
+        assert_eq!(run_with_volume(cluster, runtime, &dir, &read), "", "the new volume has data of a deleted volume");
 
-        run_with_volume(&cluster, runtime, &dir, &write);
+        run_with_volume(cluster, runtime, &dir, &write);
         let deleted = ring.ok(["volume", "delete", "--delete-data", "test/data"]).unwrap();
         assert_eq!(deleted, "volume test/data deleted, and its data on a1");
         ring.ok(["namespace", "delete", "test"]).unwrap();
@@ -118,14 +123,12 @@ fn a_new_volume_of_the_same_name_begins_empty() {
     assert!(lab.docker("a1").ok(["network", "ls", "--quiet", "--filter", "label=ring_network"]).unwrap().is_empty());
 }
 
-#[test]
-fn an_anonymous_volume_is_removed_with_its_instance() {
-    let Some((lab, cluster)) = lab_cluster::with_docker("anonymous") else { return };
+fn an_anonymous_volume_is_removed_with_its_instance(lab: &Lab, cluster: &Cluster) {
     let mut scratch = worker("scratch", Runtime::Docker, "echo x > /scratch/x; exec sleep 1000");
     scratch["volumes"] = json!([{ "type": "volume", "destination": "/scratch" }]);
     scratch["stop_grace"] = "1s".into();
     cluster.apply(&manifest([scratch])).unwrap();
-    let (_, node) = wait_running(&cluster, "scratch");
+    let (_, node) = wait_running(cluster, "scratch");
     let volumes = || lab.docker(&node).ok(["volume", "ls", "--quiet"]);
     assert_eq!(volumes().unwrap().lines().count(), 1);
     cluster.cli().ok(["deployment", "delete", "test/scratch"]).unwrap();
