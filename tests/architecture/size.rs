@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use syn::spanned::Spanned;
 use syn::visit::Visit;
 
 use crate::architecture::sources::{root, rust_files};
@@ -30,7 +29,8 @@ struct FunctionSizes<'a> {
 
 impl FunctionSizes<'_> {
     fn record_size(&mut self, name: &syn::Ident, block: &syn::Block) {
-        let span = block.span();
+        // `block.span()` would convert the whole block to tokens again.
+        let span = block.brace_token.span.join();
         let lines = span.end().line - span.start().line + 1;
         self.found.push((format!("{}::{name}", self.path), lines));
     }

@@ -93,7 +93,7 @@ fn remaining_instances_stop_at_the_deadline_with_a_reason() {
 fn a_stopping_agent_drains_its_node_until_it_returns() {
     let dir = tempfile::tempdir().unwrap();
     let gate = Gate::new(&dir.path().join("gate")).unwrap();
-    let options = Options::default().config("[server.agent]\ndrain_on_stop = \"5m\"\n");
+    let options = Options::default().short_waits().config("[server.agent]\ndrain_on_stop = \"5m\"\n");
     let cluster = Cluster::loopback_with(3, 2, &options).unwrap();
     let mut spec = worker("w", Runtime::Process, SERVER_SCRIPT);
     spec["replicas"] = 4.into();

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use ring_testkit::cluster::Options;
 use ring_testkit::work::{IN_TIME, Runtime, job, manifest, worker};
 use ring_testkit::{Cluster, wait};
 use serde_json::{Value, json};
@@ -45,7 +46,7 @@ fn a_changed_config_restarts_the_workers_that_follow_it() {
     if !ring_guard::has(&[ring_guard::Need::Mounts]) {
         return;
     }
-    let cluster = Cluster::loopback(1, 1).unwrap();
+    let cluster = Cluster::loopback_with(1, 1, &Options::default().short_waits()).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name).display().to_string();
     mount_points(dir.path(), &["follows", "stays"]);

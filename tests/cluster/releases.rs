@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::ensure;
+use ring_testkit::cluster::Options;
 use ring_testkit::work::{Gate, IN_TIME, Runtime, manifest, worker};
 use ring_testkit::{Cluster, Process, wait};
 use serde_json::{Value, json};
@@ -111,7 +112,7 @@ fn a_failed_release_rolls_back_all_members_without_a_client() {
     if !ring_guard::has(&[ring_guard::Need::Mounts]) {
         return;
     }
-    let (cluster, dir) = (Cluster::loopback(1, 1).unwrap(), tempfile::tempdir().unwrap());
+    let (cluster, dir) = (Cluster::loopback_with(1, 1, &Options::default().short_waits()).unwrap(), tempfile::tempdir().unwrap());
     let dir = dir.path();
     for version in ["one", "two"] {
         fs::write(dir.join(format!("ready-{version}")), "").unwrap();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ring_testkit::Cluster;
+use ring_testkit::cluster::Options;
 use ring_testkit::wait;
 use ring_testkit::work::{IN_TIME, Runtime, new_key, worker};
 use serde_json::{Value, json};
@@ -128,7 +129,7 @@ fn a_crashing_update_keeps_the_old_version_across_leader_changes() {
 
 #[test]
 fn restart_and_rollback_wait_for_completion() {
-    let cluster = Cluster::loopback(1, 1).unwrap();
+    let cluster = Cluster::loopback_with(1, 1, &Options::default().short_waits()).unwrap();
     let first = cluster.apply_one(web("1", SERVER_SCRIPT, 2)).unwrap();
     let before = running_ids(&wait_all_ready(&cluster, &first, 2));
     let second = cluster.apply_one(web("2", SERVER_SCRIPT, 2)).unwrap();
@@ -150,7 +151,7 @@ fn restart_and_rollback_wait_for_completion() {
 
 #[test]
 fn a_parallel_update_keeps_each_slot_ready_within_its_limit() {
-    let cluster = Cluster::loopback(1, 1).unwrap();
+    let cluster = Cluster::loopback_with(1, 1, &Options::default().short_waits()).unwrap();
     let first = cluster.apply_one(web("1", SERVER_SCRIPT, 4)).unwrap();
     let before = running_ids(&wait_all_ready(&cluster, &first, 4));
     let paced = |version: &str| {

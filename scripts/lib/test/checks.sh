@@ -33,6 +33,9 @@ check_lints() {
     if grep ': warning' "$logs/warnings"; then reject_findings; fi
 }
 
+# The figures of a test build mean nothing, so only the assertions count.
+check_benchmark() { cargo test --quiet --workspace "${features[@]}" --bench planner >/dev/null; }
+
 test_scripts() {
     python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || unavailable "Python 3.11 or later is missing" || return
     python3 -B scripts/lib/figures/test_figures.py && python3 -B scripts/lib/test/test_stages.py

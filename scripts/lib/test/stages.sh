@@ -81,7 +81,7 @@ run_stage() {
                 run_tests default "($default) - ($long)"
                 record skipped 0 "the long simulation and most clusters: --quick omits them"
             else
-                step "planner benchmark" cargo test --quiet --workspace "${features[@]}" --bench planner
+                step "planner benchmark" check_benchmark
                 run_tests default "$default"
             fi
             ;;
