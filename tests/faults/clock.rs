@@ -54,6 +54,8 @@ pub(crate) fn with_own_clocks(lab: &Lab, options: Options, nodes: &[&str]) -> Re
         set_clock(lab, node, 0)?;
         let file = clock_file(lab, node).display().to_string();
         let options = options.node_env(node, "LD_PRELOAD", FAKETIME_LIBRARY).node_env(node, "DONT_FAKE_MONOTONIC", "1");
+        // With this workaround of libfaketime, timed waits return at once, and the thread of jemalloc uses a whole core.
+        let options = options.node_env(node, "FAKETIME_FORCE_MONOTONIC_FIX", "0");
         Ok(options.node_env(node, "FAKETIME_NO_CACHE", "1").node_env(node, "FAKETIME_TIMESTAMP_FILE", file))
     })
 }
