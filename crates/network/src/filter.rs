@@ -3,10 +3,10 @@
 //! The nftables table `ring` makes all decisions. The sending node rejects a forbidden connection, so the client fails at once.
 //! The receiving node drops it, because its view can be older. The client then repeats its packet.
 
+mod bridges;
 mod cgroups;
 mod conntrack;
 mod counters;
-mod hairpin;
 mod host_state;
 mod iptables;
 mod overlap;
@@ -146,8 +146,8 @@ impl Filter {
             self.forwarding.enable().await?;
             host.exceptions.apply().await?;
         }
-        if let Err(error) = hairpin::enable(local.block).await {
-            tracing::warn!(%error, "cannot enable hairpin mode; a container may not reach its own virtual IP");
+        if let Err(error) = bridges::configure(local.block).await {
+            tracing::warn!(%error, "cannot configure a bridge; a container may not reach its gateway or its own virtual IP");
         }
         self.host = Some(host);
         Ok(())

@@ -24,9 +24,24 @@ int main(int count, char **names) {
 pub(super) fn check(net: &NetworkLab) {
     let resolver = net.lab.resolv_conf();
     fs::write(&resolver, fs::read_to_string(&resolver).unwrap() + "search other.test example.test\n").unwrap();
+    a_container_keeps_its_gateway_when_a_neighbour_starts_and_stops(net);
     announced_names_resolve_in_the_namespace(net);
     members_find_each_other_before_they_are_ready(net);
     a_half_closed_connection_gets_a_late_answer(net);
+}
+
+/// The port of a real neighbour has a random MAC address. Only the lowest one can become the address of the bridge.
+fn a_container_keeps_its_gateway_when_a_neighbour_starts_and_stops(net: &NetworkLab) {
+    let server = address(net, "docker-a2");
+    for client in ["docker-neighbour", "podman-neighbour"] {
+        net.wait_reply(client, &server, 8080).unwrap();
+        let bridge = format!("$(ip route get {} | sed -n 's/.* dev \\([^ ]*\\).*/\\1/p')", address(net, client));
+        let start = format!("ip link add lowest address 02:00:00:00:00:01 master {bridge} type veth peer name lowest-peer");
+        for change in [&start, "ip link delete lowest"] {
+            shell(net, "a1", change);
+            assert_eq!(net.call(client, json!(["get", server])).unwrap()["name"], "docker-a2", "from {client}");
+        }
+    }
 }
 
 fn announced_names_resolve_in_the_namespace(net: &NetworkLab) {
