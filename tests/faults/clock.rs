@@ -160,3 +160,19 @@ fn a_clock_that_jumps_loses_no_host_and_no_job_and_time_never_goes_back() {
         "clock jumps of {JUMP} s on the leader and -{JUMP} s on the next one: times {first}, {second}, {third}"
     ));
 }
+
+#[test]
+fn a_failed_node_is_noticed_after_a_clock_was_ahead() {
+    let Some((lab, cluster)) = start() else { return };
+    let set_clocks = |seconds| CONTROLS.iter().try_for_each(|control| set_clock(&lab, control, seconds)).unwrap();
+    set_clocks(JUMP);
+    assert!(cluster_time(&cluster, "ahead").1 > JUMP / 2);
+    set_clocks(0);
+    // After the first failure, the node has become ready at a time that no clock has reached yet.
+    for failure in ["the first failure", "the second failure"] {
+        cluster.agent(0).kill9().unwrap();
+        wait::until(IN_TIME, failure, || statuses(&cluster) != [json!("ready")]).unwrap();
+        cluster.agent(0).start().unwrap();
+        cluster.wait_agents().unwrap();
+    }
+}

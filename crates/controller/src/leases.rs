@@ -52,7 +52,7 @@ impl<C: Cluster> Controller<C> for LeaseMonitor {
                 }
             }
             last = sample;
-            let check = self.check(&cluster, since);
+            let check = self.check(&cluster, since, last.wall);
             if check.suppressed_losses > 0 && check.suppressed_losses != suppressed {
                 tracing::warn!(
                     nodes = check.suppressed_losses,
@@ -69,11 +69,16 @@ impl<C: Cluster> Controller<C> for LeaseMonitor {
 }
 
 impl LeaseMonitor {
-    fn check<C: Cluster>(&self, cluster: &C, since: Timestamp) -> LeaseCheck {
-        let state = cluster.local();
-        let now = clock::wall_clock();
-        self.heartbeats.prune(&state, now);
-        check_leases(&state, &self.heartbeats.snapshot(), since, now, &self.options.leases)
+    /// `since`, `wall` and the heartbeats have times of the system clock. The state has those of the cluster, which can be ahead.
+    fn check<C: Cluster>(&self, cluster: &C, since: Timestamp, wall: Timestamp) -> LeaseCheck {
+        let (state, now) = (cluster.local(), cluster.now());
+        let ahead = now.since(wall);
+        self.heartbeats.prune(&state, wall);
+        let mut heartbeats = self.heartbeats.snapshot();
+        for heartbeat in heartbeats.values_mut() {
+            heartbeat.received_at = heartbeat.received_at + ahead;
+        }
+        check_leases(&state, &heartbeats, since + ahead, now, &self.options.leases)
     }
 
     async fn propose_changes<C: Cluster>(&self, cluster: &C, check: LeaseCheck) -> Result<(), ProposeError> {

@@ -218,7 +218,17 @@ async fn a_controller_that_panics_is_started_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_become_unreachable_and_recover_with_heartbeats() {
+    check_node_statuses(Span::ZERO).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leases_end_on_time_while_the_cluster_is_ahead_of_the_clock() {
+    check_node_statuses(Span::seconds(3600)).await;
+}
+
+async fn check_node_statuses(ahead: Span) {
     let fake = FakeCluster::with_nodes(3);
+    fake.set_ahead(ahead);
     let contacts = Heartbeats::new();
     let leases = LeaseOptions { unreachable_after: Span(200), lost_after: Span(700), max_lost_percent: 50 };
     let options = ControllerOptions { leases, ..ControllerOptions::default() };
@@ -236,9 +246,12 @@ async fn nodes_become_unreachable_and_recover_with_heartbeats() {
     });
     let is = |wanted: NodeStatus| move |state: &State| state.node(silent.0).unwrap().status == wanted;
     fake.wait_until(is(NodeStatus::Unreachable)).await;
-    contacts.record(silent.0, silent.1, MemberId(1), clock::wall_clock());
+    let last_heartbeat = clock::wall_clock();
+    contacts.record(silent.0, silent.1, MemberId(1), last_heartbeat);
     fake.wait_until(is(NodeStatus::Ready)).await;
     fake.wait_until(is(NodeStatus::Lost)).await;
+    // An earlier time would start a replacement before `stop_on_disconnect` has stopped the instance.
+    assert!(fake.state().node(silent.0).unwrap().unreachable_since() >= Some(last_heartbeat + ahead));
     assert!(fake.state().nodes().skip(1).all(|node| node.status == NodeStatus::Ready));
     beats.abort();
 }

@@ -8,7 +8,7 @@ use ring_state::{ApplyDeployment, Bootstrap, Command, EnrolNode, Entry, Instance
 use ring_store::{Change, Committed, Leadership, MemberError, MemberVersion, ProposeError, StoreStatus, Update};
 use ring_types::{
     ClusterId, Cpu, DeploymentId, ExitOutcome, ExitStatus, InstanceId, InstanceState, Kind, MemberId, Memory, Name, NodeCapacity,
-    NodeId, NodeInfo, RequestId, RuntimeKind, RuntimeReport, Specification, Timestamp, UserId,
+    NodeId, NodeInfo, RequestId, RuntimeKind, RuntimeReport, Span, Specification, Timestamp, UserId,
 };
 use tokio::sync::{broadcast, watch};
 use uuid::Uuid;
@@ -27,6 +27,8 @@ struct Inner {
     changes: broadcast::Sender<Update>,
     leadership: watch::Sender<Leadership>,
     proposals: watch::Sender<u32>,
+    /// The difference between the time of the cluster and the system clock.
+    ahead: Mutex<Span>,
     failures: Mutex<u32>,
     panics: Mutex<bool>,
     members: Mutex<StoreStatus>,
@@ -62,7 +64,7 @@ impl Cluster for FakeCluster {
     }
 
     fn now(&self) -> Timestamp {
-        clock::wall_clock().max(self.state().clock())
+        self.time().max(self.state().clock())
     }
 
     fn local(&self) -> State {
@@ -121,6 +123,7 @@ impl FakeCluster {
             changes: broadcast::Sender::new(1024),
             leadership: watch::Sender::default(),
             proposals: watch::Sender::default(),
+            ahead: Mutex::new(Span::ZERO),
             failures: Mutex::default(),
             panics: Mutex::default(),
             members: Mutex::new(single_member()),
@@ -173,17 +176,25 @@ impl FakeCluster {
     /// Applies a command. The lock keeps the notifications in the order of the changes.
     pub(crate) fn apply(&self, command: Command) -> Reply {
         let mut now = lock(&self.0.state);
-        let (reply, keys, state) = Self::write(&mut now, command);
+        let (reply, keys, state) = self.write(&mut now, command);
         let change = Change { revision: state.revision(), keys: keys.into(), state };
         let _nobody_listens = self.0.changes.send(Update::Change(change));
         drop(now);
         reply
     }
 
-    fn write(state: &mut State, command: Command) -> (Reply, Vec<RowKey>, State) {
+    fn write(&self, state: &mut State, command: Command) -> (Reply, Vec<RowKey>, State) {
         let index = state.revision().next();
-        let applied = state.apply(index, &Entry { at: clock::wall_clock(), request: RequestId::NONE, command });
+        let applied = state.apply(index, &Entry { at: self.time(), request: RequestId::NONE, command });
         (applied.reply, applied.rows, state.clone())
+    }
+
+    fn time(&self) -> Timestamp {
+        clock::wall_clock() + *lock(&self.0.ahead)
+    }
+
+    pub(crate) fn set_ahead(&self, ahead: Span) {
+        *lock(&self.0.ahead) = ahead;
     }
 
     pub(crate) fn set_leader(&self, is_me: bool) {
@@ -224,7 +235,7 @@ impl FakeCluster {
     /// Creates a deployment without a notification.
     pub(crate) fn create_unnotified(&self, spec: Specification) -> DeploymentId {
         let id = DeploymentId(Uuid::now_v7());
-        Self::write(
+        self.write(
             &mut lock(&self.0.state),
             Command::Apply {
                 namespaces: Vec::new(),
