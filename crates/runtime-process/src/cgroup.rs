@@ -225,7 +225,8 @@ fn open_hierarchy(control: Controller, dir: &Path) -> bool {
         let enable = |dir: &Path| fs::write(dir.join("cgroup.subtree_control"), "+cpu +memory").is_ok();
         return dir.parent().is_some_and(enable) && make_dir(dir).is_ok() && enable(dir);
     }
-    make_dir(dir).is_ok()
+    // An existing group can belong to another user, or to a read-only mount.
+    make_dir(dir).is_ok() && rustix::fs::access(dir, rustix::fs::Access::WRITE_OK).is_ok()
 }
 
 /// Passes the controllers from [`TOP`] down to a leaf.
