@@ -140,7 +140,8 @@ fn a_flood_on_the_leader_causes_no_election_or_failed_writes() {
         }
         scope.spawn(|| open_connections(api, &seen));
         let start = Instant::now();
-        while start.elapsed() < DURATION {
+        // On a busy machine, the flood lasts until enough writes have passed it.
+        while start.elapsed() < DURATION || (took.len() < 8 && start.elapsed() < DURATION * 4) {
             let (begin, name) = (Instant::now(), format!("n{}", took.len()));
             let answer = cluster.post(other, "/namespaces", &json!({ "name": name }), &new_key());
             took.push((begin.elapsed(), answer.map(|answer| answer.status)));

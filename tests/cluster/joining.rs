@@ -25,9 +25,10 @@ fn join_error(cluster: &Cluster, token: &str, role: &str) -> String {
     let path = |name: &str| dir.path().join(name).display().to_string();
     let ring = RingCli::new().unwrap().env("RING_CONFIG_DIR", path("config")).env("RING_DATA_DIR", path("data"));
     let address = cluster.control(0).cluster_address().to_string();
+    let own = format!("127.0.0.1:{}", ring_testkit::ports::free_one().unwrap());
     let mut line = vec!["cluster", "join", &address, "--token", token, "--role", role, "--name", "stranger"];
     if role == "control" {
-        line.extend(["--advertise", "127.0.0.1:1", "--api-listen", "127.0.0.1:0", "--no-agent"]);
+        line.extend(["--advertise", &own, "--api-listen", "127.0.0.1:0", "--no-agent"]);
     }
     let Outcome { code, stderr, .. } = ring.run(line).unwrap();
     assert_eq!(code, Some(1), "{stderr}");
