@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 
-use futures::TryStreamExt;
+use futures::{TryStream, TryStreamExt};
 use ring_types::network::{INTERFACE, Ipv4Net};
 use rtnetlink::packet_route::address::{AddressAttribute, AddressMessage};
 use rtnetlink::packet_route::link::{LinkAttribute, LinkMessage};
@@ -13,6 +13,7 @@ use rtnetlink::packet_route::route::{
 };
 use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder};
 use rustix::io::Errno;
+use tokio::sync::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::host::Interface;
@@ -34,25 +35,36 @@ pub(crate) use links::Bridge;
 
 pub(crate) struct Netlink {
     handle: Handle,
+    /// The kernel answers with `EBUSY` while it sends another list to the same socket.
+    listing: Mutex<()>,
     _connection: AbortOnDropHandle<()>,
 }
 
 impl Netlink {
     pub(crate) fn open() -> io::Result<Self> {
         let (connection, handle, _) = rtnetlink::new_connection()?;
-        Ok(Self { handle, _connection: AbortOnDropHandle::new(tokio::spawn(connection)) })
+        Ok(Self { handle, listing: Mutex::new(()), _connection: AbortOnDropHandle::new(tokio::spawn(connection)) })
+    }
+
+    async fn list<S: TryStream<Error = rtnetlink::Error>>(&self, request: impl FnOnce() -> S) -> io::Result<Vec<S::Ok>> {
+        let _turn = self.listing.lock().await;
+        request().try_collect().await.map_err(io_error)
+    }
+
+    async fn links(&self) -> io::Result<Vec<LinkMessage>> {
+        self.list(|| self.handle.link().get().execute()).await
     }
 
     async fn routes(&self) -> io::Result<Vec<RouteMessage>> {
-        self.handle.route().get(RouteMessageBuilder::<Ipv4Addr>::new().build()).execute().try_collect().await.map_err(io_error)
+        self.list(|| self.handle.route().get(RouteMessageBuilder::<Ipv4Addr>::new().build()).execute()).await
     }
 
     async fn addresses(&self) -> io::Result<Vec<AddressMessage>> {
-        self.handle.address().get().execute().try_collect().await.map_err(io_error)
+        self.list(|| self.handle.address().get().execute()).await
     }
 
     pub(crate) async fn interfaces(&self) -> io::Result<Vec<Interface>> {
-        let links: Vec<LinkMessage> = self.handle.link().get().execute().try_collect().await.map_err(io_error)?;
+        let links = self.links().await?;
         let (addresses, routes) = (self.addresses().await?, self.routes().await?);
         let describe = |link: &LinkMessage| {
             let index = link.header.index;
@@ -174,5 +186,18 @@ fn io_error(error: rtnetlink::Error) -> io::Error {
     match error {
         rtnetlink::Error::NetlinkError(message) => message.to_io(),
         other => io::Error::other(other.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn concurrent_lists_are_complete() {
+        let netlink = Netlink::open().unwrap();
+        for interfaces in futures::future::join_all((0..8).map(|_| netlink.interfaces())).await {
+            assert!(interfaces.unwrap().iter().any(|interface| interface.name == "lo"));
+        }
     }
 }

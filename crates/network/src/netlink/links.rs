@@ -5,7 +5,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsRawFd;
 
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use netlink_packet_core::{NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use ring_types::network::Ipv4Net;
 use rtnetlink::packet_route::RouteNetlinkMessage;
@@ -30,7 +30,7 @@ pub(crate) struct Bridge {
 
 impl Netlink {
     pub(crate) async fn bridges(&self) -> io::Result<Vec<Bridge>> {
-        let links: Vec<LinkMessage> = self.handle.link().get().execute().try_collect().await.map_err(io_error)?;
+        let links = self.links().await?;
         let addresses = self.addresses().await?;
         let describe = |link: &LinkMessage| {
             let index = link.header.index;
