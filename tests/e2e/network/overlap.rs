@@ -89,6 +89,7 @@ fn hosts_behind_the_gateway_stay_reachable_and_the_check_names_them() {
     use_source(ASSIGNED);
     assert!(get(&net, "far", a1, 2222, Duration::from_secs(1)).is_err());
     wait_check_names(&net, &format!("with {ASSIGNED}: this host drops its packets"));
+    wait_check_names(&net, "if the firewall of 'a2' was reloaded");
 }
 
 #[test]

@@ -26,6 +26,15 @@ fn describe(view: &NetworkView, outsiders: &BTreeSet<Ipv4Addr>) -> Option<String
     let is_assigned =
         |address: &Ipv4Addr| blocks.iter().any(|block| block.contains(address)) || view.virtual_ips().any(|one| one == *address);
     let (dropped, working): (Vec<Ipv4Addr>, Vec<Ipv4Addr>) = outsiders.iter().copied().partition(is_assigned);
+    // A reload of a firewall deletes the source NAT of a node for seconds. Its instances then look like outside hosts.
+    let sender = |address: &Ipv4Addr| view.peers.values().find(|peer| peer.block.contains(address) && !view.is_local(*address));
+    let senders: Option<Vec<_>> = dropped.iter().map(sender).collect();
+    let exception = senders.unwrap_or_default().first().map(|peer| {
+        format!(
+            "if the firewall of '{}' was reloaded, they can come from its instances, so check again in ten minutes; otherwise, ",
+            peer.name
+        )
+    });
     let (found, effect) = if dropped.is_empty() {
         (working, "its traffic passes until the cluster assigns its addresses")
     } else {
@@ -34,9 +43,10 @@ fn describe(view: &NetworkView, outsiders: &BTreeSet<Ipv4Addr>) -> Option<String
     let named: Vec<_> = found.iter().take(NAMED).map(ToString::to_string).collect();
     (!named.is_empty()).then(|| {
         format!(
-            "the range {range} overlaps another network with {}: {effect}; choose another range with `ring network enable \
+            "the range {range} overlaps another network with {}: {effect}; {}choose another range with `ring network enable \
              --range RANGE`",
-            named.join(", ")
+            named.join(", "),
+            exception.unwrap_or_default()
         )
     })
 }
@@ -55,6 +65,6 @@ mod tests {
         assert_eq!(report(""), None);
         assert!(report("elements = { 10.164.0.5 expires 9m }").unwrap().contains("with 10.164.0.5: its traffic passes"));
         let both = report("elements = { 10.164.0.5 expires 9m,\n\t10.160.0.5 expires 1m }").unwrap();
-        assert!(both.contains("with 10.160.0.5: this host drops"), "{both}");
+        assert!(both.contains("with 10.160.0.5: this host drops") && !both.contains("firewall"), "{both}");
     }
 }
