@@ -105,14 +105,14 @@ impl Runtime for ProcessRuntime {
     }
 
     async fn probe(&self) -> RuntimeReport {
-        let mounts = if rustix::process::geteuid().is_root() { "" } else { ", no mounts (the agent does not run as root)" };
+        let mounts = mounts::obstacle().map(|reason| format!(", no mounts ({reason})")).unwrap_or_default();
         let version = format!("built-in, {}{mounts}", self.shared.cgroups.describe());
         let writable = self.shared.blocking(|shared| tempfile_in(&shared.config.root)).await;
         RuntimeReport { kind: RuntimeKind::Process, version, problem: writable.err().map(|error| error.message) }
     }
 
     fn supports_cluster_network(&self) -> bool {
-        rustix::process::geteuid().is_root()
+        mounts::obstacle().is_none()
     }
 
     async fn prepare(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {

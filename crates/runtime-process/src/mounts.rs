@@ -15,12 +15,22 @@ use ring_runtime_host::storage::Storage;
 use ring_types::{InstanceId, MountSpec, Name, Permission, StartFailure, VolumeDriver, VolumeKind};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_bind_recursive, mount_change, mount_remount};
-use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
+use rustix::thread::{CapabilitySet, LinkNameSpaceType, UnshareFlags, capabilities, move_into_link_name_space};
 
 use crate::env::StartOrder;
 use crate::layout::InstanceDir;
 use crate::record::{self, Mount, Record, Source};
 use ring_runtime_host::proc::ProcessId;
+
+/// The reason why this agent cannot create mount namespaces.
+pub(crate) fn obstacle() -> Option<&'static str> {
+    if !rustix::process::geteuid().is_root() {
+        return Some("the agent does not run as root");
+    }
+    // Root lacks it in an ordinary container.
+    let is_missing = capabilities(None).is_ok_and(|sets| !sets.effective.contains(CapabilitySet::SYS_ADMIN));
+    is_missing.then_some("the agent lacks CAP_SYS_ADMIN")
+}
 
 /// The mounts of a workload. `volumes` is the directory of named volumes.
 pub(crate) fn plan(workload: &Workload, dir: &InstanceDir, volumes: &Path) -> Result<Vec<Mount>, RuntimeError> {
@@ -30,10 +40,10 @@ pub(crate) fn plan(workload: &Workload, dir: &InstanceDir, volumes: &Path) -> Re
     // Parent directories are mounted first, so that they do not cover other mounts.
     mounts.sort_by_key(|mount| mount.destination.components().count());
     if let Some(first) = mounts.first()
-        && !rustix::process::geteuid().is_root()
+        && let Some(reason) = obstacle()
     {
         let message = format!(
-            "the mount at '{}' needs a mount namespace; the process runtime can create one only when the agent runs as root",
+            "the mount at '{}' needs a mount namespace, but {reason}; run the agent as root with CAP_SYS_ADMIN",
             first.destination.display()
         );
         return Err(start_error(StartFailure::FileSystem, message));

@@ -13,6 +13,7 @@ use ring_runtime::conformance::exec::run;
 use ring_runtime::conformance::mounts::{self, volume, with_files};
 use ring_runtime::{Runtime, RuntimeErrorKind};
 use ring_types::{Cpu, ExitOutcome, Memory, Permission, Span, StartFailure, VolumeDriver, VolumeKind};
+use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 
@@ -132,6 +133,21 @@ async fn a_mount_that_fails_is_a_start_failure_and_can_be_retried() {
     fs::write(&source, "here").unwrap();
     runtime.start(job.instance).await.unwrap();
     assert_eq!(outcome(&runtime, job.instance).await, ExitOutcome::Code(0));
+}
+
+#[tokio::test]
+async fn an_agent_that_cannot_mount_says_so_before_the_start() {
+    let temp = tempfile::tempdir().unwrap();
+    let runtime = open(temp.path()).await;
+    // This affects only the thread of this test.
+    let mut sets = capabilities(None).unwrap();
+    sets.effective.remove(CapabilitySet::SYS_ADMIN);
+    set_capabilities(None, sets).unwrap();
+    assert!(runtime.probe().await.version.contains("no mounts") && !runtime.supports_cluster_network());
+    let job = with_files(&workload, "true", &temp.path().join("app.conf"), &temp.path().join("key"));
+    let refused = runtime.prepare(&job).await.unwrap_err();
+    assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::FileSystem));
+    assert!(refused.message.contains("as root with CAP_SYS_ADMIN"), "{refused}");
 }
 
 #[tokio::test]
