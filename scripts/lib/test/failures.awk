@@ -16,5 +16,5 @@ sub(/.*<system-err>/, "") { in_stderr = 1 }
 # The last panic alone is not enough: it often says only that another thread has panicked.
 failed && in_stderr && /^thread .* panicked at |^Error: / && ++messages <= 5 { sub(/^thread .* panicked /, ""); lines_left = 6 }
 /^[Ss]tack backtrace:|^note: |^<\/system-err>/ { lines_left = 0 }
-lines_left > 0 && NF { print "    " substr(unescape($0), 1, 300); lines_left-- }
+lines_left > 0 && NF { print "    " substr(unescape($0), 1, 2000); lines_left-- }
 /<\/system-err>/ { in_stderr = lines_left = 0 }
