@@ -74,3 +74,12 @@ pub struct StoreStatus {
     /// Time since a quorum last confirmed this leader. None if this member is not the leader.
     pub quorum_ack_age: Option<Duration>,
 }
+
+impl StoreStatus {
+    /// The voter with the most log entries, apart from the leader.
+    pub fn successor(&self) -> Option<&PeerStatus> {
+        let others = self.peers.iter().filter(|peer| peer.voter && Some(peer.id) != self.leader);
+        // In an idle cluster, a stopped voter has all entries too.
+        others.max_by_key(|peer| (peer.matched, peer.last_ack.map(std::cmp::Reverse)))
+    }
+}

@@ -157,6 +157,22 @@ async fn leadership_is_transferred() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_is_never_offered_to_a_stopped_member() {
+    let cluster = Cluster::of(3).await;
+    let first = cluster.leader_seen_by(0).await;
+    let [leader, dead, alive] = [0, 1, 2].map(|n| &cluster.members[(first + n) % 3]);
+    dead.stop().await;
+    for asked in [&leader.store, &alive.store] {
+        let refused = asked.transfer_leader(dead.id).await;
+        let Err(MemberError::Invalid(says)) = refused else { panic!("{refused:?}") };
+        assert!(says.contains(&format!("'{}'", dead.config.name)) && says.contains("does not respond"), "{says}");
+        assert_ne!(asked.status().successor().unwrap().id, dead.id);
+    }
+    leader.store.transfer_leader(alive.id).await.unwrap();
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_is_removed() {
     let cluster = Cluster::of(3).await;
     cluster.members[1].store.remove(MemberId(3)).await.unwrap();

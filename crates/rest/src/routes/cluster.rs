@@ -146,16 +146,9 @@ async fn transfer_leader(
     request: RequestContext,
     Body(body): Body<TransferLeader>,
 ) -> Result<Json<RevisionReply>> {
-    let status = app.store.status();
-    let to = body.to.or_else(|| successor(&status));
+    let to = body.to.or_else(|| app.store.status().successor().map(|peer| peer.id));
     let to = to.ok_or_else(|| ApiError::new(ErrorCode::MemberAlone, "there is no other voter that can become leader"))?;
     app.record_audit(audit::allowed_record(&request.1, None, None)).await?;
     app.store.transfer_leader(to).await?;
     Ok(Json(RevisionReply { revision: app.store.local_state().revision().0 }))
-}
-
-/// The voter with the most log entries, apart from the leader.
-fn successor(status: &StoreStatus) -> Option<MemberId> {
-    let others = status.peers.iter().filter(|p| p.voter && Some(p.id) != status.leader);
-    others.max_by_key(|p| (p.matched, std::cmp::Reverse(p.id))).map(|p| p.id)
 }

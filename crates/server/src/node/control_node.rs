@@ -482,8 +482,7 @@ impl ControlNode {
         if status.leader != Some(status.id) {
             return;
         }
-        let others = status.peers.iter().filter(|p| p.voter && p.id != status.id && p.last_ack.is_some());
-        if let Some(to) = others.max_by_key(|p| p.matched).map(|p| p.id) {
+        if let Some(to) = status.successor().filter(|peer| peer.last_ack.is_some()).map(|peer| peer.id) {
             if let Ok(Ok(())) = tokio::time::timeout(TRANSFER_TIMEOUT, self.store.transfer_leader(to)).await {
                 tracing::info!("transferred the leadership to control node {to}");
             } else {

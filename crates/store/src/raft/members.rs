@@ -20,8 +20,10 @@ use crate::{MemberError, StoreError};
 
 /// Largest number of missing log entries with which a learner can become a voter.
 const MAX_LEARNER_LAG: u64 = 1_000;
-/// Time for members to respond before a change of the voters, as a multiple of the longest election timeout.
+/// Time for members to respond before a change of the voters or the leader, as a multiple of the longest election timeout.
 const RESPONSE_TIMEOUTS: u32 = 2;
+/// Shorter than a heartbeat, because a leader that shuts down has little time for its transfer.
+const SUCCESSOR_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A change of the membership or of the leader.
 #[derive(Clone, Debug)]
@@ -146,10 +148,32 @@ impl Replica {
         self.check_written(self.raft.change_membership(change, true).await)
     }
 
+    /// Checks that a voter responds and has the log. A transfer stops all writes, and a failed one ends only with an election.
+    async fn check_successor(&self, id: u64) -> ChangeResult {
+        let (begun, log_end) = (Instant::now(), self.status().last_log);
+        self.raft.trigger().heartbeat().await.map_err(|fatal| AttemptError::Permanent(stopped(self.fatal(&fatal))))?;
+        loop {
+            let status = self.status();
+            let peer = status.peers.iter().find(|peer| peer.id.0 == id && status.leader == Some(status.id));
+            let peer = peer.ok_or(AttemptError::Retry)?;
+            let problem = match (peer.last_ack.is_some_and(|age| age <= begun.elapsed()), peer.matched >= Some(log_end)) {
+                (true, true) => return Ok(()),
+                (true, false) => "lacks log entries, so it cannot lead: try again when it has caught up",
+                (false, _) => "does not respond, so it cannot lead: start it",
+            };
+            if begun.elapsed() >= self.config.timing.election_max * RESPONSE_TIMEOUTS {
+                let message = format!("control node '{}' ({}) {problem}, or choose another one", peer.name, peer.address);
+                return Err(AttemptError::Permanent(MemberError::Invalid(message)));
+            }
+            sleep(SUCCESSOR_INTERVAL).await;
+        }
+    }
+
     async fn transfer(&self, to: u64, deadline: Instant) -> ChangeResult {
         if self.metrics().current_leader == Some(to) {
             return Ok(());
         }
+        self.check_successor(to).await?;
         self.raft.trigger().transfer_leader(to).await.map_err(|fatal| AttemptError::Permanent(stopped(self.fatal(&fatal))))?;
         let mut leadership = self.leadership.clone();
         // An attempt covers one election. It is repeated if the new leader is not the requested one.
