@@ -104,7 +104,11 @@ fn read_attributes(path: &str, meta: &mut Metadata) -> io::Result<()> {
 pub(crate) fn apply(fd: impl AsFd, node: &Node) -> io::Result<()> {
     let (path, meta) = (inode_path(&fd), &node.meta);
     // The owner comes first, because its change clears setuid bits and capabilities.
-    std::os::unix::fs::chown(&path, meta.uid, meta.gid)?;
+    match std::os::unix::fs::chown(&path, meta.uid, meta.gid) {
+        // A stream has no inode and only a nominal owner, so an agent without root can restore it too.
+        Err(error) if meta.inode == 0 && error.kind() == io::ErrorKind::PermissionDenied => {}
+        result => result?,
+    }
     // An ACL can remove the write permission that `user.` attributes need, and sorts before them.
     for attribute in meta.extended_attributes.iter().rev().filter(|attribute| attribute.name != SELINUX) {
         fs::setxattr(&path, &attribute.name, attribute.value.as_deref().unwrap_or_default(), XattrFlags::empty())?;
@@ -121,4 +125,27 @@ pub(crate) fn apply(fd: impl AsFd, node: &Node) -> io::Result<()> {
 fn timespec(time: Option<Timestamp>) -> Timespec {
     let total = time.unwrap_or_default().as_nanosecond();
     Timespec { tv_sec: total.div_euclid(1_000_000_000) as i64, tv_nsec: total.rem_euclid(1_000_000_000) as i64 }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+
+    use super::*;
+
+    #[test]
+    fn only_a_stream_is_restored_without_its_owner() {
+        if !ring_guard::has(&[ring_guard::Need::Owners]) {
+            return;
+        }
+        let mut sets = capabilities(None).unwrap();
+        sets.effective.remove(CapabilitySet::CHOWN);
+        set_capabilities(None, sets).unwrap();
+        let restore = |inode| {
+            let meta = Metadata { inode, uid: Some(4242), mode: Some(0o644), ..Metadata::default() };
+            apply(tempfile::tempfile().unwrap(), &Node::new_node("dump".as_ref(), NodeType::File, meta))
+        };
+        restore(0).unwrap();
+        assert_eq!(restore(7).unwrap_err().kind(), io::ErrorKind::PermissionDenied);
+    }
 }

@@ -53,7 +53,5 @@ fn store_file(packer: &mut Packer, draft: &mut Draft, name: &str, mut input: imp
 
 fn metadata(draft: &Draft, mode: u32) -> Metadata {
     let time = Some(draft.time);
-    // An agent without root can restore only its own files.
-    let (uid, gid) = (Some(rustix::process::geteuid().as_raw()), Some(rustix::process::getegid().as_raw()));
-    Metadata { mode: Some(mode), uid, gid, mtime: time, atime: time, ctime: time, ..Metadata::default() }
+    Metadata { mode: Some(mode), uid: Some(0), gid: Some(0), mtime: time, atime: time, ctime: time, ..Metadata::default() }
 }
