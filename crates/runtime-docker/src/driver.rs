@@ -1,7 +1,6 @@
 //! The runtime operations of the Docker driver.
 
 use std::fmt;
-use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -114,8 +113,7 @@ impl Runtime for DockerRuntime {
     fn supports_cluster_network(&self) -> bool {
         // A slow engine does not describe itself during a probe, so the owner of its socket also counts.
         let address = self.containers.config.address();
-        let is_rootful = |socket: &str| std::fs::metadata(socket).ok().is_none_or(|socket| socket.uid() == 0);
-        address.strip_prefix("unix://").is_some_and(is_rootful) && !self.containers.probe_cache.is_rootless()
+        address.starts_with("unix://") && !crate::probe::is_user_socket(&address) && !self.containers.probe_cache.is_rootless()
     }
 
     fn images(&self) -> Option<&dyn ring_runtime::ImageStore> {

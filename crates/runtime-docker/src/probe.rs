@@ -1,5 +1,6 @@
 //! Checks whether the engine is available, and which limits it does not support.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -21,6 +22,8 @@ const PROBES_PER_VERSION: u32 = 60;
 
 /// Default directory of a containerd that Docker did not start itself.
 const CONTAINERD_ROOT: &str = "/var/lib/containerd";
+
+const ROOTLESS: &str = "name=rootless";
 
 /// Description of an engine and its host.
 #[derive(Clone, Debug, Default)]
@@ -79,7 +82,11 @@ impl ProbeCache {
         }
         // The engine answered the first request, so it is usable even if the second one fails.
         let facts = match timeout(INFO_TIMEOUT, docker.info()).await {
-            Ok(Ok(info)) => {
+            Ok(Ok(mut info)) => {
+                // Podman 4.3 omits this option.
+                if is_podman && is_user_socket(&client.address()) {
+                    info.security_options.get_or_insert_default().push(ROOTLESS.to_owned());
+                }
                 self.rootless.store(is_rootless(&info), Ordering::Relaxed);
                 EngineFacts::of(version.clone(), &info)
             }
@@ -140,8 +147,13 @@ fn directories(info: &SystemInfo) -> Vec<PathBuf> {
     images.into_iter().chain([root]).map(Path::to_owned).collect()
 }
 
+/// Whether the address is a local socket of another user than root.
+pub(crate) fn is_user_socket(address: &str) -> bool {
+    address.strip_prefix("unix://").is_some_and(|path| std::fs::metadata(path).is_ok_and(|socket| socket.uid() != 0))
+}
+
 fn is_rootless(info: &SystemInfo) -> bool {
-    info.security_options.iter().flatten().any(|option| option.contains("name=rootless"))
+    info.security_options.iter().flatten().any(|option| option.contains(ROOTLESS))
 }
 
 /// One line such as `20.10.24, cgroup v1; not supported: cpu limits`.
@@ -152,10 +164,13 @@ fn describe(version: &str, info: &SystemInfo) -> String {
         _ => "",
     };
     let rootless = is_rootless(info);
+    // Podman reports what the kernel can do, but only cgroup v2 lets other users than root set limits.
+    let ignores_limits = rootless && info.cgroup_version == Some(SystemInfoCgroupVersionEnum::_1);
+    let ignores_memory = ignores_limits || info.memory_limit == Some(false);
     let missing = [
-        ("memory limits", info.memory_limit == Some(false)),
-        ("memory limits without swap", info.swap_limit == Some(false) && info.memory_limit != Some(false)),
-        ("cpu limits", info.cpu_cfs_quota == Some(false)),
+        ("memory limits", ignores_memory),
+        ("memory limits without swap", info.swap_limit == Some(false) && !ignores_memory),
+        ("cpu limits", ignores_limits || info.cpu_cfs_quota == Some(false)),
         ("privileged containers with the host's devices (the engine runs without root)", rootless),
     ];
     let missing: Vec<_> = missing.into_iter().filter(|(_, missing)| *missing).map(|(what, _)| what).collect();
@@ -209,6 +224,12 @@ mod tests {
             security_options: Some(vec!["name=rootless".to_owned()]),
             ..SystemInfo::default()
         };
+        let podman = SystemInfo {
+            cgroup_version: Some(SystemInfoCgroupVersionEnum::_1),
+            security_options: poor.security_options.clone(),
+            ..whole
+        };
+        assert!(describe("4.3.1", &podman).contains("not supported: memory limits, cpu limits"));
         let told = describe("20.10.24", &poor);
         assert!(told.starts_with("20.10.24; not supported: memory limits, cpu limits, privileged"), "{told}");
     }
