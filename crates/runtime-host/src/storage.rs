@@ -72,10 +72,7 @@ impl Storage {
 
     /// Deletes one volume. Succeeds when it does not exist.
     pub fn delete(&self, name: &str) -> io::Result<()> {
-        match self.path(name).map(fs::remove_dir_all) {
-            Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        self.path(name).map_or(Ok(()), |path| ring_runtime::remove_all(&path))
     }
 
     /// Deletes the volumes that began in this instance.

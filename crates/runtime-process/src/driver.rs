@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, Observed, Prepared,
-    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
+    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload, remove_all,
 };
 use ring_runtime_host::hints::Hints;
 use ring_runtime_host::locks::Locks;
@@ -333,13 +333,6 @@ fn clean_up(root: &std::path::Path) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn remove_all(path: &std::path::Path) -> io::Result<()> {
-    match fs::remove_dir_all(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other,
-    }
 }
 
 fn tempfile_in(root: &std::path::Path) -> io::Result<()> {

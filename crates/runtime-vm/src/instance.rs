@@ -11,13 +11,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ring_runtime::{AnonymousVolumes, FoundInstance, Observed, RuntimeError, RuntimeErrorKind};
+use ring_runtime::{AnonymousVolumes, FoundInstance, Observed, RuntimeError, RuntimeErrorKind, remove_all};
 use ring_runtime_host::locks::Locks;
 use ring_runtime_host::storage::{Storage, anonymous_mounts};
 use ring_types::{InstanceId, RuntimeKind};
 
 use crate::config::VmConfig;
-use crate::host::files::remove_all;
 use crate::storage::shares::create_volume_dir;
 use layout::{InstanceDir, REMOVING, parse_instance_dir};
 use observe::observe;

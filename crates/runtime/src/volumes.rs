@@ -83,10 +83,7 @@ impl StoredVolume {
     /// # Errors
     /// File system errors. Another call can delete the rest.
     pub fn delete_dir(&self, volumes: &Path) -> io::Result<()> {
-        match fs::remove_dir_all(self.dir(volumes)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        crate::remove_all(&self.dir(volumes))
     }
 }
 

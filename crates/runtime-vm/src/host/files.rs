@@ -31,11 +31,3 @@ pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
         _ => Ok(()),
     }
 }
-
-/// Deletes a directory with its content. Succeeds if it does not exist.
-pub(crate) fn remove_all(path: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other,
-    }
-}

@@ -4,12 +4,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind, Workload};
+use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind, Workload, remove_all};
 use ring_types::{StartFailure, VolumeKind};
 
 use super::resources::VmResources;
 use crate::config::HostResources;
-use crate::host::files::{blocking, make_dir, remove_all};
+use crate::host::files::{blocking, make_dir};
 use crate::host::memory_budget;
 use crate::image::rootfs::RootfsProvider;
 use crate::instance::Instances;

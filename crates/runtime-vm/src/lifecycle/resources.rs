@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ring_runtime::{RuntimeError, RuntimeErrorKind};
+use ring_runtime::{RuntimeError, RuntimeErrorKind, remove_all};
 use ring_runtime_host::proc;
 use ring_types::InstanceId;
 
 use super::devices::DeviceManager;
 use crate::config::Timeouts;
-use crate::host::files::{blocking, remove_all};
+use crate::host::files::blocking;
 use crate::host::memory_budget::MemoryBudget;
 use crate::instance::Instances;
 use crate::instance::record::{self, VmmRecord};
