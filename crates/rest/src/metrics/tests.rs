@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use ring_proto::agent::v1::{InstanceStats, NodeMetrics};
 use ring_state::{Action, ApplyDeployment, Bootstrap, Command, EnrolNode, Entry, InstanceReport, State};
 use ring_store::Update;
+use ring_types::network::{NodeNetwork, NodeTunnel};
 use ring_types::{
     ClusterId, Cpu, DeploymentId, Epoch, InstanceId, InstanceState, Kind, Memory, Name, NodeCapacity, NodeId, NodeInfo,
     RequestId, Revision, RuntimeKind, RuntimeReport, Schedule, Specification, Timestamp, UserId,
@@ -179,4 +180,20 @@ async fn scrapes_share_one_round_and_do_not_wait_for_silent_agents() {
     let (requests, answered) = scrape_nodes(|node| node != NodeId(ID)).await;
     assert!((MAX_CONCURRENT..1000).contains(&requests), "{requests}");
     assert_eq!(answered, 1);
+}
+
+#[test]
+fn a_silent_tunnel_is_no_problem_while_one_end_has_only_just_become_ready() {
+    let (mut state, now) = (cluster(2), crate::clock::now());
+    let [old, new] = [2, 3].map(|number| NodeId(Uuid::from_u128(number)));
+    let enrol = EnrolNode { token: None, node: new, name: name("new"), member: None, labels: BTreeMap::new() };
+    run(&mut state, now.0, Command::EnrolNode(enrol));
+    run(&mut state, now.0, Command::RegisterNode { node: new, boot: RequestId(ID), info: NodeInfo::default() });
+    let problems = |from, to| {
+        let mut node = ring_state::Node::clone(state.node(from).unwrap());
+        let tunnel = Some(NodeTunnel { public_key: [1; 32], port: 3032, endpoints: Vec::new(), mtu: 1420 });
+        node.info.network = Some(Box::new(NodeNetwork { tunnel, silent_peers: vec![to], ..NodeNetwork::default() }));
+        crate::view::node_problems(&state, &node, false).len()
+    };
+    assert_eq!([problems(old, NodeId(ID)), problems(old, new), problems(new, old)], [1, 0, 0]);
 }

@@ -2,10 +2,12 @@
 
 use ring_api::model::NodeProblem;
 use ring_state::{Node, RuntimeOutage, State};
-use ring_types::NodeStatus;
 use ring_types::network::firewall_commands;
+use ring_types::{NodeStatus, Span};
 
 const NETWORK_BLOCKED: &str = "network_blocked";
+/// For this time after a node has returned, reports about its tunnels can still describe its absence.
+const SETTLING: Span = Span::seconds(20);
 
 /// The problems of a node, the most serious first. Without `with_causes`, they contain no messages of deployments.
 pub(crate) fn node_problems(state: &State, node: &Node, with_causes: bool) -> Vec<NodeProblem> {
@@ -66,8 +68,12 @@ fn network_faults(node: &Node) -> impl Iterator<Item = NodeProblem> {
 
 /// Only ready peers count, because a host that is down does not answer either.
 fn blocked_tunnels(state: &State, node: &Node) -> Option<NodeProblem> {
-    let network = node.info.network.as_ref()?;
-    let peers = network.silent_peers.iter().filter_map(|id| state.node(*id)).filter(|peer| peer.status == NodeStatus::Ready);
+    let now = crate::clock::now();
+    // The time of the cluster can be far ahead of this clock, which must not hide a problem.
+    let is_settled =
+        |one: &Node| one.status == NodeStatus::Ready && !(now - SETTLING..now + SETTLING).contains(&one.status_since);
+    let network = node.info.network.as_ref().filter(|_| is_settled(node))?;
+    let peers = network.silent_peers.iter().filter_map(|id| state.node(*id)).filter(|peer| is_settled(peer));
     let names: Vec<_> = peers.map(|peer| peer.name.as_str()).collect();
     let port = network.tunnel.as_ref().filter(|_| !names.is_empty())?.port;
     let message = format!("no packets pass through the tunnel to {}", names.join(", "));
