@@ -132,7 +132,7 @@ fn violations(body: &CreateVolume) -> Vec<Violation> {
 async fn delete_data(app: &App, state: &State, volume: &Volume) -> Result<()> {
     let name = subject(volume);
     if volume.driver == VolumeDriver::Nfs {
-        let message = format!("{name}: ring cannot delete data on a file server; remove delete_data");
+        let message = format!("{name}: ring cannot delete data on a file server; omit --delete-data (API: delete_data)");
         return Err(ApiError::violation("delete_data", "volume.delete_data", Rule::NotOfType, message));
     }
     if let Some(user) = state.deployments_mounting(volume).find(|user| !user.deleting) {
@@ -149,6 +149,7 @@ async fn delete_data(app: &App, state: &State, volume: &Volume) -> Result<()> {
             if matches!(error, AgentRequestError::Refused(_)) { ErrorCode::ObjectConflict } else { ErrorCode::NodeUnreachable };
         let node = node_name(state, node);
         let message = format!("{name} was not deleted, because node '{node}' could not delete its data: {error}");
-        ApiError::new(code, message).hint("try again when the node is ready, or keep the data and remove delete_data")
+        ApiError::new(code, message)
+            .hint("try again when the cause has ended, or keep the data and omit --delete-data (API: delete_data)")
     })
 }

@@ -30,7 +30,8 @@ pub(super) use micro_vms::Drivers;
 
 /// The next step after the cluster has removed this host.
 const REJOIN_HINT: &str = "to use this host again, join it with a new token: one from `ring cluster token create --replace NODE` \
-                           keeps the node and its data; a new node needs an empty data directory";
+                           keeps the node and its data; a control node also needs `--role control`; \
+                           a new node needs an empty data directory";
 
 /// Hidden subcommand that starts the shim of a process instance.
 pub(super) const SHIM: &str = "__shim";
