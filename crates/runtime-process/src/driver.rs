@@ -198,6 +198,12 @@ impl Runtime for ProcessRuntime {
         self.shared.blocking(move |shared| volume.create_dir(&shared.config.volumes())).await
     }
 
+    /// A process has no image, but an error here stops a move to a host that could not start it.
+    async fn fetch_image(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        crate::user::resolve(&workload.spec).map_err(RuntimeError::other)?;
+        mounts::check_rights(workload).map(|()| Prepared::default())
+    }
+
     async fn freeze(&self, instance: InstanceId) -> Result<(), RuntimeError> {
         let lock = self.shared.lock(instance);
         let _held = lock.lock().await;

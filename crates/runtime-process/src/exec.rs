@@ -27,6 +27,7 @@ use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 
 use crate::driver::{Shared, not_found};
+use crate::mounts;
 use crate::observe::State;
 use crate::record::{self, Record};
 use frame::Frame;
@@ -62,6 +63,9 @@ impl Shared {
         }
         let process = self.running(instance).await?;
         let order = self.exec_order(instance, process, request).await?;
+        if let Some(reason) = mounts::obstacle().filter(|_| order.record.has_mount_namespace()) {
+            return Err(failed(instance, &format!("it has a mount namespace, but {reason}; {}", mounts::REMEDY)));
+        }
         let (stdin, terminal) = (order.stdin, order.terminal.is_some());
         let broken = |error: std::io::Error| failed(instance, &error.to_string());
         let order = serde_json::to_vec(&order).map_err(|error| failed(instance, &error.to_string()))?;

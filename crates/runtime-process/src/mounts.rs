@@ -22,6 +22,9 @@ use crate::layout::InstanceDir;
 use crate::record::{self, Mount, Record, Source};
 use ring_runtime_host::proc::ProcessId;
 
+/// The next step after an [`obstacle`].
+pub(crate) const REMEDY: &str = "run the agent as root with CAP_SYS_ADMIN";
+
 /// The reason why this agent cannot create mount namespaces.
 pub(crate) fn obstacle() -> Option<&'static str> {
     if !rustix::process::geteuid().is_root() {
@@ -39,16 +42,23 @@ pub(crate) fn plan(workload: &Workload, dir: &InstanceDir, volumes: &Path) -> Re
     let mut mounts: Vec<Mount> = planned.filter_map(Result::transpose).collect::<Result<_, _>>()?;
     // Parent directories are mounted first, so that they do not cover other mounts.
     mounts.sort_by_key(|mount| mount.destination.components().count());
-    if let Some(first) = mounts.first()
-        && let Some(reason) = obstacle()
-    {
-        let message = format!(
-            "the mount at '{}' needs a mount namespace, but {reason}; run the agent as root with CAP_SYS_ADMIN",
-            first.destination.display()
-        );
-        return Err(start_error(StartFailure::FileSystem, message));
-    }
+    check_rights(workload)?;
     Ok(mounts)
+}
+
+/// Fails if the workload needs a mount namespace, and this agent cannot create one.
+pub(crate) fn check_rights(workload: &Workload) -> Result<(), RuntimeError> {
+    let first = workload.spec.volumes.iter().find(|volume| !is_visible(volume));
+    let Some((first, reason)) = first.zip(obstacle()) else { return Ok(()) };
+    let message = format!("the mount at '{}' needs a mount namespace, but {reason}; {REMEDY}", first.destination);
+    Err(start_error(StartFailure::FileSystem, message))
+}
+
+/// Whether the instance has this path without a mount.
+fn is_visible(volume: &MountSpec) -> bool {
+    volume.kind == VolumeKind::Bind
+        && volume.permission != Permission::ReadOnly
+        && Path::new(&volume.source) == Path::new(&volume.destination)
 }
 
 /// None when the path is visible without a mount.
@@ -66,7 +76,7 @@ fn plan_mount(
             if !source.exists() {
                 return Err(start_error(StartFailure::FileSystem, missing(volume)));
             }
-            if volume.source == volume.destination && !read_only {
+            if is_visible(volume) {
                 return Ok(None);
             }
             Source::Path(source)

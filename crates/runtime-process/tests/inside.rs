@@ -19,6 +19,13 @@ use tokio::process::Command;
 
 const FOREVER: &str = "trap 'exit 0' TERM; echo ready; while :; do sleep 0.05; done";
 
+/// Affects only the thread of the test.
+fn drop_mount_right() {
+    let mut sets = capabilities(None).unwrap();
+    sets.effective.remove(CapabilitySet::SYS_ADMIN);
+    set_capabilities(None, sets).unwrap();
+}
+
 fn readable(dir: &Path) {
     fs::set_permissions(dir, fs::Permissions::from_mode(0o755)).unwrap();
 }
@@ -55,6 +62,9 @@ async fn mounts_are_private_and_secrets_are_not_written_to_disk() {
     assert_eq!(String::from_utf8(grep.stdout).unwrap(), "");
     let mounts = fs::read_to_string("/proc/mounts").unwrap();
     assert!(!mounts.contains(&job.instance.to_string()), "the host must not see the mounts of an instance");
+    drop_mount_right();
+    let request = ring_runtime::ExecRequest { command: vec!["true".to_owned()], stdin: false, terminal: None, is_probe: false };
+    assert!(runtime.exec(job.instance, request).await.is_err_and(|error| error.message.contains("lacks CAP_SYS_ADMIN")));
     runtime.stop(job.instance, Span::seconds(10)).await.unwrap();
     runtime.remove(job.instance).await.unwrap();
     assert!(!kept(&job.instance.to_string()), "the secret data must not outlive the instance");
@@ -139,15 +149,13 @@ async fn a_mount_that_fails_is_a_start_failure_and_can_be_retried() {
 async fn an_agent_that_cannot_mount_says_so_before_the_start() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
-    // This affects only the thread of this test.
-    let mut sets = capabilities(None).unwrap();
-    sets.effective.remove(CapabilitySet::SYS_ADMIN);
-    set_capabilities(None, sets).unwrap();
+    drop_mount_right();
     assert!(runtime.probe().await.version.contains("no mounts") && !runtime.supports_cluster_network());
     let job = with_files(&workload, "true", &temp.path().join("app.conf"), &temp.path().join("key"));
     let refused = runtime.prepare(&job).await.unwrap_err();
     assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::FileSystem));
     assert!(refused.message.contains("as root with CAP_SYS_ADMIN"), "{refused}");
+    assert_eq!(runtime.fetch_image(&job).await.unwrap_err().message, refused.message, "a move must fail before the stop");
 }
 
 #[tokio::test]
@@ -155,7 +163,7 @@ async fn an_identical_source_and_destination_need_no_mount() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
     let mut job = shell("true");
-    let same = temp.path().to_str().unwrap();
+    let same = &format!("{}/", temp.path().display());
     Arc::make_mut(&mut job.spec).volumes = vec![volume(VolumeKind::Bind, same, temp.path(), Permission::ReadWrite)];
     runtime.prepare(&job).await.unwrap();
     assert_eq!(common::record(temp.path(), job.instance, "record")["mounts"], serde_json::json!([]));

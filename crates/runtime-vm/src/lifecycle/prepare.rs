@@ -19,7 +19,7 @@ use crate::instance::record::{self, BootSource, InstanceRecord};
 use crate::instance::secret_files::SecretContents;
 use crate::storage::disk;
 use crate::storage::image_volumes::ImageVolumes;
-use crate::storage::shares::SharesConfig;
+use crate::storage::shares::{self, SharesConfig};
 
 /// Image names with this prefix are paths of disk images.
 const DISK_IMAGE_PREFIX: char = '/';
@@ -60,6 +60,10 @@ impl Preparer {
     }
 
     pub(crate) async fn fetch_image(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        // An error here stops a move to a host that could not mount the volume.
+        if shares::needs_virtiofsd(&workload.spec) {
+            shares::check_host(&self.shares).await.map_err(RuntimeError::other)?;
+        }
         Ok(prepared(&self.resolve_image(workload).await?))
     }
 
