@@ -171,6 +171,7 @@ fn describe(version: &str, info: &SystemInfo) -> String {
         ("memory limits", ignores_memory),
         ("memory limits without swap", info.swap_limit == Some(false) && !ignores_memory),
         ("cpu limits", ignores_limits || info.cpu_cfs_quota == Some(false)),
+        ("pids_limit", ignores_limits || info.pids_limit == Some(false)),
         ("privileged containers with the host's devices (the engine runs without root)", rootless),
     ];
     let missing: Vec<_> = missing.into_iter().filter(|(_, missing)| *missing).map(|(what, _)| what).collect();
@@ -229,7 +230,7 @@ mod tests {
             security_options: poor.security_options.clone(),
             ..whole
         };
-        assert!(describe("4.3.1", &podman).contains("not supported: memory limits, cpu limits"));
+        assert!(describe("4.3.1", &podman).contains("not supported: memory limits, cpu limits, pids_limit"));
         let told = describe("20.10.24", &poor);
         assert!(told.starts_with("20.10.24; not supported: memory limits, cpu limits, privileged"), "{told}");
     }
