@@ -58,6 +58,7 @@ fn a_blocked_port_is_reported_and_hosts_behind_a_nat_connect() {
     let Some(mut net) = NetworkLab::start(Lab::builder("nat").hosts(["a1", "a2", "router", "n1", "n2"])).unwrap() else { return };
     net.join(&["a1"]).unwrap();
     shell(&net, "a2", "iptables --wait -A INPUT -p udp --dport 3032 -j DROP");
+    shell(&net, "a2", "nft 'table inet own { chain input { type filter hook input priority 0; udp dport 3032 drop; }; }'");
     net.join(&["a2"]).unwrap();
     for text in ["Cluster network: ", FIREWALL_COMMAND] {
         net.agent("a2").wait_log(text, IN_TIME).unwrap();
@@ -65,6 +66,7 @@ fn a_blocked_port_is_reported_and_hosts_behind_a_nat_connect() {
     let doctor = || net.agent("a2").cli().run(["doctor"]).unwrap();
     let check = net.cluster.cli().run(["network", "check", "a2"]).unwrap();
     assert_eq!(check.code, Some(1), "{check:?}");
+    shell(&net, "a2", check.stderr.split('`').find(|part| part.starts_with("nft ")).expect(&check.stderr));
     for outcome in [check, doctor()] {
         let text = format!("{}{}", outcome.stdout, outcome.stderr);
         assert!(text.contains(FIREWALL_COMMAND) && text.contains("'a1'"), "{}: {text}", outcome.command);

@@ -36,6 +36,15 @@ pub(super) async fn has_closed_chain() -> bool {
     foreign_chains(&listing).iter().any(|chain| chain.forwards && (chain.drops || chain.table == FIREWALLD))
 }
 
+/// The step that opens the port of the tunnel in the nftables tables of the administrator. None without such a table.
+pub(super) async fn tunnel_remedy(port: u16) -> Option<String> {
+    let listing = nft::list_chains().await.ok()?;
+    let chains = foreign_chains(&listing).into_iter().filter(|chain| !chain.forwards && chain.table != FIREWALLD);
+    let commands: Vec<_> =
+        chains.map(|Chain { table, name, .. }| format!("nft insert rule {table} {name} udp dport {port} accept")).collect();
+    (!commands.is_empty()).then(|| format!("to open it in the nftables rules of this host, run `{}`", commands.join(" && ")))
+}
+
 /// The owner of the rules, and the next step.
 fn remedy(listing: &str, local: LocalNetwork, port: u16, blocked: Blocked) -> (String, String) {
     let (range, mut chains) = (local.plan.range, foreign_chains(listing));

@@ -79,7 +79,7 @@ fn blocked_tunnels(state: &State, node: &Node) -> Option<NodeProblem> {
     let message = format!("no packets pass through the tunnel to {}", names.join(", "));
     let next_step = format!(
         "allow incoming UDP port {port} in the firewall of the provider, and on the host with one of `{}`; \
-         `ring network check` tests both ends",
+         `ring network check` tests both ends, and has the command for nftables",
         firewall_commands(port).join("`, `")
     );
     Some(NodeProblem::new(NETWORK_BLOCKED, "cannot reach other nodes", message, next_step))
