@@ -83,13 +83,10 @@ mod tests {
     fn own_cpu_time_is_not_counted_as_foreign_load() {
         let own = std::process::id() as i32;
         let before = Reading::now(&[own]).unwrap();
-        let mut sum = 0_u64;
+        // The readings themselves use the processor. On a busy machine, they need longer for the same amount.
         let start = std::time::Instant::now();
-        while start.elapsed().as_millis() < 200 {
-            sum = std::hint::black_box(sum.wrapping_add(1));
-        }
-        let used = Reading::now(&[own]).unwrap().since(&before);
-        assert!(used.own > 0.02, "{used:?}");
+        let readings = std::iter::repeat_with(|| Reading::now(&[own]).unwrap().since(&before));
+        let used = readings.take_while(|_| start.elapsed().as_secs() < 60).find(|used| used.own > 0.2).expect("own time");
         assert!((used.own - used.servers).abs() < 0.1, "both values are of the same process: {used:?}");
     }
 }

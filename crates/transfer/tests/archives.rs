@@ -23,6 +23,10 @@ fn import_and_gnu_tar_restore_an_export() {
     std::os::unix::net::UnixListener::bind(source.path().join("socket")).unwrap();
     source.run("touch -d @-0.25 hole");
     assert_exact(&Folder::imported(&source.exported()).unwrap(), &source);
+    // Without root, GNU tar cannot extract a read-only file with extended attributes.
+    if !rustix::process::geteuid().is_root() {
+        source.run("chmod u+w locked/file");
+    }
     std::fs::write(other.path().join("a"), source.exported()).unwrap();
     assert_exact(&Folder::with(&format!("{TAR} -xpf {}/a", other.path().display())), &source);
 }
