@@ -200,8 +200,10 @@ impl Runtime for ProcessRuntime {
 
     /// A process has no image, but an error here stops a move to a host that could not start it.
     async fn fetch_image(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
-        crate::user::resolve(&workload.spec).map_err(RuntimeError::other)?;
-        mounts::check_rights(workload).map(|()| Prepared::default())
+        let checked = mounts::check_rights(workload).map_err(|error| error.message).and(crate::user::resolve(&workload.spec));
+        let refuse =
+            |cause| RuntimeError::other(format!("{cause}; for another destination, first run `ring node cordon` with this node"));
+        checked.map(|_| Prepared::default()).map_err(refuse)
     }
 
     async fn freeze(&self, instance: InstanceId) -> Result<(), RuntimeError> {

@@ -155,7 +155,8 @@ async fn an_agent_that_cannot_mount_says_so_before_the_start() {
     let refused = runtime.prepare(&job).await.unwrap_err();
     assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::FileSystem));
     assert!(refused.message.contains("as root with CAP_SYS_ADMIN"), "{refused}");
-    assert_eq!(runtime.fetch_image(&job).await.unwrap_err().message, refused.message, "a move must fail before the stop");
+    let moved = runtime.fetch_image(&job).await.unwrap_err().message;
+    assert!(moved.starts_with(&refused.message) && moved.contains("ring node cordon"), "{moved}");
 }
 
 #[tokio::test]
