@@ -210,7 +210,9 @@ impl Scene {
         }
         let skipped = names(peers.iter().filter(|peer| self.listeners_of(peer).is_empty()).map(|peer| peer.name.as_str()));
         if !skipped.is_empty() {
-            let mut reason = format!("no listener for tests on {skipped}, because the agent is older or the tunnel is down");
+            let mut reason = format!(
+                "no listener for tests on {skipped}, because the tunnel is down, or the agent is older or lacks CAP_SYS_ADMIN"
+            );
             if peers.iter().any(|peer| !self.probes.state(node_address(peer.block)).outbound())
                 && let Some(remedy) = firewall::tunnel_remedy(self.port).await
             {

@@ -58,7 +58,10 @@ fn a_blocked_port_is_reported_and_hosts_behind_a_nat_connect() {
     let Some(mut net) = NetworkLab::start(Lab::builder("nat").hosts(["a1", "a2", "router", "n1", "n2"])).unwrap() else { return };
     net.join(&["a1"]).unwrap();
     shell(&net, "a2", "iptables --wait -A INPUT -p udp --dport 3032 -j DROP");
-    shell(&net, "a2", "nft 'table inet own { chain input { type filter hook input priority 0; udp dport 3032 drop; }; }'");
+    for hook in ["prerouting", "input", "output"] {
+        let chain = format!("chain {hook} {{ type filter hook {hook} priority 0; udp dport 3032 drop; }}");
+        shell(&net, "a2", &format!("nft 'table inet own {{ {chain}; }}'"));
+    }
     net.join(&["a2"]).unwrap();
     for text in ["Cluster network: ", FIREWALL_COMMAND] {
         net.agent("a2").wait_log(text, IN_TIME).unwrap();

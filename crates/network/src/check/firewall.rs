@@ -15,7 +15,7 @@ pub(super) enum Blocked {
     Outgoing,
 }
 
-/// A chain of another program that filters incoming or forwarded packets.
+/// A chain of another program that filters packets.
 struct Chain<'a> {
     /// Family and name.
     table: &'a str,
@@ -33,21 +33,23 @@ pub(super) async fn explain(local: LocalNetwork, port: u16, blocked: Blocked, ef
 /// Whether another program drops or rejects forwarded packets by default.
 pub(super) async fn has_closed_chain() -> bool {
     let listing = nft::list_chains().await.unwrap_or_default();
-    foreign_chains(&listing).iter().any(|chain| chain.forwards && (chain.drops || chain.table == FIREWALLD))
+    foreign_chains(&listing, &["forward"]).iter().any(|chain| chain.drops || chain.table == FIREWALLD)
 }
 
 /// The step that opens the port of the tunnel in the nftables tables of the administrator. None without such a table.
 pub(super) async fn tunnel_remedy(port: u16) -> Option<String> {
     let listing = nft::list_chains().await.ok()?;
-    let chains = foreign_chains(&listing).into_iter().filter(|chain| !chain.forwards && chain.table != FIREWALLD);
+    let hooks = ["prerouting", "input", "output", "postrouting"];
+    let chains = foreign_chains(&listing, &hooks).into_iter().filter(|chain| chain.table != FIREWALLD);
     let commands: Vec<_> =
         chains.map(|Chain { table, name, .. }| format!("nft insert rule {table} {name} udp dport {port} accept")).collect();
-    (!commands.is_empty()).then(|| format!("to open it in the nftables rules of this host, run `{}`", commands.join(" && ")))
+    (!commands.is_empty())
+        .then(|| format!("to open it in the nftables rules of this host, run `{}`, and save the rules", commands.join(" && ")))
 }
 
 /// The owner of the rules, and the next step.
 fn remedy(listing: &str, local: LocalNetwork, port: u16, blocked: Blocked) -> (String, String) {
-    let (range, mut chains) = (local.plan.range, foreign_chains(listing));
+    let (range, mut chains) = (local.plan.range, foreign_chains(listing, &["input", "forward"]));
     let has_firewalld = chains.iter().any(|chain| chain.table == FIREWALLD);
     // A chain that accepts by default, such as that of fail2ban, is only the last suspect.
     if has_firewalld || chains.iter().any(|chain| chain.drops) {
@@ -92,7 +94,7 @@ fn iptables_remedy(local: LocalNetwork, blocked: Blocked) -> (String, String) {
 }
 
 /// Reads the output of `nft list chains`. The chains of iptables have names in capitals.
-fn foreign_chains(listing: &str) -> Vec<Chain<'_>> {
+fn foreign_chains<'a>(listing: &'a str, hooks: &[&str]) -> Vec<Chain<'a>> {
     // Other characters could change the meaning of the printed command.
     let is_plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b" _-.".contains(&byte));
     let (mut chains, mut table, mut name) = (Vec::new(), "", "");
@@ -101,11 +103,11 @@ fn foreign_chains(listing: &str) -> Vec<Chain<'_>> {
             table = rest;
         } else if let Some(rest) = line.strip_prefix("chain ") {
             name = rest;
-        } else if let Some((hook @ ("input" | "forward"), _)) =
-            line.strip_prefix("type filter hook ").and_then(|rest| rest.split_once(' '))
+        } else if let Some((hook, _)) = line.strip_prefix("type filter hook ").and_then(|rest| rest.split_once(' '))
             && let Some(("ip" | "inet", owner)) = table.split_once(' ')
             && !(owner.starts_with("ring") || ["docker-bridges", "netavark"].contains(&owner))
-            && !["INPUT", "FORWARD"].contains(&name)
+            && hooks.contains(&hook)
+            && name != hook.to_uppercase()
             && is_plain(table)
             && is_plain(name)
         {
