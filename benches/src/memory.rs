@@ -8,8 +8,8 @@ use ring_testkit::{Cluster, RingNode, wait};
 use crate::out;
 use crate::table::Table;
 
-/// The memory is stable if it changes by less than [`CHANGE`] for this time.
-const STABLE_TIME: Duration = Duration::from_secs(10);
+/// The memory is stable if it changes by less than [`CHANGE`] for this time. jemalloc keeps free pages for up to 20 seconds.
+const STABLE_TIME: Duration = Duration::from_secs(30);
 const CHANGE: f64 = 0.01;
 const DEADLINE: Duration = Duration::from_mins(2);
 
