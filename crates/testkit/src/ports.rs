@@ -58,7 +58,8 @@ fn next_port(blocks: &mut Blocks) -> Result<u16> {
 }
 
 fn reserve_block() -> Result<(File, u16)> {
-    let dir = std::env::temp_dir().join("ring-test-ports");
+    // An ordinary user could not open the files of an earlier run as root.
+    let dir = std::env::temp_dir().join(format!("ring-test-ports-{}", rustix::process::geteuid().as_raw()));
     create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     // Tests start at different blocks, so a late connection of the previous test does not reach the next one.
     let first = (std::process::id() % u32::from(BLOCKS)) as u16;

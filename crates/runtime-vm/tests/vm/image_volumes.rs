@@ -132,6 +132,9 @@ async fn without_virtiofsd_a_new_slot_gets_a_warning_and_a_slot_with_data_does_n
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broken_configured_virtiofsd_fails_the_start() {
+    if !ring_guard::has(&[ring_guard::Need::StaticBusybox]) {
+        return;
+    }
     let mut world = world();
     world.config.shares.program = Some(world.dir.path().join("absent"));
     let refused = world.open().await.prepare(&worker(&world, "true", &AnonymousVolumes::new())).await.unwrap_err();
