@@ -26,9 +26,10 @@ PROGRAMS = {
     "scripts/release": """
         [ "$1" != --setup ] || exit 0
         echo release >>calls
-        mkdir -p "$4" "$CARGO_TARGET_DIR/dist"
+        mkdir -p "$4/ring-1/bin" "$CARGO_TARGET_DIR"
         [ "$FAIL" != release ] || exit 1
-        cd "$4" && touch "$CARGO_TARGET_DIR/dist/ring" ring_1.deb ring-1.tar.gz ring-client-1.tar.gz ring-1-image-amd64.tar
+        cd "$4" && touch ring-1/bin/ring ring_1.deb ring-client-1.tar.gz ring-1-image-amd64.tar
+        tar -czf ring-1.tar.gz ring-1
     """,
     "bin/git": 'if [ "$1" = diff ]; then [ -z "$EDITED" ]; else echo 0123456789; fi',
     "bin/sync": "",
