@@ -196,7 +196,9 @@ impl Scene {
     async fn check_tcp(&self) -> PathResult {
         let peers: Vec<_> = remote_peers(&self.view).collect();
         let before = lost_checks().await;
-        let failures = self.connect_to(&peers).await;
+        let mut failures = self.connect_to(&peers).await;
+        // If a tunnel has failed in the meantime, the counters do not tell which host blocks it.
+        failures.retain(|(name, _)| !peers.iter().any(|peer| peer.name.as_str() == *name && self.listeners_of(peer).is_empty()));
         if let Some((_, error)) = failures.first() {
             let nodes = names(failures.iter().map(|(name, _)| *name));
             let effect = format!("TCP connections fail ({nodes}), such as {error}");

@@ -50,6 +50,7 @@ pub(super) async fn tunnel_remedy(port: u16) -> Option<String> {
 /// The owner of the rules, and the next step.
 fn remedy(listing: &str, local: LocalNetwork, port: u16, blocked: Blocked) -> (String, String) {
     let (range, mut chains) = (local.plan.range, foreign_chains(listing, &["input", "forward"]));
+    chains.extend(foreign_chains(listing, &["prerouting", "output", "postrouting"]).into_iter().filter(|chain| chain.drops));
     let has_firewalld = chains.iter().any(|chain| chain.table == FIREWALLD);
     // A chain that accepts by default, such as that of fail2ban, is only the last suspect.
     if has_firewalld || chains.iter().any(|chain| chain.drops) {
@@ -146,6 +147,13 @@ mod tests {
         assert_eq!(remedy.matches("nft insert rule").count(), 2, "{remedy}");
         assert!(remedy.contains("nft insert rule inet filter forward ip saddr 10.56.0.0/13 accept"), "{remedy}");
         assert_eq!(remedy_for(&tables[..3]).0, "a rule of iptables");
+    }
+
+    #[test]
+    fn an_output_chain_is_a_suspect_only_if_it_drops() {
+        let (_, remedy) = remedy_for(&[table("inet fw", "out", "output", "drop")]);
+        assert!(remedy.contains("nft insert rule inet fw out ip saddr 10.56.0.0/13 ip daddr 10.56.0.0/13 accept"), "{remedy}");
+        assert_eq!(remedy_for(&[table("inet fw", "out", "output", "accept")]).0, "a rule of iptables");
     }
 
     #[test]
