@@ -157,3 +157,20 @@ fn damaged_data_is_refused_or_harmless_and_never_served() {
     cluster.wait_voters().unwrap();
     cluster.wait_same_state().unwrap();
 }
+
+#[test]
+fn a_voter_never_starts_with_an_empty_store() {
+    let cluster = Cluster::loopback(3, 0).unwrap();
+    let node = cluster.control(2);
+    node.stop().unwrap();
+    for name in ["store/db", "store"] {
+        let (path, kept) = (node.data_dir().join(name), node.data_dir().join("kept"));
+        fs::rename(&path, &kept).unwrap();
+        assert!(start_alone(&cluster, name).unwrap_err().contains("is missing"));
+        fs::create_dir(&path).unwrap();
+        assert!(start_alone(&cluster, name).unwrap_err().contains("is missing"));
+        fs::rename(&kept, &path).unwrap();
+    }
+    node.start().unwrap();
+    cluster.wait_same_state().unwrap();
+}

@@ -13,7 +13,7 @@ use ring_ca::tls::Dialer;
 use ring_proto::cluster::v1::cluster_service_client::ClusterServiceClient;
 use ring_proto::cluster::v1::{StandingReply, StandingRequest};
 use ring_state::{Command, HostCommand, ReplaceNode, State};
-use ring_store::{OfflineStore, Store};
+use ring_store::{OfflineStore, Store, StoreError};
 use ring_types::{Feature, Name, RequestId};
 use tokio::time::timeout;
 
@@ -46,6 +46,12 @@ impl CopyCheck<'_> {
     pub(super) async fn run(&self) -> Result<Place, NodeError> {
         let now = LastStart::from(self.files.fingerprint()?);
         let last = self.files.last_start()?;
+        // The store takes a directory without a database for that of a new member, which would vote without its former log.
+        let path = store_dir(self.files.data_dir());
+        if last.is_some() && matches!(path.join("db/CURRENT").try_exists(), Ok(false)) {
+            let cause = "the database of the last start is missing; if it is on another disk, mount that first".to_owned();
+            return Err(StoreError::Damaged { path, cause }.into());
+        }
         if last == Some(now) {
             return Ok(Place::SameMachine);
         }
