@@ -162,9 +162,11 @@ fn a_rotated_secret_is_immediately_invalid_on_every_control_node() {
 fn an_update_without_a_user_changes_the_own_password() {
     let cluster = Cluster::loopback(1, 0).unwrap();
     let node = cluster.control(0);
+    let home = tempfile::tempdir().unwrap();
     let logged_in = |name: &str, role: &str| {
         cluster.cli().ok(["user", "create", "--username", name, "--password", "first password", "--role", role]).unwrap();
         let cli = RingCli::new().unwrap().env("RING_HOST", format!("http://{}", node.api()));
+        let cli = cli.env("RING_CONFIG_DIR", home.path().display().to_string());
         cli.ok(["login", "--username", name, "--password", "first password"]).unwrap();
         cli
     };

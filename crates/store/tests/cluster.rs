@@ -176,11 +176,19 @@ async fn leadership_is_never_offered_to_a_stopped_member() {
 async fn a_member_is_removed() {
     let cluster = Cluster::of(3).await;
     cluster.members[1].store.remove(MemberId(3)).await.unwrap();
-    let status = cluster.members[0].store.status();
-    assert_eq!(status.voters, [MemberId(1), MemberId(2)]);
+    // openraft publishes its metrics after the reply.
+    let wait_voters = async |expected: &[MemberId]| {
+        let (start, voters) = (std::time::Instant::now(), || cluster.members[0].store.status().voters);
+        while voters() != expected && start.elapsed().as_secs() < 30 {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(voters(), expected);
+    };
+    wait_voters(&[MemberId(1), MemberId(2)]).await;
     cluster.members[2].stop().await;
     cluster.members[1].store.propose(request(1), namespace("two")).await.unwrap();
     cluster.members[0].store.remove(MemberId(2)).await.unwrap();
+    wait_voters(&[MemberId(1)]).await;
     let last = cluster.members[0].store.remove(MemberId(1)).await;
     assert!(matches!(last, Err(MemberError::Invalid(_))), "{last:?}");
     cluster.members[0].store.propose(request(2), namespace("one")).await.unwrap();

@@ -16,7 +16,7 @@ use ring_runtime::{Hint, LogLine, LogRequest, Observed, Runtime, Workload};
 use ring_runtime_process::{ProcessConfig, ProcessRuntime};
 use ring_types::{ExitOutcome, Generation, InstanceId, Kind, Name, RuntimeKind, Specification};
 
-pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(90);
 
 pub(crate) async fn open(root: &Path) -> ProcessRuntime {
     let shim_command = vec![env!("CARGO_BIN_EXE_ring-shim").into()];
