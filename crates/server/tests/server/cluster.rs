@@ -95,7 +95,8 @@ async fn a_removed_control_node_is_rejected() {
     eventually("two voters", async || voters(&admin).await == 2).await;
     assert_eq!(admin.delete(&format!("/cluster/members/{id}")).await.status, 404);
     admin.post("/cluster/transfer-leader", &json!({})).await.expect(200);
-    for control in [third, first, second] {
+    third.stop_removed().await;
+    for control in [first, second] {
         control.stop().await;
     }
 }

@@ -103,6 +103,13 @@ impl TestControlNode {
         (self.dir, self.cluster)
     }
 
+    /// Stops a removed control node, which may have noticed its removal already.
+    pub(crate) async fn stop_removed(self) {
+        self.stop.cancel();
+        let result = self.running.await.unwrap();
+        assert!(matches!(result, Ok(()) | Err(ring_server::node::NodeError::Removed { .. })), "{result:?}");
+    }
+
     /// Starts the control node again from its directory.
     pub(crate) async fn restart((dir, cluster): (TempDir, SocketAddr)) -> Self {
         let node = ControlNode::start(start_options(dir.path())).await.unwrap();
