@@ -196,15 +196,20 @@ impl Scene {
     async fn check_tcp(&self) -> PathResult {
         let peers: Vec<_> = remote_peers(&self.view).collect();
         let before = lost_checks().await;
-        let mut failures = self.connect_to(&peers).await;
-        // If a tunnel has failed in the meantime, the counters do not tell which host blocks it.
-        failures.retain(|(name, _)| !peers.iter().any(|peer| peer.name.as_str() == *name && self.listeners_of(peer).is_empty()));
+        let failures = self.connect_to(&peers).await;
         if let Some((_, error)) = failures.first() {
             let nodes = names(failures.iter().map(|(name, _)| *name));
             let effect = format!("TCP connections fail ({nodes}), such as {error}");
             let is_remote = before.zip(lost_checks().await).is_some_and(|(before, after)| after.lost <= before.lost);
             if !is_remote {
                 return self.blame(PathResult::TCP, Blocked::Cluster, &effect).await;
+            }
+            // If a tunnel has failed in the meantime, the counters do not tell which host blocks it.
+            let has_failed = |peer: &Peer| failures.iter().any(|(name, _)| *name == peer.name.as_str());
+            if peers.iter().any(|peer| has_failed(peer) && self.listeners_of(peer).is_empty()) {
+                let remedy = firewall::tunnel_remedy(self.port).await.unwrap_or_else(|| "run the check again".to_owned());
+                let cause = format!("{effect}; the tunnel is down");
+                return PathResult::failed(PathResult::TCP, NetworkFault { cause, remedy });
             }
             let cause = format!("{effect}; this host lets them pass, so the firewall of the other host blocks them");
             let remedy = "run `ring nodes`, which shows the command for that host within a minute".to_owned();
