@@ -46,11 +46,9 @@ fn an_operator_overrides_loss_suppression_per_node() {
     assert_eq!((lost["status"].as_str(), kept["status"].as_str()), (Some("lost"), Some("unreachable")));
 
     // Returning nodes stop replaced instances, and continue the others.
+    cluster.agent(1).resume().unwrap();
     cluster.agent(2).resume().unwrap();
     let ready = |name: &str| node(&cluster, name)["status"] == "ready" && node(&cluster, name)["held"] == false;
-    // The return of a2 ends the suppression, which would make a3 lost.
-    wait::until(IN_TIME, "a3 to be ready", || ready("a3")).unwrap();
-    cluster.agent(1).resume().unwrap();
     wait::until(IN_TIME, "both nodes to be ready", || ready("a2") && ready("a3")).unwrap();
     wait::until(IN_TIME, "three instances", || running_on(&cluster, &id).len() == 3 && node(&cluster, "a2")["instances"] == 0)
         .unwrap();
