@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ring_planner::{LeaseCheck, check_leases};
+use ring_planner::{LeaseCheck, LossSuppression, check_leases};
 use ring_state::Command;
 use ring_store::ProposeError;
 use ring_types::Timestamp;
@@ -41,18 +41,20 @@ impl<C: Cluster> Controller<C> for LeaseMonitor {
         let stall = self.options.leases.unreachable_after.duration() / 2 + interval;
         let mut since = clock::wall_clock();
         let mut last = ClockSample::now();
+        let mut suppression = LossSuppression::default();
         let mut suppressed = 0;
         loop {
             let sample = ClockSample::now();
             if let Some(fault) = last.detect_jump(&sample, stall) {
                 tracing::warn!(?fault, "this process was paused or the system clock changed; all heartbeat timeouts restart");
                 since = sample.wall;
+                suppression = LossSuppression::default();
                 if matches!(fault, ClockJump::ClockAdjusted { .. }) {
                     self.heartbeats.clear();
                 }
             }
             last = sample;
-            let check = self.check(&cluster, since, last.wall);
+            let check = self.check(&cluster, &mut suppression, since, last.wall);
             if check.suppressed_losses > 0 && check.suppressed_losses != suppressed {
                 tracing::warn!(
                     nodes = check.suppressed_losses,
@@ -70,7 +72,7 @@ impl<C: Cluster> Controller<C> for LeaseMonitor {
 
 impl LeaseMonitor {
     /// `since`, `wall` and the heartbeats have times of the system clock. The state has those of the cluster, which can be ahead.
-    fn check<C: Cluster>(&self, cluster: &C, since: Timestamp, wall: Timestamp) -> LeaseCheck {
+    fn check<C: Cluster>(&self, cluster: &C, suppression: &mut LossSuppression, since: Timestamp, wall: Timestamp) -> LeaseCheck {
         let (state, now) = (cluster.local(), cluster.now());
         let ahead = now.since(wall);
         self.heartbeats.prune(&state, wall);
@@ -78,7 +80,7 @@ impl LeaseMonitor {
         for heartbeat in heartbeats.values_mut() {
             heartbeat.received_at = heartbeat.received_at + ahead;
         }
-        check_leases(&state, &heartbeats, since + ahead, now, &self.options.leases)
+        check_leases(&state, &heartbeats, suppression, since + ahead, now, &self.options.leases)
     }
 
     async fn propose_changes<C: Cluster>(&self, cluster: &C, check: LeaseCheck) -> Result<(), ProposeError> {

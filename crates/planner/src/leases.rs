@@ -1,11 +1,12 @@
 //! Decides which nodes are ready, unreachable or lost.
 //!
-//! If too many nodes send no heartbeats, a fault of the control node or its network is more likely. No node becomes lost then.
+//! If too many nodes send no heartbeats, a fault of the control node or its network is more likely. No node becomes lost then,
+//! and during the next grace period, because the nodes do not all return at the same moment.
 
 use std::collections::BTreeMap;
 
 use ring_state::{LostRuntime, Node, NodeChange, State};
-use ring_types::{Epoch, Feature, NodeId, NodeStatus, Span, Timestamp};
+use ring_types::{Epoch, Feature, NodeId, NodeStatus, RuntimeKind, Span, Timestamp};
 
 /// Nodes count as lost together if they became lost within this many grace periods.
 const COMMON_LOSS_PERIODS: u64 = 10;
@@ -45,6 +46,13 @@ impl Default for LeaseOptions {
     }
 }
 
+/// The ends of loss suppression. The leader keeps them in memory between its checks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LossSuppression {
+    nodes_until: Option<Timestamp>,
+    runtimes_until: BTreeMap<RuntimeKind, Timestamp>,
+}
+
 /// The result of [`check_leases`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaseCheck {
@@ -63,6 +71,7 @@ pub struct LeaseCheck {
 pub fn check_leases(
     state: &State,
     heartbeats: &BTreeMap<NodeId, Heartbeat>,
+    suppression: &mut LossSuppression,
     leader_since: Timestamp,
     now: Timestamp,
     options: &LeaseOptions,
@@ -96,8 +105,11 @@ pub fn check_leases(
             check.schedule_check(suspect, now);
         }
     }
-    check.apply_losses(state, &expired, suspects, now, options);
-    check.check_outages(state, now, options);
+    if are_too_many_missing(state, suspects, now, options) {
+        suppression.nodes_until = Some(now + options.lost_after);
+    }
+    check.apply_losses(&expired, suppression.nodes_until, now);
+    check.check_outages(state, &mut suppression.runtimes_until, now, options);
     check
 }
 
@@ -123,34 +135,40 @@ impl LeaseCheck {
 
     /// Ends the grace period of runtime outages. If a runtime fails on too many nodes, an upgrade of all engines is more likely,
     /// and their containers may still run.
-    fn check_outages(&mut self, state: &State, now: Timestamp, options: &LeaseOptions) {
+    fn check_outages(
+        &mut self,
+        state: &State,
+        suppressed_until: &mut BTreeMap<RuntimeKind, Timestamp>,
+        now: Timestamp,
+        options: &LeaseOptions,
+    ) {
         let ready = || state.nodes().filter(|node| node.status == NodeStatus::Ready);
-        for (node, outage) in ready().flat_map(|node| node.outages.iter().filter(|o| !o.lost).map(move |o| (node, o))) {
-            let due = outage.since + options.lost_after;
-            self.schedule_check(due, now);
-            let affected = || ready().filter(|other| other.outage(outage.runtime).is_some()).count();
-            if due <= now && affected() <= allowed_losses(ready().count(), options) {
-                self.lost_runtimes.push(LostRuntime { node: node.id, runtime: outage.runtime, since: outage.since });
+        let mut affected = BTreeMap::<_, Vec<_>>::new();
+        for node in ready() {
+            for outage in &node.outages {
+                affected.entry(outage.runtime).or_default().push((node.id, outage));
+            }
+        }
+        for (runtime, outages) in affected {
+            if outages.len() > allowed_losses(ready().count(), options) {
+                suppressed_until.insert(runtime, now + options.lost_after);
+            }
+            for (node, outage) in outages.into_iter().filter(|(_, outage)| !outage.lost) {
+                let due = outage.since + options.lost_after;
+                let due = suppressed_until.get(&runtime).map_or(due, |until| due.max(*until));
+                self.schedule_check(due, now);
+                if due <= now {
+                    self.lost_runtimes.push(LostRuntime { node, runtime, since: outage.since });
+                }
             }
         }
     }
 
     /// Marks nodes as lost after the grace period, or suppresses all losses.
-    ///
-    /// Nodes that are only unreachable count too. The same fault can affect them, with a slightly later last heartbeat.
-    fn apply_losses(
-        &mut self,
-        state: &State,
-        expired: &[(&Node, Option<Timestamp>)],
-        suspects: usize,
-        now: Timestamp,
-        options: &LeaseOptions,
-    ) {
-        let recently = now - Span(options.lost_after.0.saturating_mul(COMMON_LOSS_PERIODS));
-        let lost = state.nodes().filter(|node| node.status == NodeStatus::Lost && node.status_since >= recently).count();
-        let alive = state.nodes().filter(|node| matches!(node.status, NodeStatus::Ready | NodeStatus::Unreachable)).count();
-        if lost + suspects > allowed_losses(alive + lost, options) {
+    fn apply_losses(&mut self, expired: &[(&Node, Option<Timestamp>)], suppressed_until: Option<Timestamp>, now: Timestamp) {
+        if let Some(until) = suppressed_until.filter(|until| now < *until) {
             self.suppressed_losses = expired.len() as u32;
+            self.schedule_check(until, now);
         }
         let (status, held) = if self.suppressed_losses > 0 { (NodeStatus::Unreachable, true) } else { (NodeStatus::Lost, false) };
         for &(node, unreachable_since) in expired {
@@ -160,6 +178,15 @@ impl LeaseCheck {
             }
         }
     }
+}
+
+/// All unreachable nodes count, also within their grace period. The same fault can affect them, with a slightly later last
+/// heartbeat.
+fn are_too_many_missing(state: &State, unreachable: usize, now: Timestamp, options: &LeaseOptions) -> bool {
+    let recently = now - Span(options.lost_after.0.saturating_mul(COMMON_LOSS_PERIODS));
+    let lost = state.nodes().filter(|node| node.status == NodeStatus::Lost && node.status_since >= recently).count();
+    let alive = state.nodes().filter(|node| matches!(node.status, NodeStatus::Ready | NodeStatus::Unreachable)).count();
+    lost + unreachable > allowed_losses(alive + lost, options)
 }
 
 /// Returns how many of `total` nodes may become lost together.

@@ -42,7 +42,7 @@ use ring_types::{DeploymentId, InstanceId, Span, Timestamp};
 
 pub use affected::{PendingDeployments, affected};
 pub use autoscale::{AutoscaleOptions, Load, autoscale};
-pub use leases::{Heartbeat, LeaseCheck, LeaseOptions, check_leases};
+pub use leases::{Heartbeat, LeaseCheck, LeaseOptions, LossSuppression, check_leases};
 use placement::Placer;
 use plan_builder::PlanBuilder;
 pub use preview::{Preview, PreviewInstance, preview};

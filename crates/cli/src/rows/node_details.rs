@@ -88,7 +88,7 @@ fn since(time: Option<Timestamp>) -> String {
 }
 
 fn status_lines(node: &Node) -> Vec<String> {
-    let held = if node.held { "; not declared lost, because too many nodes are unreachable" } else { "" };
+    let held = if node.held { "; not declared lost, because too many nodes are or were just unreachable" } else { "" };
     [format!("{}{}{held}", status(node.status), since(node.status_since))].into_iter().chain(node.message.clone()).collect()
 }
 

@@ -25,7 +25,9 @@ fn stop_engine(world: &mut World, node: NodeId) {
 /// Lets the grace period of all outages pass. Returns the number of runtimes that become lost.
 fn end_grace_period(world: &mut World) -> usize {
     let options = LeaseOptions::default();
-    let check = |world: &World| check_leases(&world.state, &BTreeMap::new(), world.now, world.now, &options).lost_runtimes;
+    let check = |world: &mut World| {
+        check_leases(&world.state, &BTreeMap::new(), &mut world.suppression, world.now, world.now, &options).lost_runtimes
+    };
     assert!(check(world).is_empty());
     world.advance(options.lost_after);
     let lost = check(world);
@@ -120,6 +122,18 @@ fn an_outage_on_most_nodes_or_with_stop_on_disconnect_replaces_nothing() {
     assert_eq!(end_grace_period(&mut world), 1);
     world.run_for(5);
     assert_eq!(world.slots()[&0].id, instance.id, "its agent cannot stop it");
+}
+
+#[test]
+fn the_first_engine_that_returns_does_not_make_the_others_lost() {
+    let mut world = started(unchecked("v1"));
+    let nodes = [0, 1].map(|slot| world.slots()[&slot].node);
+    for node in nodes {
+        stop_engine(&mut world, node);
+    }
+    assert_eq!(end_grace_period(&mut world), 0);
+    edit_info(&mut world, nodes[0], |info| info.runtimes[0].problem = None);
+    assert_eq!(end_grace_period(&mut world), 1, "the other engine gets one more grace period");
 }
 
 #[test]

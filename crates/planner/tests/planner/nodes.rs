@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_planner::{Heartbeat, LeaseOptions, check_leases};
+use ring_planner::{Heartbeat, LeaseCheck, LeaseOptions, check_leases};
 use ring_state::Command;
 use ring_types::{NodeId, NodeStatus, Span, Timestamp};
 
@@ -14,8 +14,19 @@ fn heartbeats(world: &World, nodes: impl IntoIterator<Item = NodeId>, at: Timest
     nodes.into_iter().map(|id| (id, Heartbeat { epoch: world.state.node(id).unwrap().epoch, received_at: at })).collect()
 }
 
+fn check(world: &mut World, contacts: &BTreeMap<NodeId, Heartbeat>, since: Timestamp) -> LeaseCheck {
+    check_leases(&world.state, contacts, &mut world.suppression, since, world.now, &OPTIONS)
+}
+
+/// Lets time pass, and checks the leases with new heartbeats of these nodes.
+fn update_after(world: &mut World, time: u64, alive: &[NodeId], since: Timestamp) -> Vec<NodeStatus> {
+    world.advance(Span(time));
+    let contacts = heartbeats(world, alive.iter().copied(), world.now);
+    update_nodes(world, &contacts, since)
+}
+
 fn update_nodes(world: &mut World, contacts: &BTreeMap<NodeId, Heartbeat>, since: Timestamp) -> Vec<NodeStatus> {
-    let judgement = check_leases(&world.state, contacts, since, world.now, &OPTIONS);
+    let judgement = check(world, contacts, since);
     world.apply(Command::SetNodeStatus { changes: judgement.changes });
     world.state.nodes().map(|n| n.status).collect()
 }
@@ -41,8 +52,11 @@ fn the_leases_of_a_large_cluster_include_the_pause_between_heartbeats() {
         let mut world = World::with_nodes(count);
         world.apply(Command::RaiseLevel { level: ring_state::SUPPORTED_VERSION });
         let contacts = heartbeats(&world, world.state.nodes().map(|n| n.id), world.now);
-        let has_changes =
-            |after| !check_leases(&world.state, &contacts, world.now, world.now + Span(after), &OPTIONS).changes.is_empty();
+        let mut has_changes = |after| {
+            !check_leases(&world.state, &contacts, &mut world.suppression, world.now, world.now + Span(after), &OPTIONS)
+                .changes
+                .is_empty()
+        };
         assert_eq!((has_changes(lease - 1), has_changes(lease)), (false, true), "{count} nodes");
     }
 }
@@ -112,11 +126,12 @@ fn loss_is_suppressed_when_many_nodes_are_unreachable() {
     let since = world.now;
     world.advance(Span(100_000));
     let contacts = heartbeats(&world, nodes[..4].iter().copied(), world.now);
-    let judgement = check_leases(&world.state, &contacts, since, world.now, &OPTIONS);
+    let judgement = check(&mut world, &contacts, since);
     assert_eq!(judgement.suppressed_losses, 6);
     assert!(judgement.changes.iter().all(|c| c.status == NodeStatus::Unreachable));
+    world.advance(OPTIONS.lost_after);
     let contacts = heartbeats(&world, nodes[..5].iter().copied(), world.now);
-    let judgement = check_leases(&world.state, &contacts, since, world.now, &OPTIONS);
+    let judgement = check(&mut world, &contacts, since);
     assert_eq!(judgement.changes.iter().filter(|c| c.status == NodeStatus::Lost).count(), 5);
 }
 
@@ -131,10 +146,11 @@ fn nodes_are_marked_while_loss_is_suppressed() {
     let contacts = heartbeats(&world, nodes[..1].iter().copied(), world.now);
     update_nodes(&mut world, &contacts, since);
     assert_eq!(held(&world), [false, true, true]);
-    let again = check_leases(&world.state, &contacts, since, world.now, &OPTIONS);
+    let again = check(&mut world, &contacts, since);
     assert_eq!((again.changes, again.suppressed_losses), (vec![], 2), "the mark is recorded once");
-    let contacts = heartbeats(&world, nodes[..2].iter().copied(), world.now);
-    assert_eq!(update_nodes(&mut world, &contacts, since), [NodeStatus::Ready, NodeStatus::Ready, NodeStatus::Lost]);
+    update_after(&mut world, 0, &nodes[..2], since);
+    assert_eq!(held(&world), [false, false, true]);
+    assert_eq!(update_after(&mut world, 60_000, &nodes[..2], since), [NodeStatus::Ready, NodeStatus::Ready, NodeStatus::Lost]);
     assert_eq!(held(&world), [false; 3]);
 }
 
@@ -151,8 +167,22 @@ fn nodes_with_slightly_later_heartbeats_count_towards_suppression() {
     assert_eq!(update_nodes(&mut world, &contacts, begun), [Unreachable, Unreachable, Ready]);
     assert!(world.state.node(nodes[0]).unwrap().held, "its grace period is over");
     // The second node was only slow, so one silent node is left.
-    contacts.get_mut(&nodes[1]).unwrap().received_at = world.now;
-    assert_eq!(update_nodes(&mut world, &contacts, begun), [Lost, Ready, Ready]);
+    assert_eq!(update_after(&mut world, 60_000, &nodes[1..], begun), [Lost, Ready, Ready]);
+}
+
+#[test]
+fn the_first_nodes_that_return_do_not_make_the_others_lost() {
+    use NodeStatus::{Lost, Ready, Unreachable};
+    // The shorter partition ends just before the grace period.
+    for partition in [59_000, 600_000] {
+        let mut world = World::with_nodes(4);
+        let nodes: Vec<_> = world.state.nodes().map(|n| n.id).collect();
+        let since = world.now;
+        assert_eq!(update_after(&mut world, partition, &[], since), [Unreachable; 4]);
+        assert_eq!(update_after(&mut world, 2000, &nodes[..2], since), [Ready, Ready, Unreachable, Unreachable]);
+        assert_eq!(update_after(&mut world, 57_000, &nodes[..3], since), [Ready, Ready, Ready, Unreachable]);
+        assert_eq!(update_after(&mut world, 1000, &nodes[..3], since), [Ready, Ready, Ready, Lost]);
+    }
 }
 
 #[test]
@@ -183,8 +213,8 @@ fn in_the_smallest_clusters_one_node_may_be_lost() {
 
 #[test]
 fn the_next_check_is_at_lease_expiry() {
-    let world = World::with_nodes(2);
+    let mut world = World::with_nodes(2);
     let since = world.now;
-    let judgement = check_leases(&world.state, &BTreeMap::new(), since, world.now, &OPTIONS);
+    let judgement = check(&mut world, &BTreeMap::new(), since);
     assert_eq!(judgement.wake_at, Some(since + OPTIONS.unreachable_after));
 }

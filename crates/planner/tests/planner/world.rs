@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_planner::{IdSource, Plan, PlanTime, plan};
+use ring_planner::{IdSource, LossSuppression, Plan, PlanTime, plan};
 use ring_state::{
     Action, ApplyDeployment, Command, Deployment, DeploymentOutcome, EnrolNode, Entry, Instance, InstanceReport, NodeChange,
     Refusal, ReplaceDeployment, Reply, SUPPORTED_VERSION, State,
@@ -22,6 +22,7 @@ pub(crate) struct World {
     pub(crate) state: State,
     pub(crate) now: Timestamp,
     pub(crate) leading_since: Timestamp,
+    pub(crate) suppression: LossSuppression,
     /// The version of newly registered agents.
     pub(crate) agents: ClusterVersion,
     ids: Ids,
@@ -89,7 +90,15 @@ impl World {
     /// Creates a cluster with this version, and with agents of the same release.
     pub(crate) fn of_release(level: ClusterVersion) -> Self {
         let (state, now, leading_since) = (State::default(), Timestamp(1_000_000), Timestamp(0));
-        let mut world = Self { state, now, leading_since, agents: level, ids: Ids::default(), next_id: 1000 };
+        let mut world = Self {
+            state,
+            now,
+            leading_since,
+            suppression: LossSuppression::default(),
+            agents: level,
+            ids: Ids::default(),
+            next_id: 1000,
+        };
         world.apply(Command::RaiseLevel { level });
         world
     }

@@ -77,8 +77,8 @@ fn visible_data(data: &NodeData, caller: &Caller) -> Option<model::NodeData> {
 fn contact_message(node: &Node) -> Option<String> {
     let message = match (node.status, node.held) {
         (NodeStatus::Unreachable, true) => format!(
-            "no heartbeats for the grace period, but the node is not lost yet, because many nodes are unreachable; check the \
-             network. If the node does not return, `ring node lost {}` replaces its instances",
+            "no heartbeats for the grace period, but the node is not lost yet, because many nodes are or were just unreachable; \
+             check the network. If the node does not return, `ring node lost {}` replaces its instances",
             node.name
         ),
         (NodeStatus::Unreachable, false) => "no heartbeats; its instances probably run, and count as lost later".to_owned(),

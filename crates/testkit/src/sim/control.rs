@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_planner::{Heartbeat, IdSource, LeaseOptions, PendingDeployments, PlanTime, affected, check_leases, plan};
+use ring_planner::{
+    Heartbeat, IdSource, LeaseOptions, LossSuppression, PendingDeployments, PlanTime, affected, check_leases, plan,
+};
 use ring_state::{Command, EnrolNode, Entry, Instance, Reply, RowKey, SUPPORTED_VERSION, State};
 use ring_types::{DeploymentId, Epoch, InstanceId, Name, NodeId, NodeStatus, RequestId, Revision, Span, Timestamp};
 
@@ -73,6 +75,7 @@ pub(crate) struct Control {
     pub(crate) leader: Option<usize>,
     pub(crate) term: u64,
     leader_since: Timestamp,
+    suppression: LossSuppression,
     /// The start of the leadership for decisions. It is never before the time of the last entry.
     leading_since: Timestamp,
     /// The clock error of the leader.
@@ -101,6 +104,7 @@ impl Control {
             leader: None,
             term: 0,
             leader_since: Timestamp(0),
+            suppression: LossSuppression::default(),
             leading_since: Timestamp(0),
             skew: 0,
             heartbeats: BTreeMap::new(),
@@ -408,6 +412,7 @@ impl Sim {
         control.term += 1;
         control.skew = self.rng.range(0, 2000) as i64 - 1000 + self.jobs.clock_offset;
         control.leader_since = Timestamp(self.now + control.skew);
+        control.suppression = LossSuppression::default();
         control.leading_since = control.leader_since.max(control.tip().clock());
         control.heartbeats.clear();
         let view = control.tip();
@@ -474,7 +479,7 @@ impl Sim {
         for (id, contact) in &mut control.heartbeats {
             *contact = tip.node(*id).map_or(*contact, |node| contact.with_registration(node, now));
         }
-        let judgement = check_leases(control.tip(), &control.heartbeats, control.leader_since, now, &LEASES);
+        let judgement = check_leases(tip, &control.heartbeats, &mut control.suppression, control.leader_since, now, &LEASES);
         for lost in judgement.lost_runtimes {
             if !self.mutated(Mutation::NeverLoseRuntime) {
                 self.broken.history.lost_runtimes += 1;
