@@ -144,6 +144,10 @@ features! {
         /// Before, the digest was one hash of all rows in their order.
         RowDigests = "a state digest from the hashes of single rows";
     }
+    6 {
+        /// Before, the state distrusted an old ledger only for jobs.
+        UncertainWorkers = "an unknown end of a worker that may have started";
+    }
 }
 
 impl Feature {

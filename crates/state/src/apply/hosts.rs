@@ -94,7 +94,7 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// Records that the next run of the agent may not know which of the claimed jobs have started.
+    /// Records that the next run of the agent may not know which of the claimed instances have started.
     ///
     /// An agent does not believe its ledger for an instance in the state `Starting`. It adopts the process or the exit status
     /// that its runtime has, and otherwise reports an unknown exit status.
@@ -108,15 +108,17 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// Whether this is a job that a run of the agent with another ledger has claimed. An instance on hold never started.
+    /// Whether a run of the agent with another ledger has claimed the instance. An instance on hold never started.
     fn may_have_started(&self, instance: &Instance) -> bool {
         let since = self.state.node(instance.node).map_or(Epoch(0), |node| node.host.ledger_since);
         let is_job = || self.state.deployment(instance.deployment).is_some_and(|found| found.spec.kind == Kind::Job);
-        instance.claim.is_some_and(|claim| claim < since) && !instance.hold && is_job()
+        instance.claim.is_some_and(|claim| claim < since)
+            && !instance.hold
+            && (self.state.has(Feature::UncertainWorkers) || is_job())
     }
 
-    /// Claims instances, except jobs that may have started. The agent asks only for instances of which it finds no process and
-    /// no exit status, so these jobs end here.
+    /// Claims instances, except those that may have started. The agent asks only for instances of which it finds no process
+    /// and no exit status, so these end here.
     pub(super) fn claim_unless_started(&mut self, node: NodeId, epoch: Epoch, instances: &[InstanceId]) -> CommandResult {
         let is_current = self.state.node(node).is_some_and(|node| node.epoch == epoch);
         let requested = instances.iter().filter_map(|id| self.state.instance(*id));
@@ -130,7 +132,8 @@ impl Tx<'_> {
         self.claim(node, epoch, instances)
     }
 
-    /// The outcome that counts. "Not started" from an uncertain ledger would let the planner run the job again.
+    /// The outcome that counts. "Not started" from an uncertain ledger would let the planner run a job again, or move a
+    /// worker away from the data that it has written.
     pub(super) fn credible_outcome(&self, instance: &Instance, reported: &ExitOutcome) -> ExitOutcome {
         match reported {
             ExitOutcome::NotStarted { .. } if self.may_have_started(instance) => ExitOutcome::Unknown(UnknownExit::LedgerLost),
