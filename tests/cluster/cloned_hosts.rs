@@ -155,6 +155,24 @@ fn a_control_node_moves_only_with_consent_and_never_from_an_old_backup() {
 }
 
 #[test]
+fn a_control_node_never_starts_with_an_older_copy_of_its_store() {
+    let cluster = Cluster::loopback(3, 0).unwrap();
+    let leader = cluster.leader().unwrap();
+    let node = cluster.control((leader + 1) % 3);
+    let (store, backup) = (node.data_dir().join("store"), node.data_dir().with_file_name("store-backup"));
+    node.stop().unwrap();
+    copy_files(&store, &backup);
+
+    node.start().unwrap();
+    cluster.cli_to(leader).ok(["namespace", "create", "later"]).unwrap();
+    cluster.wait_same_state().unwrap();
+    node.stop().unwrap();
+    fs::remove_dir_all(&store).unwrap();
+    fs::rename(&backup, &store).unwrap();
+    assert_rejected(node, "but the control node has acknowledged entry");
+}
+
+#[test]
 fn a_single_host_rejects_a_clone_and_continues_from_a_backup_of_its_disk() {
     let cluster = Cluster::single_host().unwrap();
     let host = cluster.control(0);

@@ -42,7 +42,6 @@ pub(super) struct CopyCheck<'a> {
 }
 
 impl CopyCheck<'_> {
-    /// A restart within one boot asks no other host.
     pub(super) async fn run(&self) -> Result<Place, NodeError> {
         let now = LastStart::from(self.files.fingerprint()?);
         let last = self.files.last_start()?;
@@ -52,13 +51,13 @@ impl CopyCheck<'_> {
             let cause = "the database of the last start is missing; if it is on another disk, mount that first".to_owned();
             return Err(StoreError::Damaged { path, cause }.into());
         }
-        if last == Some(now) {
-            return Ok(Place::SameMachine);
-        }
+        let replies = self.ask_members(StandingRequest { is_copy: false }).await;
+        // Within one boot, the directory has no other original. But a user can have put an older store into it.
+        let original = if last == Some(now) { None } else { self.find_original(&replies).await };
         // A directory of an older release has no record, but can be a copy too.
         let last = last.unwrap_or(now);
         let copy = |why: String| NodeError::Copy { name: self.member.name.clone(), why };
-        if let Some(why) = self.find_proof().await {
+        if let Some(why) = original.or_else(|| self.find_missing_entries(&replies)) {
             self.ask_members(StandingRequest { is_copy: true }).await;
             self.files.write_last_start(LastStart { is_copy: true, ..last })?;
             return Err(copy(why));
@@ -76,9 +75,7 @@ impl CopyCheck<'_> {
         self.options.advertise.is_none_or(|now| now == former) && UdpSocket::bind((former.ip(), 0)).is_ok()
     }
 
-    /// Looks for a running original, and for acknowledged log entries that this directory lacks.
-    async fn find_proof(&self) -> Option<String> {
-        let replies = self.ask_members(StandingRequest { is_copy: false }).await;
+    async fn find_original(&self, replies: &[StandingReply]) -> Option<String> {
         let mut addresses: Vec<_> = replies.iter().map(|reply| &reply.address).chain([&self.member.address]).collect();
         addresses.sort();
         addresses.dedup();
@@ -87,9 +84,11 @@ impl CopyCheck<'_> {
             let dialled = timeout(ANSWER_TIMEOUT, self.dialer.dial(address, ExpectedMember::Member(self.member.id))).await;
             matches!(dialled, Ok(Ok(_))).then_some(address)
         }));
-        if let Some(address) = answers.await.into_iter().flatten().next() {
-            return Some(format!("the original runs at {address}"));
-        }
+        answers.await.into_iter().flatten().next().map(|address| format!("the original runs at {address}"))
+    }
+
+    /// Looks for acknowledged log entries that this directory lacks.
+    fn find_missing_entries(&self, replies: &[StandingReply]) -> Option<String> {
         let acknowledged = replies.iter().map(|reply| reply.acknowledged).max().filter(|index| *index > 0)?;
         // The start of the store reports damaged files.
         let store = OfflineStore::open(&store_dir(self.files.data_dir()), self.record.cluster, self.member.id).ok()?;
