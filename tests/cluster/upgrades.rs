@@ -214,7 +214,8 @@ fn a_host_of_an_older_release_is_not_admitted() {
     let address = cluster.control(0).cluster_address().to_string();
     let cli = ring_testkit::RingCli::new().unwrap().binary(&old);
     let cli = cli.env("RING_DATA_DIR", dir.path().display().to_string()).env("RING_CONFIG_DIR", dir.path().display().to_string());
-    let line = ["cluster", "join", &address, "--token", &token, "--role", "control", "--advertise", "127.0.0.1:1"];
+    let own = format!("127.0.0.1:{}", ring_testkit::ports::free_one().unwrap());
+    let line = ["cluster", "join", &address, "--token", &token, "--role", "control", "--advertise", &own];
     let refused = cli.run(line).unwrap();
     assert!(!refused.success() && refused.stderr.contains(&format!("at level {SUPPORTED_VERSION}")), "{}", refused.stderr);
     assert_eq!(cluster.get_any("/cluster/members").unwrap().as_array().unwrap().len(), 1);
