@@ -83,7 +83,9 @@ pub(crate) fn bootstrap(address: SocketAddr) -> Command {
 
 impl Member {
     pub(crate) async fn start(id: u64, dir: PathBuf, change: impl FnOnce(&mut StoreConfig)) -> Self {
-        Self::start_at(id, dir, SocketAddr::from(([127, 0, 0, 1], 0)), change).await
+        // On 127.0.0.1, any outgoing connection could get the port while the member is stopped.
+        let [_, high, middle, low] = std::process::id().to_be_bytes();
+        Self::start_at(id, dir, SocketAddr::from(([127, high + 1, middle, low], 0)), change).await
     }
 
     pub(crate) async fn start_at(id: u64, dir: PathBuf, address: SocketAddr, change: impl FnOnce(&mut StoreConfig)) -> Self {
@@ -102,6 +104,10 @@ impl Member {
     pub(crate) async fn stop(&self) {
         self.server.abort();
         self.store.shutdown().await;
+        // The task has the port until it ends.
+        while !self.server.is_finished() {
+            tokio::task::yield_now().await;
+        }
     }
 
     pub(crate) async fn restart(&mut self) -> Result<(), StoreError> {
