@@ -186,7 +186,9 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
     // Without capacity for both versions, one instance has to stop first. The same entry may record the new capacity.
     let had_room = |p: &Deployment| before.deployment(p.id).is_none_or(|p| p.placement_failure.is_none());
     let Some(parent) = parent.filter(|p| p.placement_failure.is_none() && had_room(p)) else { return Ok(()) };
-    if deployment.replaces_at_once() && (deployment.deleting || failed(deployment)) {
+    // A slot that the old version lacks has other data, so its instance replaces none of the old ones.
+    let is_extra_slot = after.has_slot_data(deployment) && old.slot >= super::scaling::expected_replicas(parent);
+    if (deployment.replaces_at_once() || is_extra_slot) && (deployment.deleting || failed(deployment)) {
         return Ok(());
     }
     let child = all(after, &name).find(|d| d.parent == Some(parent.id) && d.is_rolling_out());
