@@ -167,9 +167,19 @@ fn a_control_node_never_starts_with_an_older_copy_of_its_store() {
     cluster.cli_to(leader).ok(["namespace", "create", "later"]).unwrap();
     cluster.wait_same_state().unwrap();
     node.stop().unwrap();
-    fs::remove_dir_all(&store).unwrap();
+    let current = node.data_dir().with_file_name("store-current");
+    fs::rename(&store, &current).unwrap();
     fs::rename(&backup, &store).unwrap();
     assert_rejected(node, "but the control node has acknowledged entry");
+    cluster.control(leader).kill9().unwrap();
+    assert_rejected(node, "but the control node has acknowledged entry");
+
+    fs::remove_dir_all(&store).unwrap();
+    fs::rename(&current, &store).unwrap();
+    for node in [node, cluster.control(leader)] {
+        node.start().unwrap();
+    }
+    cluster.wait_same_state().unwrap();
 }
 
 #[test]

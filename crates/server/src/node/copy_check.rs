@@ -53,16 +53,22 @@ impl CopyCheck<'_> {
         }
         let replies = self.ask_members(StandingRequest { is_copy: false }).await;
         // Within one boot, the directory has no other original. But a user can have put an older store into it.
-        let original = if last == Some(now) { None } else { self.find_original(&replies).await };
+        let is_restart = last.is_some_and(|last| LastStart { missing_entry: 0, ..last } == now);
+        let original = if is_restart { None } else { self.find_original(&replies).await };
         // A directory of an older release has no record, but can be a copy too.
         let last = last.unwrap_or(now);
+        let is_same_machine = last.machine == now.machine;
+        let acknowledged = replies.iter().map(|reply| reply.acknowledged).fold(last.missing_entry, u64::max);
         let copy = |why: String| NodeError::Copy { name: self.member.name.clone(), why };
-        if let Some(why) = original.or_else(|| self.find_missing_entries(&replies)) {
-            self.ask_members(StandingRequest { is_copy: true }).await;
-            self.files.write_last_start(LastStart { is_copy: true, ..last })?;
+        // With its current store back, the original directory may start again.
+        let is_copy = original.is_some() || !is_same_machine;
+        if let Some(why) = original.or_else(|| self.find_missing_entry(acknowledged)) {
+            if is_copy {
+                self.ask_members(StandingRequest { is_copy }).await;
+            }
+            self.files.write_last_start(LastStart { is_copy: last.is_copy || is_copy, missing_entry: acknowledged, ..last })?;
             return Err(copy(why));
         }
-        let is_same_machine = last.machine == now.machine;
         if self.options.moved || (!last.is_copy && (is_same_machine || self.has_former_address())) {
             return Ok(if is_same_machine { Place::SameMachine } else { Place::OtherMachine });
         }
@@ -87,16 +93,17 @@ impl CopyCheck<'_> {
         answers.await.into_iter().flatten().next().map(|address| format!("the original runs at {address}"))
     }
 
-    /// Looks for acknowledged log entries that this directory lacks.
-    fn find_missing_entries(&self, replies: &[StandingReply]) -> Option<String> {
-        let acknowledged = replies.iter().map(|reply| reply.acknowledged).max().filter(|index| *index > 0)?;
+    fn find_missing_entry(&self, acknowledged: u64) -> Option<String> {
+        if acknowledged == 0 {
+            return None;
+        }
         // The start of the store reports damaged files.
         let store = OfflineStore::open(&store_dir(self.files.data_dir()), self.record.cluster, self.member.id).ok()?;
         let (_, last) = store.last();
         (last < acknowledged).then(|| {
             format!(
-                "its log ends at entry {last}, but the control node has acknowledged entry {acknowledged}; remove it with \
-                 `ring cluster remove {}`",
+                "its log ends at entry {last}, but the control node has acknowledged entry {acknowledged}; put its current \
+                 folder `store` back, or remove it with `ring cluster remove {}`",
                 self.member.name
             )
         })
