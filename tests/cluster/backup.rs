@@ -126,6 +126,45 @@ fn a_cluster_is_restored_on_an_empty_host_and_its_agent_reconnects() {
 }
 
 #[test]
+fn a_second_restore_of_a_snapshot_gets_the_agents_after_the_step_that_both_logs_name() {
+    let cluster = Cluster::loopback(1, 1).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let gate = Gate::new(&dir.path().join("gate")).unwrap();
+    let running = cluster.apply_one(gate.job("waits", Runtime::Process, 7)).unwrap();
+    cluster.wait_status(&running, "running").unwrap();
+    let file = dir.path().join("backup");
+    cluster.cli().ok(["cluster", "snapshot", "save", text(&file)]).unwrap();
+    let (control, agent) = (cluster.control(0), cluster.agent(0));
+    let restore_and_start = || {
+        control.kill9().unwrap();
+        fs::remove_dir_all(move_data_away(control)).unwrap();
+        restore(control, &file).ok().unwrap();
+        control.start().unwrap();
+        control.wait_ready().unwrap();
+    };
+    let run_job = |name| {
+        let id = cluster.apply_one(job(name, Runtime::Process, "true")).unwrap();
+        cluster.wait_status(&id, "completed").unwrap();
+    };
+    restore_and_start();
+    run_job("first");
+
+    restore_and_start();
+    for host in [control, agent] {
+        host.wait_log("give it a higher generation with `ring cluster recover`", IN_TIME).unwrap();
+    }
+    let id = cluster.get_any("/cluster").unwrap()["id"].clone();
+    control.stop().unwrap();
+    control.cli().ok(["cluster", "recover", "--yes-i-know", id.as_str().unwrap()]).unwrap();
+    control.start().unwrap();
+    control.wait_ready().unwrap();
+    run_job("second");
+    gate.open().unwrap();
+    let ended = cluster.wait_final(&running).unwrap();
+    assert_eq!((&ended["exit_status"]["code"], gate.starts("waits")), (&json!(7), 1), "{ended}");
+}
+
+#[test]
 fn damaged_snapshots_are_refused_before_anything_is_written() {
     let cluster = Cluster::loopback(1, 0).unwrap();
     for n in 0..30 {

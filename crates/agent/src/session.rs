@@ -13,6 +13,7 @@ mod runs;
 mod streams;
 pub(crate) mod wire;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -42,6 +43,8 @@ const MESSAGE_QUEUE: usize = 32;
 const OUTPUT_QUEUE: usize = 8;
 /// Maximum size of a received message: a complete set of about ten thousand instances.
 const LARGEST_MESSAGE: usize = 64 * 1024 * 1024;
+/// Number of failed connection attempts after which their causes are logged again.
+const WARN_AGAIN_AFTER: u32 = 60;
 /// First delay before the next connection attempt.
 const REDIAL_FIRST: Duration = Duration::from_millis(100);
 /// Longest additional delay, for each omitted heartbeat and each of the first three failures.
@@ -109,6 +112,7 @@ impl Sessions {
             return reason.to_owned();
         }
         let mut failures = 0;
+        let mut logged = HashSet::new();
         loop {
             let address = self.addresses.next();
             let (welcomed, end) = match address {
@@ -128,8 +132,11 @@ impl Sessions {
             let pause = if self.instances.needs_contact() { 0 } else { self.pause };
             let spread = (REDIAL_SPREAD * pause * failures.min(3)).mul_f64(rand::random());
             let delay = backoff(failures, (REDIAL_FIRST, self.config.timing.max_reconnect_delay)) + spread;
-            // A disconnected node retries without end, so only the first failure and then every twentieth is a warning.
-            if welcomed || failures % 20 == 1 {
+            // A disconnected node retries without end, so each cause is a warning only once in some time.
+            if welcomed || failures % WARN_AGAIN_AFTER == 0 {
+                logged.clear();
+            }
+            if logged.insert(reason.clone()) {
                 tracing::warn!(why = reason, failures, "not connected to a control node; instances keep running");
             } else {
                 tracing::debug!(why = reason, failures, "not connected to a control node");
@@ -171,6 +178,7 @@ impl Sessions {
             info: Some(self.info.borrow_and_update().to_wire()),
             fingerprint: self.runs.fingerprint.map(|fingerprint| fingerprint.to_wire()),
             earlier_runs: self.runs.earlier().map(|run| run.to_wire()).collect(),
+            generation: self.incarnation.known.0,
         }
     }
 

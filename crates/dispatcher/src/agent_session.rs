@@ -98,6 +98,10 @@ impl AgentSession {
 
     async fn run_session(&self, mut incoming: Streaming<AgentMessage>) -> Result<SessionEnd, SessionEnd> {
         let hello = self.hello(&mut incoming).await?;
+        // The agent would reject the welcome message. Its registration before that would show the node as ready.
+        if let Some(offered) = self.context.store.local_state().meta().map(|meta| meta.generation) {
+            ClusterIncarnation(hello.generation).check_control_node(offered).map_err(SessionEnd::goodbye)?;
+        }
         let applicant = Applicant::read(self.caller, &hello)?;
         let info = parse_info(hello.info, self.caller.source)?;
         let (level, reads_views) = (info.level, info.network.is_some());

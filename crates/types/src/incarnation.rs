@@ -26,6 +26,21 @@ impl ClusterIncarnation {
         Self((self.number() << 32) | tag as u64)
     }
 
+    /// Checks that a node of this incarnation may obey a control node of the `offered` one.
+    ///
+    /// # Errors
+    /// The reason and the next step, unless `offered` is the same incarnation or has a higher number.
+    pub fn check_control_node(self, offered: Self) -> Result<(), String> {
+        if offered == self || offered.number() > self.number() {
+            return Ok(());
+        }
+        Err(format!(
+            "the control node has generation {offered}, but the node follows {self}, from another restore or recovery; stop the \
+             control node, and if it has the cluster that you want to keep, give it a higher generation with \
+             `ring cluster recover`"
+        ))
+    }
+
     const fn tag(self) -> u64 {
         self.0 & 0xffff_ffff
     }

@@ -11,7 +11,7 @@ use ring_types::ClusterIncarnation;
 #[derive(Debug)]
 pub(super) struct KnownIncarnation {
     path: PathBuf,
-    known: ClusterIncarnation,
+    pub(super) known: ClusterIncarnation,
 }
 
 impl KnownIncarnation {
@@ -27,12 +27,7 @@ impl KnownIncarnation {
         if offered == self.known {
             return Ok(());
         }
-        if offered.number() <= self.known.number() {
-            return Err(format!(
-                "its cluster has generation {offered}, this node follows {}; delete the data directory of that control node",
-                self.known
-            ));
-        }
+        self.known.check_control_node(offered)?;
         tracing::warn!(before = %self.known, now = %offered, "the cluster was restored or recovered, following it");
         self.known = offered;
         self.save().map_err(|error| format!("cannot write {}: {error}", self.path.display()))
@@ -61,7 +56,7 @@ mod tests {
         let mut followed = KnownIncarnation::load(dir.path());
         followed.accept(second).unwrap();
         let refused = followed.accept(ClusterIncarnation::FIRST).unwrap_err();
-        assert!(refused.contains("its cluster has generation 1, this node follows 2-00000007"), "{refused}");
+        assert!(refused.contains("has generation 1, but the node follows 2-00000007"), "{refused}");
         followed.accept(ClusterIncarnation::FIRST.after(8)).unwrap_err();
         followed.accept(second.after(1)).unwrap();
     }

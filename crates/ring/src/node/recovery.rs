@@ -178,8 +178,10 @@ fn plan_lines(plan: &RecoveryPlan) -> Vec<String> {
         format!("Cluster {}, generation {}.", plan.cluster, plan.generation),
         format!("Control node {id} ({name}) becomes its only control node."),
         format!("Its last log entry: index {}, term {}, {}. Later changes are lost.", plan.index, plan.term, plan.at),
-        "The cluster permanently rejects these control nodes. They stop, and must join again:".to_owned(),
     ];
+    if !plan.lost_members.is_empty() {
+        lines.push("The cluster permanently rejects these control nodes. They stop, and must join again:".to_owned());
+    }
     lines.extend(plan.lost_members.iter().map(|(id, name, address)| format!("  control node {id} ({name}) at {address}")));
     lines
 }

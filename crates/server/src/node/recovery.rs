@@ -55,7 +55,8 @@ impl Recovery {
             return Err(NodeError::CannotRecover { id: member.id, why: "its data shows that it is not a voter" });
         }
         let recovery = Self { files, record, member, store };
-        if recovery.others().next().is_none() {
+        // A restored cluster can need a higher incarnation, because its agents follow another restore or recovery.
+        if recovery.others().next().is_none() && recovery.record.generation == ClusterIncarnation::FIRST {
             return Err(NodeError::CannotRecover {
                 id: recovery.member.id,
                 why: "it is the only control node; start it normally",
