@@ -152,7 +152,7 @@ fn problem_step(problem: &Problem) -> String {
     });
     match code {
         ErrorCode::Unauthenticated => "log in with: ring login, or set RING_TOKEN".to_owned(),
-        ErrorCode::NoQuorum => "start the missing control nodes; until then, only reads with ?consistency=stale work".to_owned(),
+        ErrorCode::NoQuorum => "start the missing control nodes; `ring status` names them".to_owned(),
         ErrorCode::RequestInvalid => "correct these fields, then run the command again".to_owned(),
         // All cluster versions have this text, and no separate code.
         ErrorCode::ObjectConflict if problem.detail.ends_with("use force to delete it") => {
@@ -161,9 +161,10 @@ fn problem_step(problem: &Problem) -> String {
         ErrorCode::ObjectConflict if problem.detail.ends_with("one of the two routes") => {
             "to move the route, change both workers in one manifest; to rename a worker of a release, add --prune".to_owned()
         }
-        ErrorCode::ObjectConflict | ErrorCode::ObjectForbidden | ErrorCode::ExecRefused | ErrorCode::MemberInvalid => {
+        ErrorCode::ObjectConflict | ErrorCode::ObjectForbidden | ErrorCode::ExecRefused => {
             "change the object that the message names, then run the command again".to_owned()
         }
+        ErrorCode::MemberInvalid => "check the control nodes with: ring status".to_owned(),
         ErrorCode::OutcomeUnknown | ErrorCode::RequestTimeout => {
             "check the result with: ring ps -a; then run the command again if necessary".to_owned()
         }

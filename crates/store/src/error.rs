@@ -61,8 +61,8 @@ pub enum StoreError {
     },
     /// The data is damaged.
     #[error(
-        "the data in {path} is damaged: {cause}. Keep a copy, remove this control node from the cluster, and join it again \
-         with an empty data directory"
+        "the data in {path} is damaged: {cause}. Keep a copy, remove this control node from the cluster, and join it again. \
+         To keep its node and volumes, use a token from `ring cluster token create --role control --replace NODE`"
     )]
     Damaged {
         /// The directory.

@@ -28,8 +28,8 @@ fn rejected_copy(node: &Node) -> Option<NodeProblem> {
     let copy = node.recent_copy(crate::clock::now())?;
     let message = format!("the host at {} started with a copy of its data directory, and was rejected", copy.address);
     let next_step = format!(
-        "empty the data directory of that host and join it with a new token, or let it continue as this node with \
-         `ring cluster token create --replace {}`",
+        "let that host continue as this node with `ring cluster token create --replace {}`, or move its data directory aside \
+         and join it with a new token",
         node.name
     );
     let mut problem = NodeProblem::new("cloned", "has a clone", message, next_step);
@@ -45,7 +45,10 @@ fn runtime_down(node: &Node, outage: &RuntimeOutage) -> NodeProblem {
     let (effect, next_step) = if outage.lost {
         ("count as lost", repair)
     } else {
-        ("count as lost after the grace period", format!("{repair}, or replace its instances now with `ring node lost {name}`"))
+        (
+            "count as lost after the grace period, unless the runtime is or was just down on most nodes",
+            format!("{repair}, or replace its instances now with `ring node lost {name}`"),
+        )
     };
     let message = format!("{cause}; its instances {effect}");
     let mut problem = NodeProblem::new(NodeProblem::RUNTIME_DOWN, format!("cannot use {runtime}"), message, next_step);

@@ -31,7 +31,7 @@ pub(super) use micro_vms::Drivers;
 /// The next step after the cluster has removed this host.
 const REJOIN_HINT: &str = "to use this host again, join it with a new token: one from `ring cluster token create --replace NODE` \
                            keeps the node and its data; a control node also needs `--role control`; \
-                           a new node needs an empty data directory";
+                           for a new node, move the data directory aside, because it can contain volumes";
 
 /// Hidden subcommand that starts the shim of a process instance.
 pub(super) const SHIM: &str = "__shim";

@@ -91,10 +91,10 @@ reasons! {
         "the report is from an earlier registration of node {node}; the agent must register again";
     203 RegistrationWithoutHost { node } Stale "the registration of node '{node}' names no host; the agent must register again";
     204 NodeReplaced { node } Forbidden
-        "another host has replaced node '{node}'; empty the data directory of this host, and join with a new token";
+        "another host has replaced node '{node}'; move the data directory of this host aside, and join with a new token";
     205 DataDirectoryCopied { node } Conflict
-        "the data directory is a copy that may lack changes of node '{node}'; empty it and join with a new token, or continue as \
-         this node: ring cluster token create --replace {node}";
+        "the data directory is a copy that may lack changes of node '{node}'; move it aside and join with a new token, or \
+         continue as this node with its volumes: ring cluster token create --replace {node}";
     206 WaitsUntilUnreachable { node } Conflict
         "node '{node}' is registered from another host or boot; waiting until it is unreachable";
     207 WaitsUntilLost { node } Conflict "node '{node}' is registered from another host or boot; waiting until it is lost";
