@@ -4,7 +4,7 @@
 //! instance while an old one still uses its capacity.
 
 use ring_state::{Action, Deployment, Instance, State};
-use ring_types::Goal;
+use ring_types::{Goal, StopCause};
 
 use crate::deployment::DeploymentPlanner;
 use crate::deployment::view::{self, InstanceView};
@@ -26,9 +26,21 @@ pub(crate) fn has_capacity<'a>(state: &'a State, placer: &mut Placer<'a>, held: 
     placer.without_instances(&all, |placer| placer.accepts(held.node, deployment, &counts))
 }
 
+/// Returns true if an old instance has created the anonymous volumes of the slot after this one was prepared with new ones.
+fn has_outdated_volumes(state: &State, deployment: &Deployment, instance: &Instance) -> bool {
+    let Some(home) = state.volume_home(deployment, instance.slot).filter(|_| instance.hold) else { return false };
+    instance.volumes.iter().any(|(path, name)| home.volumes.get(path).is_some_and(|kept| kept != name))
+}
+
 impl DeploymentPlanner<'_, '_> {
-    /// Releases all instances on hold that may start now.
+    /// Releases all instances on hold that may start now. Withdraws those that would start without the data of their slot.
     pub(crate) fn release_held(&mut self) {
+        let (state, deployment) = (self.state, self.deployment);
+        for view in self.views.iter_mut().filter(|view| view.goal == Goal::Run && view.is_live()) {
+            if view.record.is_some_and(|record| has_outdated_volumes(state, deployment, record)) {
+                view::set_goal(view, Goal::Remove, StopCause::Superseded, self.out);
+            }
+        }
         let held =
             |view: &&InstanceView<'_>| view.goal == Goal::Run && view.is_live() && view.record.is_some_and(|record| record.hold);
         let held: Vec<_> = self.views.iter().filter(held).filter_map(|view| view.record).collect();

@@ -98,3 +98,24 @@ fn replicas_share_a_volume_on_its_node_but_versions_do_not() {
         assert_eq!(world.slots().values().map(|i| i.node).collect::<Vec<_>>(), [world.holder("media"); 3]);
     }
 }
+
+/// An agent reports such a volume if the first old instance of the slot starts during the preparation.
+#[test]
+fn an_instance_that_was_prepared_with_another_volume_is_prepared_again() {
+    for replicas in [1, 2] {
+        let mut world = World::current(3);
+        world.create(keeping(replicas, "volume1"));
+        world.run_for(5);
+        let data = world.data();
+        world.change(keeping(replicas, "volume2"), false);
+        world.settle();
+        let held = world.live(world.db())[0].clone();
+        assert!(held.hold);
+        world.claim(held.id);
+        let volumes = [("/var/lib/db".to_owned(), "empty".to_owned())].into();
+        world.send_report(InstanceReport { prepared: true, volumes, ..InstanceReport::new(held.id, InstanceState::Preparing) });
+        world.run_for(60);
+        assert_eq!(world.data(), data);
+        assert!(world.slots().values().all(|instance| instance.id != held.id), "{replicas} replicas");
+    }
+}
