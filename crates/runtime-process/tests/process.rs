@@ -121,6 +121,7 @@ async fn many_starts_execute_once() {
     for start in starts.collect::<Vec<_>>() {
         start.await.unwrap().unwrap();
     }
+    printed(&runtime, job.instance, "ran").await;
     runtime.stop(job.instance, Span::seconds(5)).await.unwrap();
     runtime.prepare(&job).await.unwrap();
     runtime.start(job.instance).await.unwrap();
@@ -138,6 +139,7 @@ async fn two_supervisors_of_one_instance_execute_once() {
     let (first, second) = tokio::join!(one.start(job.instance), two.start(job.instance));
     first.unwrap();
     second.unwrap();
+    printed(&one, job.instance, "ran").await;
     one.stop(job.instance, Span::seconds(5)).await.unwrap();
     assert_eq!(texts(&two, job.instance, FOLLOW).await, ["ran"]);
 }
@@ -185,8 +187,9 @@ async fn a_killed_supervisor_leaves_a_running_workload_and_then_an_unknown_exit(
 async fn a_workload_without_its_supervisor_can_be_stopped() {
     let temp = tempfile::tempdir().unwrap();
     let runtime = open(temp.path()).await;
-    let job = shell("trap '' TERM; sleep 1000 & sleep 1000; sleep 1000");
+    let job = shell("trap '' TERM; sleep 1000 & echo ready; sleep 1000; sleep 1000");
     launch(&runtime, &job).await;
+    printed(&runtime, job.instance, "ready").await;
     kill(&record(temp.path(), job.instance, "starting")["shim"]["pid"]);
     runtime.stop(job.instance, Span(100)).await.unwrap();
     assert_eq!(outcome(&runtime, job.instance).await, ExitOutcome::Unknown(UnknownExit::InstanceVanished));

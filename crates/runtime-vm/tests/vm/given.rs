@@ -38,7 +38,7 @@ fn world() -> World {
 /// Creates a disk image that runs until it is stopped.
 fn disk(world: &World, change: impl FnOnce(&mut Specification)) -> Workload {
     let path = world.dir.path().join("system.raw");
-    fs::write(&path, "echo up; trap 'exit 0' TERM; while :; do sleep 0.05; done").unwrap();
+    fs::write(&path, "trap 'exit 0' TERM; echo up; while :; do sleep 0.05; done").unwrap();
     let mut workload = world.shell("is not run");
     let spec = Arc::make_mut(&mut workload.spec);
     spec.image = path.display().to_string();

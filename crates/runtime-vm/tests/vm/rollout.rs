@@ -6,7 +6,7 @@ use ring_runtime::{InstanceStats, Observed, Runtime};
 use ring_runtime_vm::VmRuntime;
 use ring_types::{ExitOutcome, InstanceId, Memory, Span};
 
-use super::world::{Boots, World, can_boot, launch, outcome, swept, within};
+use super::world::{Boots, World, can_boot, launch, outcome, printed, swept, within};
 
 /// Runs a command health check like the agent.
 async fn is_ready(runtime: &VmRuntime, instance: InstanceId) -> bool {
@@ -24,12 +24,13 @@ async fn the_old_instance_serves_until_the_new_one_is_ready() {
     }
     let world = World::new(Boots::Init);
     let runtime = world.open().await;
-    let old = world.shell("trap 'exit 0' TERM; while :; do sleep 0.05; done");
+    let old = world.shell("trap 'exit 0' TERM; echo ready; while :; do sleep 0.05; done");
     let new = world.shell(
         "while [ ! -e /go ]; do sleep 0.01; done; : > /ready; \
          trap 'exit 0' TERM; while :; do sleep 0.05; done",
     );
     launch(&runtime, &old).await;
+    printed(&runtime, old.instance, "ready").await;
     launch(&runtime, &new).await;
     assert!(!is_ready(&runtime, new.instance).await, "the new instance must not be ready yet");
     within(exec::run(&runtime, new.instance, &["sh", "-c", ": > /go"])).await;
