@@ -21,6 +21,9 @@ stage installation "the packages and install.sh in a new Debian system (root)"
 stage kvm "micro-VMs with Cloud Hypervisor, virtiofsd and /dev/kvm (root)"
 stage emulated "complete guests of micro-VMs in an emulated machine"
 
+# Each of these stages uses about one core, so two run together. The second pair compiles, and the first pair does not.
+declare -A partners=([dashboard]=fuzz [api]=dependencies)
+
 # Filters of nextest. The default stage has each test that no other stage has.
 emulated='binary(=runtime_vm) & test(/^vm::stock::/)'
 kvm='package(ring-runtime-vm) & test(/^(tiny|vm::real)::|with_the_real_vmm|the_real_virtiofsd/) | test(/^e2e::micro_vms::/)'

@@ -23,7 +23,11 @@ PROGRAMS = {
     """,
     "bin/rustc": 'echo "rustc ${RUST:-1.95.0}"',
     "scripts/previous": "echo 'no such commit'; exit 77",
-    **dict.fromkeys(["bin/cargo-nextest", "bin/clippy-driver", "bin/python3", "scripts/setup", "scripts/lib/check-python"], ""),
+    # Each side of a named pipe waits for the other one.
+    "scripts/test-dashboard": '[ -n "$1" ] || timeout 90 cat meeting',
+    "scripts/fuzz": """[ -n "$1" ] || { timeout 90 sh -c 'echo met >meeting'; echo fuzzed; exit "$FUZZ"; }""",
+    **dict.fromkeys(["bin/cargo-nextest", "bin/clippy-driver", "bin/python3"], ""),
+    **dict.fromkeys(["scripts/setup", "scripts/lib/check-python", "scripts/api-fuzz"], ""),
 }
 FAILURE = "<failure/>\n<system-err>thread 'a' panicked at a.rs:1:\nno reply\n</system-err>"
 SKIP = "<system-err>SKIPPED: no root</system-err>"
@@ -34,6 +38,7 @@ class Stages(unittest.TestCase):
         root = Path(self.enterContext(tempfile.TemporaryDirectory()))
         shutil.copytree(SCRIPTS, root / "scripts")
         (root / "bin").mkdir()
+        os.mkfifo(root / "meeting")
         (root / "Cargo.toml").write_text('rust-version = "1.95"\n')
         for name, script in PROGRAMS.items():
             (root / name).write_text(f"#!/bin/sh\n{script}\n")
@@ -69,6 +74,13 @@ class Stages(unittest.TestCase):
     def test_faults_and_checks_of_data_never_run_again(self) -> None:
         for name in ("faults::fault_runner::a", "e2e::volumes::moves::a", "e2e::databases::a", "random_histories", "cluster::a"):
             self.assertNotIn("once more", self.run_script(1, "lab", NAME=name, FIRST=FAILURE))
+
+    def test_partners_run_together_and_both_results_count(self) -> None:
+        output = self.run_script(0, "dashboard", "fuzz", FUZZ="0")
+        self.assertRegex(output, r"met\n== dashboard: passed.*\n== fuzzed parsers\nfuzzed\n")
+        self.assertEqual(output.count("== fuzzed parsers\n"), 1)
+        self.assertNotIn("not run: scripts/test fuzz", output)
+        self.assertIn("failed: fuzzed parsers", self.run_script(1, "dashboard", "fuzz", FUZZ="1"))
 
     def test_an_error_of_nextest_fails(self) -> None:
         self.assertIn("nextest (exit code 101)", self.run_script(1, FIRST="crash"))
