@@ -1,6 +1,6 @@
 //! Tests API tokens: rotation, last use and expiry.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::support::{TestControlNode, eventually};
 use reqwest::Method;
@@ -51,7 +51,8 @@ async fn an_expired_token_is_not_rotated() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_use_is_recorded_without_an_entry_per_request() {
-    let settings = Settings { token_use_interval: Duration::from_millis(300), ..Settings::default() };
+    let interval = Duration::from_millis(300);
+    let settings = Settings { token_use_interval: interval, ..Settings::default() };
     let control = TestControlNode::first_with(settings).await;
     let admin = control.admin().await;
     let made = admin.post("/tokens", &json!({ "name": "ci", "scopes": ["deployments:read"] })).await.expect(200);
@@ -62,13 +63,17 @@ async fn the_last_use_is_recorded_without_an_entry_per_request() {
     // A rejected request also counts as a use.
     assert_eq!(token.get("/secrets").await.status, 403);
     eventually("the first use is recorded", async || last().await.is_string()).await;
-    let (first, before) = (last().await, control.store.local_state().revision());
+    let first = last().await;
+    let begun = Instant::now();
+    let before = control.store.local_state().revision();
     for _ in 0..200 {
         token.get("/deployments").await.expect(200);
     }
     eventually("a later use is recorded", async || last().await != first).await;
     let entries = control.store.local_state().revision().0 - before.0;
-    assert!(entries < 40, "{entries} log entries for 200 requests");
+    let intervals = begun.elapsed().div_duration_f64(interval) as u64;
+    // A new leader also commits some entries of its own.
+    assert!(entries < intervals + 20, "{entries} log entries for 200 requests in {intervals} intervals");
     assert!(last().await.as_str().unwrap() > first.as_str().unwrap());
     control.stop().await;
 }
