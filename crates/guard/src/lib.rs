@@ -7,6 +7,7 @@ mod need;
 
 use std::fmt::Display;
 use std::io::Write;
+use std::process::{Command, Stdio};
 
 pub use need::{DOCKER, Need};
 
@@ -36,10 +37,26 @@ pub fn not_applicable(reason: impl Display) {
     let _ = std::io::stderr().write_all(format!("\nSKIPPED: {reason}\n").as_bytes());
 }
 
+/// Returns whether the test with this full name has a process of its own. Otherwise, it has just run the test in a new one.
+/// `cargo test` shares a process between tests, and with it fail points, open files and child processes.
+///
+/// # Panics
+/// If the test fails in the new process.
+pub fn has_own_process(test: &str) -> bool {
+    if std::env::var_os("NEXTEST").is_some() || std::env::var_os("RING_OWN_PROCESS").is_some() {
+        return true;
+    }
+    let mut child = Command::new(std::env::current_exe().expect("the test program has a path"));
+    child.args([test, "--exact", "--nocapture"]).env("RING_OWN_PROCESS", "1").stderr(Stdio::inherit());
+    let output = child.output().expect("the test program starts again");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    // A wrong name selects no test, and that succeeds too.
+    assert!(output.status.success() && stdout.contains(" 1 passed"), "{stdout}");
+    false
+}
+
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use super::*;
 
     #[test]

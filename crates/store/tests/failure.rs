@@ -7,11 +7,8 @@ use tokio::time::timeout;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sync_that_fails_ends_the_store() {
-    // A fail point affects the whole process, which `cargo test` shares between tests.
-    if std::env::var_os("RING_FAILURE_CHILD").is_none() {
-        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
-        let output = child.arg("a_sync_that_fails_ends_the_store").env("RING_FAILURE_CHILD", "1").output().unwrap();
-        return assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+    if !ring_guard::has_own_process("failure::a_sync_that_fails_ends_the_store") {
+        return;
     }
     let mut cluster = Cluster::of(1).await;
     let member = &mut cluster.members[0];

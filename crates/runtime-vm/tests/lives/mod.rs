@@ -1,11 +1,11 @@
-//! Checks that many life cycles of instances leak no resources. This process runs no other tests, so that the counts are exact.
+//! Checks that many life cycles of instances leak no resources. Each test has its own process, so that the counts are exact.
 //!
 //! `RING_VM_LIVES` is the number of life cycles on each host. The default is 48.
 
 mod counted;
 
 use std::fs;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::join_all;
@@ -21,9 +21,6 @@ use crate::vm::world::{Boots, FOREVER, World, can_boot, launch, outcome, printed
 use counted::ResourceCounts;
 
 const CONCURRENT: usize = 4;
-
-/// The tests must not run concurrently, because each counts the resources of the process.
-static ALONE: Mutex<()> = Mutex::new(());
 
 fn lives() -> usize {
     std::env::var("RING_VM_LIVES").map_or(48, |text| text.parse().expect("RING_VM_LIVES must be a number"))
@@ -125,8 +122,7 @@ fn etc() -> MountSpec {
 /// Uses the simulated VMM. The instances have OCI images with shares, or disk images with a network.
 #[test]
 fn life_cycles_with_a_simulated_vmm_leak_no_resources() {
-    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
-    if !can_boot() {
+    if !ring_guard::has_own_process("lives::life_cycles_with_a_simulated_vmm_leak_no_resources") || !can_boot() {
         return;
     }
     apart::apart(|| async {
@@ -175,7 +171,9 @@ fn disk(place: &Node, number: usize, script: &str) -> Workload {
 #[cfg(target_arch = "x86_64")]
 #[test]
 fn life_cycles_with_the_real_vmm_leak_no_resources() {
-    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    if !ring_guard::has_own_process("lives::life_cycles_with_the_real_vmm_leak_no_resources") {
+        return;
+    }
     let (Some(short), Some(long)) = (real("rvm", "exit=42"), real("rvn", "exit=7 stay")) else { return };
     apart::apart(|| async {
         let (short, long) = (Node::new(short).await, Node::new(long).await);
