@@ -60,8 +60,10 @@ impl Sim {
     }
 }
 
-/// Returns true if the slot has a new instance. None is needed if a client has just deleted or replaced the deployment.
+/// Returns true if the slot has a new instance. None is needed if a client has just deleted, replaced or scaled down the
+/// deployment.
 fn has_recovered(state: &State, (deployment, slot): Slot, attempt: u32) -> bool {
-    let stands = state.deployment(deployment).is_some_and(|d| !d.deleting && state.child_of(d).is_none());
+    let current = state.deployment(deployment).filter(|d| !d.deleting && state.child_of(d).is_none());
+    let stands = current.is_some_and(|d| slot < super::scaling::expected_replicas(d));
     !stands || state.instances_of(deployment).any(|instance| instance.slot == slot && instance.attempt > attempt)
 }
