@@ -147,6 +147,10 @@ features! {
     6 {
         /// Before, the state distrusted an old ledger only for jobs.
         UncertainWorkers = "an unknown end of a worker that may have started";
+        /// Before, an instance above the replicas could take a lower slot and replace its data.
+        SlotsKeepData = "slots that keep their data when the replicas decrease";
+        /// Before, a restart took the instances of a deleted parent for a sign that its own volumes were known.
+        RestartsAwaitVolumes = "restarts that wait for the volumes of a version without a parent";
     }
 }
 

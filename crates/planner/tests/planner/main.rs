@@ -26,6 +26,7 @@ mod health;
 mod ingress;
 mod jobs;
 mod kept_volumes;
+mod late_reports;
 mod members;
 mod node_support;
 mod nodes;

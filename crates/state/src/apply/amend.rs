@@ -6,6 +6,7 @@ use ring_types::{
     DeploymentId, DeploymentStatus, ExitOutcome as Ended, Feature, Goal, InstanceState, Kind, Parallel, Specification, StopCause,
 };
 
+use super::slot_homes::Homes;
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
@@ -141,7 +142,8 @@ impl Tx<'_> {
             self.put_instance(Instance { generation: instance.generation.next(), ..Instance::clone(&instance) });
         }
         if self.state.protects_data() {
-            self.adopt_instances(current.id);
+            let homes = if self.state.has_slot_data(current) { Homes::Current } else { Homes::Outdated };
+            self.adopt_instances(current.id, homes);
         }
     }
 

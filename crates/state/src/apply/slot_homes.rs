@@ -3,11 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, Name, NodeId, NodeStatus, RuntimeKind};
+use ring_types::{DeploymentId, ExitOutcome, Feature, Goal, InstanceState, Kind, Name, NodeId, NodeStatus, RuntimeKind};
 
 use super::Tx;
 use super::amend::equal_apart_from_policies;
 use crate::{ApplyDeployment, Deployment, Instance, Row, RowKey, SlotHome, SlotKey, Volume, limits};
+
+/// Whether the stored homes of a deployment show where its data is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Homes {
+    Current,
+    /// The instances could move without their data until now.
+    Outdated,
+}
 
 impl Instance {
     /// A process of the instance may have written to its mounts.
@@ -43,7 +51,7 @@ impl Tx<'_> {
         }
         if has_run {
             self.mark_volumes_used(&deployment, after.slot, after.node);
-            self.record_homes(after.deployment, after);
+            self.record_homes(after.deployment, after, Homes::Current);
         } else if has_ended && !deployment.spec.every_node {
             self.release_unused(&deployment, after);
         }
@@ -83,6 +91,9 @@ impl Tx<'_> {
     /// Whether nothing serves yet, and the image may declare volumes that no instance has reported.
     pub(super) fn may_have_unknown_volumes(&self, worker: &Deployment) -> bool {
         let versions = self.state.deployments_named(&worker.spec.namespace, &worker.spec.name);
+        // The planner is about to stop the instances of a deleted parent.
+        let is_replaced = |d: &Deployment| d.deleting && worker.parent == Some(d.id);
+        let versions = versions.filter(|d| !is_replaced(d) || !self.state.has(Feature::RestartsAwaitVolumes));
         // The instances of a cancelled update serve until this version is back.
         let counts = |i: &&Arc<Instance>| i.deployment == worker.id || i.goal == Goal::Run;
         worker.spec.runtime != RuntimeKind::Process
@@ -106,13 +117,13 @@ impl Tx<'_> {
     }
 
     /// Records the data of the running instances, after an upgrade or after a change of the rules for data.
-    pub(super) fn adopt_instances(&mut self, deployment: DeploymentId) {
+    pub(super) fn adopt_instances(&mut self, deployment: DeploymentId, homes: Homes) {
         let is_current = |i: &&Arc<Instance>| i.goal == Goal::Run && i.may_have_run();
         let mut instances: Vec<_> = self.state.instances_of(deployment).filter(is_current).cloned().collect();
         // The latest instance of a slot decides.
         instances.sort_by_key(|i| (i.slot, i.attempt, i.created_at));
         for instance in instances {
-            self.record_homes(deployment, &instance);
+            self.record_homes(deployment, &instance, homes);
         }
     }
 
@@ -122,7 +133,7 @@ impl Tx<'_> {
         // During an update the old version has the data, so it comes last.
         deployments.sort_by_key(|d| (!d.is_rolling_out(), d.created_at));
         for id in deployments.into_iter().map(|d| d.id).collect::<Vec<_>>() {
-            self.adopt_instances(id);
+            self.adopt_instances(id, Homes::Outdated);
         }
         let used: Vec<_> = self.state.volumes().filter(|volume| self.may_have_data(volume)).cloned().collect();
         for volume in used {
@@ -138,9 +149,9 @@ impl Tx<'_> {
         volume.node.is_some() && (instances().any(|i| i.may_have_run()) || (was_placed && !is_first_start()))
     }
 
-    fn record_homes(&mut self, deployment: DeploymentId, instance: &Instance) {
+    fn record_homes(&mut self, deployment: DeploymentId, instance: &Instance, homes: Homes) {
         let Some(deployment) = self.state.deployment(deployment).cloned() else { return };
-        let slot = self.normalise_slot(&deployment, instance);
+        let slot = self.normalise_slot(&deployment, instance, homes);
         if self.state.keeps_folders(&deployment) {
             self.record_home(deployment.slot_key(None, slot), instance, |home| home.folders = folders(&deployment));
         } else if deployment.spec.has_host_address() {
@@ -185,16 +196,22 @@ impl Tx<'_> {
 
     /// A drain or rebalance can leave an instance in a slot above the replicas. That slot is never filled again, so an instance
     /// that turns out to have data takes a free lower one.
-    fn normalise_slot(&mut self, deployment: &Deployment, instance: &Instance) -> u32 {
+    fn normalise_slot(&mut self, deployment: &Deployment, instance: &Instance, homes: Homes) -> u32 {
         let replicas = deployment.desired_replicas();
         let is_kept = deployment.spec.kind == Kind::Worker && instance.goal == Goal::Run && self.state.has_slot_data(deployment);
         // The volumes of a member are named after its slot.
         if instance.slot < replicas || !is_kept || deployment.spec.has_replica_volumes() || deployment.spec.every_node {
             return instance.slot;
         }
+        // Fewer replicas also leave an instance above them. Its data must neither replace that of another slot, nor belong to two.
+        let trusts_homes = homes == Homes::Current && self.state.has(Feature::SlotsKeepData);
+        let has_data = |slot: u32| trusts_homes && self.state.home_node(deployment, slot).is_some();
+        if has_data(instance.slot) {
+            return instance.slot;
+        }
         let is_free = |slot: &u32| {
             let mut others = self.state.instances_of_slot(deployment.id, *slot);
-            others.all(|i| i.goal > Goal::Run && !i.state.is_live())
+            !has_data(*slot) && others.all(|i| i.goal > Goal::Run && !i.state.is_live())
         };
         let Some(slot) = (0..replicas).find(is_free) else { return instance.slot };
         self.put_instance(Instance { slot, generation: instance.generation.next(), ..instance.clone() });
