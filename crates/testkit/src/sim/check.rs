@@ -40,6 +40,14 @@ fn has_given_up_some(state: &State, deployment: &Deployment) -> bool {
     state.instances_of(deployment.id).any(|instance| ended(instance))
 }
 
+/// Returns true if a slot cannot repeat its failed start, because an instance of a failed update still serves with its data.
+fn waits_for_failed_update(state: &State, deployment: &Deployment) -> bool {
+    let has_not_started =
+        |i: &Instance| i.exit.as_deref().is_some_and(|end| matches!(end.outcome, ExitOutcome::NotStarted { .. }));
+    let serves = |i: &Instance| state.deployment(i.deployment).is_some_and(|d| d.has_failed_rollout() && state.serves(i, d));
+    state.instances_of(deployment.id).any(|i| has_not_started(i) && state.slot_writers(deployment, i.slot).any(|w| serves(w)))
+}
+
 /// Checks that a new instance is on the node with the data of its volumes.
 fn check_volumes(instance: &Instance, after: &State) -> Checked {
     let Some(deployment) = after.deployment(instance.deployment) else { return Ok(()) };
@@ -332,6 +340,7 @@ impl Sim {
             DeploymentStatus::Running if has_given_up_some(state, deployment) => return None,
             DeploymentStatus::Running => {}
             DeploymentStatus::Error if deployment.reason == "stopped_by_check" => {}
+            _ if waits_for_failed_update(state, deployment) => {}
             _ => return Some("a worker is not running"),
         }
         let runs = |instance: &Instance| {

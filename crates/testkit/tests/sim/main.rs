@@ -16,6 +16,8 @@ mod jobs;
 mod placement;
 mod releases;
 
+use std::collections::BTreeMap;
+
 use ring_testkit::sim::{Mutation, Options, Summary, Violation, run};
 use ring_types::Span;
 
@@ -44,19 +46,21 @@ fn seeds(variable: &str, count: u64) -> Vec<u64> {
 /// A kind of history.
 type Run<T> = fn(Options) -> Result<T, Box<Violation>>;
 
-/// Simulates histories on all processors. Panics on the first violation.
+/// Simulates histories on all processors. Panics with the first violation, and the seeds of all.
 fn simulate<T: Send>(seeds: &[u64], run: Run<T>) -> Vec<T> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(seeds.len());
     let trace = number("RING_SIM_TRACE").map_or(Options::of(0).trace, |lines| lines as usize);
-    let one = |seed: &u64| match run(Options { chaos: chaos(), pace: pace(), trace, ..Options::of(*seed) }) {
-        Ok(summary) => summary,
-        Err(violation) => panic!("{violation}\nreplay with RING_SIM_SEED={seed}"),
-    };
-    std::thread::scope(|scope| {
+    let one = |seed: &u64| (*seed, run(Options { chaos: chaos(), pace: pace(), trace, ..Options::of(*seed) }));
+    let results: Vec<_> = std::thread::scope(|scope| {
         let part = |n: usize| scope.spawn(move || seeds.iter().skip(n).step_by(threads).map(one).collect::<Vec<_>>());
         let parts: Vec<_> = (0..threads).map(part).collect();
         parts.into_iter().flat_map(|part| part.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
-    })
+    });
+    let failed: BTreeMap<_, _> = results.iter().filter_map(|(seed, result)| Some((seed, result.as_ref().err()?))).collect();
+    if let Some((seed, violation)) = failed.first_key_value() {
+        panic!("{violation}\nreplay with RING_SIM_SEED={seed}; all failed seeds: {:?}", failed.keys());
+    }
+    results.into_iter().filter_map(|(_, result)| result.ok()).collect()
 }
 
 #[test]
