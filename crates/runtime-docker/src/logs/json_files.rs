@@ -45,6 +45,13 @@ pub(super) async fn lines(
     Some(batches.map_ok(|batch| stream::iter(batch).map(Ok)).try_flatten().boxed())
 }
 
+/// The time of the first entry in a file.
+pub(super) fn first_time(path: &Path) -> Option<Timestamp> {
+    let mut entry = Vec::new();
+    BufReader::new(File::open(path).ok()?.take(MAX_ENTRY)).read_until(b'\n', &mut entry).ok()?;
+    Some(parse(&entry)?.at)
+}
+
 #[derive(Deserialize)]
 struct Entry<'a> {
     #[serde(borrow, default)]
