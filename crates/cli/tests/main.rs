@@ -18,6 +18,7 @@ mod projects;
 mod reference;
 mod releases;
 mod resources;
+mod run;
 mod short_commands;
 mod support;
 mod updates;

@@ -206,6 +206,7 @@ fn the_objects_of_a_manifest_are_deleted() {
 fn job_runner(code: Option<i32>) -> Stub {
     let (is_deleted, looks, name) = (AtomicBool::new(false), AtomicUsize::new(0), Mutex::new(String::new()));
     Stub::start(move |request: &Request| match (request.method.as_str(), request.path.as_str()) {
+        ("POST", path) if path.ends_with("/stop") => missing(),
         ("POST", _) => {
             let sent: Value = serde_json::from_str(&request.body).unwrap();
             let new = sent["deployments"].as_object().unwrap().keys().next().unwrap().clone();
@@ -275,7 +276,7 @@ fn interrupt(child: &std::process::Child) {
 }
 
 #[test]
-fn ctrl_c_stops_the_job() {
+fn ctrl_c_deletes_the_job_if_the_cluster_cannot_stop_it() {
     let (home, stub) = (Home::new(), job_runner(None));
     let mut command: Command = home.command(&stub.address, &["run", "alpine", "sleep", "1000"]);
     let child = command.env("RING_TOKEN", "x").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

@@ -1,24 +1,22 @@
 //! `ring run`: runs a program as a job, with its output and its exit code.
 
+mod attached;
+
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::pin::pin;
 
 use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
-use ring_api::model::Deployment;
 use ring_api::query::DeploymentQuery;
-use ring_types::{DeploymentStatus, Name, RuntimeKind};
+use ring_types::{Name, RuntimeKind};
 use serde_json::{Value, json};
 
 use super::apply::load;
 use super::apply::prepare::{self, Builds};
-use super::wait::{JobOutput, Until, Wait, WaitTarget};
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
-use crate::output::{Reply, print_note, print_warning};
-use crate::signals::{SignalEvent, Signals};
+use crate::output::{Reply, print_warning};
 
 /// `ring run`
 #[derive(Debug, Args)]
@@ -113,28 +111,7 @@ pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError>
     if args.detach {
         return Ok(Reply::line(full_name.clone()).note(format!("show its output with: ring logs -f {full_name}")));
     }
-    let job = (applied.id, full_name);
-    let (reply, has_ended) = attach(&client, &job).await?;
-    if args.rm && has_ended {
-        delete(&client, &job).await;
-    }
-    reply
-}
-
-async fn delete(client: &Client, job: &WaitTarget) {
-    match client.delete_deployment(job.0).await {
-        Err(error) if error.status() != Some(404) => print_warning(&format!("job {} is not deleted: {error}", job.1)),
-        _ => {}
-    }
-}
-
-/// The error for a job that no node can run.
-fn blocked_error(job: &Deployment) -> CliError {
-    CliError::Failed {
-        message: format!("no node can run job '{}/{}'", job.namespace, job.name),
-        details: job.message.iter().cloned().collect(),
-        hint: Some(format!("check {} on a node with: ring doctor, or select another --runtime", job.runtime)),
-    }
+    attached::run(&client, &(applied.id, full_name), &args).await
 }
 
 /// A manifest is not an image. Other tools have a command `run` for both.
@@ -196,57 +173,6 @@ fn manifest(args: &Run, namespace: &Name, name: &str) -> Value {
         job["volumes"] = args.volumes.clone().into();
     }
     json!({ "deployments": { name: job } })
-}
-
-/// Prints the output of the job until it ends. The first Ctrl-C stops the job, and the second one ends this command. Returns the
-/// result of the command, and whether the job has ended.
-async fn attach(client: &Client, job: &WaitTarget) -> Result<(Result<Reply, CliError>, bool), CliError> {
-    let mut signals = Signals::listen().map_err(CliError::Runtime)?;
-    let wait = Wait { client, until: Until::Done, timeout: None };
-    let mut waiting = pin!(wait.run_uninterrupted(vec![job.clone()], JobOutput::attach(client, job)));
-    let mut stopped_by = None;
-    loop {
-        let signal = tokio::select! {
-            ended = &mut waiting => {
-                let (states, failure) = ended?;
-                if let Some(blocked) = states.iter().find(|one| one.placement_blocked && stopped_by.is_none()) {
-                    // The job must not start later without its user.
-                    delete(client, job).await;
-                    return Err(blocked_error(blocked));
-                }
-                return Ok(match stopped_by {
-                    Some(signal) => (Ok(signal_reply(signal)), true),
-                    None => job_result(states.first(), failure),
-                });
-            }
-            signal = signals.next() => signal,
-        };
-        match (signal, stopped_by) {
-            (SignalEvent::Resized, _) => {}
-            (SignalEvent::Stop(number), None) => {
-                print_note(&format!("stopping job {}; press Ctrl-C again to stop waiting", job.1));
-                client.delete_deployment(job.0).await?;
-                stopped_by = Some(number);
-            }
-            (SignalEvent::Stop(number), Some(_)) => return Ok((Ok(signal_reply(number)), true)),
-        }
-    }
-}
-
-fn signal_reply(number: u8) -> Reply {
-    Reply::default().exit(128 + number)
-}
-
-/// The exit code of the job, else the reason why it has none.
-fn job_result(job: Option<&Deployment>, failure: Option<CliError>) -> (Result<Reply, CliError>, bool) {
-    let has_ended = job.is_some_and(|job| matches!(job.status, DeploymentStatus::Completed | DeploymentStatus::Failed));
-    let code = job.and_then(|job| job.exit_status.as_ref()?.code).filter(|_| has_ended);
-    let result = match (code, failure) {
-        // A job can fail although its last process returned 0.
-        (None | Some(0), Some(failure)) => Err(failure),
-        (code, _) => Ok(Reply::default().exit(u8::try_from(code.unwrap_or_default()).unwrap_or(u8::MAX))),
-    };
-    (result, has_ended)
 }
 
 #[cfg(test)]

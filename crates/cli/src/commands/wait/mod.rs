@@ -15,14 +15,14 @@ mod stall;
 mod text;
 mod watcher;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::future::pending;
 use std::mem::take;
 use std::time::Duration;
 
 use ring_api::client::{Client, ClientError};
 use ring_api::model::{Canary, Deployment};
-use ring_types::{DeploymentId, DeploymentStatus, Span};
+use ring_types::{DeploymentId, DeploymentStatus, RuntimeKind, Span};
 use tokio::time::{Instant, timeout};
 
 pub(crate) use dependencies::may_change_result;
@@ -30,7 +30,7 @@ pub(crate) use goal::{Until, needs_new_command};
 pub(crate) use job_output::JobOutput;
 pub(crate) use release::{ReleaseEnd, ReleaseWait};
 pub(crate) use release_report::is_automatic_rollback;
-pub(crate) use request::{Wait, WaitTarget};
+pub(crate) use request::{AttachedJob, Wait, WaitTarget};
 pub(crate) use text::{exit_summary, explain, start_warnings, summary};
 
 use canaries::{Canaries, CanaryWatcher};
@@ -82,23 +82,24 @@ impl Wait<'_> {
         output: JobOutput,
     ) -> Result<(Vec<Deployment>, Option<CliError>), CliError> {
         tokio::select! {
-            result = self.run_uninterrupted(watched, output) => result,
+            result = self.run_to_end(watched, output) => result.map(|(ended, failure)| (ended.into_states(), failure)),
             _ = tokio::signal::ctrl_c() => Err(CliError::Interrupted),
         }
     }
 
-    /// Like [`Self::observe`], but the caller handles Ctrl-C.
+    /// Prints the output of a job as if it ran in this terminal. The caller handles Ctrl-C.
     ///
     /// # Errors
     /// An error of the API.
-    pub(crate) async fn run_uninterrupted(
-        &self,
-        watched: Vec<WaitTarget>,
-        output: JobOutput,
-    ) -> Result<(Vec<Deployment>, Option<CliError>), CliError> {
+    pub(crate) async fn attach(&self, job: &WaitTarget, runtime: RuntimeKind) -> Result<AttachedJob, CliError> {
+        let (ended, failure) = self.run_to_end(vec![job.clone()], JobOutput::attach(self.client, job, runtime)).await?;
+        Ok(AttachedJob { has_all_output: ended.has_all_output, state: ended.into_states().pop(), failure })
+    }
+
+    async fn run_to_end(&self, watched: Vec<WaitTarget>, output: JobOutput) -> Result<(WaitResult, Option<CliError>), CliError> {
         let ended = self.run_until(watched, output, Causes::InResultLines, pending()).await?;
         let failure = if ended.is_good() { None } else { Some(ended.failure(self).await) };
-        Ok((ended.into_states(), failure))
+        Ok((ended, failure))
     }
 
     /// Waits until the goal, the time limit or `stop`. After the last two, the result has open deployments.
@@ -119,7 +120,7 @@ impl Wait<'_> {
         if !is_stopped {
             return Ok(state.into_result());
         }
-        timeout(STOP_OUTPUT_TIMEOUT, state.output.finish(&state.display)).await.unwrap_or(Ok(()))?;
+        timeout(STOP_OUTPUT_TIMEOUT, state.output.finish(&BTreeSet::new(), &state.display)).await.unwrap_or(Ok(()))?;
         let followed = state.output.jobs().iter().copied().filter(|job| !state.output.expects_more(*job)).collect();
         Ok(WaitResult { followed, ..state.into_result() })
     }
@@ -130,7 +131,7 @@ impl Wait<'_> {
         loop {
             let found = tokio::select! {
                 Some(piece) = state.output.next() => {
-                    job_output::print(&piece, &state.display)?;
+                    state.output.print(&piece, &state.display)?;
                     state.print_due_results();
                     continue;
                 }
@@ -214,6 +215,11 @@ pub(crate) async fn wait_for_jobs(
     Ok(done.iter().fold(Reply::default(), |reply, job| reply.note(format!("deployment {} {}", job.full_name(), summary(job)))))
 }
 
+/// A job whose dependency has failed ends the wait too, but its output has no end.
+fn has_ended(job: &Deployment) -> bool {
+    matches!(job.status, DeploymentStatus::Completed | DeploymentStatus::Failed)
+}
+
 /// The line about the end of one deployment.
 struct ResultLine {
     /// A job that has ended. Its output precedes the line.
@@ -267,14 +273,11 @@ impl WaitState {
         }
     }
 
-    /// Prints the remaining output. The output of many indexes can arrive long after the end of their job.
+    /// Prints the remaining output of the jobs that have ended or were deleted.
     async fn finish_output(&mut self) -> Result<(), CliError> {
-        self.output.finish(&self.display).await?;
-        let ended = self.ended.reached.iter().chain(&self.ended.failed);
-        for job in ended.filter(|job| job.indexes.is_some() && !self.output.is_complete()) {
-            print_warning(&format!("the output may be incomplete; show all with: ring logs {}", job.full_name()));
-        }
-        Ok(())
+        let waiting = self.ended.failed.iter().filter(|job| !has_ended(job)).map(|job| job.id);
+        let ongoing = self.open.iter().map(|(id, _)| *id).chain(waiting).collect();
+        self.output.finish(&ongoing, &self.display).await
     }
 
     /// Shows the canaries. An observation counts as progress, so the default time limit does not end it.
@@ -310,6 +313,12 @@ impl WaitState {
     }
 
     fn into_result(mut self) -> WaitResult {
+        let ended = self.ended.reached.iter().chain(&self.ended.failed);
+        for job in ended.filter(|job| has_ended(job) && self.output.expects_more(job.id)) {
+            let warning = format!("the output may be incomplete; show all with: ring logs {}", job.full_name());
+            self.display.suspend(|| print_warning(&warning));
+        }
+        self.ended.has_all_output = self.output.is_complete();
         let (open, last, old) = (take(&mut self.open), take(&mut self.last), take(&mut self.old));
         let (canaries, followed) = (take(&mut self.canaries), self.output.jobs().clone());
         WaitResult { total: self.total, open, last, old, canaries, followed, ..take(&mut self.ended) }
@@ -321,12 +330,14 @@ impl WaitState {
         let is_running = !has_start_problem(deployment) && !deployment.is_scheduled();
         let should_print = if until == Until::Started { self.display.is_visible() && is_running } else { self.total > 1 };
         if should_print {
-            // The output of a job that still waits for its start has no end.
-            let has_ended = matches!(deployment.status, DeploymentStatus::Completed | DeploymentStatus::Failed);
             let omits_cause = self.ended.causes == Causes::InError && has_own_cause(deployment);
             let result = if omits_cause { deployment.status.to_string() } else { summary(deployment) };
             let text = format!("deployment {} {result}", deployment.full_name());
-            self.unprinted.push_back(ResultLine { after_output_of: has_ended.then_some(deployment.id), text, is_success: well });
+            self.unprinted.push_back(ResultLine {
+                after_output_of: has_ended(deployment).then_some(deployment.id),
+                text,
+                is_success: well,
+            });
         }
         let list = if well { &mut self.ended.reached } else { &mut self.ended.failed };
         list.push(deployment.clone());

@@ -42,6 +42,7 @@ pub(super) struct WaitResult {
     pub(super) canaries: Canaries,
     /// Jobs whose output is already printed.
     pub(super) followed: BTreeSet<DeploymentId>,
+    pub(super) has_all_output: bool,
 }
 
 impl WaitResult {

@@ -1,0 +1,193 @@
+//! Reads the output of one job, and detects each part of it that is missing.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ring_api::client::Client;
+use ring_api::model::{LogGap, LogItem, LogLine, LogStream};
+use ring_api::query::LogQuery;
+use ring_types::{DeploymentId, InstanceId, RuntimeKind, Timestamp};
+use tokio::sync::mpsc::Sender;
+use tokio::sync::mpsc::error::SendError;
+use tokio::time::sleep;
+
+use super::{LabelledItem, OutputItem};
+
+/// Maximum size of an incomplete line that is buffered.
+const MAX_LINE_SIZE: usize = 1 << 20;
+/// Pause between two attempts to read the output of a job.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Docker deletes whole log files and keeps the newer ones, so at least this many bytes follow a deleted beginning.
+const MIN_KEPT_BY_DOCKER: usize = 1 << 20;
+/// Bytes that Docker stores with each line.
+const DOCKER_LINE_OVERHEAD: usize = 64;
+
+/// Fails if the wait has ended.
+type Sent = Result<(), SendError<LabelledItem>>;
+
+pub(super) struct Reader {
+    pub(super) client: Client,
+    pub(super) job: DeploymentId,
+    pub(super) label: Option<String>,
+    /// The runtime of an attached job.
+    pub(super) runtime: Option<RuntimeKind>,
+    pub(super) to: Sender<LabelledItem>,
+}
+
+/// What has arrived from one instance.
+#[derive(Default)]
+struct Received {
+    /// Time and text of the last line or part.
+    last: Option<(Option<Timestamp>, String)>,
+    /// The size of all lines in a log file of Docker.
+    stored_size: usize,
+    lacks_beginning: bool,
+    has_replaced_bytes: bool,
+    /// No line has arrived after this gap.
+    gap: Option<LogGap>,
+}
+
+impl Reader {
+    /// Reads the output to its end, even if control nodes fail.
+    pub(super) async fn run(self) -> Sent {
+        let mut items = self.client.follow_logs(self.job, &LogQuery::default());
+        let mut joiner = LineJoiner::default();
+        let mut instances: BTreeMap<InstanceId, Received> = BTreeMap::new();
+        let error = loop {
+            match items.next().await {
+                Ok(Some(LogItem::Line(line))) => {
+                    self.check_line(&line, instances.entry(line.instance).or_default()).await?;
+                    if let Some(bytes) = joiner.add(&line) {
+                        self.send(OutputItem::Data(line.stream, bytes)).await?;
+                    }
+                    instances.entry(line.instance).or_default().last = Some((line.timestamp, line.line));
+                }
+                Ok(Some(LogItem::Gap(gap))) => {
+                    // A node can have many instances of a parallel job.
+                    if !instances.values().filter_map(|one| one.gap.as_ref()).any(|known| known.node == gap.node) {
+                        self.send(OutputItem::Warning(format!("no output from node '{}': {}", gap.node, gap.reason))).await?;
+                    }
+                    instances.entry(gap.instance).or_default().gap = Some(gap.clone());
+                }
+                Ok(None) => break None,
+                Err(error) if error.retryable() => sleep(RETRY_PAUSE).await,
+                Err(error) => break Some(error),
+            }
+        };
+        for ((_, stream), bytes) in joiner.incomplete {
+            self.send(OutputItem::Data(stream, bytes)).await?;
+        }
+        if let Some(error) = error {
+            self.report_loss(format!("cannot follow the output: {error}")).await?;
+        }
+        if self.runtime.is_some() && self.lacks_output(&instances).await {
+            self.send(OutputItem::Lost).await?;
+        }
+        self.send(OutputItem::End(self.job)).await
+    }
+
+    /// Reports what the runtime has deleted before a line, or changed in it.
+    async fn check_line(&self, line: &LogLine, received: &mut Received) -> Sent {
+        received.gap = None;
+        received.stored_size += line.line.len() + DOCKER_LINE_OVERHEAD;
+        if line.gap {
+            let of_index = line.index.map(|index| format!(" of index {index}")).unwrap_or_default();
+            let message = format!("older output{of_index} was deleted: the runtime limits its size");
+            if received.last.is_some() {
+                self.report_loss(message).await?;
+            } else {
+                received.lacks_beginning = true;
+                self.send(OutputItem::Warning(message)).await?;
+            }
+        }
+        // A line with `bytes` has its exact content. Without them, the character is in the log of the engine.
+        let may_be_replaced =
+            self.runtime == Some(RuntimeKind::Docker) && line.stream == LogStream::Stdout && line.bytes.is_none();
+        if may_be_replaced && !received.has_replaced_bytes && line.line.contains(char::REPLACEMENT_CHARACTER) {
+            received.has_replaced_bytes = true;
+            let message = "the output may be damaged: it contains U+FFFD, which Docker's log driver json-file stores for bytes \
+                           that are not UTF-8; pass binary data through base64, or write it to a volume";
+            self.send(OutputItem::Warning(message.to_owned())).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if the beginning or the end of the output of an instance is missing.
+    async fn lacks_output(&self, instances: &BTreeMap<InstanceId, Received>) -> bool {
+        for (id, received) in instances {
+            // Agents of earlier releases also mark the first line of a complete log of Docker 28.
+            let is_credible = self.runtime != Some(RuntimeKind::Docker) || received.stored_size >= MIN_KEPT_BY_DOCKER;
+            if (received.lacks_beginning && is_credible) || (received.gap.is_some() && !self.has_last_line(*id, received).await) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// The stream does not show whether a node has returned without further output, or whether the control node has given up.
+    async fn has_last_line(&self, instance: InstanceId, received: &Received) -> bool {
+        let query = LogQuery { tail: Some(1), container: Some(instance.to_string()), ..LogQuery::default() };
+        let Ok((mut lines, gaps)) = self.client.logs(self.job, &query).await else { return false };
+        gaps.gaps.is_empty() && lines.pop().map(|line| (line.timestamp, line.line)) == received.last
+    }
+
+    async fn report_loss(&self, message: String) -> Sent {
+        self.send(OutputItem::Warning(message)).await?;
+        self.send(OutputItem::Lost).await
+    }
+
+    async fn send(&self, item: OutputItem) -> Sent {
+        self.to.send((self.label.clone(), item)).await
+    }
+}
+
+/// Joins the parts of long lines.
+#[derive(Default)]
+struct LineJoiner {
+    incomplete: BTreeMap<(InstanceId, LogStream), Vec<u8>>,
+}
+
+impl LineJoiner {
+    /// Returns a complete line with its line break, or the beginning of a line that is too long to be buffered.
+    fn add(&mut self, part: &LogLine) -> Option<Vec<u8>> {
+        let exact = part.bytes.as_ref().and_then(|bytes| STANDARD.decode(bytes).ok());
+        let mut line = self.incomplete.remove(&(part.instance, part.stream)).unwrap_or_default();
+        if let Some(index) = part.index.filter(|_| line.is_empty()) {
+            line.extend(format!("index {index} | ").bytes());
+        }
+        line.extend(exact.as_deref().unwrap_or(part.line.as_bytes()));
+        if !part.partial {
+            line.push(b'\n');
+        } else if line.len() < MAX_LINE_SIZE {
+            self.incomplete.insert((part.instance, part.stream), line);
+            return None;
+        }
+        Some(line)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_of_a_line_are_joined_and_bytes_stay() {
+        let part = |stream, line: &str, bytes: Option<&[u8]>, partial| LogLine {
+            instance: InstanceId(uuid::Uuid::nil()),
+            node: String::new(),
+            timestamp: None,
+            stream,
+            line: line.to_owned(),
+            bytes: bytes.map(|bytes| STANDARD.encode(bytes)),
+            partial,
+            gap: false,
+            index: None,
+        };
+        let mut lines = LineJoiner::default();
+        assert_eq!(lines.add(&part(LogStream::Stdout, "long ", None, true)), None);
+        assert_eq!(lines.add(&part(LogStream::Stderr, "other", None, false)).unwrap(), b"other\n");
+        assert_eq!(lines.add(&part(LogStream::Stdout, "?", Some(&[0xff]), false)).unwrap(), b"long \xff\n");
+    }
+}
