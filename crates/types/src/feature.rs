@@ -151,6 +151,10 @@ features! {
         SlotsKeepData = "slots that keep their data when the replicas decrease";
         /// Before, a restart took the instances of a deleted parent for a sign that its own volumes were known.
         RestartsAwaitVolumes = "restarts that wait for the volumes of a version without a parent";
+        /// Before, a third version could take an unready second one for the version to return to, and the first one was deleted.
+        LastGoodVersion = "corrections of an update that keep the version before it";
+        /// Before, an apply after the deletion of the old version dropped the volumes that a failed update still had.
+        VolumesOfFailedUpdates = "new workers that continue with the volumes of a failed update";
     }
 }
 

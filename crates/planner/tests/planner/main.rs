@@ -14,6 +14,7 @@ mod canaries;
 mod capacity;
 mod completion;
 mod concurrency;
+mod corrections;
 mod data;
 mod data_world;
 mod dependencies;

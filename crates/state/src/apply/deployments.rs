@@ -129,8 +129,13 @@ impl Tx<'_> {
         }
         let Some(current) = self.state.deployment_named(&spec.namespace, &spec.name).cloned() else {
             let waits_for = self.deleting_predecessor(&spec.namespace, &spec.name);
+            let failed = self.remaining_failed_update(spec);
             self.clear_failed_updates(spec);
             self.create(request, &Predecessor::Deleting(waits_for));
+            if let Some((failed, new)) = failed.zip(self.state.deployment(request.id).cloned()) {
+                let volumes = self.inherited_volumes(&failed, request);
+                self.edit_deployment(&new, |d| (d.volume_origin, d.anonymous_volumes) = volumes);
+            }
             return DeploymentOutcome { id: request.id, outcome: DeploymentChange::Created };
         };
         if !options.force
@@ -140,6 +145,12 @@ impl Tx<'_> {
         }
         let pace = if options.force { Pace::Together } else { Pace::Default };
         self.replace_deployment(&current, request, pace, options.deadline)
+    }
+
+    /// A failed update whose old version a user has deleted. Lists still show the worker, so its volumes must not vanish.
+    fn remaining_failed_update(&self, spec: &Specification) -> Option<Arc<Deployment>> {
+        let mut versions = self.state.deployments_named(&spec.namespace, &spec.name);
+        versions.find(|d| !d.deleting && d.has_failed_rollout() && self.state.has(Feature::VolumesOfFailedUpdates)).cloned()
     }
 
     /// Applies changes that need no new record: none, another number of replicas, or the cancellation of a running update.
@@ -235,10 +246,12 @@ impl Tx<'_> {
         DeploymentOutcome { id: request.id, outcome }
     }
 
-    /// Completes an update whose new version already runs, although its check period has not ended. The next version then
-    /// replaces that one.
+    /// Completes an update whose new version already serves, although its check period has not ended. The next version then
+    /// replaces that one. Otherwise it replaces the parent, which keeps its volumes and returns after another failure.
     fn finish_switchover(&mut self, current: &Arc<Deployment>) -> Arc<Deployment> {
+        let works = current.restart_count == 0 && self.state.serving_count(current) >= self.state.required_replicas(current);
         let switched = current.replaces_at_once() && current.is_rolling_out() && self.state.has_switched(current);
+        let switched = switched && (works || !self.state.has(Feature::LastGoodVersion));
         // A promoted blue-green version has all requests, which must not return to its parent.
         let switched = switched || (current.has_standby_parent() && self.state.serving_count(current) > 0);
         if let Some(parent) = self.state.parent_of(current).filter(|_| switched).cloned() {
@@ -253,10 +266,18 @@ impl Tx<'_> {
         let alone = current.id == base.id || current.replaces_at_once();
         self.state.supports_worker_recovery()
             && workers
-            && alone
             && spec.wanted() > 0
-            && self.state.has_running_instance(base)
+            && ((alone && self.state.has_running_instance(base)) || self.may_return(base))
             && self.agents_support_hold()
+    }
+
+    /// Whether an open, failed or cancelled update can be the reason that this version lacks instances.
+    fn may_return(&self, base: &Deployment) -> bool {
+        let is_unfinished = |d: &Arc<Deployment>| self.state.parent_of(d).is_some_and(|parent| parent.id == base.id);
+        self.state.has(Feature::LastGoodVersion)
+            && !base.stopped
+            && !self.state.is_final(base)
+            && self.state.deployments_named(&base.spec.namespace, &base.spec.name).any(is_unfinished)
     }
 
     fn agents_support_hold(&self) -> bool {
