@@ -263,7 +263,7 @@ impl Tx<'_> {
     /// The new version can be prepared on its hosts while the old one runs.
     fn can_prepare(&self, current: &Deployment, base: &Deployment, spec: &Specification) -> bool {
         let workers = base.spec.kind == Kind::Worker && spec.kind == Kind::Worker;
-        let alone = current.id == base.id || current.replaces_at_once();
+        let alone = current.id == base.id || current.replaces_at_once() || self.state.has(Feature::LastGoodVersion);
         self.state.supports_worker_recovery()
             && workers
             && spec.wanted() > 0
@@ -273,11 +273,12 @@ impl Tx<'_> {
 
     /// Whether an open, failed or cancelled update can be the reason that this version lacks instances.
     fn may_return(&self, base: &Deployment) -> bool {
-        let is_unfinished = |d: &Arc<Deployment>| self.state.parent_of(d).is_some_and(|parent| parent.id == base.id);
+        let is_unfinished = |d: &Deployment| self.state.parent_of(d).is_some_and(|parent| parent.id == base.id);
+        let has_begun = |d: &Deployment| self.state.instances_of(d.id).next().is_some();
         self.state.has(Feature::LastGoodVersion)
             && !base.stopped
             && !self.state.is_final(base)
-            && self.state.deployments_named(&base.spec.namespace, &base.spec.name).any(is_unfinished)
+            && self.state.deployments_named(&base.spec.namespace, &base.spec.name).any(|d| is_unfinished(d) && has_begun(d))
     }
 
     fn agents_support_hold(&self) -> bool {
