@@ -158,7 +158,8 @@ fn a_command_ends_with_its_client() {
     let mut yes = exec_with(cluster.cli(), &[], &["sh", "-c", "echo pid-$$-; exec yes"]).stdout(Stdio::piped()).spawn().unwrap();
     let head = Command::new("head").arg("-n1").stdin(yes.stdout.take().unwrap()).output().unwrap();
     let pid = find_pid(&String::from_utf8_lossy(&head.stdout)).unwrap();
-    wait::eventually(IN_TIME, "the end of the client", || Ok(yes.try_wait()?)).unwrap();
+    let status = wait::eventually(IN_TIME, "the end of the client", || Ok(yes.try_wait()?)).unwrap();
+    assert_eq!(status.code(), Some(141), "an interrupted command is no success");
     wait::until(IN_TIME, "the end of the writer", || !is_running(pid)).unwrap();
 }
 

@@ -1,4 +1,4 @@
-//! Tests that `ring run` passes all output of its job, or says that it does not.
+//! Tests that `ring run` and `--logs` pass all output of a job, or say that they do not.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
@@ -156,4 +156,32 @@ fn a_signal_stops_the_job_and_deletes_it_only_with_rm() {
         assert!(stub.seen().iter().any(|request| request.path.ends_with("/stop")));
         assert_eq!(has_deleted(&stub), is_deleted);
     }
+}
+
+const MANIFEST: &str = "deployments: {dump: {name: dump, kind: job, image: alpine}}";
+
+#[test]
+fn a_closed_output_does_not_hide_the_result_of_the_job() {
+    let (home, stub) = (Home::new(), control_node(Some(7), &[line("1", &[]), line("2", &[])], None));
+    home.file("dump.yaml", MANIFEST);
+    let apply = ["apply", "dump.yaml", "--wait", "--logs"];
+    for (args, code, warnings) in [(&RUN[..], 7, 1), (&apply, 1, 1), (&apply[..3], 1, 0)] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let mut command = home.command(&stub.address, args);
+        command.env("RING_TOKEN", "x").stdout(writer);
+        let ran = finish(command);
+        assert_eq!((ran.code, ran.err.matches("standard output is closed").count()), (code, warnings), "{args:?}: {ran:?}");
+    }
+    assert!(has_deleted(&stub));
+}
+
+#[test]
+fn the_last_line_of_an_attempt_precedes_the_next_attempt() {
+    let mut second = line("second \u{fffd}", &["partial"]);
+    second["instance"] = "1a2b0000-0000-7000-8000-000000000002".into();
+    let (home, stub) = (Home::new(), control_node(Some(0), &[line("first", &["partial"]), second], None));
+    home.file("dump.yaml", MANIFEST);
+    let ran = home.run(&stub.address, &["apply", "dump.yaml", "--wait", "--logs"]);
+    assert!(ran.out.ends_with("\nfirst\nsecond \u{fffd}\n") && ran.err.contains("the output may be damaged"), "{ran:?}");
 }

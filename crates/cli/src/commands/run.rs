@@ -111,7 +111,7 @@ pub(crate) async fn run(context: &Context, args: Run) -> Result<Reply, CliError>
     if args.detach {
         return Ok(Reply::line(full_name.clone()).note(format!("show its output with: ring logs -f {full_name}")));
     }
-    attached::run(&client, &(applied.id, full_name), &args).await
+    attached::run(&client, &(applied.id, full_name), args.runtime, args.rm).await
 }
 
 /// A manifest is not an image. Other tools have a command `run` for both.

@@ -36,7 +36,7 @@ impl WaitArgs {
     /// Prints the result of a transfer, or only its start with `--detach`.
     pub(super) async fn follow(self, client: &Client, transfer: Transfer) -> Result<Reply, CliError> {
         if self.detach && transfer.phase.is_open() {
-            print_result(&format!("{} of {} started (id {})", transfer.kind, transfer_subject(&transfer), transfer.id))?;
+            print_data(&format!("{} of {} started (id {})", transfer.kind, transfer_subject(&transfer), transfer.id))?;
             return Ok(Reply::default().note(next_steps(&transfer)));
         }
         report(&wait_for_end(client, transfer, self.timeout).await?).map(|()| Reply::default())
@@ -117,7 +117,7 @@ pub(super) fn report(transfer: &Transfer) -> Result<(), CliError> {
         .stopped_at
         .map(|stop| format!(", downtime {} plus the start of the service", until_end(stop)))
         .unwrap_or_default();
-    print_result(&format!("{result} ({} in {}{downtime})", format_size(transfer.bytes), until_end(transfer.created_at)))?;
+    print_data(&format!("{result} ({} in {}{downtime})", format_size(transfer.bytes), until_end(transfer.created_at)))?;
     if *kind == TransferKind::Move {
         print_note(&format!("node {from} keeps its copy for 24 hours"));
     }
@@ -129,12 +129,4 @@ pub(super) fn report(transfer: &Transfer) -> Result<(), CliError> {
         print_warning(message);
     }
     Ok(())
-}
-
-/// A closed output would end the command with exit code 0, although further transfers can remain.
-fn print_result(line: &str) -> Result<(), CliError> {
-    match print_data(line) {
-        Err(CliError::OutputClosed) => Ok(()),
-        other => other,
-    }
 }

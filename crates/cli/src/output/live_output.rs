@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal, Write};
 
-use super::print::{print_data, print_warning, stdout_info, write_result};
+use super::print::{print_or_fail, print_warning, stdout_info, write_result};
 use crate::error::CliError;
 use crate::format::Format;
 
@@ -53,8 +53,8 @@ impl LiveOutput {
                 print_warning(problem);
             }
             if is_new {
-                self.separator.filter(|_| self.last_printed.is_some()).map_or(Ok(()), print_data)?;
-                print_data(text)?;
+                self.separator.filter(|_| self.last_printed.is_some()).map_or(Ok(()), print_or_fail)?;
+                print_or_fail(text)?;
             }
         }
         self.last_printed = Some((text.to_owned(), problem.map(str::to_owned)));

@@ -17,7 +17,7 @@ pub(crate) use cell::Cell;
 pub(crate) use download_progress::DownloadProgress;
 pub(crate) use live_output::LiveOutput;
 pub(crate) use passthrough::{BufferedStdout, Passthrough, WriteResults, is_stdout_terminal};
-pub use print::{print_data, print_error_message, print_note, stderr_has_colour};
+pub use print::{print_data, print_error_message, print_note, print_or_fail, stderr_has_colour};
 pub(crate) use print::{print_error, print_remote_output, print_usage, print_warning, stdout_info};
 pub(crate) use progress_display::ProgressDisplay;
 pub(crate) use reply::{Reply, print_reply};

@@ -29,11 +29,22 @@ pub(crate) fn stdout_info() -> TerminalInfo {
     TerminalInfo { colour: has_colour(terminal), width: if terminal { columns() } else { None } }
 }
 
-/// Prints a line of data to standard output.
+/// Prints a line of data to standard output. A closed pipe does not end the command, because its work and its result can follow.
+///
+/// # Errors
+/// [`CliError::Output`] if the line cannot be written for another reason.
+pub fn print_data(line: &str) -> Result<(), CliError> {
+    match print_or_fail(line) {
+        Err(CliError::OutputClosed) => Ok(()),
+        other => other,
+    }
+}
+
+/// Prints a line that needs its reader, such as a new password or a part of an endless output.
 ///
 /// # Errors
 /// [`CliError::OutputClosed`] if the reader has closed standard output.
-pub fn print_data(line: &str) -> Result<(), CliError> {
+pub fn print_or_fail(line: &str) -> Result<(), CliError> {
     let mut out = io::stdout().lock();
     write_result(out.write_all(line.as_bytes()).and_then(|()| out.write_all(b"\n")).and_then(|()| out.flush()))
 }
@@ -41,7 +52,7 @@ pub fn print_data(line: &str) -> Result<(), CliError> {
 /// Prints output of a remote program to the same stream of this process.
 ///
 /// # Errors
-/// As for [`print_data`].
+/// As for [`print_or_fail`].
 pub(crate) fn print_remote_output(stream: LogStream, bytes: &[u8]) -> Result<(), CliError> {
     let put = |out: &mut dyn Write| out.write_all(bytes).and_then(|()| out.flush());
     match stream {

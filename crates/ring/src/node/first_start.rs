@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ring_cli::output::{print_data, print_note};
+use ring_cli::output::{print_note, print_or_fail};
 use ring_server::node::{AgentHost, BootstrapInfo, ControlNode};
 use ring_types::network::AddressPlan;
 use ring_types::{NodeId, NodeStatus};
@@ -77,7 +77,7 @@ impl FirstStart {
         print_note("To add hosts within 24 hours, run there:");
         for (role, command) in [("control node", &self.info.join_control), ("node", &self.info.join_agent)] {
             print_note(&format!("  for a {role}:"));
-            if let Err(error) = print_data(command) {
+            if let Err(error) = print_or_fail(command) {
                 tracing::warn!("{error}; to get a join command: ring cluster token create");
             }
         }

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use ring_cli::output::{print_data, print_error_message, print_note};
+use ring_cli::output::{print_error_message, print_note, print_or_fail};
 use ring_cli::{Exit, NodeSettings, ResetPassword, password_file, read_password};
 use ring_server::node::{NodeError, reset_password};
 use ring_server::pki::PkiError;
@@ -38,7 +38,7 @@ fn print_result(username: &str, generated: Option<&str>) -> ExitCode {
     ));
     let Some(password) = generated else { return ExitCode::SUCCESS };
     print_note("The new password, which is not shown again:");
-    match print_data(password) {
+    match print_or_fail(password) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print_error_message(&error.to_string(), Some("run the command again to get another password"), Exit::General)

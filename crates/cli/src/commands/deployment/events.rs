@@ -8,7 +8,7 @@ use ring_api::query::EventQuery;
 use super::lookup::DeploymentArg;
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
-use crate::output::{ListView, Reply, print_data};
+use crate::output::{ListView, Reply, print_or_fail};
 use crate::time::format_time;
 use crate::value_parsers::enum_parser;
 
@@ -38,7 +38,7 @@ pub(crate) async fn run(client: &Client, args: Events) -> Result<Reply, CliError
     }
     let mut events = client.follow_events(deployment.id, &query);
     while let Some(event) = events.next().await? {
-        print_data(&line(&event, args.output.format)?)?;
+        print_or_fail(&line(&event, args.output.format)?)?;
     }
     Ok(Reply::default())
 }

@@ -19,6 +19,7 @@ use crate::terminal::{self, RawMode};
 const OUTPUT_WINDOW: u32 = 32;
 /// Number of written messages after which the client sends an acknowledgement.
 const ACK_INTERVAL: u32 = 8;
+const SIGPIPE_EXIT: u8 = 141;
 
 #[derive(Debug, Args)]
 pub(crate) struct Exec {
@@ -64,7 +65,11 @@ pub(crate) async fn run(client: &Client, args: Exec) -> Result<Reply, CliError> 
     let input = args.stdin.then(terminal::read_input);
     let (outputs, written) = Passthrough::start();
     let session = ExecClient { sender, input, input_window, outputs, written, unacknowledged: 0, signals, terminal: args.tty };
-    session.run(receiver).await
+    match session.run(receiver).await {
+        // The result of the command is unknown. A local program would end with SIGPIPE.
+        Err(CliError::OutputClosed) => Ok(Reply::default().exit(SIGPIPE_EXIT)),
+        result => result,
+    }
 }
 
 /// Names the instance if the deployment has several. Returns the number of input messages that the server accepts.

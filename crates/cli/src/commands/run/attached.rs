@@ -4,25 +4,24 @@ use std::io::{self, IsTerminal};
 
 use ring_api::client::Client;
 use ring_api::model::Deployment;
-use ring_types::DeploymentStatus;
+use ring_types::{DeploymentStatus, RuntimeKind};
 
-use super::Run;
 use crate::commands::wait::{AttachedJob, Until, Wait, WaitTarget};
 use crate::error::CliError;
 use crate::output::{Reply, print_note, print_warning};
 use crate::signals::{SignalEvent, Signals};
 
 /// Prints the output of the job until it ends. The first Ctrl-C stops the job, and the second one ends this command.
-pub(super) async fn run(client: &Client, job: &WaitTarget, args: &Run) -> Result<Reply, CliError> {
+pub(super) async fn run(client: &Client, job: &WaitTarget, runtime: RuntimeKind, rm: bool) -> Result<Reply, CliError> {
     let mut signals = Signals::listen().map_err(CliError::Runtime)?;
     let has_warned = warn_about_input();
     let wait = Wait { client, until: Until::Done, timeout: None };
-    let mut waiting = Box::pin(wait.attach(job, args.runtime));
+    let mut waiting = Box::pin(wait.attach(job, runtime));
     let mut stopped_by = None;
     loop {
         let signal = tokio::select! {
             end = &mut waiting => {
-                let end = end?;
+                let end = end.inspect_err(|_| print_note(&format!("job {0} stays; wait for its result with: ring deployment wait {0}", job.1)))?;
                 if stopped_by.is_some() {
                     break;
                 }
@@ -30,7 +29,7 @@ pub(super) async fn run(client: &Client, job: &WaitTarget, args: &Run) -> Result
                 if !has_warned {
                     warn_about_input();
                 }
-                return finish(client, job, args, end).await;
+                return finish(client, job, rm, end).await;
             }
             signal = signals.next() => signal,
         };
@@ -41,7 +40,7 @@ pub(super) async fn run(client: &Client, job: &WaitTarget, args: &Run) -> Result
         print_note(&format!("stopping job {}; press Ctrl-C again to stop waiting", job.1));
         stop(client, job).await?;
     }
-    if args.rm {
+    if rm {
         delete(client, job).await;
     }
     Ok(Reply::default().exit(128 + stopped_by.unwrap_or_default()))
@@ -66,14 +65,14 @@ async fn stop(client: &Client, job: &WaitTarget) -> Result<(), CliError> {
 }
 
 /// Returns the exit code of the job, else the reason why it has none.
-async fn finish(client: &Client, job: &WaitTarget, args: &Run, end: AttachedJob) -> Result<Reply, CliError> {
+async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: AttachedJob) -> Result<Reply, CliError> {
     if let Some(blocked) = end.state.as_ref().filter(|state| state.placement_blocked) {
         // The job must not start later without its user.
         delete(client, job).await;
         return Err(blocked_error(blocked));
     }
     let ended = end.state.filter(|state| matches!(state.status, DeploymentStatus::Completed | DeploymentStatus::Failed));
-    match (args.rm && ended.is_some(), end.has_all_output) {
+    match (rm && ended.is_some(), end.has_all_output) {
         (true, true) => delete(client, job).await,
         // The node can have the only copy of the missing output.
         (true, false) => print_note(&format!("the job is kept with its stored output; delete it with: ring rm {}", job.1)),

@@ -16,25 +16,12 @@ use tokio::time::timeout;
 use super::request::WaitTarget;
 use crate::error::CliError;
 use crate::output::{ProgressDisplay, print_remote_output, print_warning};
-use reader::Reader;
+use reader::{LabelledItem, OutputItem, Reader};
 
 /// Maximum number of lines in the queue.
 const QUEUE_SIZE: usize = 256;
 /// Maximum time without new output after the end of a job. The client replaces a silent connection after 45 seconds.
 const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_mins(1);
-
-pub(super) enum OutputItem {
-    /// A line with its line break, a part of a very long line, or a last line without a line break.
-    Data(LogStream, Vec<u8>),
-    Warning(String),
-    /// A part of the output will never arrive. An earlier warning has the cause.
-    Lost,
-    /// The last item of this job.
-    End(DeploymentId),
-}
-
-/// An item with the name of its job, if there are several jobs.
-pub(super) type LabelledItem = (Option<String>, OutputItem);
 
 /// The output of one or more jobs.
 pub(crate) struct JobOutput {
@@ -48,6 +35,7 @@ pub(crate) struct JobOutput {
     /// Whether the terminal shows only the output while the job runs.
     attached: bool,
     has_lost_output: bool,
+    is_stdout_closed: bool,
 }
 
 impl JobOutput {
@@ -82,7 +70,15 @@ impl JobOutput {
 
     fn new(pieces: mpsc::Receiver<LabelledItem>, readers: JoinSet<()>, jobs: &[WaitTarget], attached: bool) -> Self {
         let jobs: BTreeSet<_> = jobs.iter().map(|(id, _)| *id).collect();
-        Self { pieces, _readers: readers, unfinished: jobs.clone(), jobs, attached, has_lost_output: false }
+        Self {
+            pieces,
+            _readers: readers,
+            unfinished: jobs.clone(),
+            jobs,
+            attached,
+            has_lost_output: false,
+            is_stdout_closed: false,
+        }
     }
 
     pub(super) fn is_attached(&self) -> bool {
@@ -125,9 +121,9 @@ impl JobOutput {
         Ok(())
     }
 
-    pub(super) fn print(&self, (name, piece): &LabelledItem, display: &ProgressDisplay) -> Result<(), CliError> {
+    pub(super) fn print(&mut self, (name, piece): &LabelledItem, display: &ProgressDisplay) -> Result<(), CliError> {
         let label = name.as_ref().map(|name| format!("{name} | ")).unwrap_or_default();
-        display.suspend(|| match piece {
+        let printed = display.suspend(|| match piece {
             OutputItem::Data(stream, bytes) => {
                 // Progress rows would overwrite an incomplete line on a terminal, and other jobs would continue it.
                 let adds_break = !bytes.ends_with(b"\n") && (!self.attached || is_terminal(*stream));
@@ -139,7 +135,13 @@ impl JobOutput {
                 Ok(())
             }
             OutputItem::Lost | OutputItem::End(_) => Ok(()),
-        })
+        });
+        // A reader such as `head` must neither stop a migration nor hide its result.
+        let Err(CliError::OutputClosed) = printed else { return printed };
+        if !std::mem::replace(&mut self.is_stdout_closed, true) {
+            display.suspend(|| print_warning("standard output is closed; ring still waits for the result"));
+        }
+        Ok(())
     }
 }
 

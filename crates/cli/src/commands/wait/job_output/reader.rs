@@ -13,8 +13,6 @@ use tokio::sync::mpsc::Sender;
 use tokio::sync::mpsc::error::SendError;
 use tokio::time::sleep;
 
-use super::{LabelledItem, OutputItem};
-
 /// Maximum size of an incomplete line that is buffered.
 const MAX_LINE_SIZE: usize = 1 << 20;
 /// Pause between two attempts to read the output of a job.
@@ -23,6 +21,19 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const MIN_KEPT_BY_DOCKER: usize = 1 << 20;
 /// Bytes that Docker stores with each line.
 const DOCKER_LINE_OVERHEAD: usize = 64;
+
+pub(crate) enum OutputItem {
+    /// A line with its line break, a part of a very long line, or a last line without a line break.
+    Data(LogStream, Vec<u8>),
+    Warning(String),
+    /// A part of the output will never arrive. An earlier warning has the cause.
+    Lost,
+    /// The last item of this job.
+    End(DeploymentId),
+}
+
+/// An item with the name of its job, if there are several jobs.
+pub(crate) type LabelledItem = (Option<String>, OutputItem);
 
 /// Fails if the wait has ended.
 type Sent = Result<(), SendError<LabelledItem>>;
@@ -59,6 +70,9 @@ impl Reader {
             match items.next().await {
                 Ok(Some(LogItem::Line(line))) => {
                     self.check_line(&line, instances.entry(line.instance).or_default()).await?;
+                    for (stream, bytes) in joiner.end_earlier_attempt(&line) {
+                        self.send(OutputItem::Data(stream, bytes)).await?;
+                    }
                     if let Some(bytes) = joiner.add(&line) {
                         self.send(OutputItem::Data(line.stream, bytes)).await?;
                     }
@@ -76,7 +90,7 @@ impl Reader {
                 Err(error) => break Some(error),
             }
         };
-        for ((_, stream), bytes) in joiner.incomplete {
+        for ((_, stream), (_, bytes)) in joiner.incomplete {
             self.send(OutputItem::Data(stream, bytes)).await?;
         }
         if let Some(error) = error {
@@ -103,8 +117,8 @@ impl Reader {
             }
         }
         // A line with `bytes` has its exact content. Without them, the character is in the log of the engine.
-        let may_be_replaced =
-            self.runtime == Some(RuntimeKind::Docker) && line.stream == LogStream::Stdout && line.bytes.is_none();
+        let may_be_docker = self.runtime.is_none_or(|runtime| runtime == RuntimeKind::Docker);
+        let may_be_replaced = may_be_docker && line.stream == LogStream::Stdout && line.bytes.is_none();
         if may_be_replaced && !received.has_replaced_bytes && line.line.contains(char::REPLACEMENT_CHARACTER) {
             received.has_replaced_bytes = true;
             let message = "the output may be damaged: it contains U+FFFD, which Docker's log driver json-file stores for bytes \
@@ -146,14 +160,22 @@ impl Reader {
 /// Joins the parts of long lines.
 #[derive(Default)]
 struct LineJoiner {
-    incomplete: BTreeMap<(InstanceId, LogStream), Vec<u8>>,
+    /// The beginning of a line for each index and stream.
+    incomplete: BTreeMap<(Option<u32>, LogStream), (InstanceId, Vec<u8>)>,
 }
 
 impl LineJoiner {
+    /// Returns the last lines without a line break, if `next` belongs to another attempt.
+    fn end_earlier_attempt(&mut self, next: &LogLine) -> Vec<(LogStream, Vec<u8>)> {
+        let streams = (next.index, LogStream::Stdout)..=(next.index, LogStream::Stderr);
+        let ended = self.incomplete.extract_if(streams, |_, (instance, _)| *instance != next.instance);
+        ended.map(|((_, stream), (_, bytes))| (stream, bytes)).collect()
+    }
+
     /// Returns a complete line with its line break, or the beginning of a line that is too long to be buffered.
     fn add(&mut self, part: &LogLine) -> Option<Vec<u8>> {
         let exact = part.bytes.as_ref().and_then(|bytes| STANDARD.decode(bytes).ok());
-        let mut line = self.incomplete.remove(&(part.instance, part.stream)).unwrap_or_default();
+        let mut line = self.incomplete.remove(&(part.index, part.stream)).map(|(_, line)| line).unwrap_or_default();
         if let Some(index) = part.index.filter(|_| line.is_empty()) {
             line.extend(format!("index {index} | ").bytes());
         }
@@ -161,7 +183,7 @@ impl LineJoiner {
         if !part.partial {
             line.push(b'\n');
         } else if line.len() < MAX_LINE_SIZE {
-            self.incomplete.insert((part.instance, part.stream), line);
+            self.incomplete.insert((part.index, part.stream), (part.instance, line));
             return None;
         }
         Some(line)
