@@ -7,6 +7,7 @@ mod end;
 mod input;
 mod output;
 mod processes;
+mod read_ahead;
 mod terminal;
 
 use std::sync::Arc;
@@ -76,6 +77,7 @@ pub(crate) async fn exec(
         resize_when_started(Arc::clone(&containers.client), exec.clone(), size);
     }
     let input = Input::new(&containers.client, exec.clone(), request.stdin.then_some(input), request.terminal.is_some());
+    let output = read_ahead::start(Arc::clone(&containers.client), exec.clone(), output);
     let events = output::events(Arc::clone(containers), exec, output, ending);
     Ok(ExecSession { events, input: Box::new(input) })
 }

@@ -7,8 +7,8 @@ use crate::common::silent::Silent;
 use crate::common::{Daemon, IMAGE, workload};
 use futures::StreamExt;
 use ring_runtime::conformance::stats::memory_limit;
-use ring_runtime::conformance::{check, launch, outcome, printed, texts};
-use ring_runtime::{ExecRequest, Hint, LogRequest, Observed, Runtime, RuntimeErrorKind};
+use ring_runtime::conformance::{check, exec, launch, outcome, printed, texts};
+use ring_runtime::{ExecEvent, ExecRequest, Hint, LogRequest, Observed, Runtime, RuntimeErrorKind};
 use ring_types::{Cpu, ExitOutcome, Memory, NetworkMode, Port, Protocol, PullPolicy, Span, Specification, StartFailure};
 use rustix::process::Signal;
 
@@ -35,6 +35,33 @@ async fn the_driver_and_a_real_daemon() {
     against_docker_run(&daemon).await;
     an_end_that_is_not_told_is_seen(&daemon).await;
     a_hanging_daemon_is_reported(&daemon).await;
+}
+
+/// Docker drops the unread output of a command two seconds after its exit.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_paused_reader_gets_all_output_of_a_command() {
+    let Some(daemon) = Daemon::get() else { return };
+    let runtime = daemon.runtime();
+    let worker = workload(&["sleep", "1000"]);
+    launch(&runtime, &worker).await;
+    // The command ends while all buffers are full. The file has one byte for each block that it has written.
+    let script = "while printf %4096s x; do echo >>/blocks; done & sleep 3; kill $!";
+    let request = ExecRequest { command: ["sh", "-c", script].map(str::to_owned).into(), ..ExecRequest::default() };
+    let mut session = runtime.exec(worker.instance, request).await.unwrap();
+    // This pause is the fault under test.
+    tokio::time::sleep(Duration::from_secs(8)).await;
+    let mut received = 0;
+    while let Some(event) = session.events.next().await {
+        if let ExecEvent::Stdout(bytes) = event.unwrap() {
+            received += bytes.len();
+        }
+    }
+    let (blocks, ..) = exec::run(&runtime, worker.instance, &["cat", "/blocks"]).await;
+    let written = blocks.len() * 4096;
+    assert!(written > 0 && received >= written, "{received} of {written} bytes");
+    assert!(written < 8 << 20, "the reader must slow the command down, but it wrote {written} bytes");
+    runtime.stop(worker.instance, Span::ZERO).await.unwrap();
+    runtime.remove(worker.instance).await.unwrap();
 }
 
 /// Podman never ends the output of some short containers. The driver has to detect the exit.

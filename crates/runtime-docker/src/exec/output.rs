@@ -4,7 +4,6 @@
 //! exit code 126. This module corrects both.
 
 use std::collections::VecDeque;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,11 +11,12 @@ use bollard::container::LogOutput;
 use bollard::errors::Error;
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::stream::{self, BoxStream, Stream};
+use futures::stream::{self, BoxStream};
 use ring_runtime::{ExecEvent, RuntimeError};
 use tokio::time::sleep;
 
 use super::end::EndOnDrop;
+use super::read_ahead::Output;
 use crate::client::{error_message, status};
 use crate::containers::Containers;
 
@@ -27,7 +27,6 @@ const REFUSAL: [&[u8]; 2] = [b"OCI runtime exec failed", b"OCI runtime error"];
 const CHECK_DELAYS: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(500)];
 
 type Events = BoxStream<'static, Result<ExecEvent, RuntimeError>>;
-type Output = Pin<Box<dyn Stream<Item = Result<LogOutput, Error>> + Send>>;
 
 struct Reader {
     containers: Arc<Containers>,
