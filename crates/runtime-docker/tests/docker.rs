@@ -168,9 +168,13 @@ async fn privileged(daemon: &Daemon, others: &str) {
 
 async fn memory(daemon: &Daemon) {
     let runtime = daemon.runtime();
-    let mut greedy = workload(&["tail", "/dev/zero"]);
+    // containerd begins to watch the memory after the start of the program, so the program waits for a signal.
+    let mut greedy = workload(&["sh", "-c", "trap 'exec tail /dev/zero' USR1; echo ready; while :; do sleep 0.05; done"]);
     Arc::make_mut(&mut greedy.spec).resources.limits.memory = Some(Memory(16 << 20));
     launch(&runtime, &greedy).await;
+    printed(&runtime, greedy.instance, "ready").await;
+    let id = greedy.instance.to_string();
+    daemon.docker(&["kill", "--signal", "USR1", &format!("shop_job_{}", &id[id.len() - 8..])]);
     assert_eq!(outcome(&runtime, greedy.instance).await, ExitOutcome::Signal { signal: 9, oom_killed: true });
     runtime.remove(greedy.instance).await.unwrap();
 }
