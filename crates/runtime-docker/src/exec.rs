@@ -55,7 +55,7 @@ pub(crate) async fn exec(
     let container = running(containers, instance).await?;
     let exec = create(containers, instance, container.id.unwrap_or_default(), &request).await?;
     // From here on, the command may run and has to be ended.
-    let ending = EndOnDrop::new(Arc::clone(containers), exec.clone(), purpose);
+    let mut ending = EndOnDrop::new(Arc::clone(containers), exec.clone(), purpose);
     let (id, address, has_terminal) = (exec.clone(), containers.client.address(), request.terminal.is_some());
     let response = containers.client.request(|docker| async move {
         if has_terminal {
@@ -77,7 +77,7 @@ pub(crate) async fn exec(
         resize_when_started(Arc::clone(&containers.client), exec.clone(), size);
     }
     let input = Input::new(&containers.client, exec.clone(), request.stdin.then_some(input), request.terminal.is_some());
-    let output = read_ahead::start(Arc::clone(&containers.client), exec.clone(), output);
+    let output = read_ahead::start(Arc::clone(&containers.client), exec.clone(), output, ending.may_disconnect());
     let events = output::events(Arc::clone(containers), exec, output, ending);
     Ok(ExecSession { events, input: Box::new(input) })
 }

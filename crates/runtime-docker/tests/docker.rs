@@ -64,6 +64,25 @@ async fn a_paused_reader_gets_all_output_of_a_command() {
     runtime.remove(worker.instance).await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_command_sees_no_end_of_its_input() {
+    let Some(daemon) = Daemon::get() else { return };
+    let runtime = daemon.runtime();
+    let worker = workload(&["sleep", "1000"]);
+    launch(&runtime, &worker).await;
+    let command = ["sh", "-c", "echo $$; read line || echo committed >>/result"].map(str::to_owned);
+    for _ in 0..10 {
+        let request = ExecRequest { command: command.to_vec(), stdin: true, ..ExecRequest::default() };
+        let mut session = runtime.exec(worker.instance, request).await.unwrap();
+        let Some(Ok(ExecEvent::Stdout(pid))) = session.events.next().await else { panic!("the command has not started") };
+        drop(session);
+        let result = format!("while test -e /proc/{}; do sleep 0.05; done; cat /result", String::from_utf8_lossy(&pid).trim());
+        assert_eq!(exec::run(&runtime, worker.instance, &["sh", "-c", &result]).await.0, "");
+    }
+    runtime.stop(worker.instance, Span::ZERO).await.unwrap();
+    runtime.remove(worker.instance).await.unwrap();
+}
+
 /// Podman never ends the output of some short containers. The driver has to detect the exit.
 async fn an_end_that_is_not_told_is_seen(daemon: &Daemon) {
     let silent = Silent::before(&daemon.host);

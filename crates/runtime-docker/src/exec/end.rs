@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -33,11 +34,21 @@ pub(super) struct EndOnDrop {
     exec: String,
     purpose: Purpose,
     exited: bool,
+    /// Dropping this sender allows the connection to close.
+    connection: Option<oneshot::Sender<()>>,
 }
 
 impl EndOnDrop {
     pub(super) fn new(containers: Arc<Containers>, exec: String, purpose: Purpose) -> Self {
-        Self { containers, exec, purpose, exited: false }
+        Self { containers, exec, purpose, exited: false, connection: None }
+    }
+
+    /// Completes when the connection to the command may close. The command would take an earlier close for the regular end of its
+    /// input, and could commit a part of it.
+    pub(super) fn may_disconnect(&mut self) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.connection = Some(sender);
+        receiver
     }
 
     /// Records that the command has exited.
@@ -54,7 +65,11 @@ impl Drop for EndOnDrop {
         // Without a Tokio runtime, the agent itself is stopping.
         if let Ok(handle) = Handle::try_current() {
             let (containers, exec, purpose) = (Arc::clone(&self.containers), std::mem::take(&mut self.exec), self.purpose);
-            handle.spawn(async move { end(&containers, &exec, purpose).await });
+            let connection = self.connection.take();
+            handle.spawn(async move {
+                end(&containers, &exec, purpose).await;
+                drop(connection);
+            });
         }
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bollard::container::LogOutput;
 use bollard::errors::Error;
 use futures::{Stream, StreamExt, stream};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
@@ -28,11 +28,14 @@ const CHECK_TIME: Duration = Duration::from_millis(300);
 type Message = Result<LogOutput, Error>;
 pub(super) type Output = Pin<Box<dyn Stream<Item = Message> + Send>>;
 
-pub(super) fn start(client: Arc<Client>, exec: String, output: Output) -> Output {
+/// The connection of `output` stays open until `may_disconnect` completes.
+pub(super) fn start(client: Arc<Client>, exec: String, mut output: Output, may_disconnect: oneshot::Receiver<()>) -> Output {
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         let checks = stream::repeat(()).then(|()| may_have_exited(&client, &exec));
-        forward(output, checks, sender).await;
+        forward(&mut output, checks, sender).await;
+        // The sender is only dropped.
+        let _ = may_disconnect.await;
     });
     Box::pin(stream::poll_fn(move |context| receiver.poll_recv(context)))
 }
@@ -44,7 +47,7 @@ async fn may_have_exited(client: &Client, exec: &str) -> bool {
     !matches!(answer, Ok(Ok(Ok(inspected))) if inspected.running == Some(true))
 }
 
-async fn forward(mut output: Output, checks: impl Stream<Item = bool>, to: mpsc::Sender<Message>) {
+async fn forward(output: &mut Output, checks: impl Stream<Item = bool>, to: mpsc::Sender<Message>) {
     let mut checks = pin!(checks);
     let mut queue = VecDeque::new();
     let mut queued = 0;
