@@ -20,6 +20,7 @@ use ring_types::{ExitOutcome, Goal, InstanceState, Span, StartFailure, UnknownEx
 use crate::desired::{Assignment, Desired};
 use crate::record::{Phase, Record};
 
+pub(crate) use facts::is_probed;
 pub use facts::{Claim, InstanceFacts, RunState};
 
 /// Stop grace period for foreign instances without a record.

@@ -86,6 +86,9 @@ fn downgrade_report(level: ClusterVersion, report: &mut InstanceReport) {
         report.volumes.clear();
         report.process_ended = false;
     }
+    if let Some(health) = report.health.as_mut().filter(|_| !level.has(Feature::Evidence)) {
+        health.unproven = None;
+    }
     let Some(exit) = report.exit.as_mut() else { return };
     match exit.outcome {
         ExitOutcome::Unknown(UnknownExit::VmLost) if !level.has(Feature::VmLost) => {

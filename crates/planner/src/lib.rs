@@ -13,6 +13,7 @@
 //! | `worker`, `job` | the instances and the status of workers and jobs |
 //! | `rollout` | the replacement of one version of a worker by the next |
 //! | `canary` | the decision about a canary, from the counts of its requests |
+//! | `verdict` | the result that waits, releases and dependencies read |
 //! | `placement` | the choice of a node |
 //!
 //! The other files contain one public function each, or the messages and the status that all parts use.
@@ -33,6 +34,7 @@ mod release;
 mod rollout;
 mod status;
 pub mod transfers;
+mod verdict;
 mod worker;
 
 use std::collections::{BTreeMap, BTreeSet};

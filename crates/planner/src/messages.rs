@@ -75,6 +75,7 @@ fn condition_text(condition: Prerequisite) -> &'static str {
         Prerequisite::Completed => "has completed",
         Prerequisite::Running => "runs and is ready",
         Prerequisite::Started => "has started",
+        Prerequisite::Deployed => "runs only its newest version",
     }
 }
 
@@ -105,6 +106,11 @@ pub(crate) fn dependency_failed(found: &Deployment, condition: Prerequisite) -> 
 pub(crate) fn dependency_blocked(found: &Deployment) -> String {
     let (namespace, name) = (&found.spec.namespace, &found.spec.name);
     format!("dependency '{name}' is blocked: run `ring deployment inspect {namespace}/{name}` to see the reason")
+}
+
+/// An instance with a route runs on a node whose tunnel is blocked.
+pub(crate) fn cut_off_from_ingress(node: &Name) -> String {
+    format!("no ingress node reaches its node '{node}'; show the cause with `ring node inspect {node}`")
 }
 
 /// Explains why the exit status is unknown.
@@ -242,17 +248,32 @@ pub(crate) fn being_replaced(child: DeploymentId) -> String {
 }
 
 /// The new version did not become ready before the deadline.
-pub(crate) fn rollout_overdue(ready: u32, of: u32, deadline: Span, detail: &str) -> String {
+pub(crate) fn rollout_overdue(ready: u32, of: u32, deadline: Span, detail: &str, old: &str) -> String {
     let reason = if detail.is_empty() { String::new() } else { format!(" ({detail})") };
     format!(
-        "{ready} of {of} ready, and no further instance became ready within {deadline}{reason}; the old version keeps running: \
+        "{ready} of {of} ready, and no further instance became ready within {deadline}{reason}; {old}: \
          check the logs and health checks of this version, then apply a corrected one"
     )
 }
 
 /// The new version cannot become ready.
-pub(crate) fn rollout_failed(detail: &str) -> String {
-    format!("{detail}; the old version keeps running")
+pub(crate) fn rollout_failed(detail: &str, old: &str) -> String {
+    format!("{detail}; {old}")
+}
+
+/// What becomes of the old version after the failure of this update.
+pub(crate) fn old_version(state: &ring_state::State, update: &Deployment) -> String {
+    let Some(old) = state.parent_of(update) else { return "no old version is left".to_owned() };
+    let name = format!("{}/{}", old.spec.namespace, old.spec.name);
+    if old.stopped {
+        format!("the old version stays stopped until `ring start {name}`")
+    } else if old.desired_replicas() == 0 {
+        format!("the old version stays without replicas until `ring scale {name}=N`")
+    } else if old.restart_count > 0 && state.serving_count(old) == 0 {
+        "the old version stays, but it has crashed too".to_owned()
+    } else {
+        "the old version keeps running".to_owned()
+    }
 }
 
 /// All slots of the worker have used their restarts.

@@ -1,6 +1,6 @@
 //! Decides which members of a release have finished, and when a release has failed.
 
-use ring_state::{Deployment, EndRelease, Release, ReleaseCommand, ReleaseMember, State};
+use ring_state::{Cause, Deployment, EndRelease, Phase, Release, ReleaseCommand, ReleaseMember, State};
 use ring_types::{DeploymentId, DeploymentStatus, InstanceState, Kind, ReleaseStatus, Span, Timestamp};
 
 use crate::deployment::dependencies;
@@ -11,6 +11,8 @@ enum Progress {
     Waiting,
     Finished(DeploymentId),
     Failed(String),
+    /// A dependency has failed. Its own failure explains more, if it is a member too.
+    Blocked(String),
     /// A user has changed the member outside the release. A rollback would undo this change, so none follows.
     Withdrawn(ReleaseStatus, String),
 }
@@ -22,13 +24,15 @@ pub fn plan_releases(state: &State, when: PlanTime, ids: &mut dyn IdSource) -> V
 }
 
 fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn IdSource) -> Option<ReleaseCommand> {
-    let (mut finished, mut failure, mut overdue) = (Vec::new(), None, None);
+    let mut finished = Vec::new();
+    let (mut failure, mut blocked, mut overdue) = (None, None, None);
     let end = |status, message, id_seed| ReleaseCommand::End(EndRelease { release: release.key(), status, message, id_seed });
     for member in &release.members {
         let Some(id) = member.deployment else { continue };
         match progress(state, release, member, id, when) {
             Progress::Withdrawn(status, message) => return Some(end(status, message, None)),
             Progress::Failed(message) => failure = failure.or(Some(message)),
+            Progress::Blocked(message) => blocked = blocked.or(Some(message)),
             _ if member.finished => {}
             Progress::Finished(id) => finished.push(id),
             Progress::Waiting => overdue = overdue.or_else(|| overdue_message(state, release, state.deployment(id)?, when)),
@@ -36,7 +40,7 @@ fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn 
     }
     // A finished member restarts the deadline of the others, which may have waited for it.
     let advances = !finished.is_empty() || release.members.iter().all(|member| member.finished);
-    match failure.or(overdue.filter(|_| !advances)) {
+    match failure.or(blocked).or(overdue.filter(|_| !advances)) {
         Some(message) => Some(end(ReleaseStatus::Failed, message, Some(ids.deployment()))),
         None => advances.then(|| ReleaseCommand::Advance { release: release.key(), finished }),
     }
@@ -55,14 +59,19 @@ fn progress(state: &State, release: &Release, member: &ReleaseMember, id: Deploy
         let message = format!("a user stopped {kind} '{name}'");
         return if member.finished { Progress::Finished(id) } else { Progress::Withdrawn(ReleaseStatus::Failed, message) };
     }
-    let is_too_large = deployment.status == DeploymentStatus::InsufficientResources && !member.finished;
-    if state.is_final(deployment) || is_too_large {
-        return Progress::Failed(failure_message(release, deployment));
+    if !member.finished && member.spec.wanted() > 0 && deployment.spec.wanted() == 0 && deployment.spec.autoscale.is_none() {
+        return Progress::Withdrawn(ReleaseStatus::Failed, format!("a user scaled {kind} '{name}' to zero before it was ready"));
     }
-    if kind == Kind::Worker && (member.finished || runs(state, release, deployment, when)) {
+    if member.finished && !state.is_final(deployment) {
         return Progress::Finished(id);
     }
-    Progress::Waiting
+    let verdict = deployment.verdict().map(|verdict| (verdict.phase, verdict.cause));
+    match verdict.unwrap_or_else(|| (unjudged_phase(state, release, deployment, when), None)) {
+        (Phase::Done, _) => Progress::Finished(id),
+        (Phase::Failed, Some(Cause::DependencyFailed)) => Progress::Blocked(failure_message(release, deployment)),
+        (Phase::Failed, _) => Progress::Failed(failure_message(release, deployment)),
+        (Phase::Progressing | Phase::NeedsUser, _) => Progress::Waiting,
+    }
 }
 
 fn withdrawn(state: &State, release: &Release, member: &ReleaseMember) -> Progress {
@@ -74,12 +83,15 @@ fn withdrawn(state: &State, release: &Release, member: &ReleaseMember) -> Progre
     }
 }
 
-/// Whether a worker runs completely. Without an update, its instances need the same readiness that an update requires, because the
-/// status `running` also applies to a process that exits after two seconds.
-fn runs(state: &State, release: &Release, worker: &Deployment, when: PlanTime) -> bool {
-    let was_updated = worker.rollout.is_some() && worker.created_at >= release.created_at;
-    let is_ready = || was_updated || rollout::progress(state, worker, when).ready >= worker.desired_replicas();
-    !worker.is_rolling_out() && worker.status == DeploymentStatus::Running && is_ready()
+/// The phase of a member in a cluster that stores no verdicts yet.
+fn unjudged_phase(state: &State, release: &Release, member: &Deployment, when: PlanTime) -> Phase {
+    if state.is_final(member) || member.status == DeploymentStatus::InsufficientResources {
+        return Phase::Failed;
+    }
+    let was_updated = member.rollout.is_some() && member.created_at >= release.created_at;
+    let is_ready = || was_updated || rollout::progress(state, member, when).ready >= member.desired_replicas();
+    let runs = member.spec.kind == Kind::Worker && !member.is_rolling_out() && member.status == DeploymentStatus::Running;
+    if runs && is_ready() { Phase::Done } else { Phase::Progressing }
 }
 
 fn failure_message(release: &Release, deployment: &Deployment) -> String {

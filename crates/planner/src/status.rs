@@ -1,9 +1,10 @@
 //! Derives the status of a deployment from its instances.
 
-use ring_state::{Action, Deployment, State};
+use ring_state::{Action, Cause, Deployment, Phase, PlacementFailure, State, Verdict};
 use ring_types::{Condition, DeploymentStatus, ExitOutcome, ExitStatus, Goal, StartFailure};
 
 use crate::deployment::dependencies::UnmetDependency;
+use crate::deployment::references::MissingReference;
 use crate::deployment::view::InstanceView;
 use crate::messages;
 use crate::plan_builder::PlanBuilder;
@@ -16,12 +17,39 @@ pub(crate) struct DerivedStatus {
     pub(crate) message: String,
     pub(crate) conditions: Vec<Condition>,
     pub(crate) exit: Option<ExitStatus>,
+    /// The meaning of the status for the verdict. None leaves it to the instances.
+    pub(crate) finding: Option<Finding>,
+}
+
+/// A phase with its cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Finding {
+    pub(crate) phase: Phase,
+    pub(crate) cause: Cause,
+}
+
+impl Finding {
+    pub(crate) const fn new(phase: Phase, cause: Cause) -> Self {
+        Self { phase, cause }
+    }
+
+    pub(crate) const fn progressing(cause: Cause) -> Self {
+        Self::new(Phase::Progressing, cause)
+    }
+
+    pub(crate) const fn needs_user(cause: Cause) -> Self {
+        Self::new(Phase::NeedsUser, cause)
+    }
+
+    pub(crate) const fn failed(cause: Cause) -> Self {
+        Self::new(Phase::Failed, cause)
+    }
 }
 
 impl DerivedStatus {
     /// Creates a status without a reason.
     pub(crate) fn without_reason(status: DeploymentStatus) -> Self {
-        Self { status, reason: String::new(), message: String::new(), conditions: Vec::new(), exit: None }
+        Self { status, reason: String::new(), message: String::new(), conditions: Vec::new(), exit: None, finding: None }
     }
 
     /// Creates a status with a reason and a message.
@@ -29,17 +57,43 @@ impl DerivedStatus {
         Self { reason: reason.to_owned(), message, ..Self::without_reason(status) }
     }
 
+    /// Adds the meaning of the status.
+    pub(crate) fn with_finding(self, finding: Finding) -> Self {
+        Self { finding: Some(finding), ..self }
+    }
+
+    /// The status of a deployment with instances for which the planner found no node.
+    pub(crate) fn not_placed(status: DeploymentStatus, failure: &PlacementFailure, deployment: &Deployment) -> Self {
+        let finding =
+            if failure.needs_user() { Finding::needs_user(Cause::NoNode) } else { Finding::progressing(Cause::NoCapacity) };
+        Self::with_reason(status, "not_placed", messages::not_placed(failure, deployment)).with_finding(finding)
+    }
+
+    /// The status of a deployment whose secret, config or volume does not exist.
+    pub(crate) fn lacks(missing: &MissingReference) -> Self {
+        Self::with_reason(DeploymentStatus::ConfigError, StartFailure::Config.as_str(), missing.to_string())
+            .with_finding(Finding::needs_user(Cause::ReferenceMissing))
+    }
+
     /// The status of a deployment whose predecessor is still stopping, or runs to its end.
     pub(crate) fn waits_for_predecessor(state: &State, deployment: &Deployment) -> Self {
         let for_job = state.finishing_job(deployment).map(|job| messages::waits_for_job(job));
+        let finding = Finding::progressing(if for_job.is_some() { Cause::Queued } else { Cause::Predecessor });
         let message = for_job.unwrap_or_else(|| "waits until the deployment it replaces has stopped".to_owned());
-        Self::with_reason(DeploymentStatus::Pending, "replacing", message)
+        Self::with_reason(DeploymentStatus::Pending, "replacing", message).with_finding(finding)
     }
 
     /// The status of a deployment with an unfulfilled dependency.
     pub(crate) fn waits_for(unmet: &UnmetDependency) -> Self {
         let (reason, message) = unmet.reason_and_message();
-        Self::with_reason(DeploymentStatus::Pending, reason, message.to_owned())
+        Self::with_reason(DeploymentStatus::Pending, reason, message.to_owned()).with_finding(match unmet {
+            UnmetDependency::Queued(_) => Finding::progressing(Cause::Queued),
+            UnmetDependency::Waiting(_) => Finding::progressing(Cause::Dependency),
+            UnmetDependency::Unpromoted(_) => Finding::needs_user(Cause::Promotion),
+            UnmetDependency::Missing(_) => Finding::needs_user(Cause::DependencyMissing),
+            UnmetDependency::Blocked(_) => Finding::needs_user(Cause::DependencyFailed),
+            UnmetDependency::Failed(_) => Finding::failed(Cause::DependencyFailed),
+        })
     }
 
     /// Returns the recorded status.
@@ -50,6 +104,7 @@ impl DerivedStatus {
             message: deployment.message.clone(),
             conditions: deployment.conditions.clone(),
             exit: deployment.exit.clone(),
+            finding: deployment.verdict.and_then(|verdict| Some(Finding::new(verdict.phase, verdict.cause?))),
         }
     }
 
@@ -63,15 +118,15 @@ impl DerivedStatus {
         }
     }
 
-    /// Records the status if it has changed.
-    pub(crate) fn record(mut self, deployment: &Deployment, out: &mut PlanBuilder) {
+    /// Records the status and the verdict if one of them has changed.
+    pub(crate) fn record(mut self, deployment: &Deployment, verdict: Option<Verdict>, out: &mut PlanBuilder) {
         self.conditions.sort_unstable();
         self.conditions.dedup();
-        if self == Self::recorded(deployment) {
+        if self == (Self { finding: self.finding, ..Self::recorded(deployment) }) && verdict == deployment.verdict {
             return;
         }
-        let Self { status, reason, message, conditions, exit } = self;
-        out.push_reserved(Action::SetStatus { deployment: deployment.id, status, reason, message, conditions, exit });
+        let Self { status, reason, message, conditions, exit, finding: _ } = self;
+        out.push_reserved(Action::SetStatus { deployment: deployment.id, status, reason, message, conditions, exit, verdict });
     }
 }
 
@@ -86,6 +141,7 @@ pub(crate) fn from_start_failure(cause: StartFailure, message: &str) -> DerivedS
         StartFailure::Cancelled | StartFailure::NodeGone | StartFailure::Other => DeploymentStatus::Error,
     };
     DerivedStatus::with_reason(status, cause.as_str(), messages::start_failure(cause, message))
+        .with_finding(Finding::progressing(Cause::StartFailed))
 }
 
 /// Returns the reason for an unsuccessful end.

@@ -14,7 +14,7 @@ message! {
         data_key_sealed, level,
     }
     ApplyConfig => ApplyConfig { id, namespace, name, data, binary, labels }
-    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes }
+    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun }
     CreateVolume => CreateVolume { id, namespace, name, driver, source, labels, node }
     ReplaceDeployment => Succession { id, successor, rollout_deadline }
     RunSchedule => RunSchedule { id, run, environment }
@@ -107,7 +107,7 @@ oneof! {
             LoseInstance { instance },
             DropMove { instance },
             ForgetInstance { instance },
-            SetStatus { deployment, status, reason, message, conditions, exit },
+            SetStatus { deployment, status, reason, message, conditions, exit, verdict },
             ForgiveRestarts { deployment },
             NoteRollout { deployment, ready },
             EndRollout { deployment, phase, reason, message },

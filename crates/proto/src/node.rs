@@ -13,7 +13,7 @@ message! {
     InstanceReport => InstanceReport {
         instance, state, address, image_digest, started_at, exit, health, cut_off, prepared, volumes, process_ended,
     }
-    Health => Health { ready, failing }
+    Health => Health { ready, failing, unproven }
     FailingCheck => FailingCheck { check, message }
     ExitStatus => ExitStatus { outcome, started_at, finished_at, node }
 }

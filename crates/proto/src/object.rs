@@ -7,7 +7,7 @@ use ring_state::{
     PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, Rollout, RolloutPhase, Run, RuntimeOutage, Scale,
     ScheduleProgress, Secret, SlotHome, Volume,
 };
-use ring_state::{Canary, CanaryStep};
+use ring_state::{Canary, CanaryStep, Cause, Phase, SkippedVersion, Verdict};
 use ring_types::{Condition, DeploymentStatus};
 
 message! {
@@ -21,15 +21,17 @@ message! {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
         schedule, run, order, completed_before, virtual_ip, routed_since, stopped, failed_starts, anonymous_volumes,
-        volume_origin, restarted_digest, exact_image; membership
+        volume_origin, restarted_digest, exact_image, verdict, untested, skipped; membership
     }
+    Verdict => Verdict { phase, cause, proven, deadline, round }
+    SkippedVersion => SkippedVersion { spec, volume_origin }
     FailedStart => FailedStart { node, count, at, message }
     SlotHome => SlotHome { namespace, name, owner, slot, node, folders, volumes, used, updated_at, version }
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
     Rollout => Rollout { phase, deadline, progress_at, ready, at_once, by_slot, canary }
     Canary => Canary { ready_at, promoted_at, switched }
-    PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs }
+    PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs, untested }
     Scale => Scale { replicas, at }
     RegistryPassword => RegistryPassword { sealed, key, digest }
     ClusterVersionRow => ClusterLevel { level }
@@ -101,6 +103,12 @@ enumeration! {
     }
     Condition => Condition { NodeUnreachable, NotPlaced, BackingOff, Unhealthy, NotReady, RollingOut, Waiting }
     RolloutPhase => RolloutPhase { Progressing, Completed, Failed }
+    Phase => Phase { Progressing, NeedsUser, Done, Failed }
+    Cause => Cause {
+        Starting, Running, Queued, Dependency, Predecessor, NoCapacity, Unproven, Updating, Crashing, Unhealthy, StartFailed,
+        NodeUnreachable, NoNode, DependencyMissing, DependencyFailed, ReferenceMissing, Promotion, TooLarge, Exited, NodeLost,
+        InvalidSchedule, UpdateFailed, Stopped, Deleted, Scheduled, ScaledToZero,
+    }
     CanaryStep => CanaryStep { Observe, Interrupt, Promote, FailErrors, FailUnobserved }
     CaPhase => CaPhase { Trust, Renew }
     Role => Role { Viewer, Operator, Admin }

@@ -2,7 +2,7 @@
 
 use ring_types::{Condition, DeploymentId, DeploymentStatus, ExitStatus, Goal, InstanceId, NodeId, StopCause, Timestamp};
 
-use crate::{CanaryStep, PlacementNote, RolloutPhase};
+use crate::{CanaryStep, PlacementNote, RolloutPhase, Verdict};
 
 /// One decision of a controller. The state machine skips an action that no longer fits the state. The reply counts the skipped
 /// actions.
@@ -57,6 +57,8 @@ pub enum Action {
         conditions: Vec<Condition>,
         /// Exit status of a job.
         exit: Option<ExitStatus>,
+        /// Requires cluster version 6.
+        verdict: Option<Verdict>,
     },
     /// Records why instances have no node, or that all have one.
     NotePlacement(PlacementNote),

@@ -37,7 +37,8 @@ pub(crate) fn of_manifest(configs: &[ApplyConfig], deployments: &[ApplyDeploymen
     // An older control node would accept a wildcard without a zone.
     let has_wildcard = deployments.iter().flat_map(|one| &one.spec.routes).any(crate::ingress::needs_zone);
     let of_configs = of_configs.chain(has_wildcard.then_some(Feature::DnsZones));
-    Feature::newest(of_configs.chain(deployments.iter().flat_map(|one| one.spec.features())))
+    let of_reruns = deployments.iter().any(|one| one.rerun).then_some(Feature::RerunInApply);
+    Feature::newest(of_configs.chain(of_reruns).chain(deployments.iter().flat_map(|one| one.spec.features())))
 }
 
 pub(crate) fn of_config(binary: &BTreeMap<String, Vec<u8>>) -> Option<Feature> {
@@ -91,6 +92,7 @@ pub(crate) fn of_node_update(update: &NodeUpdate) -> Option<Feature> {
 pub(crate) fn of_report(epoch: Option<Epoch>, reports: &[InstanceReport]) -> Option<Feature> {
     let of_one = |report: &InstanceReport| {
         Feature::used([
+            (report.health.as_ref().is_some_and(|health| health.unproven.is_some()), Feature::Evidence),
             (report.process_ended || !report.volumes.is_empty(), Feature::DataReport),
             (report.prepared, Feature::PreparedReport),
             (matches!(report.outcome(), Some(ExitOutcome::CommandError { .. })), Feature::CommandError),
@@ -110,6 +112,7 @@ impl Action {
     fn required_feature(&self) -> Option<Feature> {
         match self {
             Self::CreateInstance { hold: true, .. } | Self::ReleaseInstance { .. } => Some(Feature::Hold),
+            Self::SetStatus { verdict: Some(_), .. } => Some(Feature::Verdicts),
             Self::ExpireJob { .. } => Some(Feature::JobRetention),
             Self::StepCanary { .. } => Some(Feature::Canaries),
             Self::ForgiveInstance { .. } => Some(Feature::RestartsPerSlot),
@@ -127,7 +130,7 @@ impl Action {
             | Self::LoseInstance { .. }
             | Self::DropMove { .. }
             | Self::ForgetInstance { .. }
-            | Self::SetStatus { .. }
+            | Self::SetStatus { verdict: None, .. }
             | Self::ForgiveRestarts { .. }
             | Self::NoteRollout { .. }
             | Self::EndRollout { .. }

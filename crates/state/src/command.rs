@@ -397,12 +397,14 @@ pub struct ApplyDeployment {
     pub registry_password: Option<RegistryPassword>,
     /// Ids for the local volumes that the deployment mounts and that do not exist yet, by name.
     pub volumes: BTreeMap<String, VolumeId>,
+    /// A finished job runs again, also if it is unchanged. Requires cluster version 6.
+    pub rerun: bool,
 }
 
 impl ApplyDeployment {
     /// A deployment without a registry password and without new volumes.
     pub fn new(id: DeploymentId, spec: Arc<Specification>) -> Self {
-        Self { id, spec, registry_password: None, volumes: BTreeMap::new() }
+        Self { id, spec, registry_password: None, volumes: BTreeMap::new(), rerun: false }
     }
 }
 

@@ -59,6 +59,7 @@ mod switchover;
 mod tables;
 mod transfer;
 mod trust;
+mod verdict;
 mod volume;
 mod volume_users;
 mod webhook;
@@ -82,7 +83,7 @@ pub use image::{ImageCommand, ImageKey, ImageUse, PushImage, StoredImage};
 pub use incarnation::{MEMBER_ID_STEP, NewIncarnation};
 pub use ingress::{
     AcmeAccount, Certificate, CertificateFailure, CertificateOrder, DnsChallenge, IngressCommand, IngressSnapshot,
-    IssuedCertificate, ListedRoute, TlsHost, ZoneProblem,
+    IssuedCertificate, ListedRoute, TlsHost, ZoneProblem, routed_ports,
 };
 pub use keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue, Secret};
 pub use migration::{Migration, MigrationRequest, Rebalance};
@@ -104,7 +105,7 @@ pub use remains::{DeletedVolume, Remains, RemovedNode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
 pub use report::InstanceReport;
 pub use retention::KeptFor;
-pub use rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, may_run, parent_replicas};
+pub use rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, SkippedVersion, may_run, parent_replicas};
 pub use row::{RowReader, RowWriter};
 pub use scale::Scale;
 pub use schedule::{Run, RunSchedule, ScheduleProgress};
@@ -114,6 +115,7 @@ pub use switchover::may_start;
 pub use tables::*;
 pub use transfer::{Transfer, TransferCommand, TransferProgress, TransferWork, VolumeCopy};
 pub use trust::{BrowserLogin, IssuerKind, RequiredClaim, TrustCommand, TrustRule, TrustedIdentity, TrustedIssuer};
+pub use verdict::{Cause, Phase, Verdict};
 pub use volume::{CreateVolume, RegistryPassword, Volume};
 pub use volume_users::VolumeUser;
 pub use webhook::{Backlog, Delivery, DeliveryResult, HookCommand, HookEvent, HookObject, Leader, NewWebhook, Webhook};

@@ -4,8 +4,10 @@ mod allocation;
 mod index;
 mod view;
 
+use std::sync::Arc;
+
 use ring_types::network::AddressPlan;
-use ring_types::{Feature, Specification};
+use ring_types::{Feature, NodeStatus, Specification};
 
 pub(crate) use index::NetworkIndex;
 pub use view::NetworkSnapshot;
@@ -31,6 +33,19 @@ impl State {
             && node.info.level.has(Feature::NetworkPlacement)
             && node.info.network.as_ref().is_some_and(|network| network.runtimes.contains(&spec.runtime));
         is_member && self.network_problem(node).is_some() && self.has(Feature::NetworkPlacement) && self.is_in_network(spec)
+    }
+
+    /// The ready nodes that have stopped to answer this node through the tunnel.
+    pub fn unreached_peers<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = &'a Arc<Node>> {
+        let silent = node.info.network.iter().flat_map(|network| &network.silent_peers);
+        silent.filter_map(|id| self.node(*id)).filter(|peer| peer.status == NodeStatus::Ready)
+    }
+
+    /// Whether no ingress node reaches the instances of this node. One that does is enough, because a blocked ingress node reaches
+    /// no other version either.
+    pub fn is_cut_off_from_ingress(&self, node: &Node) -> bool {
+        let unreached = self.unreached_peers(node).filter(|peer| peer.ingress).count();
+        unreached > 0 && unreached >= self.nodes().filter(|one| one.ingress && one.status == NodeStatus::Ready).count()
     }
 
     /// Why a node cannot attach new instances, with the next step. A disabled network is no problem of the node.

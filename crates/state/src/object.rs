@@ -15,7 +15,7 @@ use ring_types::{
 use crate::ingress::routed_ports;
 use crate::{
     AcmeAccount, FailedStart, FailedStarts, Membership, Migration, NodeHost, PlacementFailure, PreviousVersion, RegistryPassword,
-    Remains, Reply, Rollout, Run, RuntimeOutage, Scale, ScheduleProgress,
+    Remains, Reply, Rollout, Run, RuntimeOutage, Scale, ScheduleProgress, SkippedVersion, Verdict,
 };
 
 /// Properties of the whole cluster. There is one row.
@@ -143,6 +143,12 @@ pub struct Deployment {
     pub exact_image: bool,
     /// The release of the deployment, and the configs that it has fixed. Requires cluster version 5.
     pub membership: Membership,
+    /// Read it with [`Self::verdict`]. Requires cluster version 6.
+    pub verdict: Option<Verdict>,
+    /// No instance of this worker has been proven outside its update. Requires cluster version 6.
+    pub untested: bool,
+    /// The untested version between `previous` and this one. Requires cluster version 6.
+    pub skipped: Option<Arc<SkippedVersion>>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }

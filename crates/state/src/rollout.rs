@@ -67,6 +67,16 @@ pub struct PreviousVersion {
     pub image_digest: Option<String>,
     /// The contents of configs that a release gave it. Requires cluster version 5.
     pub configs: PinnedConfigs,
+    /// See [`Deployment::untested`].
+    pub untested: bool,
+}
+
+/// A version that was never ready, but may have written to its anonymous volumes. They stay until the next version, and return
+/// with its specification.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SkippedVersion {
+    pub spec: Arc<Specification>,
+    pub volume_origin: DeploymentId,
 }
 
 /// Returns how many instances the parent keeps while `ready` instances of the child are ready.

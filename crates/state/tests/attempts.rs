@@ -67,6 +67,7 @@ fn a_late_plan_neither_times_out_nor_revives_a_completed_job() {
     world.claim(node, 1, 1);
     world.report(node, 1, InstanceState::Running, None);
     let end = |status| Action::SetStatus {
+        verdict: None,
         deployment: id,
         status,
         reason: String::new(),
@@ -92,7 +93,15 @@ fn a_late_plan_does_not_retry_a_finished_job() {
     attempt(&mut world, 1, id, 1, node);
     end(&mut world, 1, node, ExitOutcome::Code(1));
     let (reason, message, conditions) = (String::new(), String::new(), Vec::new());
-    let failed = Action::SetStatus { deployment: id, status: DeploymentStatus::Failed, reason, message, conditions, exit: None };
+    let failed = Action::SetStatus {
+        deployment: id,
+        status: DeploymentStatus::Failed,
+        reason,
+        message,
+        conditions,
+        exit: None,
+        verdict: None,
+    };
     assert_eq!(world.plan(vec![failed]), 0);
     assert_eq!(attempt(&mut world, 2, id, 2, node), 1, "the failure is final");
 }
@@ -160,6 +169,7 @@ fn applying_a_dependency_again_resets_blocked_dependents() {
     let (a, _) = world.apply(1, on(job("a"), &["b"]));
     let (b, _) = world.apply(2, on(job("b"), &["c"]));
     let vain = |deployment| Action::SetStatus {
+        verdict: None,
         deployment,
         status: DeploymentStatus::Pending,
         reason: "dependency_failed".to_owned(),

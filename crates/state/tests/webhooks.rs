@@ -69,6 +69,7 @@ fn result(delivery: &Delivery, error: Option<&str>, retry_at: Option<i64>) -> De
 
 fn status(world: &mut World, n: u128, status: DeploymentStatus) {
     let action = Action::SetStatus {
+        verdict: None,
         deployment: deployment_id(n),
         status,
         reason: "why".into(),
@@ -116,7 +117,7 @@ fn scales_checks_nodes_and_leaders_emit_events() {
     world.report(node, 11, InstanceState::Running, None);
     let failing = vec![FailingCheck { check: 0, message: "HTTP 503".into() }];
     let report = ring_state::InstanceReport {
-        health: Some(Health { ready: false, failing }),
+        health: Some(Health { ready: false, failing, unproven: None }),
         ..ring_state::InstanceReport::new(instance_id(11), InstanceState::Running)
     };
     world.run(Command::Report { node, epoch: None, reports: vec![report.clone()] });

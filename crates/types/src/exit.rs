@@ -130,6 +130,11 @@ impl ExitStatus {
         self.outcome == ExitOutcome::Code(0)
     }
 
+    /// True if the node can still return and report the real end.
+    pub const fn may_be_corrected(&self) -> bool {
+        matches!(self.outcome, ExitOutcome::Unknown(UnknownExit::NodeLost | UnknownExit::ClusterRestored))
+    }
+
     /// The exit code that a shell shows: the code itself, or 128 plus the signal. `None` if nothing ran or the status is unknown.
     pub fn code(&self) -> Option<i32> {
         match self.outcome {

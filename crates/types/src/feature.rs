@@ -155,6 +155,14 @@ features! {
         LastGoodVersion = "corrections of an update that keep the version before it";
         /// Before, an apply after the deletion of the old version dropped the volumes that a failed update still had.
         VolumesOfFailedUpdates = "new workers that continue with the volumes of a failed update";
+        /// The leader stores the result of each deployment. A version that has never been ready is no target of a rollback.
+        Verdicts = "a verdict";
+        /// The report says which check or port of a route has not passed.
+        Evidence = "a report about missing evidence";
+        DeployedCondition = "the condition deployed";
+        RerunInApply = "running finished jobs again in an apply";
+        /// Before, only the jobs of a release did.
+        JobsRunToEnd = "replaced jobs that run to their end";
     }
 }
 
@@ -232,7 +240,7 @@ impl Specification {
             keep_anonymous,
         } = self;
         let parts = volumes.iter().flat_map(mount_features).chain(routes.iter().flat_map(RouteDefinition::features));
-        parts.chain(Feature::used([
+        parts.chain(depends_on.iter().filter_map(|one| condition_feature(one.condition))).chain(Feature::used([
             (schedule.is_some(), Feature::Schedules),
             (parallel.is_some(), Feature::ParallelJobs),
             (concurrency.is_some(), Feature::ConcurrencyGroups),
@@ -253,9 +261,16 @@ impl Specification {
             (*every_node, Feature::EveryNode),
             (node_group.is_some(), Feature::NodeGroups),
             (*restart_on != RestartOn::Always, Feature::RestartOn),
-            (depends_on.iter().any(|one| one.condition == Prerequisite::Started), Feature::StartedCondition),
             (*keep_anonymous, Feature::KeepAnonymous),
         ]))
+    }
+}
+
+const fn condition_feature(condition: Prerequisite) -> Option<Feature> {
+    match condition {
+        Prerequisite::Completed | Prerequisite::Running => None,
+        Prerequisite::Started => Some(Feature::StartedCondition),
+        Prerequisite::Deployed => Some(Feature::DeployedCondition),
     }
 }
 

@@ -5,10 +5,15 @@ use serde::{Deserialize, Serialize};
 /// The health of one instance, as its node reports it. Each report replaces the previous one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// All readiness checks have passed for their `min_healthy_time`. Always true for a running instance without such checks.
+    /// All readiness checks have passed for their `min_healthy_time`. Without such checks, it says that nothing is unproven, and
+    /// does not affect requests.
     pub ready: bool,
     /// Checks that failed `threshold` times in a row, in the order of the specification.
     pub failing: Vec<FailingCheck>,
+    /// A check without `readiness` or a port of a route that has not passed yet, for people. No update and no wait counts the
+    /// instance until then. The text is empty during a normal start. Requires cluster version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unproven: Option<String>,
 }
 
 /// A health check that failed `threshold` times in a row.

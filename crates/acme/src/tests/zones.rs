@@ -66,7 +66,9 @@ impl World {
 
     fn end_run(&self, deployment: DeploymentId, status: DeploymentStatus) {
         let (reason, message, conditions, exit) = Default::default();
-        self.apply(Command::Plan { actions: vec![Action::SetStatus { deployment, status, reason, message, conditions, exit }] });
+        self.apply(Command::Plan {
+            actions: vec![Action::SetStatus { deployment, status, reason, message, conditions, exit, verdict: None }],
+        });
     }
 
     async fn finish_order(self: &Arc<Self>, servers: &NameServers, challenge: &DnsChallenge) {

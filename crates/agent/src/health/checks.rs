@@ -4,12 +4,14 @@
 //!   failure.
 //! - A readiness check becomes *ready* when no probe has failed for `min_healthy_time` after a success. It stays ready until
 //!   `threshold` consecutive probes fail, also within the `start_period`: that period only prevents a replacement.
-//! - Until a command list or the check of an image first passes, it gets *early* probes between its intervals. Their failures do
-//!   not count.
+//! - Any other check is *unproven* unless its last probe has passed. That ends when it has passed for `min_healthy_time`.
+//! - The port of a route is unproven until it has accepted one connection. It never fails.
+//! - Until it first passes, a check gets *early* probes between its intervals. Their failures do not count. Of readiness checks,
+//!   only command lists and the checks of images get them.
 //! - After a restart of the agent, each check keeps its last reported result until new probes change it.
 
 use ring_runtime::ImageCheck;
-use ring_types::{CheckSpec, FailingCheck, Health, Probe, Span};
+use ring_types::{CheckAction, CheckSpec, FailingCheck, Health, Probe, Span};
 
 /// Time since the start of the process.
 pub(crate) type Age = Span;
@@ -22,6 +24,11 @@ const MAX_FIRST_DELAY: Span = Span::seconds(1);
 const EARLY_INTERVAL: Span = Span::seconds(1);
 /// The time between early probes grows to this fraction of the age, so that a broken instance causes little load.
 const EARLY_DIVISOR: u64 = 8;
+/// From this age on, the health names the error of an unproven check. Earlier errors belong to a normal start, and each change
+/// costs a log entry.
+const EXPLAIN_FROM: Age = Span::seconds(3);
+/// The time between two connections to the port of a route.
+const ROUTE_INTERVAL: Span = Span::seconds(1);
 
 /// Result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +57,12 @@ struct Check {
     /// Message of the failure that reached the threshold. Later messages do not replace it, because only changes are reported.
     failing: Option<String>,
     early: Option<EarlyProbes>,
+    /// No further probe is needed as evidence for an update.
+    proven: bool,
+    /// The first error since [`EXPLAIN_FROM`].
+    first_error: Option<String>,
+    /// The check stands for the port of a route, and is not in the specification.
+    of_route: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -73,11 +86,31 @@ impl Checks {
                 ready: !spec.readiness || held.is_some_and(|held| held.ready),
                 failing: failing.map(|known| known.message.clone()),
                 early: None,
+                proven: spec.readiness || held.is_some_and(|held| held.unproven.is_none()),
+                first_error: None,
+                of_route: false,
             };
             check.begin_early_probes(now);
             check
         };
         Self { checks: specs.iter().enumerate().map(check).collect() }
+    }
+
+    /// Adds the ports of routes. Their places follow those of the specification.
+    pub(crate) fn with_routes(mut self, ports: &[u16], now: Age, held: Option<&Health>) -> Self {
+        let check = |port: &u16| CheckSpec {
+            kind: Probe::Tcp { port: *port },
+            interval: ROUTE_INTERVAL,
+            timeout: ROUTE_INTERVAL,
+            threshold: u32::MAX,
+            on_failure: CheckAction::Alert,
+            readiness: false,
+            min_healthy_time: Span::ZERO,
+            start_period: Span::ZERO,
+        };
+        let added = Self::new(&ports.iter().map(check).collect::<Vec<_>>(), now, held).checks.into_iter();
+        self.checks.extend(added.filter(|check| !check.proven).map(|check| Check { of_route: true, ..check }));
+        self
     }
 
     /// The current settings of a check that [`Self::due`] has returned.
@@ -92,7 +125,7 @@ impl Checks {
             (check.spec, check.next) = (spec, Some(now));
             check.begin_early_probes(now);
         } else {
-            (check.ready, check.failing) = (true, None);
+            (check.ready, check.proven, check.failing) = (true, true, None);
         }
     }
 
@@ -121,10 +154,14 @@ impl Checks {
     /// Records the result of a probe that ran from `started_at` to `now`.
     pub(crate) fn record_probe(&mut self, place: usize, (started_at, now): (Age, Age), seen: &CheckResult) {
         let Some(check) = self.checks.get_mut(place) else { return };
-        if seen.healthy {
-            check.record_success(now);
-        } else {
-            check.record_failure(started_at, &seen.message);
+        if !seen.healthy {
+            return check.record_failure(started_at, &seen.message);
+        }
+        let is_first = check.healthy_since.is_none();
+        check.record_success(now);
+        // The program has started, so its routes need not wait for their next turn.
+        for route in self.checks.iter_mut().filter(|other| other.of_route && is_first) {
+            route.next = route.next.map(|next| next.min(now));
         }
     }
 
@@ -137,7 +174,7 @@ impl Checks {
 
     /// Records the end of the probe that began at `started_at`, and schedules the next one.
     pub(crate) fn finish_probe(&mut self, place: usize, started_at: Age, now: Age) {
-        if let Some(check) = self.checks.get_mut(place) {
+        if let Some(check) = self.checks.get_mut(place).filter(|check| !(check.of_route && check.proven)) {
             // The interval counts from the start of a probe, so that its duration does not delay all later ones.
             check.next = Some(Span((started_at.0 + check.delay(started_at).0).max(now.0)));
         }
@@ -152,14 +189,34 @@ impl Checks {
             let message = check.failing.clone()?;
             Some(FailingCheck { check: place, message })
         });
-        Health { ready: self.checks.iter().all(|check| check.ready), failing: failing.collect() }
+        let missing = self.checks.iter().enumerate().filter_map(|(place, check)| check.missing_evidence(place));
+        let unproven = missing.min_by_key(String::is_empty);
+        let is_gated = self.checks.iter().any(|check| check.spec.readiness);
+        let ready = if is_gated { self.checks.iter().all(|check| check.ready) } else { unproven.is_none() };
+        Health { ready, failing: failing.collect(), unproven }
     }
 }
 
 impl Check {
     fn begin_early_probes(&mut self, now: Age) {
-        let applies = !self.ready && matches!(self.spec.kind, Probe::Exec { .. }) && self.spec.interval > EARLY_INTERVAL;
-        self.early = applies.then_some(EarlyProbes { counts_from: Span(now.0 + self.spec.interval.0), has_passed: false });
+        let early = if self.spec.readiness {
+            let applies = !self.ready && matches!(self.spec.kind, Probe::Exec { .. });
+            applies.then_some(EarlyProbes { counts_from: Span(now.0 + self.spec.interval.0), has_passed: false })
+        } else {
+            // Its first probe is a regular one, so the early ones do not delay a failure.
+            (!self.proven).then_some(EarlyProbes { counts_from: now, has_passed: false })
+        };
+        self.early = early.filter(|_| self.spec.interval > EARLY_INTERVAL);
+    }
+
+    /// Says why this check is no evidence for a working instance yet. The text is empty during a normal start.
+    fn missing_evidence(&self, place: usize) -> Option<String> {
+        if self.proven || self.healthy_since.is_some() {
+            return None;
+        }
+        let subject =
+            if self.of_route { "its route cannot connect".to_owned() } else { format!("health check {place} has not passed") };
+        Some(self.first_error.as_ref().map(|error| format!("{subject}: {error}")).unwrap_or_default())
     }
 
     /// Time from the start of a probe to the next one.
@@ -173,15 +230,19 @@ impl Check {
         self.failures = (0, 0);
         self.failing = None;
         match &mut self.early {
-            Some(early) if !early.has_passed => early.has_passed = true,
+            Some(early) if !early.has_passed && self.spec.readiness => early.has_passed = true,
             _ => {
                 self.early = None;
-                self.healthy_since.get_or_insert(now);
+                let since = *self.healthy_since.get_or_insert(now);
+                self.proven |= now.0.saturating_sub(since.0) >= self.spec.min_healthy_time.0;
             }
         }
     }
 
     fn record_failure(&mut self, started_at: Age, message: &str) {
+        if started_at >= EXPLAIN_FROM {
+            self.first_error.get_or_insert_with(|| message.to_owned());
+        }
         if let Some(early) = &mut self.early {
             early.has_passed = false;
             if started_at < early.counts_from {

@@ -9,6 +9,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use ring_runtime::{ImageCheck, now};
+use ring_state::routed_ports;
 use ring_types::{CheckSpec, Health, Probe, Span, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -81,7 +82,8 @@ impl ProbeLoop {
     async fn run(&self, published: &mut Option<Health>) {
         let specs = &self.subject.spec.health_checks;
         let clock = AgeClock::of(&self.subject);
-        let mut checks = Checks::new(specs, clock.age(), published.as_ref());
+        let checks = Checks::new(specs, clock.age(), published.as_ref());
+        let mut checks = checks.with_routes(&routed_ports(&self.subject.spec), clock.age(), published.as_ref());
         let (mut last_probe_at, mut quiet) = (None, Instant::now());
         let mut runs: FuturesUnordered<BoxFuture<'_, CheckRun>> = FuturesUnordered::new();
         let native = self.subject.spec.native_check().map(|(place, _)| place);
@@ -172,6 +174,10 @@ impl ProbeLoop {
     }
 
     fn record(&self, place: usize, at: Timestamp, took: Span, found: &ProbeOutcome) {
+        // The history shows the checks of the specification, and not the ports of routes.
+        if place >= self.subject.spec.health_checks.len() {
+            return;
+        }
         let (check, healthy) = (place as u32, found.result.healthy);
         self.history.add(ProbeResult { at, check, healthy, duration: took, message: found.text(), timed_out: found.timed_out });
     }

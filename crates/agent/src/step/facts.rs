@@ -1,10 +1,10 @@
 //! The known facts of one instance, and the steps that follow from them.
 
 use ring_runtime::{AnonymousVolumes, Observed, Prepared};
-use ring_state::InstanceReport;
+use ring_state::{InstanceReport, routed_ports};
 use ring_types::{
-    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Kind, NodeId, RestartOn, Span, StartFailure, Timestamp,
-    UnknownExit,
+    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Kind, NodeId, RestartOn, Span, Specification, StartFailure,
+    Timestamp, UnknownExit,
 };
 
 use super::{Durability, Step};
@@ -79,6 +79,11 @@ impl RunState {
         }
         self.stores_data = stores_data;
     }
+}
+
+/// Whether the agent probes the instances of this specification: their health checks, or the ports of their routes.
+pub(crate) fn is_probed(spec: &Specification) -> bool {
+    !spec.health_checks.is_empty() || !routed_ports(spec).is_empty()
 }
 
 /// State of the claim.
@@ -345,9 +350,15 @@ impl InstanceFacts<'_> {
         self.run_state.process_ended && !self.is_job(record)
     }
 
-    /// A dead process is not ready, also if its command checks cannot run.
+    /// A dead process is not ready, also if its command checks cannot run. Without readiness checks, the leader takes an instance
+    /// without a health for one of an older agent, which collects no evidence. So its first report says that it is not ready.
     fn health(&self, record: &Record) -> Option<Health> {
-        record.health.clone().map(|health| Health { ready: health.ready && !self.has_ended(record), ..health })
+        let awaits_probes = matches!(self.desired, Desired::Assigned(one) if is_probed(&one.spec) && !one.spec.is_gated());
+        record
+            .health
+            .clone()
+            .or_else(|| awaits_probes.then(Health::default))
+            .map(|health| Health { ready: health.ready && !self.has_ended(record), ..health })
     }
 
     fn is_job(&self, record: &Record) -> bool {

@@ -14,6 +14,7 @@ use crate::desired::Desired;
 use crate::health::{ProbeTarget, Prober};
 use crate::mailbox::Presence;
 use crate::record::{Phase, Record};
+use crate::step::is_probed;
 use crate::step::report_while_blocked;
 
 /// Time for a working runtime to return the exit status, before the agent reports the end of a process without it.
@@ -141,7 +142,7 @@ impl InstanceTask {
             Desired::Assigned(assignment) if assignment.goal == Goal::Run => Some(&assignment.spec),
             _ => None,
         };
-        let Some((spec, record)) = to_probe.filter(|spec| !spec.health_checks.is_empty()).zip(self.record.as_ref()) else {
+        let Some((spec, record)) = to_probe.filter(|spec| is_probed(spec)).zip(self.record.as_ref()) else {
             self.prober = None;
             return;
         };

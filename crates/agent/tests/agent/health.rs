@@ -119,7 +119,7 @@ async fn a_hanging_probe_delays_neither_another_check_nor_another_instance() {
         }
         runs_more(&host, well, 1).await;
     }
-    assert_eq!((executions(&host, hangs), host.plane.health(hangs)), (1, vec![]));
+    assert_eq!((executions(&host, hangs), host.plane.health(hangs)), (1, vec![Health::default()]), "not ready, and not failing");
 }
 
 #[tokio::test]
@@ -166,7 +166,7 @@ async fn an_unresponsive_runtime_does_not_change_instance_health() {
     host.runtime.set_problem(None);
     host.runtime.script_default(exits(0));
     runs_more(&host, instance, 3).await;
-    assert_eq!(host.plane.health(instance), [Health { ready: true, failing: Vec::new() }]);
+    assert_eq!(host.plane.health(instance), [Health { ready: true, failing: Vec::new(), unproven: None }]);
 }
 
 #[tokio::test]
@@ -288,7 +288,7 @@ async fn a_native_check_replaces_the_command_probe() {
     let host = started(spec, native(NativeVerdict::Starting, Vec::new())).await;
     let instance = host.plane.assign(1);
     runs_more(&host, instance, 3).await;
-    assert_eq!(host.plane.health(instance), []);
+    assert!(host.plane.health(instance).iter().all(|health| !health.ready && health.failing.is_empty()));
     host.runtime.script_default(native(NativeVerdict::Healthy, vec![probe(1_000, 0), probe(2_000, 0)]));
     host.plane.healthy(instance, |health| health.ready).await;
     runs_more(&host, instance, 3).await;

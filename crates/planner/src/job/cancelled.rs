@@ -51,5 +51,5 @@ pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>, Cancellation { cause
     } else if planner.deployment.spec.parallel.is_none() {
         derived.exit = deciding_attempt(&planner.views).and_then(InstanceView::exit).cloned();
     }
-    derived.record(planner.deployment, planner.out);
+    planner.record_status(derived);
 }

@@ -3,14 +3,14 @@
 //! After the first attempt has started, a job is `running` until its end. This includes the backoff between attempts, so clients
 //! wait for the last attempt.
 
-use ring_state::{AttemptOutcome, PlacementFailure};
-use ring_types::{Condition, DeploymentStatus, InstanceState, StartFailure, StopCause};
+use ring_state::{AttemptOutcome, Cause, PlacementFailure};
+use ring_types::{Condition, DeploymentStatus, InstanceState, StopCause};
 
 use super::{NotCreated, attempt_outcome, completed_attempt, deciding_attempt, never_ran, next_attempt, parallel};
 use crate::deployment::view::InstanceView;
 use crate::deployment::{Blocker, DeploymentPlanner};
 use crate::messages;
-use crate::status::{self, DerivedStatus};
+use crate::status::{self, DerivedStatus, Finding};
 
 pub(super) fn derive(
     planner: &DeploymentPlanner<'_, '_>,
@@ -46,9 +46,7 @@ pub(super) fn status_before_start(
         (Some(NotCreated::Blocked(Blocker::Predecessor)), _) => {
             DerivedStatus::waits_for_predecessor(planner.state, planner.deployment)
         }
-        (_, Some(failure)) => {
-            DerivedStatus::with_reason(DeploymentStatus::Pending, "not_placed", messages::not_placed(failure, planner.deployment))
-        }
+        (_, Some(failure)) => DerivedStatus::not_placed(DeploymentStatus::Pending, failure, planner.deployment),
         _ => DerivedStatus::without_reason(DeploymentStatus::Pending),
     })
 }
@@ -61,15 +59,16 @@ fn blocked_status(
 ) -> Option<DerivedStatus> {
     match stop {
         Some(NotCreated::Blocked(Blocker::Dependency(unmet))) => Some(DerivedStatus::waits_for(unmet)),
-        Some(NotCreated::Blocked(Blocker::Reference(missing))) => {
-            Some(DerivedStatus::with_reason(DeploymentStatus::ConfigError, StartFailure::Config.as_str(), missing.to_string()))
-        }
+        Some(NotCreated::Blocked(Blocker::Reference(missing))) => Some(DerivedStatus::lacks(missing)),
         Some(NotCreated::Blocked(Blocker::Placement(refused))) if refused.too_large => {
             // The job starts when a larger node joins. So this status must not be final.
             let waits = planner.state.supports_worker_recovery();
             let status = if waits { DeploymentStatus::Pending } else { DeploymentStatus::InsufficientResources };
             let message = noted.map(messages::too_large).unwrap_or_default();
-            Some(DerivedStatus::with_reason(status, "insufficient_resources", message))
+            Some(
+                DerivedStatus::with_reason(status, "insufficient_resources", message)
+                    .with_finding(Finding::needs_user(Cause::TooLarge)),
+            )
         }
         _ => None,
     }
@@ -109,11 +108,9 @@ fn retrying_status(
     stop: Option<&NotCreated>,
     noted: Option<&PlacementFailure>,
 ) -> DerivedStatus {
-    let blocked = blocked_status(planner, stop, noted).or_else(|| start_failure(&planner.views)).or_else(|| {
-        noted.map(|failure| {
-            DerivedStatus::with_reason(DeploymentStatus::Running, "not_placed", messages::not_placed(failure, planner.deployment))
-        })
-    });
+    let blocked = blocked_status(planner, stop, noted)
+        .or_else(|| start_failure(&planner.views))
+        .or_else(|| noted.map(|failure| DerivedStatus::not_placed(DeploymentStatus::Running, failure, planner.deployment)));
     if let Some(DerivedStatus { status: DeploymentStatus::InsufficientResources, .. }) = blocked {
         return DerivedStatus {
             exit: main.exit().cloned(),
@@ -128,6 +125,7 @@ fn retrying_status(
     }
     let pause = planner.deployment.spec.restart.pause(main.attempt);
     DerivedStatus::with_reason(DeploymentStatus::Running, reason, format!("{next} follows after {pause}; {description}"))
+        .with_finding(Finding::progressing(Cause::Crashing))
 }
 
 fn final_status(planner: &DeploymentPlanner<'_, '_>) -> DerivedStatus {

@@ -63,7 +63,7 @@ fn plan_attempts(planner: &mut DeploymentPlanner<'_, '_>) {
         derived.conditions.push(Condition::NodeUnreachable);
         derived.explain_outage(planner.state, job, &planner.views);
     }
-    derived.record(planner.deployment, planner.out);
+    planner.record_status(derived);
 }
 
 /// Stops the attempts of a job that exceed its timeout or the deadline of a drain.

@@ -1,10 +1,10 @@
 //! Plans a scheduled job: starts the runs that are due and deletes old ones. The job itself has no instances.
 
-use ring_state::{Action, ScheduleProgress};
+use ring_state::{Action, Cause, Phase, ScheduleProgress};
 use ring_types::{Calendar, DeploymentStatus, Schedule, Span, Timestamp};
 
 use crate::deployment::DeploymentPlanner;
-use crate::status::DerivedStatus;
+use crate::status::{DerivedStatus, Finding};
 
 /// A run that is at most this late counts as punctual. So an election is no outage, even with `catch_up: 0s`.
 const TOLERANCE: Span = Span::seconds(10);
@@ -21,7 +21,9 @@ pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>, schedule: &Schedule,
         }
     };
     expire_runs(planner, schedule.keep);
-    DerivedStatus::with_reason(status, reason, message).record(planner.deployment, planner.out);
+    let is_valid = status == DeploymentStatus::Pending;
+    let finding = if is_valid { Finding::new(Phase::Done, Cause::Scheduled) } else { Finding::failed(Cause::InvalidSchedule) };
+    planner.record_status(DerivedStatus::with_reason(status, reason, message).with_finding(finding));
 }
 
 /// Handles the next scheduled time. After an outage, it handles all missed times together.

@@ -98,7 +98,7 @@ impl Placer<'_> {
                     rejections.add(node, reason, &member.spec);
                     continue;
                 }
-                let failures = group.newest().map(|member| score::failure_rank(state, member, node.id)).max();
+                let failures = group.newest().map(|member| score::failure_rank(state, member, node)).max();
                 let is_tight = placer.rejected_member(group, node, Jobs::BesideWorkers).is_some();
                 let scores =
                     group.newest().map(|d| score::score(node, placer.usage(node.id), &d.spec, &InstanceCounts::default()));

@@ -215,7 +215,7 @@ impl<'a> Placer<'a> {
         // The reasons are needed only if no node is suitable. One placement can exclude most nodes of a large cluster.
         let mut excluded: Vec<&Node> = Vec::new();
         let mut rejections = RejectionCounts::default();
-        let mut best: Option<((usize, score::Score), &'a Node)> = None;
+        let mut best: Option<((score::FailureRank, score::Score), &'a Node)> = None;
         let (mut seen, mut fitting) = (0, 0);
         let start = if sampled { self.first_node() } else { NodeId(uuid::Uuid::nil()) };
         let nodes = state.nodes_from(start);
@@ -237,7 +237,7 @@ impl<'a> Placer<'a> {
             }
             fitting += 1;
             // Tuples compare in order, so failed starts on a node weigh more than spread and load.
-            let score = (score::failure_rank(state, deployment, node.id), score::score(node, usage, &deployment.spec, counts));
+            let score = (score::failure_rank(state, deployment, node), score::score(node, usage, &deployment.spec, counts));
             if best.as_ref().is_none_or(|(least, _)| score < *least) {
                 best = Some((score, node));
             }

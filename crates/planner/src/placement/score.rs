@@ -1,7 +1,7 @@
 //! Scores suitable nodes.
 
 use ring_state::{Deployment, FailedStart, Node, State, Usage};
-use ring_types::{NodeId, Span, Specification, Spread};
+use ring_types::{Span, Specification, Spread};
 
 use super::InstanceCounts;
 
@@ -13,10 +13,27 @@ pub(super) fn recent_failures<'a>(state: &'a State, deployment: &'a Deployment) 
     deployment.failed_starts.iter().filter(|failed| failed.at + FAILURES_EXPIRE > state.clock())
 }
 
-/// 0 for a node without a failed start, and highest for the latest failure. It has priority over the score, because a broken node
-/// is also the emptiest one. If starts fail everywhere, they go to each node in turn.
-pub(super) fn failure_rank(state: &State, deployment: &Deployment, node: NodeId) -> usize {
-    recent_failures(state, deployment).position(|failed| failed.node == node).map_or(0, |position| position + 1)
+/// The signs that an instance would not work on a node. They have priority over the score, because a broken node is also the
+/// emptiest one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FailureRank {
+    /// No ingress node would reach the instance.
+    cut_off_from_ingress: bool,
+    /// 0 without a failed start, and highest for the latest failure. If starts fail everywhere, they go to each node in turn.
+    failed_start: usize,
+    /// The nodes that would not reach the instance. A node with a blocked tunnel has all others here, and each of them has one.
+    unreached_peers: usize,
+}
+
+pub(super) fn failure_rank(state: &State, deployment: &Deployment, node: &Node) -> FailureRank {
+    let failed = recent_failures(state, deployment).position(|failed| failed.node == node.id);
+    let unreached = state.unreached_peers(node).count();
+    let is_affected = unreached > 0 && state.is_in_network(&deployment.spec);
+    FailureRank {
+        cut_off_from_ingress: is_affected && deployment.has_routes() && state.is_cut_off_from_ingress(node),
+        failed_start: failed.map_or(0, |position| position + 1),
+        unreached_peers: if is_affected { unreached } else { 0 },
+    }
 }
 
 /// The score of a node. The lowest one wins, compared field by field.

@@ -5,6 +5,7 @@
 
 mod by_slot;
 pub(crate) mod capacity;
+pub(crate) mod evidence;
 pub(crate) mod handover;
 mod hold;
 pub(crate) mod outdated;
@@ -23,10 +24,6 @@ use crate::placement::InstanceCounts;
 use crate::status::DerivedStatus;
 use crate::{PlanTime, messages};
 use pairs::OtherVersions;
-
-/// The longest [`Waits::ready_after`](crate::Waits) of an update that replaces all instances at once. The old version has already
-/// stopped, and returns if the new one exits.
-const READY_AFTER_REPLACE: Span = Span::seconds(3);
 
 /// The role of a deployment among the versions with the same name.
 #[derive(Clone, Copy)]
@@ -73,7 +70,7 @@ fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times:
     }
     let is_inactive = instance.goal > Goal::Run || instance.state != InstanceState::Running || instance.process_ended;
     // The health of an instance on an unreachable node is unknown.
-    if is_inactive || !state.is_reachable(instance) {
+    if is_inactive || !state.is_reachable(instance) || evidence::lacks(state, instance, deployment) {
         return Readiness::NotReady;
     }
     let failing = instance.health.as_deref().map_or(&[][..], |health| &health.failing);
@@ -88,8 +85,7 @@ fn readiness(state: &State, instance: &Instance, deployment: &Deployment, times:
     if !failing.is_empty() {
         return Readiness::NotReady;
     }
-    let unchecked = if deployment.replaces_at_once() { waits.ready_after.min(READY_AFTER_REPLACE) } else { waits.ready_after };
-    let window = spec.health_checks.iter().map(|check| check.min_healthy_time).max().unwrap_or(unchecked);
+    let window = spec.health_checks.iter().map(|check| check.min_healthy_time).max().unwrap_or(waits.ready_after);
     let status_since = state.node(instance.node).map_or(now, |node| node.status_since);
     let until = times.healthy_since(instance).max(status_since) + window;
     if until <= now { Readiness::Ready } else { Readiness::ReadyAt(until) }
@@ -213,24 +209,32 @@ impl<'a> DeploymentPlanner<'a, '_> {
 
     /// Returns true if no further instance became ready before the deadline. Otherwise requests a new plan for the deadline.
     pub(crate) fn deadline_exceeded(&mut self) -> bool {
-        let Some(rollout) = self.deployment.rollout else { return false };
-        // All new instances are prepared, and the old ones are stopping. The deadline restarts with the release of the new ones.
-        if rollout.at_once && self.creates_on_hold() && self.state.can_switch(self.deployment) {
-            return false;
+        let Some((_, due)) = self.deadline() else { return false };
+        if due > self.now {
+            self.out.wake_at(due);
         }
-        if self.is_observed() {
-            return false;
+        due <= self.now
+    }
+
+    /// The deadline of this update, unless it moves with the clock because something else delays the update.
+    pub(crate) fn running_deadline(&self) -> Option<Timestamp> {
+        self.deadline().filter(|(delayed_until, _)| *delayed_until != Some(self.now)).map(|(_, due)| due)
+    }
+
+    /// The end of the last delay, and the deadline. None while no deadline applies.
+    fn deadline(&self) -> Option<(Option<Timestamp>, Timestamp)> {
+        let rollout = self.deployment.rollout?;
+        // All new instances are prepared, and the old ones are stopping. The deadline restarts with the release of the new ones.
+        let switches = rollout.at_once && self.creates_on_hold() && self.state.can_switch(self.deployment);
+        if switches || self.is_observed() {
+            return None;
         }
         // The old version cannot stop before the end of `keep_previous`, so that time does not count either.
         let delayed_until =
             dependencies::delayed_until(self.state, self.deployment, self.now).max(self.deployment.keeps_parent_until());
         let delayed_until = delayed_until.max(handover::delayed_until(self.state, self.deployment, self.when()));
         let start = delayed_until.map_or(rollout.progress_at, |until| until.max(rollout.progress_at));
-        let due = start + self.deployment.rollout_deadline() + start_period(self.deployment);
-        if due > self.now {
-            self.out.wake_at(due);
-        }
-        due <= self.now
+        Some((delayed_until, start + self.deployment.rollout_deadline() + start_period(self.deployment)))
     }
 
     /// Returns the state of the routes that this update gives away, and requests a new plan for the time at which it can change.
@@ -367,27 +371,29 @@ impl RolloutEnd {
         matches!(self, Self::Completed)
     }
 
-    pub(crate) fn overdue(deployment: &Deployment, progress: RolloutProgress) -> Self {
+    pub(crate) fn overdue(state: &State, deployment: &Deployment, progress: RolloutProgress) -> Self {
         let deadline = deployment.rollout_deadline();
         let active =
             matches!(deployment.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
         let detail = Some(deployment.message.as_str()).filter(|_| !active || deployment.reason != "rolling_out");
+        let old = messages::old_version(state, deployment);
         let message =
-            messages::rollout_overdue(progress.ready, deployment.phase_replicas(), deadline, detail.unwrap_or_default());
+            messages::rollout_overdue(progress.ready, deployment.phase_replicas(), deadline, detail.unwrap_or_default(), &old);
         Self::Failed { reason: "rollout_deadline".to_owned(), message }
     }
 
     /// Returns the failure of a new version that more time cannot correct.
-    pub(crate) fn from_status(derived: &DerivedStatus, stopped: bool) -> Option<Self> {
+    pub(crate) fn from_status(state: &State, update: &Deployment, derived: &DerivedStatus, stopped: bool) -> Option<Self> {
+        let failed = |detail: &str| messages::rollout_failed(detail, &messages::old_version(state, update));
         // The old instance may have stopped already, so the wait for the deadline would be downtime.
         if let Some(cause) = messages::permanent_start_failure(&derived.message) {
-            return Some(Self::Failed { reason: derived.status.to_string(), message: messages::rollout_failed(cause) });
+            return Some(Self::Failed { reason: derived.status.to_string(), message: failed(cause) });
         }
         let has_failed =
             matches!(derived.status, DeploymentStatus::CrashLoopBackOff | DeploymentStatus::InsufficientResources) || stopped;
         has_failed.then(|| {
             let reason = if stopped { derived.reason.clone() } else { derived.status.to_string() };
-            Self::Failed { reason, message: messages::rollout_failed(&derived.message) }
+            Self::Failed { reason, message: failed(&derived.message) }
         })
     }
 }

@@ -34,6 +34,11 @@ impl DeploymentPlanner<'_, '_> {
         self.deployment.is_canary() || until.is_some()
     }
 
+    /// Returns true if only a user can continue this canary.
+    pub(crate) fn awaits_promotion(&self) -> bool {
+        self.is_observed() && self.deployment.canary_policy().is_some_and(|policy| policy.duration.is_none())
+    }
+
     /// Returns the reason and the message for the status of a new version that keeps its parent.
     pub(crate) fn side_by_side_status(&self, progress: RolloutProgress) -> (&'static str, String) {
         let (child, replicas) = (self.deployment, self.deployment.phase_replicas());

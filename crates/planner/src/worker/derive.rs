@@ -1,7 +1,7 @@
 //! Derives the status of a worker.
 
-use ring_state::PlacementFailure;
-use ring_types::{Condition, DeploymentStatus, ExitStatus, InstanceState, OnNodeLoss, StartFailure, StopCause, UnknownExit};
+use ring_state::{Cause, PlacementFailure};
+use ring_types::{Condition, DeploymentStatus, ExitStatus, InstanceState, OnNodeLoss, StopCause, UnknownExit};
 
 use super::restarts::crash;
 use super::slots::{self, Slot, SlotState};
@@ -9,8 +9,8 @@ use super::{Findings, every_node, has_failed, health, is_lost};
 use crate::deployment::view::InstanceView;
 use crate::deployment::{Blocker, DeploymentPlanner};
 use crate::messages;
-use crate::rollout::{RolloutProgress, RolloutRole};
-use crate::status::{self, DerivedStatus};
+use crate::rollout::{RolloutProgress, RolloutRole, evidence};
+use crate::status::{self, DerivedStatus, Finding};
 
 pub(super) fn derive(
     planner: &DeploymentPlanner<'_, '_>,
@@ -37,6 +37,12 @@ pub(super) fn derive(
     }
     if planner.views.iter().any(|view| health::is_unready(planner, view)) {
         derived.conditions.push(Condition::NotReady);
+    }
+    if derived.status == DeploymentStatus::Running
+        && derived.message.is_empty()
+        && let Some(cause) = evidence::describe(planner.state, planner.deployment)
+    {
+        (derived.reason, derived.message) = ("unproven".to_owned(), cause);
     }
     derived
 }
@@ -71,6 +77,11 @@ pub(super) fn with_rollout(
         RolloutRole::Child => messages::rolling_out(progress.ready, deployment.desired_replicas()),
     };
     derived.conditions.push(Condition::RollingOut);
+    if planner.awaits_promotion() {
+        derived.finding = Some(Finding::needs_user(Cause::Promotion));
+    } else if planner.is_observed() || (deployment.has_standby_parent() && progress.ready >= deployment.desired_replicas()) {
+        derived.finding.get_or_insert(Finding::progressing(Cause::Updating));
+    }
     let active = matches!(derived.status, DeploymentStatus::Pending | DeploymentStatus::Creating | DeploymentStatus::Running);
     if active && derived.message.is_empty() {
         reason.clone_into(&mut derived.reason);
@@ -90,18 +101,18 @@ fn base_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, noted: 
         return status;
     }
     if let Some(stopped) = findings.stopped_slots.as_ref().filter(|_| findings.crash_loop) {
-        return DerivedStatus::with_reason(DeploymentStatus::CrashLoopBackOff, stopped.crash.reason(), stopped.message());
+        return DerivedStatus::with_reason(DeploymentStatus::CrashLoopBackOff, stopped.crash.reason(), stopped.message())
+            .with_finding(Finding::failed(Cause::Crashing));
     }
     let slots = slots::slots(&planner.views);
     let live = slots.iter().any(|slot| slot.live().is_some());
     match &findings.blocker {
         Some(Blocker::Placement(refused)) if refused.too_large && !live => {
             let message = noted.map(messages::too_large).unwrap_or_default();
-            return DerivedStatus::with_reason(DeploymentStatus::InsufficientResources, "insufficient_resources", message);
+            return DerivedStatus::with_reason(DeploymentStatus::InsufficientResources, "insufficient_resources", message)
+                .with_finding(Finding::failed(Cause::TooLarge));
         }
-        Some(Blocker::Reference(missing)) => {
-            return DerivedStatus::with_reason(DeploymentStatus::ConfigError, StartFailure::Config.as_str(), missing.to_string());
-        }
+        Some(Blocker::Reference(missing)) => return DerivedStatus::lacks(missing),
         _ => {}
     }
     finished(planner, findings, &slots)
@@ -126,7 +137,8 @@ fn finished(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, slots: &[S
             .then(|| DerivedStatus { exit: Some(last.clone()), ..DerivedStatus::without_reason(DeploymentStatus::Completed) });
     };
     let status = if is_over { DeploymentStatus::Failed } else { current_status(planner, findings, slots) };
-    let derived = DerivedStatus::with_reason(status, status::exit_reason(&exit.outcome), messages::not_restarted(&exit.outcome));
+    let derived = DerivedStatus::with_reason(status, status::exit_reason(&exit.outcome), messages::not_restarted(&exit.outcome))
+        .with_finding(Finding::failed(Cause::Exited));
     Some(DerivedStatus { exit: is_over.then(|| exit.clone()), ..derived })
 }
 
@@ -141,7 +153,10 @@ fn stopped_by_check(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, sl
     let message = messages::stopped_by_check(stopped.len() as u32, planner.deployment.desired_replicas(), &detail);
     let others = slots.iter().any(|slot| slot.live().is_some() || slot.state == SlotState::Ended);
     let status = if others { current_status(planner, findings, slots) } else { DeploymentStatus::Error };
-    Some(DerivedStatus::with_reason(status, StopCause::StoppedByCheck.as_str(), message))
+    Some(
+        DerivedStatus::with_reason(status, StopCause::StoppedByCheck.as_str(), message)
+            .with_finding(Finding::failed(Cause::Unhealthy)),
+    )
 }
 
 fn current_status(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, slots: &[Slot]) -> DeploymentStatus {
@@ -167,17 +182,17 @@ fn progress_status(
         let stopped = some.slots.len() as u32;
         let message =
             messages::some_slots_stopped(stopped, planner.deployment.desired_replicas(), &some.crash.text(), some.restarts);
-        return DerivedStatus::with_reason(status, some.crash.reason(), message);
+        return DerivedStatus::with_reason(status, some.crash.reason(), message).with_finding(Finding::failed(Cause::Crashing));
     }
     if let Some((crash, restart)) = &findings.next_restart {
         let policy = planner.deployment.spec.restart;
         let message = messages::restarting(&crash.text(), *restart, policy.max, policy.pause(*restart));
-        return DerivedStatus::with_reason(status, crash.reason(), message);
+        return DerivedStatus::with_reason(status, crash.reason(), message).with_finding(Finding::progressing(Cause::Crashing));
     }
     match (&findings.blocker, noted) {
         (Some(Blocker::Predecessor), _) => DerivedStatus::waits_for_predecessor(planner.state, planner.deployment),
         (Some(Blocker::Dependency(unmet)), _) => DerivedStatus::waits_for(unmet),
-        (_, Some(failure)) => DerivedStatus::with_reason(status, "not_placed", messages::not_placed(failure, planner.deployment)),
+        (_, Some(failure)) => DerivedStatus::not_placed(status, failure, planner.deployment),
         _ if planner.deployment.desired_replicas() == 0 => {
             DerivedStatus::with_reason(status, "scaled_to_zero", messages::scaled_to_zero())
         }
@@ -213,4 +228,5 @@ fn failed(planner: &DeploymentPlanner<'_, '_>) -> DerivedStatus {
     let can_return = lost.iter().any(|view| planner.state.node(view.node).is_some());
     let reason = if can_return { UnknownExit::NodeLost } else { UnknownExit::NodeRemoved };
     DerivedStatus::with_reason(DeploymentStatus::Failed, reason.as_str(), messages::unknown_exit(reason).to_owned())
+        .with_finding(Finding::failed(Cause::NodeLost))
 }

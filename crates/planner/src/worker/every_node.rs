@@ -1,11 +1,12 @@
 //! The steps that differ for a worker with `replicas: all`. Its slots belong to nodes, so no instance ever moves.
 
+use ring_state::Cause;
 use ring_types::{DeploymentStatus, Goal, StopCause};
 
 use crate::deployment::{DeploymentPlanner, NewInstance, drain, view};
 use crate::messages;
 use crate::placement::NoFeasibleNode;
-use crate::status::DerivedStatus;
+use crate::status::{DerivedStatus, Finding};
 
 /// Removes the instances of nodes that no longer match or are drained. Those of unreachable nodes stay.
 pub(super) fn leave_nodes(planner: &mut DeploymentPlanner<'_, '_>) {
@@ -52,7 +53,9 @@ pub(super) fn status_without_nodes(planner: &DeploymentPlanner<'_, '_>) -> Optio
     planner.deployment.scale.filter(|scale| spec.every_node && scale.replicas == 0)?;
     Some(if planner.state.nodes().any(|node| node.matches(spec)) {
         DerivedStatus::with_reason(DeploymentStatus::Pending, "not_placed", messages::no_available_node())
+            .with_finding(Finding::progressing(Cause::NoCapacity))
     } else {
         DerivedStatus::with_reason(DeploymentStatus::InsufficientResources, "no_matching_node", messages::no_matching_node(spec))
+            .with_finding(Finding::failed(Cause::NoNode))
     })
 }

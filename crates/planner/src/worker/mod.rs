@@ -66,14 +66,14 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     let settling = !matches!(role, RolloutRole::Alone) && planner.is_new_leader();
     let handover = if is_child { planner.handover() } else { Handover::Done };
     if let Handover::Failed(cause) = &handover {
-        planner
-            .end_rollout(RolloutEnd::Failed { reason: "route_not_moved".to_owned(), message: messages::rollout_failed(cause) });
+        let message = messages::rollout_failed(cause, &messages::old_version(planner.state, planner.deployment));
+        planner.end_rollout(RolloutEnd::Failed { reason: "route_not_moved".to_owned(), message });
         return;
     }
     let holds_route = handover != Handover::Done;
     let required = || planner.deployment.phase_replicas().min(planner.state.required_replicas(planner.deployment));
     if is_child && !settling && (holds_route || progress.ready < required()) && planner.deadline_exceeded() {
-        planner.end_rollout(RolloutEnd::overdue(planner.deployment, progress));
+        planner.end_rollout(RolloutEnd::overdue(planner.state, planner.deployment, progress));
         return;
     }
     if matches!(role, RolloutRole::Parent(_)) {
@@ -99,7 +99,7 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     match end {
         Some(RolloutEnd::Completed) => {
             planner.end_rollout(RolloutEnd::Completed);
-            derived.record(planner.deployment, planner.out);
+            planner.record_status(derived);
         }
         Some(failed) => planner.end_rollout(failed),
         None => {
@@ -107,7 +107,8 @@ pub(crate) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
                 planner.record_canary(progress);
                 planner.record_progress(progress);
             }
-            derive::with_rollout(derived, role, progress, planner).record(planner.deployment, planner.out);
+            let derived = derive::with_rollout(derived, role, progress, planner);
+            planner.record_status(derived);
         }
     }
 }
@@ -167,7 +168,7 @@ fn rollout_end(
         return Some(RolloutEnd::Completed);
     }
     let stopped = slots::slots(&planner.views).iter().any(|slot| matches!(slot.state, SlotState::Stopped(_)));
-    RolloutEnd::from_status(derived, stopped || derive::failed_exit(planner).is_some())
+    RolloutEnd::from_status(planner.state, planner.deployment, derived, stopped || derive::failed_exit(planner).is_some())
 }
 
 /// Removes lost instances, withdrawn instances, and instances that their agent stopped because of `stop_on_disconnect`. New ones

@@ -1,10 +1,11 @@
 //! Plans a worker that a user has stopped. It keeps the output of its last instances.
 
+use ring_state::Cause;
 use ring_types::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
 
 use crate::deployment::{DeploymentPlanner, view};
 use crate::messages;
-use crate::status::DerivedStatus;
+use crate::status::{DerivedStatus, Finding};
 
 pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     for view in &mut planner.views {
@@ -21,9 +22,12 @@ pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>) {
     }
     planner.record_placement(None);
     let mut derived =
-        DerivedStatus::with_reason(DeploymentStatus::Pending, "stopped", messages::stopped(&planner.deployment.spec));
+        DerivedStatus::with_reason(DeploymentStatus::Pending, "stopped", messages::stopped(&planner.deployment.spec))
+            .with_finding(Finding::failed(Cause::Stopped));
     if planner.views.iter().any(|view| view.is_live() && !view.is_reachable(planner.state)) {
         derived.conditions.push(Condition::NodeUnreachable);
     }
-    derived.record(planner.deployment, planner.out);
+    // Clients tell the old version from the new one by this condition.
+    derived.conditions.extend(planner.state.child_of(planner.deployment).map(|_| Condition::RollingOut));
+    planner.record_status(derived);
 }

@@ -1,7 +1,7 @@
 //! Tests a third version during or after an update that does not succeed. The first version and its data must stay.
 
 use ring_state::{Command, DeploymentChange};
-use ring_types::{ClusterVersion, DeploymentStatus, ExitOutcome, Specification};
+use ring_types::{ClusterVersion, Condition, DeploymentStatus, ExitOutcome, Specification};
 
 use crate::world::{World, gated, worker};
 
@@ -95,5 +95,137 @@ fn kept_volumes_stay_while_a_failed_update_of_the_worker_exists() {
         world.create(keeping("volume3"));
         world.run_for(15);
         assert_eq!((world.data().len(), world.data() == data), (2, !deletes_both));
+    }
+}
+
+type Steps = fn(&mut World);
+
+/// The ways in which a broken second version becomes the current one, without an update that could fail.
+const UNTESTED: [(&str, Steps); 4] = [
+    ("scaled to zero during its update", |world| {
+        world.change(gated("db", 1, "volume2-broken"), true);
+        world.run_for(6);
+        scale(world, 0);
+    }),
+    ("applied to a stopped worker", |world| {
+        world.apply(Command::StopDeployment { id: world.db() });
+        world.run_for(5);
+        world.create(Specification { health_checks: Vec::new(), ..gated("db", 0, "volume2-broken") });
+    }),
+    ("applied without replicas, then started", |world| {
+        world.create(gated("db", 0, "volume2-broken"));
+        world.run_for(5);
+        scale(world, 1);
+    }),
+    ("forced on a worker without replicas", |world| {
+        scale(world, 0);
+        world.run_for(5);
+        world.change(gated("db", 1, "volume2-broken"), true);
+    }),
+];
+
+fn scale(world: &mut World, replicas: u32) {
+    world.apply(Command::ScaleDeployment { id: world.db(), replicas });
+}
+
+#[test]
+fn a_version_that_was_never_ready_does_not_displace_the_data_of_the_last_good_one() {
+    for (case, replace) in UNTESTED {
+        let mut world = World::running(gated("db", 1, "volume1"), 2);
+        let data = world.data();
+        replace(&mut world);
+        world.run_for(200);
+        assert_eq!((image(&world).as_str(), world.state.deployments().count()), ("volume2-broken", 1), "{case}");
+        world.change(gated("db", 1, "volume3"), true);
+        world.run_for(20);
+        assert_eq!((image(&world).as_str(), world.state.deployments().count()), ("volume3", 1), "{case}");
+        world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
+        world.run_for(20);
+        assert_eq!((image(&world).as_str(), world.data()), ("volume1", data), "{case}");
+    }
+}
+
+#[test]
+fn the_manifest_of_a_skipped_version_returns_to_its_data() {
+    let mut world = World::running(gated("db", 1, "volume1"), 2);
+    UNTESTED[3].1(&mut world);
+    world.run_for(20);
+    let data = world.data();
+    world.change(gated("db", 1, "volume3"), true);
+    world.run_for(20);
+    assert_ne!(world.data(), data);
+    world.change(gated("db", 1, "volume2-broken"), true);
+    world.run_for(20);
+    assert_eq!(world.data(), data);
+}
+
+#[test]
+fn a_version_that_becomes_ready_later_is_the_target_of_a_rollback() {
+    let mut world = World::running(gated("db", 1, "volume1"), 2);
+    world.create(gated("db", 0, "volume2"));
+    world.run_for(5);
+    scale(&mut world, 1);
+    world.run_for(20);
+    let data = world.data();
+    world.create(gated("db", 1, "volume3"));
+    world.run_for(20);
+    world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
+    world.run_for(20);
+    assert_eq!((image(&world).as_str(), world.data()), ("volume2", data));
+}
+
+#[test]
+fn the_last_good_data_survives_any_sequence_of_versions_without_replicas() {
+    // `k` and `b` are broken versions with and without `anonymous_volumes: keep`, and `r` is a rollback.
+    for (keeps, steps) in [(false, "brbbr"), (false, "bbrrr"), (true, "kbbr"), (true, "bbkr"), (true, "krbbr")] {
+        let mut world = World::running(Specification { keep_anonymous: keeps, ..gated("db", 1, "volume1") }, 2);
+        let data = world.data();
+        scale(&mut world, 0);
+        for (number, step) in steps.chars().enumerate() {
+            world.run_for(5);
+            if step == 'r' {
+                world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
+            } else {
+                world.create(Specification { keep_anonymous: step == 'k', ..gated("db", 0, &format!("volume-{number}-broken")) });
+            }
+        }
+        world.run_for(5);
+        scale(&mut world, 1);
+        world.run_for(10);
+        assert_eq!((image(&world).as_str(), world.data()), ("volume1", data), "{steps}");
+    }
+}
+
+#[test]
+fn a_rollback_waits_for_the_node_with_the_last_good_data() {
+    let mut world = World::running(gated("db", 1, "volume1"), 2);
+    let data = world.data();
+    world.create(gated("db", 0, "volume2-broken"));
+    world.run_for(5);
+    world.set_schedulable(data[&0].0, false);
+    world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
+    scale(&mut world, 1);
+    world.run_for(10);
+    assert!(world.slots().is_empty());
+    world.set_schedulable(data[&0].0, true);
+    world.run_for(10);
+    assert_eq!(world.data(), data);
+}
+
+#[test]
+fn the_update_of_a_stopped_worker_says_that_it_stays_stopped_and_its_old_manifest_starts_it() {
+    for seconds in [5, 200] {
+        let mut world = World::running(gated("db", 1, "v1"), 2);
+        let old = world.db();
+        world.apply(Command::StopDeployment { id: old });
+        world.run_for(5);
+        let new = world.create(gated("db", 1, "v2-broken"));
+        world.run_for(seconds);
+        let is_updating = world.deployment(old).conditions.contains(&Condition::RollingOut);
+        let says_stopped = world.deployment(new).message.contains("stays stopped until `ring start ns/db`");
+        assert_eq!((is_updating, says_stopped), (seconds == 5, seconds == 200));
+        assert_eq!(world.create(gated("db", 1, "v1")), old);
+        world.run_for(10);
+        assert_eq!(world.slots().len(), 1);
     }
 }

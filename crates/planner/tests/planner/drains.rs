@@ -57,6 +57,7 @@ fn a_replacement_without_a_check_needs_a_minimum_uptime() {
     let id = world.create(worker("w", 1));
     world.settle();
     world.run_all(id);
+    world.advance(Span::seconds(10));
     let (node, _) = busiest(&world, id);
     drain(&mut world, node, HOUR);
     world.settle();

@@ -165,8 +165,10 @@ fn a_failing_check_interrupts_the_healthy_window() {
     world.settle();
     assert_eq!(world.deployment(id).restart_count, 1);
     world.health(instance, true, &[]);
-    let wake = world.settle().wake_at.unwrap();
-    assert_eq!(wake.since(world.now), Span::seconds(60));
+    let recovered_at = world.now;
+    // The verdict changes first, after `min_healthy_time`.
+    world.now = world.settle().wake_at.unwrap();
+    assert_eq!(world.settle().wake_at.unwrap().since(recovered_at), Span::seconds(60));
 }
 
 /// An instance that ring stops has not crashed, with any exit status. Examples are a lower number of replicas, an update and a

@@ -52,6 +52,7 @@ mod statuses;
 mod stop;
 mod transfers;
 mod update_policy;
+mod verdicts;
 mod volume_world;
 mod workers;
 mod world;

@@ -121,6 +121,7 @@ fn a_running_worker_is_scaled_and_updated_in_any_status() {
     };
     let id = running(&mut world, spec(3, "v1"));
     let status = ring_state::Action::SetStatus {
+        verdict: None,
         deployment: id,
         status: DeploymentStatus::CrashLoopBackOff,
         reason: "exit_code".to_owned(),

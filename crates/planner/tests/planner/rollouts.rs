@@ -151,6 +151,7 @@ fn without_a_readiness_check_a_stable_instance_counts_as_ready() {
     let old = world.create(plain("v1"));
     world.settle();
     world.run_all(old);
+    world.advance(Span::seconds(5));
     let new = world.create(plain("v2"));
     world.settle();
     world.run_all(new);

@@ -106,7 +106,7 @@ fn a_change_of_the_policy_replaces_no_instance_and_applies_to_a_running_update()
     let old = create_ready(&mut world, gated("w", 4, "v1"));
     let changed = world.change(paced(gated("w", 4, "v1"), Count(2), StopFirst), false);
     assert_eq!((changed.id, changed.outcome), (old, Done::Scaled));
-    assert!(world.plan_all().actions.is_empty());
+    assert!(matches!(world.plan_all().actions[..], [ring_state::Action::SetStatus { .. }]), "only the verdict is renewed");
     let new = world.create(gated("w", 4, "v2"));
     world.settle();
     assert_eq!(wanted(&world, new), 1);

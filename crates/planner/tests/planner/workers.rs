@@ -106,8 +106,9 @@ fn a_healthy_window_resets_the_restart_count() {
     world.settle();
     world.run_all(id);
     assert_eq!(world.deployment(id).restart_count, 3);
+    world.advance(Span::seconds(9));
     let wake = world.settle().wake_at.unwrap();
-    assert_eq!(wake.since(world.now), Span::seconds(59), "the instance has already run for one second");
+    assert_eq!(wake.since(world.now), Span::seconds(50), "the instance has already run for ten seconds");
     world.now = wake;
     assert_eq!(world.settle().wake_at, None);
     assert_eq!(world.deployment(id).restart_count, 0);

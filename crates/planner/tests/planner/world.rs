@@ -352,7 +352,7 @@ impl World {
     /// Reports the results of health checks.
     pub(crate) fn health(&mut self, id: InstanceId, ready: bool, failing: &[u32]) {
         let failing = failing.iter().map(|check| FailingCheck { check: *check, message: "refused".to_owned() }).collect();
-        let health = Some(Health { ready, failing });
+        let health = Some(Health { ready, failing, unproven: None });
         self.send_report(InstanceReport { health, ..InstanceReport::new(id, InstanceState::Running) });
     }
 

@@ -394,6 +394,7 @@ pub(crate) fn actions() -> Vec<Action> {
         Action::DropMove { instance: INSTANCE },
         Action::ForgetInstance { instance: INSTANCE },
         Action::SetStatus {
+            verdict: None,
             deployment: DEPLOYMENT,
             status: DeploymentStatus::Failed,
             reason: "exit_code".to_owned(),

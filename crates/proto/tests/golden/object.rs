@@ -163,6 +163,7 @@ pub(crate) fn begun() -> [(&'static str, Row); 3] {
 /// The new version of a rolling update.
 pub(crate) fn rolling() -> Row {
     let previous = PreviousVersion {
+        untested: false,
         spec: Arc::new(spec::plain()),
         registry_password: Some(password()),
         volume_origin: None,
@@ -282,6 +283,9 @@ pub(crate) fn deployment() -> Deployment {
         restarted_digest: None,
         exact_image: false,
         membership: Default::default(),
+        verdict: None,
+        untested: false,
+        skipped: None,
     }
 }
 
@@ -340,7 +344,7 @@ fn moving() -> Migration {
 
 pub(crate) fn health() -> Health {
     let failing = vec![FailingCheck { check: 1, message: "connection refused".to_owned() }];
-    Health { ready: true, failing }
+    Health { ready: true, failing, unproven: None }
 }
 
 pub(crate) fn node() -> Node {

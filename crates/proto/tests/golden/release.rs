@@ -119,6 +119,13 @@ pub(crate) fn member() -> Row {
         waited_until: Some(LATER),
     };
     let spec = Arc::new(spec::plain());
-    let previous = PreviousVersion { spec, registry_password: None, volume_origin: None, image_digest: None, configs: pinned(1) };
+    let previous = PreviousVersion {
+        spec,
+        registry_password: None,
+        volume_origin: None,
+        image_digest: None,
+        configs: pinned(1),
+        untested: false,
+    };
     Row::Deployment(Arc::new(Deployment { membership, previous: Some(Arc::new(previous)), ..object::deployment() }))
 }

@@ -53,6 +53,7 @@ impl Tx<'_> {
         }
         self.reopen_completed(current.id);
         if started || scaled || policy_changed {
+            self.reopen_verdict(current.id);
             DeploymentOutcome { outcome: DeploymentChange::Scaled, ..unchanged }
         } else {
             unchanged
@@ -82,7 +83,7 @@ impl Tx<'_> {
         !ended.is_empty()
     }
 
-    fn resume(&mut self, id: DeploymentId) -> bool {
+    pub(super) fn resume(&mut self, id: DeploymentId) -> bool {
         let Some(stopped) = self.state.deployment(id).filter(|d| d.stopped).cloned() else { return false };
         self.edit_deployment(&stopped, |d| (d.stopped, d.reason, d.message) = (false, String::new(), String::new()));
         self.event(id, EventLevel::Info, EventKind::Scaled, EventSubject::NONE, "start requested".to_owned());

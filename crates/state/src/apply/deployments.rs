@@ -6,11 +6,13 @@ use std::sync::Arc;
 use ring_types::{Condition, DeploymentId, DeploymentStatus, Feature, Kind, Name, NodeStatus, Span, Specification, UpdateOrder};
 
 use super::amend::differs_only_in_place;
+use super::previous::History;
+use super::smoke_tests::apply_order;
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
     ApplyConfig, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, RefusalReason, Reply,
-    Rollout, RolloutPhase, Row, Table, dependency_cycle, limits, released_texts,
+    Rollout, RolloutPhase, Row, Table, Verdict, dependency_cycle, limits, released_texts,
 };
 
 /// Options of an apply request.
@@ -86,7 +88,9 @@ impl Tx<'_> {
 
     fn apply_deployments(&mut self, requests: &[ApplyDeployment], options: ApplyOptions) -> CommandResult {
         self.check_deployments(requests)?;
-        let outcomes: Vec<_> = requests.iter().map(|one| self.apply_one(one, options, &|_| true)).collect();
+        let apply = |position: usize| (position, self.apply_one(&requests[position], options, &|_| true));
+        let outcomes: BTreeMap<_, _> = apply_order(requests).into_iter().map(apply).collect();
+        let outcomes: Vec<_> = outcomes.into_values().collect();
         if !options.force {
             self.start_canaries(&outcomes)?;
         }
@@ -138,7 +142,9 @@ impl Tx<'_> {
             }
             return DeploymentOutcome { id: request.id, outcome: DeploymentChange::Created };
         };
+        let reruns = (request.rerun && current.is_finished_job()) || self.tests_older_version(&current);
         if !options.force
+            && !reruns
             && let Some(outcome) = self.update_in_place(&current, request, may_stay)
         {
             return outcome;
@@ -317,7 +323,7 @@ impl Tx<'_> {
                 (Some(*parent), None, Some(Rollout { phase, deadline, progress_at, ready: 0, at_once, by_slot, canary: None }))
             }
         };
-        let (previous, restarted_digest) = before.map(|before| self.history(before, request)).unwrap_or_default();
+        let History { previous, restarted_digest, skipped, untested } = self.history(before, request);
         let (volume_origin, anonymous_volumes) = before.map(|before| self.inherited_volumes(before, request)).unwrap_or_default();
         let deployment = Deployment {
             id: request.id,
@@ -355,6 +361,9 @@ impl Tx<'_> {
             restarted_digest,
             exact_image: self.state.has(Feature::StoredImages),
             membership: before.map(|before| before.inherited_membership(request)).unwrap_or_default(),
+            verdict: self.state.has(Feature::Verdicts).then_some(Verdict::open(0)),
+            untested,
+            skipped,
             version: self.revision,
         };
         self.emit_status(&deployment, None);
@@ -362,23 +371,6 @@ impl Tx<'_> {
         let message = format!("{} '{}/{}' created", request.spec.kind, request.spec.namespace, request.spec.name);
         self.event(request.id, EventLevel::Info, EventKind::Created, EventSubject::NONE, message);
         self.reset_dependents(&request.spec);
-    }
-
-    /// Clears the messages of deployments that depend on this name, directly or indirectly. They described the previous record.
-    ///
-    /// This happens in the same log entry, so that clients never read the outdated messages after an apply.
-    fn reset_dependents(&mut self, spec: &Specification) {
-        let mut names = vec![(spec.namespace.clone(), spec.name.clone())];
-        while let Some((namespace, name)) = names.pop() {
-            let dependents: Vec<_> = self.state.dependents_of(&namespace, &name).collect();
-            for dependent in dependents.iter().filter_map(|id| self.state.deployment(*id)).cloned().collect::<Vec<_>>() {
-                let waits = dependent.conditions.contains(&Condition::Waiting) && !dependent.reason.is_empty();
-                if waits && !dependent.deleting {
-                    self.edit_deployment(&dependent, |d| (d.reason, d.message) = (String::new(), String::new()));
-                    names.push((dependent.spec.namespace.clone(), dependent.spec.name.clone()));
-                }
-            }
-        }
     }
 
     /// Changes the number of replicas. During a rolling update both versions get it, because either one may stay.
@@ -392,6 +384,7 @@ impl Tx<'_> {
                 d.scale = one.inherited_scale(&spec);
                 d.spec = spec;
             });
+            self.reopen_verdict(one.id);
             self.emit_scaled(one, (one.spec.replicas, replicas), "", &message);
             self.event(one.id, EventLevel::Info, EventKind::Scaled, EventSubject::NONE, message);
         }

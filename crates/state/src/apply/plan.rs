@@ -352,7 +352,7 @@ impl Tx<'_> {
     }
 
     fn set_status(&mut self, current: &Arc<Deployment>, action: &Action) -> bool {
-        let Action::SetStatus { status, reason, message, conditions, exit, .. } = action else { return false };
+        let Action::SetStatus { status, reason, message, conditions, exit, verdict, .. } = action else { return false };
         if current.is_finished_job() && !is_final_for_jobs(*status) {
             return false;
         }
@@ -373,7 +373,7 @@ impl Tx<'_> {
         changed.conditions.clone_from(conditions);
         changed.exit.clone_from(exit);
         if changed == **current {
-            return false;
+            return verdict.is_some_and(|verdict| self.accept_verdict(current.id, verdict));
         }
         let moved = changed.status != current.status;
         let text = if message.is_empty() {
@@ -382,6 +382,9 @@ impl Tx<'_> {
             format!("{} -> {status}: {message}", current.status)
         };
         self.edit_deployment(current, |d| *d = changed);
+        if let Some(verdict) = verdict {
+            self.accept_verdict(current.id, *verdict);
+        }
         if moved {
             let level = match status {
                 s if matches!(s.as_str(), "pending" | "creating" | "running" | "completed") => EventLevel::Info,

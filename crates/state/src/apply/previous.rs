@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Feature};
+use ring_types::{DeploymentId, Feature, Kind};
 
 use super::Tx;
-use super::amend::differs_only_in_place;
-use crate::{ApplyDeployment, Deployment, Membership, PinnedConfigs, PreviousVersion};
+use super::amend::{differs_only_in_place, equal_apart_from_policies};
+use crate::{ApplyDeployment, Deployment, Membership, PinnedConfigs, PreviousVersion, SkippedVersion};
 
 impl Deployment {
     /// The version that ran before this record. After a restart without a report, it is the restarted one.
@@ -17,10 +17,31 @@ impl Deployment {
         }
     }
 
-    pub(super) fn with_digest(&self, image_digest: Option<String>) -> Arc<PreviousVersion> {
+    fn with_digest(&self, image_digest: Option<String>) -> Arc<PreviousVersion> {
         let volume_origin = (!self.anonymous_volumes.is_empty()).then(|| self.volume_owner());
         let (registry_password, configs) = (self.registry_password.clone(), self.membership.configs.clone());
-        Arc::new(PreviousVersion { spec: self.spec.clone(), registry_password, volume_origin, image_digest, configs })
+        let (spec, untested) = (self.spec.clone(), self.untested);
+        Arc::new(PreviousVersion { spec, registry_password, volume_origin, image_digest, configs, untested })
+    }
+
+    /// The last version that has worked, if this one has not. It stays the target of a rollback, with its anonymous volumes.
+    fn tested_predecessor(&self) -> Option<Arc<PreviousVersion>> {
+        self.previous.clone().filter(|previous| self.untested && !previous.untested)
+    }
+
+    /// Turns a restart into a version of its own, because it has another image or other files than the restarted one.
+    pub(super) fn become_version(&mut self) {
+        let digest = self.restarted_digest.take();
+        if self.tested_predecessor().is_none() {
+            self.previous = Some(self.with_digest(digest));
+        }
+        self.untested = self.verdict.is_some() && self.spec.kind == Kind::Worker;
+    }
+
+    /// The record of this version for a successor that skips it.
+    fn as_skipped(&self) -> Option<Arc<SkippedVersion>> {
+        let own = || Arc::new(SkippedVersion { spec: self.spec.clone(), volume_origin: self.volume_owner() });
+        (!self.anonymous_volumes.is_empty()).then(own).or_else(|| self.skipped.clone())
     }
 
     /// The membership of the next version. Only a restart keeps the files, because another specification can need newer ones.
@@ -31,24 +52,36 @@ impl Deployment {
     }
 }
 
+/// What a new record knows about the versions before it. The fields are those of [`Deployment`].
+#[derive(Default)]
+pub(super) struct History {
+    pub(super) previous: Option<Arc<PreviousVersion>>,
+    pub(super) restarted_digest: Option<String>,
+    pub(super) skipped: Option<Arc<SkippedVersion>>,
+    pub(super) untested: bool,
+}
+
 impl Tx<'_> {
-    /// The previous version and the restarted digest of a new record. The previous version is the replaced one. If only values
-    /// changed that can change in place, it is the predecessor of the replaced one.
-    pub(super) fn history(
-        &self,
-        before: &Deployment,
-        request: &ApplyDeployment,
-    ) -> (Option<Arc<PreviousVersion>>, Option<String>) {
+    /// The previous version is the replaced one. If that one was never ready, or if only values changed that can change in place,
+    /// it is the predecessor of the replaced one.
+    pub(super) fn history(&self, before: Option<&Deployment>, request: &ApplyDeployment) -> History {
+        let first =
+            History { untested: request.spec.kind == Kind::Worker && self.state.has(Feature::Verdicts), ..History::default() };
         // The registry password of a run is encrypted for the name of its schedule.
-        if before.run.is_some() {
-            return (None, None);
-        }
+        let Some(before) = before.filter(|before| before.run.is_none()) else { return first };
         let digest = before.image_digest.as_ref().or(before.restarted_digest.as_ref());
         let digest = digest.filter(|_| self.state.has(Feature::RollbackDigest)).cloned();
         if differs_only_in_place(before, request, self.state.supports_worker_recovery()) {
-            (before.previous.clone(), digest)
-        } else {
-            (Some(before.with_digest(digest)), None)
+            let (previous, skipped) = (before.previous.clone(), before.skipped.clone());
+            return History { previous, restarted_digest: digest, skipped, untested: before.untested };
+        }
+        match before.tested_predecessor().filter(|_| request.spec.kind == Kind::Worker) {
+            // The new record is the last version that has worked, also before it starts.
+            Some(tested) if equal_apart_from_policies(&tested.spec, &request.spec, true) => {
+                History { previous: Some(before.with_digest(digest)), ..History::default() }
+            }
+            Some(tested) => History { previous: Some(tested), skipped: before.as_skipped(), ..first },
+            None => History { previous: Some(before.with_digest(digest)), ..first },
         }
     }
 
@@ -64,7 +97,7 @@ impl Tx<'_> {
         let Some(restart) = self.state.deployment(id).filter(|d| d.restarted_digest.is_some()).cloned() else { return };
         self.edit_deployment(&restart, |d| {
             if d.restarted_digest.as_deref() != Some(digest) {
-                d.previous = d.rollback_target();
+                d.become_version();
             }
             d.restarted_digest = None;
         });

@@ -116,6 +116,7 @@ impl Tx<'_> {
                 d.conditions.dedup();
             });
         }
+        self.reopen_verdict(parent.id);
         let message = format!("takes the place of {} {description}", parent.id);
         self.event(child, EventLevel::Info, EventKind::RolloutStarted, EventSubject::NONE, message);
         if let Some(new) = self.state.deployment(child).cloned() {
@@ -138,6 +139,7 @@ impl Tx<'_> {
         if let Some(replicas) = replicas {
             self.scale(parent, replicas);
         }
+        self.reopen_verdict(parent.id);
         DeploymentOutcome { id: parent.id, outcome: DeploymentChange::Restored(child.id) }
     }
 
@@ -148,14 +150,24 @@ impl Tx<'_> {
         for deployment in &failed {
             self.mark_deleting(deployment, "another version was applied");
         }
+        if !failed.is_empty() && self.state.has(Feature::Verdicts) {
+            self.reset_dependents(spec);
+        }
     }
 
     /// Deletes the failed updates of workers whose manifest has returned to the version that runs. A wait for the name would
-    /// otherwise report their failure.
+    /// otherwise report their failure. If this has cancelled the update of a stopped worker, that worker starts as after any apply.
     pub(super) fn clear_reverted_updates(&mut self, requests: &[ApplyDeployment]) {
         if self.state.has(Feature::NothingToUndo) {
             for request in requests {
                 self.clear_failed_updates(&request.spec);
+                let current = self.state.deployment_named(&request.spec.namespace, &request.spec.name);
+                let worker = current.filter(|d| d.spec.kind == Kind::Worker && self.state.has(Feature::Verdicts));
+                if let Some(id) = worker.map(|worker| worker.id)
+                    && self.resume(id)
+                {
+                    self.reopen_verdict(id);
+                }
             }
         }
     }

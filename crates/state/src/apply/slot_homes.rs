@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, ExitOutcome, Feature, Goal, InstanceState, Kind, Name, NodeId, NodeStatus, RuntimeKind};
+use ring_types::{
+    DeploymentId, ExitOutcome, Feature, Goal, InstanceState, Kind, Name, NodeId, NodeStatus, RuntimeKind, Specification,
+};
 
 use super::Tx;
 use super::amend::equal_apart_from_policies;
@@ -68,20 +70,25 @@ impl Tx<'_> {
         if !self.state.protects_data() || request.spec.kind == Kind::Job {
             return (None, Vec::new());
         }
+        let is_requested = |spec: &Specification| equal_apart_from_policies(spec, &request.spec, true);
+        let previous = before.previous.as_ref().filter(|previous| is_requested(&previous.spec));
+        let skipped = before.skipped.as_ref().filter(|skipped| is_requested(&skipped.spec));
+        let owner = previous.and_then(|previous| previous.volume_origin).or(skipped.map(|skipped| skipped.volume_origin));
+        // A skipped version between the two can have given up the kept volumes. Its successor then has other ones.
+        let has_own = self.state.has(Feature::Verdicts) && owner.is_some_and(|owner| owner != before.volume_owner());
         // The field of the old version counts too, because a rollback can return to a manifest from before the field.
-        let keeps = request.spec.keep_anonymous || before.spec.keep_anonymous;
+        let keeps = (request.spec.keep_anonymous || before.spec.keep_anonymous) && !has_own;
         // Versions without volumes share no owner, so a volume that only the new image declares cannot block a rolling update.
         let has_volumes = || !before.anonymous_volumes.is_empty() || self.may_have_unknown_volumes(before);
-        if (keeps && has_volumes()) || equal_apart_from_policies(&before.spec, &request.spec, true) {
+        if (keeps && has_volumes()) || is_requested(&before.spec) {
             return (Some(before.volume_owner()), before.anonymous_volumes.clone());
         }
-        let previous = before.previous.as_ref().filter(|previous| equal_apart_from_policies(&previous.spec, &request.spec, true));
-        let owner = previous.and_then(|previous| previous.volume_origin);
         let homes = self.state.homes_named(&before.spec.namespace, &before.spec.name).filter(|home| home.owner == owner);
         let homes: Vec<_> = homes.filter(|_| owner.is_some()).collect();
-        // A rollback is urgent, so it must not wait for volumes that the update has already given up.
+        // A rollback is urgent, so it must not wait for volumes that the update has already given up. Those of the last
+        // version that has worked are not given up.
         let is_usable = |node| self.state.node(node).is_some_and(|node| node.status == NodeStatus::Ready && node.schedulable);
-        if homes.is_empty() || !homes.iter().all(|home| is_usable(home.node)) {
+        if homes.is_empty() || !(before.untested || homes.iter().all(|home| is_usable(home.node))) {
             return (None, Vec::new());
         }
         let destinations: BTreeSet<_> = homes.iter().flat_map(|home| home.volumes.keys().cloned()).collect();
@@ -236,8 +243,10 @@ impl Tx<'_> {
     pub(super) fn forget_homes(&mut self, forgotten: &Deployment) {
         let (namespace, name) = (&forgotten.spec.namespace, forgotten.home_name());
         let versions: Vec<_> = self.state.deployments_named(namespace, name).collect();
-        let owners = versions.iter().flat_map(|d| [Some(d.volume_owner()), d.previous.as_ref().and_then(|p| p.volume_origin)]);
-        let owners: BTreeSet<_> = owners.flatten().collect();
+        let earlier =
+            |d: &Deployment| [d.previous.as_ref().and_then(|p| p.volume_origin), d.skipped.as_ref().map(|s| s.volume_origin)];
+        let owners: BTreeSet<_> =
+            versions.iter().flat_map(|d| earlier(d).into_iter().flatten().chain([d.volume_owner()])).collect();
         // The host folders of a worker outlive it, and users expect them when they apply the same name again.
         let outlives = |home: &SlotHome| forgotten.spec.kind == Kind::Worker && home.used && !home.folders.is_empty();
         let is_kept = |home: &SlotHome| home.owner.map_or(!versions.is_empty() || outlives(home), |id| owners.contains(&id));

@@ -44,6 +44,9 @@ impl Tx<'_> {
         }
         let repeats = !empty && self.clear_ended(id, |instance| instance.completes_slot(&current.spec));
         let started = self.amend(&current, &current.spec);
+        if empty || repeats {
+            self.reopen_verdict(id);
+        }
         Ok(outcome(id, if empty || repeats { DeploymentChange::Scaled } else { started.outcome }))
     }
 

@@ -375,6 +375,7 @@ fn actions() -> Vec<(Action, u32)> {
     let create = |hold| Action::CreateInstance { id, deployment, slot: 0, attempt: 1, node, restart: false, hold };
     let (reason, message) = (String::new(), String::new());
     let status = Action::SetStatus {
+        verdict: None,
         deployment,
         status: DeploymentStatus::Running,
         reason: reason.clone(),

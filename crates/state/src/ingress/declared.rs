@@ -78,7 +78,7 @@ fn routes_of(spec: &Specification) -> impl Iterator<Item = RouteDefinition> {
 }
 
 /// The instance ports of all routes from the manifest and from labels, sorted and without duplicates.
-pub(crate) fn routed_ports(spec: &Specification) -> Vec<u16> {
+pub fn routed_ports(spec: &Specification) -> Vec<u16> {
     let ports: BTreeSet<u16> = routes_of(spec).filter(|route| route.redirect.is_none()).map(|route| route.port).collect();
     ports.into_iter().collect()
 }

@@ -167,7 +167,8 @@ reasons! {
         "deployment '{deployment}' still uses volume '{volume}': run `ring stop {deployment}` first";
     515 NothingToUndo { deployment, id } Invalid
         "deployment '{deployment}' has nothing to undo, because its last update has failed and the version before it has \
-         stayed; to go back further, delete that update with `ring rm {id}` and repeat the rollback";
+         stayed; if that version has no instances, use `ring start` or `ring scale`; to go back further, \
+         delete that update with `ring rm {id}` and repeat the rollback";
 
     // Canaries.
     536 CanaryCannotOverlap { deployment } Invalid

@@ -1,4 +1,4 @@
-//! Jobs of a release that run to their end after their replacement, because an interrupted migration can damage data.
+//! Jobs that run to their end after their replacement, because an interrupted migration can damage data.
 
 use std::sync::Arc;
 

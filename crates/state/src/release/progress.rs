@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ring_types::{DeploymentStatus, Kind, Name, ReleaseStatus};
 
-use crate::{Deployment, Release, ReleaseMember, RolloutPhase, State};
+use crate::{Deployment, Phase, Release, ReleaseMember, RolloutPhase, State};
 
 impl State {
     /// The release lacks only the record of the leader, or the end of `keep_previous`.
@@ -17,6 +17,9 @@ impl State {
         let Some(version) = member.deployment.and_then(|id| self.deployment(id)).filter(|d| !d.deleting) else {
             return member.finished;
         };
+        if version.is_in_phase(Phase::Done) {
+            return true;
+        }
         if version.spec.kind == Kind::Job {
             return version.schedule.is_some() || version.status == DeploymentStatus::Completed;
         }

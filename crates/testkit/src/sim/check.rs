@@ -30,6 +30,7 @@ pub(crate) struct Checks {
     over: BTreeMap<DeploymentId, BTreeSet<InstanceId>>,
     /// The times when dependencies were fulfilled.
     pub(super) dependencies: super::dependencies::DependencyHistory,
+    pub(super) ever_ready: super::verdicts::EverReady,
 }
 
 pub(super) type Checked = Result<(), String>;
@@ -130,6 +131,7 @@ impl Sim {
         self.check_rollouts(before, after, keys, planned)?;
         self.check_releases(before, after, keys)?;
         self.check_dependencies(before, after, keys)?;
+        self.checks.ever_ready.check(before, after, keys)?;
         self.check_scales(before, after, keys)?;
         self.check_schedules(before, after, keys)?;
         self.check_limits(before, after, keys)?;

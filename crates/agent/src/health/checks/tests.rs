@@ -21,7 +21,7 @@ fn spec(readiness: bool) -> CheckSpec {
 
 fn held(ready: bool, failing: &[u32]) -> Health {
     let failing = failing.iter().map(|check| FailingCheck { check: *check, message: "before".into() });
-    Health { ready, failing: failing.collect() }
+    Health { ready, failing: failing.collect(), unproven: None }
 }
 
 fn seen(healthy: bool) -> CheckResult {
@@ -53,8 +53,8 @@ fn the_threshold_counts_failures_in_a_row() {
 #[test]
 fn the_first_counted_failure_is_reported() {
     let mut checks = Checks::new(&[spec(false)], Span::ZERO, None);
-    for message in ["one", "two", "three", "four"] {
-        checks.record_probe(0, (Span::ZERO, Span::ZERO), &CheckResult { healthy: false, message: message.into() });
+    for (at, message) in [(0, "one"), (1, "early"), (2, "two"), (4, "three"), (6, "four")] {
+        checks.record_probe(0, (Span::seconds(at), Span::seconds(at)), &CheckResult { healthy: false, message: message.into() });
     }
     assert_eq!(checks.health(Span::ZERO).failing, [FailingCheck { check: 0, message: "three".into() }]);
 }
@@ -115,8 +115,8 @@ fn every_readiness_check_has_to_pass_and_others_do_not_matter() {
         assert!(!checks.health(Span::seconds(100)).ready);
         checks.record_probe(place, (Span::ZERO, Span::ZERO), &seen(true));
     }
-    for _ in 0..3 {
-        checks.record_probe(2, (Span::ZERO, Span::ZERO), &seen(false));
+    for at in [0, 2, 4].map(Span::seconds) {
+        checks.record_probe(2, (at, at), &seen(false));
     }
     let health = checks.health(Span::seconds(10));
     assert_eq!((health.ready, fails(&health)), (true, vec![2]));
@@ -167,7 +167,7 @@ fn native_health_results_are_accepted() {
     checks.mark_failing(0, "exit code 1");
     assert_eq!(
         checks.health(Span::ZERO),
-        Health { ready: false, failing: vec![FailingCheck { check: 0, message: "exit code 1".into() }] }
+        Health { ready: false, failing: vec![FailingCheck { check: 0, message: "exit code 1".into() }], unproven: None }
     );
     assert_eq!(fails(&probe(&mut checks, 1_000, true)), [0; 0]);
 }
@@ -209,10 +209,10 @@ proptest! {
         }
     }
 
-    /// A check runs at most one probe at a time. Two probes start at least one interval apart.
+    /// A check runs at most one probe at a time. Two regular probes start at least one interval apart.
     #[test]
     fn probes_of_a_check_never_overlap(interval in 1..5_000_u64, took in prop::collection::vec(0..9_000_u64, 1..40)) {
-        let mut checks = Checks::new(&[CheckSpec { interval: Span(interval), ..spec(false) }], Span::ZERO, None);
+        let mut checks = Checks::new(&[CheckSpec { interval: Span(interval), ..spec(true) }], Span::ZERO, None);
         let mut last: Option<(u64, u64)> = None;
         for took in took {
             let begun = checks.next_wakeup().expect("no probe is running");
@@ -275,4 +275,35 @@ fn early_probes_need_two_successes_and_do_not_hasten_a_failure() {
     assert_eq!(checks.next_wakeup(), Some(Span(37_000)));
     let (at, ready) = first_verdict(&mut of_image(&config), |_| false);
     assert!(!ready && (91_000..94_000).contains(&at), "{at}");
+}
+
+#[test]
+fn a_check_without_readiness_is_unproven_until_its_last_probe_has_passed() {
+    let mut checks = Checks::new(&[spec(false)], Span::ZERO, None);
+    let mut state = |at, healthy| {
+        let health = probe(&mut checks, at, healthy);
+        assert_eq!(health.ready, health.unproven.is_none());
+        health.unproven
+    };
+    assert_eq!(state(1_000, false).as_deref(), Some(""), "a normal start");
+    assert_eq!(state(3_000, false).as_deref(), Some("health check 0 has not passed: refused"));
+    assert_eq!(state(4_000, true), None);
+    assert!(state(6_000, false).is_some(), "it has not passed for min_healthy_time");
+    assert_eq!([state(8_000, true), state(18_000, true), state(20_000, false)], [None, None, None]);
+}
+
+#[test]
+fn the_port_of_a_route_needs_one_connection_and_never_fails() {
+    let mut checks = Checks::new(&[spec(true)], Span::ZERO, Some(&held(true, &[]))).with_routes(&[80], Span::ZERO, None);
+    for at in (1..20).map(Span::seconds) {
+        checks.record_probe(1, (at, at), &seen(false));
+    }
+    let expected = Health { unproven: Some("its route cannot connect: refused".to_owned()), ..held(true, &[]) };
+    let now = Span::seconds(20);
+    assert_eq!(checks.health(now), expected);
+
+    assert_eq!(checks.due(now), [0, 1]);
+    checks.record_probe(1, (now, now), &seen(true));
+    checks.finish_probe(1, now, now);
+    assert_eq!((checks.health(now), checks.next_wakeup()), (held(true, &[]), None));
 }

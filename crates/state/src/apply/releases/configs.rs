@@ -64,8 +64,7 @@ impl Tx<'_> {
         let Some(new) = self.state.deployment(id).filter(|new| new.membership.configs != *configs).cloned() else { return };
         self.edit_deployment(&new, |d| {
             if !d.membership.configs.is_empty() {
-                let digest = d.restarted_digest.take();
-                d.previous = Some(d.with_digest(digest));
+                d.become_version();
             }
             d.membership.configs.clone_from(configs);
         });

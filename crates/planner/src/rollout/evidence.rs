@@ -1,0 +1,27 @@
+//! Finds the reason why a running instance is no evidence for a working version.
+
+use ring_state::{Deployment, Instance, Node, State};
+use ring_types::{Goal, InstanceState};
+
+use crate::messages;
+
+/// Whether a check or a route has not reached the instance. Older agents report no evidence, so their instances lack none.
+pub(super) fn lacks(state: &State, instance: &Instance, deployment: &Deployment) -> bool {
+    // Cluster version 5 stores only `ready`.
+    let is_unproven = instance.health.as_deref().is_some_and(|health| health.unproven.is_some() || !health.ready);
+    is_unproven || cut_off_node(state, instance, deployment).is_some()
+}
+
+/// Describes the first instance for which the cause is known.
+pub(crate) fn describe(state: &State, deployment: &Deployment) -> Option<String> {
+    let mut running = state.live_instances_of(deployment.id).filter(|i| i.goal == Goal::Run && i.state == InstanceState::Running);
+    running.find_map(|instance| match cut_off_node(state, instance, deployment) {
+        Some(node) => Some(messages::cut_off_from_ingress(&node.name)),
+        None => instance.health.as_deref()?.unproven.clone().filter(|cause| !cause.is_empty()),
+    })
+}
+
+fn cut_off_node<'a>(state: &'a State, instance: &Instance, deployment: &Deployment) -> Option<&'a Node> {
+    let node = state.node(instance.node).filter(|_| instance.network_address.is_some())?;
+    (state.is_cut_off_from_ingress(node) && deployment.has_routes()).then_some(&**node)
+}
