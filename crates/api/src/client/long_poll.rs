@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::send::{AttemptError, Request, check_status, connection_error};
 use super::{Client, ClientError};
-use crate::model::Deployment;
+use crate::model::{Deployment, ListedDeployment};
 use crate::query::DeploymentQuery;
 
 /// Maximum wait of one request.
@@ -37,6 +37,26 @@ impl Client {
         query: &DeploymentQuery,
         seen: &mut Seen,
     ) -> Result<Option<Vec<Deployment>>, ClientError> {
+        self.wait_for_change(&super::endpoints::with_query("/deployments", &query.encode()), seen).await
+    }
+
+    /// As [`Self::changed_deployment`], with the verdict.
+    ///
+    /// # Errors
+    /// As for every request.
+    pub async fn changed_verdict(&self, id: DeploymentId, seen: &mut Seen) -> Result<Option<ListedDeployment>, ClientError> {
+        self.wait_for_change(&format!("/deployments/{id}"), seen).await
+    }
+
+    /// As [`Self::changed_deployments`], with the verdicts.
+    ///
+    /// # Errors
+    /// As for every request.
+    pub async fn changed_verdicts(
+        &self,
+        query: &DeploymentQuery,
+        seen: &mut Seen,
+    ) -> Result<Option<Vec<ListedDeployment>>, ClientError> {
         self.wait_for_change(&super::endpoints::with_query("/deployments", &query.encode()), seen).await
     }
 

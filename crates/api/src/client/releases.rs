@@ -14,7 +14,7 @@ use crate::model::{
     ReleaseReply, RollbackRelease, Traffic,
 };
 
-/// The options of an apply. All except `force` need a manifest with `release`, which servers of earlier releases reject.
+/// The options of an apply. All except `force` and `rerun` need a manifest with `release`, which servers of earlier releases reject.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ApplyOptions {
@@ -26,6 +26,8 @@ pub struct ApplyOptions {
     pub prune: bool,
     /// Rejects the request unless the newest release has this number. 0 requires an empty history.
     pub if_release: Option<u64>,
+    /// Runs finished jobs again, in the order of their dependencies. `reruns` in the reply says whether the cluster supports it.
+    pub rerun: bool,
 }
 
 impl ApplyOptions {
@@ -34,6 +36,7 @@ impl ApplyOptions {
         let pairs = [
             ("dry_run", flag(dry_run)),
             ("force", flag(self.force)),
+            ("rerun", flag(self.rerun)),
             ("note", self.note.clone()),
             ("prune", flag(self.prune)),
             ("if_release", self.if_release.map(|number| number.to_string())),

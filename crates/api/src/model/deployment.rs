@@ -10,7 +10,7 @@ use ring_types::{
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{DeploymentOptions, ExitStatus, IndexCounts, Instance, RunOrigin, words};
+use super::{DeploymentOptions, ExitStatus, IndexCounts, Instance, RunOrigin, Verdict, words};
 
 /// The phase of a rolling update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -201,6 +201,25 @@ pub struct Deployment {
     pub version: u64,
 }
 
+/// A deployment in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ListedDeployment {
+    /// The deployment.
+    #[serde(flatten)]
+    pub deployment: Deployment,
+    /// Absent below cluster version 6, and for a job that has ended before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
+}
+
+impl ListedDeployment {
+    /// Combines both parts.
+    pub const fn new(deployment: Deployment, verdict: Option<Verdict>) -> Self {
+        Self { deployment, verdict }
+    }
+}
+
 /// A deployment with its complete specification.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
@@ -219,6 +238,9 @@ pub struct DeploymentDetails {
     /// The version that a rollback starts, unless an update runs or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<PreviousVersion>,
+    /// Absent below cluster version 6, and for a job that has ended before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
 }
 
 /// The version that ran before a deployment.
@@ -240,7 +262,7 @@ struct ManifestDeployment {}
 impl DeploymentDetails {
     /// Combines both parts.
     pub const fn new(deployment: Deployment, manifest: Option<serde_json::Map<String, serde_json::Value>>) -> Self {
-        Self { deployment, manifest, release: None, previous: None }
+        Self { deployment, manifest, release: None, previous: None, verdict: None }
     }
 }
 

@@ -34,6 +34,7 @@ mod stream;
 mod traffic;
 mod transfer;
 mod trust;
+mod verdict;
 mod volume;
 mod webhook;
 
@@ -46,7 +47,9 @@ pub use cluster::{
     AuthorityPhase, AuthorityRotation, ClusterStatus, CreateJoinToken, Drain, DrainRequest, JoinRole, JoinToken, Member,
     MemberRole, Node, NodeCounts, NodeGpus, NodePatch, TransferLeader,
 };
-pub use deployment::{Deployment, DeploymentDetails, Network, PreviousVersion, RolloutPhase, ScaleDeployment, StartDeployment};
+pub use deployment::{
+    Deployment, DeploymentDetails, ListedDeployment, Network, PreviousVersion, RolloutPhase, ScaleDeployment, StartDeployment,
+};
 pub use disk::{NodeDisk, PruneImages, PrunedImage, PrunedImages};
 pub use dns_zone::{CreateDnsZone, DnsZone};
 pub use exit::ExitStatus;
@@ -87,6 +90,7 @@ pub use trust::{
     CreateTrustRule, LoginOption, OidcLogin, StartOidcLogin, StartedOidcLogin, TestTrustRule, TrustCheck, TrustProvider,
     TrustRule,
 };
+pub use verdict::{Cause, Phase, Verdict};
 pub use volume::{CreateVolume, Volume};
 pub use webhook::{CreateWebhook, Delivery, DeliveryState, HookObject, HookPayload, Redelivered, Webhook};
 

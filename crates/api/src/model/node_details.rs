@@ -88,10 +88,13 @@ pub struct OverviewEvent {
     /// The problems by node name. Each event with `nodes` has all of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_problems: BTreeMap<String, Vec<NodeProblem>>,
+    /// The verdicts of the deployments in this event, by id. Empty below cluster version 6.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub verdicts: BTreeMap<String, super::Verdict>,
 }
 
 impl From<OverviewUpdate> for OverviewEvent {
     fn from(update: OverviewUpdate) -> Self {
-        Self { update, node_problems: BTreeMap::new() }
+        Self { update, node_problems: BTreeMap::new(), verdicts: BTreeMap::new() }
     }
 }

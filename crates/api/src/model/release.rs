@@ -237,12 +237,15 @@ pub struct ApplyDetails {
     /// Absent if the manifest has no `release`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<AppliedRelease>,
+    /// The new ids of the unchanged jobs that run again. Absent without `rerun`, and below cluster version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reruns: Option<Vec<DeploymentId>>,
 }
 
 impl ApplyDetails {
     /// Combines both parts.
     pub const fn new(reply: ApplyReply, release: Option<AppliedRelease>) -> Self {
-        Self { reply, release }
+        Self { reply, release, reruns: None }
     }
 }
 
@@ -256,11 +259,14 @@ pub struct PlanDetails {
     /// Absent if the manifest has no `release`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<AppliedRelease>,
+    /// The request had `rerun`, and the cluster supports it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reruns: bool,
 }
 
 impl PlanDetails {
     /// Combines both parts.
     pub const fn new(plan: PlanReply, release: Option<AppliedRelease>) -> Self {
-        Self { plan, release }
+        Self { plan, release, reruns: false }
     }
 }

@@ -19,14 +19,14 @@ use ring_ca::registry_credentials;
 use ring_state::{
     ApplyConfig, ApplyDeployment, ApplyRelease, Command, DeploymentChange, DeploymentOutcome, ReleaseCommand, Reply, State,
 };
-use ring_types::{ConfigId, DeploymentId, Name, RestartPolicy, Span, Specification, VolumeDriver, VolumeId};
+use ring_types::{ConfigId, DeploymentId, Feature, Kind, Name, RestartPolicy, Span, Specification, VolumeDriver, VolumeId};
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use self::release::ReleaseOptions;
-use super::{data_warnings, dependencies, feasibility, missing_references, route_secrets};
+use super::{data_warnings, dependencies, feasibility, missing_references, removals, route_secrets};
 use crate::App;
 use crate::auth::{self, Caller, Resource, Verb};
 use crate::body::{Json, Raw};
@@ -50,11 +50,19 @@ enum ApplyAnswer {
     Planned(PlanDetails),
 }
 
+/// The parameters that change how deployments are replaced.
+#[derive(Clone, Copy)]
+struct Flags {
+    force: bool,
+    rerun: bool,
+}
+
 /// Applies a manifest completely, or rejects it with all violations.
 #[utoipa::path(post, path = "/deployments", tag = "deployments", request_body = ApplyRequest,
     params(("force" = Option<bool>, Query),
         ("dry_run" = Option<bool>, Query,
             description = "Return the planned changes and placements without applying them"),
+        ("rerun" = Option<bool>, Query, description = "Run finished jobs again. Below cluster version 6, it has no effect"),
         ("note" = Option<String>, Query, description = "With a release: a text for its history"),
         ("prune" = Option<bool>, Query, description = "With a release: delete the deployments that left it, after its success"),
         ("if_release" = Option<u64>, Query, description = "With a release: the required newest number, or 0 for no history"),
@@ -69,6 +77,7 @@ async fn apply_deployments(
     Raw(body): Raw,
 ) -> Result<Json<ApplyAnswer>> {
     let (force, dry_run) = (query::flag(&query, "force")?, query::flag(&query, "dry_run")?);
+    let rerun = query::flag(&query, "rerun")?;
     // A commit checks the state again. A plan does not, so it needs the current state.
     let view = if dry_run { StateView::current(&app).await? } else { view };
     let manifest = parse_manifest(&body, &caller, &view.state)?;
@@ -83,13 +92,18 @@ async fn apply_deployments(
     route_secrets::check_manifest(&app.secret, &manifest, &view.state)?;
     // A client plans before it builds and uploads.
     images::check(&manifest, &view.state, |reference| !dry_run || reference.digest.is_none())?;
+    // A client that has learned of the support from a plan must not lose it to an outdated local copy.
+    let rerun = rerun && (view.state.has(Feature::RerunInApply) || app.store.read().await?.has(Feature::RerunInApply));
+    let flags = Flags { force, rerun };
     let build =
-        |state: &State| command((&app.secret, app.rollout_deadline), state, &request, (&manifest, release.as_ref()), force);
+        |state: &State| command((&app.secret, app.rollout_deadline), state, &request, (&manifest, release.as_ref()), flags);
     if dry_run {
         let command = build(&view.state)?;
         // Placement of many instances takes long, so it must not block an async thread.
         let planned = tokio::task::spawn_blocking(move || plan::plan(&view.state, &manifest, &request, command));
-        return planned.await.map_err(ApiError::internal)?.map(|plan| Json(ApplyAnswer::Planned(plan)));
+        let mut plan = planned.await.map_err(ApiError::internal)??;
+        plan.reruns = rerun;
+        return Ok(Json(ApplyAnswer::Planned(plan)));
     }
     let done = app.commit_sealed(&request, &view.state, build).await?;
     let (outcomes, released) = match &done.reply {
@@ -98,6 +112,7 @@ async fn apply_deployments(
         other => return Err(ApiError::internal(format!("unexpected reply to an apply command: {other:?}"))),
     };
     let mut details = ApplyDetails::new(reply(&manifest, outcomes, &view.state, done.revision.0), None);
+    details.reruns = rerun.then(|| repeated_jobs(&manifest, outcomes, &view.state));
     let mounts = |entry: &ParsedDeployment| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
     // Most requests need nothing from the new state, and do not wait until this control node has it.
     if released.is_some() || !manifest.configs.is_empty() || manifest.deployments.iter().any(mounts) {
@@ -111,6 +126,17 @@ async fn apply_deployments(
             released.map(|(target, outcome)| applied_release((&view.state, &after), (&target.namespace, &target.name), outcome));
     }
     Ok(Json(ApplyAnswer::Applied(details)))
+}
+
+/// The new ids of the jobs that run again without a change.
+fn repeated_jobs(manifest: &ParsedManifest, outcomes: &[DeploymentOutcome], before: &State) -> Vec<DeploymentId> {
+    let repeats = |(entry, outcome): &(&ParsedDeployment, &DeploymentOutcome)| match outcome.outcome {
+        DeploymentChange::Replaced(old) => {
+            before.deployment(old).is_some_and(|old| old.is_finished_job() && *old.spec == entry.spec)
+        }
+        _ => false,
+    };
+    manifest.deployments.iter().zip(outcomes).filter(repeats).map(|(_, outcome)| outcome.id).collect()
 }
 
 fn has_anonymous_volumes(state: &State, spec: &Specification) -> bool {
@@ -171,7 +197,7 @@ fn command(
     state: &State,
     request: &RequestContext,
     (manifest, release): (&ParsedManifest, Option<&ReleaseOptions>),
-    force: bool,
+    Flags { force, rerun }: Flags,
 ) -> Result<Command> {
     let config = |entry: &ring_api::manifest::ConfigEntry| ApplyConfig {
         id: ConfigId(request.derive_id(&format!("config/{}/{}", entry.namespace, entry.name)).0),
@@ -183,7 +209,7 @@ fn command(
     };
     let namespaces = manifest.namespaces.iter().map(|entry| entry.name.clone()).collect();
     let configs = manifest.configs.iter().map(config).collect();
-    let (deployments, rollout_deadline) = (deployments((key, state), request, manifest)?, Some(deadline));
+    let (deployments, rollout_deadline) = (deployments((key, state), request, manifest, rerun)?, Some(deadline));
     let Some(release) = release else { return Ok(Command::Apply { namespaces, configs, deployments, force, rollout_deadline }) };
     Ok(Command::from(ReleaseCommand::Apply(ApplyRelease {
         target: release.target.clone(),
@@ -203,6 +229,7 @@ fn deployments(
     (key, state): (&SecretKey, &State),
     request: &RequestContext,
     manifest: &ParsedManifest,
+    rerun: bool,
 ) -> Result<Vec<ApplyDeployment>> {
     let one = |(i, entry): (usize, &ParsedDeployment)| {
         let password =
@@ -210,6 +237,7 @@ fn deployments(
         Ok(ApplyDeployment {
             registry_password: password.transpose()?,
             volumes: volumes(request, entry),
+            rerun: rerun && entry.spec.kind == Kind::Job,
             ..ApplyDeployment::new(DeploymentId(request.derive_id(&format!("deployment/{i}")).0), Arc::new(entry.spec.clone()))
         })
     };
@@ -231,7 +259,12 @@ fn reply(manifest: &ParsedManifest, outcomes: &[DeploymentOutcome], state: &Stat
         namespace: entry.spec.namespace.to_string(),
         name: entry.spec.name.to_string(),
         outcome: apply_outcome(outcome.outcome),
-        warnings: [entry.warnings.clone(), missing_references::missing(entry, manifest, state)].concat(),
+        warnings: [
+            entry.warnings.clone(),
+            missing_references::missing(entry, manifest, state),
+            removals::warnings(state, &entry.spec),
+        ]
+        .concat(),
     });
     ApplyReply { deployments: applied.collect(), outdated: Vec::new(), revision }
 }

@@ -31,7 +31,12 @@ fn discarded_volumes(before: &State, new: &Deployment) -> Option<String> {
     }
     if let Some(old) = old.filter(|old| !old.anonymous_volumes.is_empty()) {
         let (paths, name) = (old.anonymous_volumes.join(", "), format!("{}/{}", spec.namespace, spec.name));
-        let way_back = format!("; until the next update, `ring deployment rollback {name}` returns to it");
+        let way_back = if new.skipped.as_ref().is_some_and(|skipped| skipped.volume_origin == old.volume_owner()) {
+            "; that version was never ready, so a rollback skips it, but its manifest returns to the data until the next update"
+                .to_owned()
+        } else {
+            format!("; until the next update, `ring deployment rollback {name}` returns to it")
+        };
         let way_back = if before.keeps_anonymous_volumes(old) { way_back.as_str() } else { "" };
         let advice = unmounted(spec, &old.anonymous_volumes).map(|path| format!("; {}", advice(spec, path))).unwrap_or_default();
         return Some(format!("this version discards the data in the anonymous volume {paths}{way_back}{advice}"));

@@ -57,7 +57,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     params(("namespace[]" = Option<Vec<String>>, Query), ("status[]" = Option<Vec<String>>, Query), ("kind" = Option<String>, Query),
         ("label" = Option<Vec<String>>, Query), ("node" = Option<String>, Query), ("name" = Option<String>, Query),
         ("If-None-Match" = Option<String>, Header), ("Prefer" = Option<String>, Header)),
-    responses((status = 200, body = Vec<model::Deployment>), (status = 304)))]
+    responses((status = 200, body = Vec<model::ListedDeployment>), (status = 304)))]
 async fn list_deployments(
     Shared(app): Shared<App>,
     caller: Caller,
@@ -74,7 +74,7 @@ async fn list_deployments(
             .filter(|d| caller.may_access_namespace(&d.spec.namespace) && matches_filter(state, d, &filter))
             .collect();
         found.sort_by_key(|d| (d.created_at, d.spec.name.clone(), d.id));
-        Ok(found.into_iter().map(|d| view::deployment(state, d)).collect::<Vec<_>>())
+        Ok(found.into_iter().map(|d| view::listed_deployment(state, d)).collect::<Vec<_>>())
     };
     conditional.answer(&app, caller, view.state, topics, read).await
 }

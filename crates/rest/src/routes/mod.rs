@@ -34,6 +34,7 @@ mod nodes;
 mod overview;
 mod rebalance;
 mod releases;
+mod removals;
 mod resource;
 mod resource_list;
 mod resource_openapi;

@@ -8,8 +8,8 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::apply::apply_outcome;
-use super::data_warnings;
 use super::deployments::check_access;
+use super::{data_warnings, removals};
 use crate::App;
 use crate::auth::Caller;
 use crate::body::{Id, Json};
@@ -98,7 +98,7 @@ pub(super) fn applied(before: &State, after: &State, outcomes: &[DeploymentOutco
             namespace: spec.namespace.to_string(),
             name: spec.name.to_string(),
             outcome: apply_outcome(outcome.outcome),
-            warnings: data_warnings::discarded(before, deployment).into_iter().collect(),
+            warnings: data_warnings::discarded(before, deployment).into_iter().chain(removals::warnings(before, spec)).collect(),
         })
     });
     applied.collect()

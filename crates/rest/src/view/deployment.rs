@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use ring_api::manifest::to_manifest;
 use ring_api::model;
-use ring_state::{Deployment, Event, EventKind, EventLevel, Instance, RolloutPhase, State};
+use ring_state::{Deployment, Event, EventKind, EventLevel, Instance, PlacementFailure, RolloutPhase, State};
 use ring_types::{IndexStatus, InstanceState, NodeId, RestartOn};
 
 use super::jobs;
+use super::verdict::verdict;
 
 pub(super) fn node_name(state: &State, node: NodeId) -> Option<String> {
     state.node(node).map(|n| n.name.to_string())
@@ -33,7 +34,7 @@ pub(crate) fn deployment(state: &State, deployment: &Deployment) -> model::Deplo
         reason: text(jobs::reason(deployment)),
         message: text(&deployment.message),
         conditions: deployment.conditions.clone(),
-        placement_blocked: super::placement::is_blocked(deployment),
+        placement_blocked: deployment.placement_failure.as_ref().is_some_and(PlacementFailure::needs_user),
         restart_count: deployment.restart_count,
         namespace: spec.namespace.to_string(),
         name: spec.name.to_string(),
@@ -80,7 +81,12 @@ pub(crate) fn deployment_details(state: &State, found: &Deployment) -> model::De
     let mut details = model::DeploymentDetails::new(deployment(state, found), to_manifest(&found.spec).as_object().cloned());
     details.release = found.membership.release.as_ref().map(ToString::to_string);
     details.previous = previous_version(found);
+    details.verdict = verdict(found);
     details
+}
+
+pub(crate) fn listed_deployment(state: &State, found: &Deployment) -> model::ListedDeployment {
+    model::ListedDeployment::new(deployment(state, found), verdict(found))
 }
 
 fn previous_version(found: &Deployment) -> Option<model::PreviousVersion> {

@@ -9,6 +9,7 @@ use ring_types::{DeploymentId, ExitStatus, InstanceState, Name, NodeId};
 
 use super::deployment::{node_name, text};
 use super::jobs;
+use super::verdict::verdict;
 use crate::auth::{Caller, Resource, Verb};
 
 /// The update for a caller that has the state `sent`. Returns `None` if no visible object has changed.
@@ -19,9 +20,11 @@ pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> 
     };
     let is_visible = |one: &&Arc<Deployment>| caller.may_access_namespace(&one.spec.namespace);
     let (mut deployments, mut removed) = (Vec::new(), Vec::new());
+    let mut verdicts = BTreeMap::new();
     for id in changes.deployments {
         if let Some(current) = state.deployment(id).filter(is_visible) {
             deployments.push(row(state, current));
+            verdicts.extend(verdict(current).map(|verdict| (id.to_string(), verdict)));
         } else if let Some(old) = sent.and_then(|sent| sent.deployment(id)).filter(is_visible) {
             removed.push(old.id);
         }
@@ -32,6 +35,7 @@ pub(crate) fn overview(state: &State, sent: Option<&State>, caller: &Caller) -> 
     let node_problems = nodes.as_ref().map(|_| all_problems(state, caller)).unwrap_or_default();
     let mut event = OverviewEvent::from(OverviewUpdate { complete, revision: state.revision().0, deployments, removed, nodes });
     event.node_problems = node_problems;
+    event.verdicts = verdicts;
     is_needed.then_some(event)
 }
 

@@ -136,7 +136,9 @@ async fn a_plan_names_what_ties_a_deployment_to_its_nodes_and_what_it_discards()
 
     let anonymous = worker("a:1", json!({ "replicas": 1, "volumes": [{ "type": "volume", "destination": "/data" }] }));
     let applied = admin.post("/deployments", &anonymous).await.expect(200);
-    let warning = applied["deployments"][0]["warnings"][0].as_str().unwrap();
+    let removed = "this version removes the mount of /srv/db at /data, the mount of /var/run/app.sock at /app.sock";
+    assert_eq!(applied["deployments"][0]["warnings"][0], removed);
+    let warning = applied["deployments"][0]["warnings"][1].as_str().unwrap();
     assert!(
         warning.contains("each update discards its data") && warning.ends_with(r#"volumes: ["web-data:/data"]"#),
         "{warning}"

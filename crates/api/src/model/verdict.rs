@@ -1,0 +1,107 @@
+//! The result of a deployment, as the leader has decided it.
+
+use ring_types::Timestamp;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The result of a deployment so far. The `message` of the deployment has the details.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Verdict {
+    /// How far the deployment is from its goal.
+    pub phase: Phase,
+    /// The reason for the phase.
+    #[serde(default)]
+    pub cause: Option<Cause>,
+    /// Number of replicas of a worker that have passed all checks and their window, or have completed.
+    #[serde(default)]
+    pub proven: u32,
+    /// The time at which the update fails without further progress. Null without an update, and while its deadline is paused.
+    #[serde(default)]
+    pub deadline: Option<Timestamp>,
+}
+
+impl Verdict {
+    /// A verdict without proven replicas and without a deadline.
+    pub const fn new(phase: Phase, cause: Option<Cause>) -> Self {
+        Self { phase, cause, proven: 0, deadline: None }
+    }
+}
+
+/// How far a deployment is from its goal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Phase {
+    /// ring continues when a user has removed the cause.
+    NeedsUser,
+    /// A job has completed or has its schedule, or all replicas of a worker are proven and its update has ended.
+    Done,
+    /// The request has failed.
+    Failed,
+    /// ring works on it. A phase of a later release is read as this one.
+    #[serde(other)]
+    Progressing,
+}
+
+/// The reason for a phase.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Cause {
+    /// Instances are being prepared or started. This includes the pull of the image.
+    Starting,
+    /// An attempt of the job runs.
+    Running,
+    /// An earlier job or a transfer of a volume has to end first.
+    Queued,
+    /// A dependency has not reached its condition yet.
+    Dependency,
+    /// The replaced version is still stopping.
+    Predecessor,
+    /// No node has room for the missing instances at present.
+    NoCapacity,
+    /// Instances run, but have not passed all checks, the ports of their routes, or their window.
+    Unproven,
+    /// Another version replaces this one, or the update lets the time of a canary pass.
+    Updating,
+    /// The program has exited. In the phase `failed`, ring does not start it again.
+    Crashing,
+    /// A health check fails.
+    Unhealthy,
+    /// An instance could not start, for example without its image.
+    StartFailed,
+    /// The node or the runtime of an instance does not answer.
+    NodeUnreachable,
+    /// No node can run the missing instances.
+    NoNode,
+    /// A dependency does not exist.
+    DependencyMissing,
+    /// A dependency has failed.
+    DependencyFailed,
+    /// A secret, config or volume does not exist.
+    ReferenceMissing,
+    /// A canary waits for its promotion: this version, or a dependency.
+    Promotion,
+    /// No node is large enough for one instance.
+    TooLarge,
+    /// The program has ended without success, and does not run again.
+    Exited,
+    /// Its node was lost. The node can still return and report another result of a job.
+    NodeLost,
+    /// The leader cannot evaluate the schedule.
+    InvalidSchedule,
+    /// The update to this version has failed.
+    UpdateFailed,
+    /// A user has stopped it.
+    Stopped,
+    /// A request has deleted or replaced this version.
+    Deleted,
+    /// The job has its schedule.
+    Scheduled,
+    /// The worker has no replicas, so nothing has tested this version.
+    ScaledToZero,
+    /// A cause of a later release.
+    #[serde(other)]
+    Other,
+}
