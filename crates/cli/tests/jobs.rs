@@ -29,7 +29,7 @@ fn control_node() -> Stub {
     Stub::start(move |request| {
         let path = request.path.replace(JOB, "JOB").replace(RUN, "RUN");
         let body = match path.as_str() {
-            "/deployments" if request.method == "POST" => applied(JOB, "backup"),
+            "/deployments" | "/deployments?rerun=true" if request.method == "POST" => applied(JOB, "backup"),
             "/deployments" => json!([job, run]),
             "/deployments/JOB" => job.clone(),
             "/deployments/RUN" => run.clone(),

@@ -176,7 +176,7 @@ fn rerunning(is_new: bool) -> Stub {
             let body = r#"{"title":"x","status":409,"code":"object.state","detail":"it is a job, which runs once"}"#;
             Answer::Problem(409, body.to_owned())
         }
-        ("POST", "/deployments") => Answer::Json(200, applied(&[(FIRST, "test")], "unchanged").to_string()),
+        ("POST", "/deployments?rerun=true") => Answer::Json(200, applied(&[(FIRST, "test")], "unchanged").to_string()),
         ("POST", _) => Answer::Json(200, applied(&[(SECOND, "test")], "replaced").to_string()),
         ("GET", path) if path == format!("/deployments/{SECOND}") => {
             Answer::Json(200, deployment(SECOND, "test", &ended(0)).to_string())

@@ -112,6 +112,10 @@ fn a_failed_job_runs_again_before_its_release_is_applied() {
     let paths: Vec<_> = changes(&stub).into_iter().map(|(path, _)| path).collect();
     assert_eq!(
         paths,
-        ["/deployments?dry_run=true&if_release=1", &format!("/deployments/{OLD}/restart"), "/deployments?if_release=1"]
+        [
+            "/deployments?dry_run=true&rerun=true&if_release=1",
+            &format!("/deployments/{OLD}/restart"),
+            "/deployments?if_release=1"
+        ]
     );
 }

@@ -13,6 +13,7 @@ mod ports;
 pub(crate) mod prepare;
 pub(crate) mod project;
 pub(crate) mod release;
+mod reruns;
 mod result;
 mod routes;
 mod sources;
@@ -23,7 +24,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
 use ring_api::manifest::ParsedManifest;
-use ring_api::model::{AppliedRelease, ApplyDetails, ApplyOutcome, ApplyReply, Deployment, Outdated};
+use ring_api::model::{AppliedRelease, ApplyDetails, ApplyReply, Deployment, Outdated};
 use ring_types::{Kind, Span};
 
 use files::ManifestArgs;
@@ -37,7 +38,10 @@ use unchanged::DeploymentGroups;
 use super::image_progress::until_interrupt;
 use super::plan::{PlanView, outcome_summary, warnings};
 use super::scheduled::next_run_line;
-use super::wait::{JobOutput, ReleaseEnd, ReleaseWait, START_TIMEOUT, Until, Wait, WaitTarget, start_warnings, summary};
+use super::wait::{
+    JobOutput, ReleaseEnd, ReleaseWait, SCALED_TO_ZERO, START_TIMEOUT, Until, Wait, WaitTarget, overtaken, start_warnings,
+    summary,
+};
 use crate::context::Context;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, ListFormat};
@@ -66,7 +70,7 @@ pub(crate) struct ApplyArgs {
     /// Keep the deployed images instead of building new ones
     #[arg(long)]
     no_build: bool,
-    /// Replace deployments immediately, without a rolling update
+    /// Replace deployments immediately: without a rolling update, and without waiting for a running job
     #[arg(long)]
     force: bool,
     /// Run unchanged jobs again if they have finished
@@ -131,11 +135,15 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     loaded.project.iter().try_for_each(|project| project::remember(context, project))?;
     let (reply, print_line) = (&details.reply, line_printer(format));
     print_applied(&loaded.manifest, reply, print_line)?;
+    let repeated = details.reruns.as_deref().filter(|_| details.release.is_none()).unwrap_or_default();
+    for job in reply.deployments.iter().filter(|one| repeated.contains(&one.id)) {
+        print_line(&format!("deployment {} runs again (id {})", full_name(job), job.id))?;
+    }
     loaded.secret_names().try_for_each(|name| print_line(&format!("secret {name} applied")))?;
     details.release.iter().flat_map(release::applied_lines).try_for_each(|line| print_line(&line))?;
     print_next_runs(&client, &loaded.manifest, reply, print_line).await?;
     routes::print_routes(&client, &loaded.manifest, print_line).await?;
-    let (end, result) = wait(&client, &args, &loaded, &details, print_line).await?;
+    let (end, result) = wait(&client, &args, &loaded, &details).await?;
     image_volumes::warn(&client, &loaded, reply, &end.deployments).await;
     if loaded.project.is_some() {
         ports::print_ports(&client, &end.deployments, print_line).await?;
@@ -160,13 +168,10 @@ async fn send(
 ) -> Result<ApplyDetails, CliError> {
     prepare::write_secrets(client, loaded, options).await?;
     print_request(args, loaded)?;
-    let reruns_first = args.rerun && loaded.manifest.release.is_some();
-    let reruns = if reruns_first { release::rerun_jobs(client, loaded, options).await? } else { Vec::new() };
-    let mut details = release::apply(client, loaded, options).await?;
-    for applied in details.reply.deployments.iter_mut().filter(|applied| reruns.contains(&applied.id)) {
-        applied.outcome = ApplyOutcome::Replaced;
+    if args.rerun {
+        return Box::pin(reruns::apply_and_rerun(client, loaded, options)).await;
     }
-    Ok(details)
+    release::apply(client, loaded, options).await
 }
 
 /// The last known state of the deployments, and the result of the command.
@@ -178,15 +183,9 @@ async fn wait(
     args: &ApplyArgs,
     LoadedManifest { manifest, project, .. }: &LoadedManifest,
     details: &ApplyDetails,
-    print_line: PrintLine,
 ) -> Result<(ReleaseEnd, Result<Reply, CliError>), CliError> {
-    // The jobs of a release already run again.
-    let (reply, rerun) = (&details.reply, args.rerun && details.release.is_none());
-    let groups = if args.detach && !rerun {
-        DeploymentGroups::default()
-    } else {
-        unchanged::group(client, &reply.deployments, rerun, print_line).await?
-    };
+    let reply = &details.reply;
+    let groups = if args.detach { DeploymentGroups::default() } else { unchanged::group(client, &reply.deployments).await? };
     // The tags of a project are already compared.
     if let Some(note) = image_tags::note(manifest, &reply.deployments, args.rerun).filter(|_| project.is_none()) {
         print_note(&note);
@@ -197,12 +196,24 @@ async fn wait(
             if let Some(release) = &details.release {
                 return wait_for_release(client, release, groups, output, args.timeout).await;
             }
-            wait_done(client, groups, output, args.timeout).await?
+            let (done, result) = wait_done(client, groups, output, args.timeout).await?;
+            let result = result.and_then(|reply| check_replicas(manifest, &done).map(|()| reply));
+            (done, result)
         }
         (_, true) => (Vec::new(), Ok(Reply::default())),
         _ => wait_started(client, groups, args.timeout).await?,
     };
     Ok((ReleaseEnd { deployments, ..ReleaseEnd::default() }, result))
+}
+
+/// Another request can scale a worker to zero before the wait has seen its replicas. The worker is then done, but untested.
+fn check_replicas(manifest: &ParsedManifest, done: &[Deployment]) -> Result<(), CliError> {
+    let wants_replicas = |worker: &&Deployment| {
+        let mut specs = manifest.deployments.iter().map(|entry| &entry.spec).filter(|spec| spec.autoscale.is_none());
+        specs.any(|spec| spec.namespace.as_str() == worker.namespace && spec.name.as_str() == worker.name && spec.wanted() > 0)
+    };
+    let idle = done.iter().filter(|one| one.kind == Kind::Worker && one.desired_replicas == 0).find(wants_replicas);
+    idle.map_or(Ok(()), |worker| Err(overtaken(&worker.full_name(), SCALED_TO_ZERO)))
 }
 
 async fn wait_for_release(

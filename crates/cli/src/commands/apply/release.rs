@@ -3,12 +3,11 @@
 use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
 use ring_api::manifest::{ManifestError, ParsedManifest};
-use ring_api::model::{AppliedRelease, ApplyDetails, ApplyOutcome, Deployment, PlanDetails, PlannedDeployment, ReleaseEffect};
-use ring_types::{DeploymentId, DeploymentStatus, Kind, Name, ReleasePolicy};
+use ring_api::model::{AppliedRelease, ApplyDetails, PlanDetails, ReleaseEffect};
+use ring_types::{Name, ReleasePolicy};
 use serde_json::json;
 
 use super::loaded::LoadedManifest;
-use crate::commands::deployment::rerun::rerun_job;
 use crate::commands::release_errors::{explain_old_server, unsupported};
 use crate::error::CliError;
 
@@ -60,42 +59,6 @@ fn set_name(loaded: &mut LoadedManifest, name: &Name) -> Result<(), CliError> {
     // The rest of the checked manifest has lost the order of the files.
     loaded.manifest.release = checked.release;
     Ok(())
-}
-
-/// Runs the unchanged jobs of a release again, and returns their new ids. This precedes the apply, because the release would fail
-/// at once with the earlier result of a job. The plan has the checks of the apply, so a rejected manifest runs no job.
-pub(super) async fn rerun_jobs(
-    client: &Client,
-    loaded: &LoadedManifest,
-    options: &ApplyOptions,
-) -> Result<Vec<DeploymentId>, CliError> {
-    let planned = plan(client, loaded, options).await?.plan.deployments;
-    let is_unchanged = |one: &&PlannedDeployment| one.outcome == ApplyOutcome::Unchanged;
-    let mut finished = Vec::new();
-    for id in planned.iter().filter(is_unchanged).filter(|one| one.kind == Kind::Job).filter_map(|one| one.current_id) {
-        let job = client.deployment(id).await?;
-        if !matches!(job.status, DeploymentStatus::Completed | DeploymentStatus::Failed) {
-            continue;
-        }
-        let is_needed = |one: &&PlannedDeployment| job.depends_on.iter().any(|dependency| dependency.deployment == one.name);
-        if let Some(changed) = planned.iter().filter(is_needed).find(|one| one.kind == Kind::Job && !is_unchanged(one)) {
-            let name = format!("{}/{}", job.namespace, job.name);
-            return Err(CliError::Failed {
-                message: format!("--rerun would start job '{name}' before the new version of its dependency '{}'", changed.name),
-                details: Vec::new(),
-                hint: Some(format!("change this job too; or apply without --rerun, then run: ring deployment rerun {name}")),
-            });
-        }
-        finished.push(job);
-    }
-    let mut ids = Vec::new();
-    while !finished.is_empty() {
-        // A dependency goes first, or its dependent would start with the earlier result.
-        let waits = |job: &Deployment| job.depends_on.iter().any(|on| finished.iter().any(|other| other.name == on.deployment));
-        let job = finished.remove(finished.iter().position(|job| !waits(job)).unwrap_or(0));
-        ids.extend(rerun_job(client, &job).await?.deployments.iter().map(|again| again.id));
-    }
-    Ok(ids)
 }
 
 pub(super) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyDetails, CliError> {

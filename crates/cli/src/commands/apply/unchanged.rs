@@ -4,8 +4,7 @@ use ring_api::client::Client;
 use ring_api::model::{Applied, ApplyOutcome, Deployment};
 use ring_types::{DeploymentStatus, Kind};
 
-use super::result::{PrintLine, full_name};
-use crate::commands::deployment::rerun;
+use super::result::full_name;
 use crate::commands::wait::{WaitTarget, exit_summary, needs_new_command, summary};
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
@@ -25,13 +24,8 @@ pub(super) struct DeploymentGroups {
     pub(super) stopped: Vec<Deployment>,
 }
 
-/// Groups the deployments, and prints which unchanged jobs did not run. With `rerun`, finished jobs run again.
-pub(super) async fn group(
-    client: &Client,
-    applied: &[Applied],
-    rerun: bool,
-    print_line: PrintLine,
-) -> Result<DeploymentGroups, CliError> {
+/// Groups the deployments, and prints which unchanged jobs did not run.
+pub(super) async fn group(client: &Client, applied: &[Applied]) -> Result<DeploymentGroups, CliError> {
     let mut groups = DeploymentGroups::default();
     for one in applied {
         let watched = (one.id, full_name(one));
@@ -41,12 +35,6 @@ pub(super) async fn group(
         }
         let deployment = client.deployment(one.id).await?;
         match (deployment.kind, deployment.status) {
-            (Kind::Job, DeploymentStatus::Completed | DeploymentStatus::Failed) if rerun => {
-                for again in rerun::rerun_job(client, &deployment).await?.deployments {
-                    print_line(&format!("deployment {} runs again (id {})", full_name(&again), again.id))?;
-                    groups.active.push((again.id, full_name(&again)));
-                }
-            }
             (Kind::Job, DeploymentStatus::Completed) => groups.finished.push(deployment),
             (Kind::Job, DeploymentStatus::Failed) => {
                 groups.finished.push(deployment);

@@ -1,6 +1,7 @@
 //! The instances of old versions of a worker. An update is completed before its last old instance has stopped, so a wait has to
 //! watch them too.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use ring_api::model::{Deployment, RolloutPhase};
 use ring_types::{Condition, DeploymentId, Kind, Span};
 use tokio::time::Instant;
 
-use super::goal::is_worker_done;
+use super::released::is_worker_done;
 use crate::resolve::Named;
 use crate::text::first_names;
 
@@ -45,9 +46,10 @@ impl OldInstances {
 }
 
 /// Finds the old instances in a list that contains deleted deployments too.
-pub(super) fn find(all: &[Deployment]) -> OldByWorker {
+pub(super) fn find(all: &[impl Borrow<Deployment>]) -> OldByWorker {
+    let all = || all.iter().map(Borrow::<Deployment>::borrow);
     let mut by_name: BTreeMap<String, OldInstances> = BTreeMap::new();
-    for version in all.iter().filter(|one| !one.stands()) {
+    for version in all().filter(|one| !one.stands()) {
         for instance in version.instances.iter().filter(|instance| instance.status.is_live()) {
             let old = by_name.entry(version.full_name()).or_default();
             // A cancelled or superseded update has this phase too.
@@ -61,7 +63,7 @@ pub(super) fn find(all: &[Deployment]) -> OldByWorker {
             old.has_unreachable_node |= version.conditions.contains(&Condition::NodeUnreachable);
         }
     }
-    let workers = all.iter().filter(|one| one.kind == Kind::Worker && one.stands());
+    let workers = all().filter(|one| one.kind == Kind::Worker && one.stands());
     workers.filter_map(|one| by_name.remove(&one.full_name()).map(|old| (one.id, old))).collect()
 }
 

@@ -180,9 +180,12 @@ impl ProgressLog {
         let is_new =
             worker.conditions.contains(&Condition::Unhealthy) && self.milestones.insert((worker.id, Milestone::Unhealthy));
         let name = worker.full_name();
+        let failing = worker.instances.iter().flat_map(|instance| &instance.failing_checks).next();
+        let cause =
+            failing.map(|one| format!(": {} check {} fails: {}", one.check_type, one.check, one.message)).unwrap_or_default();
         is_new.then(|| {
             format!(
-                "{name} is unhealthy, and can still recover; show the cause with: ring deployment health-checks {name} --latest"
+                "{name} is unhealthy, and can still recover{cause}; show more with: ring deployment health-checks {name} --latest"
             )
         })
     }
@@ -198,7 +201,7 @@ impl ProgressLog {
     /// A line whenever the reason of a deployment changes. Among many deployments, only the first with a reason has one.
     fn reason_line(&mut self, deployment: &Deployment) -> Option<String> {
         let (reason, message) = (deployment.reason.as_ref()?, deployment.message.as_deref()?);
-        let serves = deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running;
+        let serves = deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running && reason != "unproven";
         let is_known = if self.is_detailed {
             // A crashing version returns to this reason after each restart.
             self.reasons.get(&deployment.id).is_some_and(|known| known == reason || reason == "rolling_out")

@@ -1,5 +1,6 @@
 //! Waits for a release. Its members give the progress, but only the status that the leader has stored is a success.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ring_api::client::{Client, ClientError};
@@ -11,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::goal::Until;
 use super::job_output::JobOutput;
 use super::release_report::{self, is_automatic_rollback};
-use super::report::{Causes, WaitResult};
+use super::report::WaitResult;
 use super::request::{Wait, WaitTarget};
 use super::stall::STALL_TIMEOUT;
 use crate::commands::poll::{MAX_OUTAGE, MAX_PAUSE, PAUSE};
@@ -76,9 +77,13 @@ impl<'a> ReleaseWait<'a> {
     async fn follow_members(&self, mut watched: Vec<WaitTarget>, mut output: JobOutput) -> Result<WaitResult, CliError> {
         loop {
             let members = Wait { client: self.client, until: Until::Done, timeout: self.remaining() };
-            let bad_end =
-                async { self.read_until(Duration::MAX, |history| has_ended_badly(self.status(history))).await.map(drop) };
-            let result = members.run_until(watched.clone(), output, Causes::InError, bad_end).await?;
+            let is_open = AtomicBool::new(true);
+            let has_bad_end = |history: &[Release]| {
+                is_open.store(self.status(history) == Some(ReleaseStatus::Progressing), Ordering::Relaxed);
+                has_ended_badly(self.status(history))
+            };
+            let bad_end = async { self.read_until(Duration::MAX, has_bad_end).await.map(drop) };
+            let result = members.run_until(watched.clone(), output, Some(&is_open), bad_end).await?;
             if result.exit() != Exit::General {
                 return Ok(result);
             }

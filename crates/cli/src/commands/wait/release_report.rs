@@ -8,7 +8,8 @@ use ring_api::query::LogSearchQuery;
 use ring_types::{DeploymentId, DeploymentStatus, Name, OnReleaseFailure, ReleaseStatus};
 use tokio::time::timeout;
 
-use super::goal::{has_own_cause, needs_new_command};
+use super::goal::has_own_cause;
+use super::released::needs_new_command;
 use super::report::WaitResult;
 use super::text::{LAST_LINES, explain, failed_probes, summary};
 use crate::error::{CliError, Exit};

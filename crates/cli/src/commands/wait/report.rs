@@ -1,9 +1,9 @@
 //! The results of a wait, and the error if it was not successful.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ring_api::model::Deployment;
-use ring_types::DeploymentId;
+use ring_types::{DeploymentId, DeploymentStatus};
 
 use super::canaries::Canaries;
 use super::goal::{Until, has_own_cause, is_crashing};
@@ -15,6 +15,9 @@ use crate::error::{CliError, Exit};
 use crate::resolve::Named;
 use crate::rows::canary_summary;
 use crate::time::format_duration;
+
+/// The result of a worker whose wait another request has made pointless.
+pub(crate) const SCALED_TO_ZERO: &str = "was scaled to zero by another request before its replicas were ready";
 
 /// The place where a wait for several deployments prints the causes of their failures.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -34,6 +37,8 @@ pub(super) struct WaitResult {
     pub(super) failed: Vec<Deployment>,
     /// Names of the deployments that were deleted during the wait.
     pub(super) deleted: Vec<String>,
+    /// The versions that have taken the place of deleted ones, by name.
+    pub(super) successors: BTreeMap<String, DeploymentId>,
     /// Deployments that ring still works on.
     pub(super) open: Vec<WaitTarget>,
     /// The last known state of the open deployments.
@@ -64,6 +69,19 @@ impl WaitResult {
         }
     }
 
+    /// Names the version that has taken the place of the watched one.
+    pub(super) fn superseded(&self, name: &str) -> Option<String> {
+        self.successors.get(name).map(|id| format!("was superseded: another request has made version {id} the current one"))
+    }
+
+    /// Describes a failure that only another request has caused.
+    pub(super) fn other_request(&self, failed: &Deployment) -> Option<String> {
+        if failed.status == DeploymentStatus::Running && failed.desired_replicas == 0 && !failed.is_stopped() {
+            return Some(SCALED_TO_ZERO.to_owned());
+        }
+        self.superseded(&failed.full_name())
+    }
+
     fn is_paused(&self) -> bool {
         self.canaries.all_await_promotion(&self.last)
     }
@@ -91,7 +109,11 @@ impl WaitResult {
         }
         if self.total == 1 {
             return match (self.failed.first(), self.deleted.first()) {
-                (Some(deployment), _) => self.explain(wait, deployment).await.into(),
+                (Some(deployment), _) => match self.other_request(deployment) {
+                    Some(cause) => overtaken(&deployment.full_name(), &cause),
+                    None => self.explain(wait, deployment).await.into(),
+                },
+                (None, Some(name)) if let Some(cause) = self.superseded(name) => overtaken(name, &cause),
                 (None, Some(name)) => {
                     let message = format!("deployment '{name}' was deleted");
                     CliError::Failed { message, details: Vec::new(), hint: None }
@@ -167,6 +189,12 @@ impl WaitResult {
         let subject = if commands.len() == 1 { "the deployment continues" } else { "the deployments continue" };
         (!commands.is_empty()).then(|| format!("{subject}; keep waiting with: {}", commands.join(" && ")))
     }
+}
+
+/// The error for a wait that another request has ended.
+pub(crate) fn overtaken(name: &str, cause: &str) -> CliError {
+    let hint = format!("show the current version with: ring deployment inspect {name}");
+    CliError::Failed { message: format!("deployment '{name}' {cause}"), details: Vec::new(), hint: Some(hint) }
 }
 
 /// The output of a deployment below a heading. Empty without output.

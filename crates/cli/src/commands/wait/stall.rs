@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ring_api::model::{Deployment, IndexCounts};
+use ring_api::model::{Deployment, IndexCounts, Verdict};
 use ring_types::{DeploymentId, Kind};
 use tokio::time::Instant;
 
 use super::goal::is_active;
 
-/// Maximum time without a running job, a queued job, a first start, an observed canary, an ended index or a newly ready replica.
+/// Maximum time without a running job, a queued job, a first start, an update before its deadline,
+/// an observed canary, an ended index or a newly ready replica.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(10);
 /// Additional time for workers. The default deadline of an update equals [`STALL_TIMEOUT`], and only its failure has the cause.
 const FAILURE_GRACE: Duration = Duration::from_mins(1);
@@ -29,13 +30,14 @@ impl StallDetector {
     }
 
     /// Compares the open deployments with their previous state.
-    pub(super) fn record(&mut self, found: &[Deployment], now: Instant) {
-        self.grace = found.iter().filter(|one| one.kind == Kind::Worker).map(grace_of).max().unwrap_or_default();
-        for deployment in found {
+    pub(super) fn record(&mut self, found: &[(Deployment, Verdict)], now: Instant) {
+        self.grace =
+            found.iter().map(|(one, _)| one).filter(|one| one.kind == Kind::Worker).map(grace_of).max().unwrap_or_default();
+        for (deployment, verdict) in found {
             let limit = self.ready.entry(deployment.id).or_default();
             let ready = deployment.ready_replicas.unwrap_or(deployment.replicas);
             let ready = deployment.indexes.map_or(ready, IndexCounts::ended);
-            if is_active(deployment) || ready > *limit {
+            if is_active(*verdict) || ready > *limit {
                 self.last = now;
             }
             *limit = ready.max(*limit);
@@ -63,6 +65,25 @@ mod tests {
 
     use super::*;
     use crate::commands::fixtures::{job, worker};
+    use crate::commands::wait::released;
+
+    fn judged(deployment: Deployment) -> [(Deployment, Verdict); 1] {
+        let verdict = released::verdict(&deployment);
+        [(deployment, verdict)]
+    }
+
+    #[test]
+    fn an_update_with_a_long_deadline_does_not_stall() {
+        let [(worker, mut verdict)] = judged(worker());
+        verdict.deadline = Some(ring_types::Timestamp(1));
+        let start = Instant::now();
+        let mut progress = StallDetector::start(start);
+        for minutes in [0, 15, 30] {
+            let now = start + Duration::from_mins(minutes);
+            progress.record(&[(worker.clone(), verdict)], now);
+            assert!(!progress.has_stalled(now));
+        }
+    }
 
     #[test]
     fn a_job_may_run_for_hours_and_a_start_may_not_fail_for_long() {
@@ -71,12 +92,12 @@ mod tests {
         let mut progress = StallDetector::start(now);
         for _ in 0..10 {
             now += STALL_TIMEOUT;
-            progress.record(std::slice::from_ref(&runs), now);
+            progress.record(&judged(runs.clone()), now);
             assert!(!progress.has_stalled(now));
         }
         let pulls = Deployment { status: DeploymentStatus::ImagePullBackOff, replicas: 0, ready_replicas: Some(0), ..job() };
         now += STALL_TIMEOUT;
-        progress.record(&[pulls], now);
+        progress.record(&judged(pulls), now);
         assert!(progress.has_stalled(now));
     }
 
@@ -86,11 +107,11 @@ mod tests {
         let start = Instant::now();
         let later = start + STALL_TIMEOUT + grace_of(&worker());
         let mut progress = StallDetector::start(start);
-        progress.record(&[ready(1)], start);
-        progress.record(&[ready(0)], later);
-        progress.record(&[ready(1)], later);
+        progress.record(&judged(ready(1)), start);
+        progress.record(&judged(ready(0)), later);
+        progress.record(&judged(ready(1)), later);
         assert!(progress.has_stalled(later), "it was ready before");
-        progress.record(&[ready(2)], later);
+        progress.record(&judged(ready(2)), later);
         assert!(!progress.has_stalled(later));
     }
 
@@ -101,7 +122,7 @@ mod tests {
         for (health_checks, minutes) in [(Vec::new(), 10), (vec![serde_json::from_value(check).unwrap()], 15)] {
             let start = Instant::now();
             let mut progress = StallDetector::start(start);
-            progress.record(&[Deployment { ready_replicas: Some(0), health_checks, ..worker() }], start);
+            progress.record(&judged(Deployment { ready_replicas: Some(0), health_checks, ..worker() }), start);
             let deadline = start + Duration::from_mins(minutes);
             assert!(!progress.has_stalled(deadline + Duration::from_secs(30)));
             assert!(progress.has_stalled(deadline + FAILURE_GRACE));
@@ -120,7 +141,7 @@ mod tests {
         let mut progress = StallDetector::start(now);
         for (found, stalled) in [(queued, false), (parallel(1), false), (parallel(2), false), (parallel(2), true)] {
             now += STALL_TIMEOUT;
-            progress.record(&[found], now);
+            progress.record(&judged(found), now);
             assert_eq!(progress.has_stalled(now), stalled);
         }
     }

@@ -7,8 +7,9 @@ use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus};
 use ring_api::query::{HealthCheckQuery, LogQuery};
 use ring_types::{DeploymentStatus, InstanceId, Kind};
 
-use super::goal::{has_crashed, has_no_matching_node, has_start_problem, is_successful, last_crash, needs_user_action};
+use super::goal::{has_crashed, has_start_problem, is_successful, last_crash};
 use super::indexes;
+use super::released::{has_no_matching_node, needs_user_action};
 use crate::commands::scheduled::start_hint;
 use crate::error::CliError;
 use crate::resolve::Named;
