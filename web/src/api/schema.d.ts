@@ -25,6 +25,7 @@ export interface components {
         ApplyAnswer: components["schemas"]["ApplyDetails"] | components["schemas"]["PlanDetails"];
         ApplyDetails: components["schemas"]["ApplyReply"] & {
             release?: components["schemas"]["AppliedRelease"] | null;
+            reruns?: components["schemas"]["Id"][] | null;
         };
         ApplyOutcome: "created" | "updated" | "replaced" | "restored" | "unchanged";
         ApplyReply: {
@@ -126,6 +127,7 @@ export interface components {
             replicas: number;
             requests: number;
         };
+        Cause: "starting" | "running" | "queued" | "dependency" | "predecessor" | "no_capacity" | "unproven" | "updating" | "crashing" | "unhealthy" | "start_failed" | "node_unreachable" | "no_node" | "dependency_missing" | "dependency_failed" | "reference_missing" | "promotion" | "too_large" | "exited" | "node_lost" | "invalid_schedule" | "update_failed" | "stopped" | "deleted" | "scheduled" | "scaled_to_zero" | "other";
         Certificate: {
             error?: string | null;
             host: string;
@@ -407,6 +409,7 @@ export interface components {
             manifest?: components["schemas"]["ManifestDeployment"] | null;
             previous?: components["schemas"]["PreviousVersion"] | null;
             release?: string | null;
+            verdict?: components["schemas"]["Verdict"] | null;
         };
         DeploymentEvent: {
             deployment_id: components["schemas"]["Id"];
@@ -671,6 +674,9 @@ export interface components {
             unreadable?: string[];
         };
         Kind: "worker" | "job";
+        ListedDeployment: components["schemas"]["Deployment"] & {
+            verdict?: components["schemas"]["Verdict"] | null;
+        };
         ListedRoute: {
             deployment: string;
             deployment_id: components["schemas"]["Id"];
@@ -824,7 +830,7 @@ export interface components {
             namespace?: string | number;
         };
         ManifestDependency: {
-            condition?: "completed" | "running" | "started";
+            condition?: "completed" | "running" | "started" | "deployed";
             deployment: string | number;
         };
         ManifestDeployment: {
@@ -1265,6 +1271,9 @@ export interface components {
             node_problems?: {
                 [key: string]: components["schemas"]["NodeProblem"][];
             };
+            verdicts?: {
+                [key: string]: components["schemas"]["Verdict"];
+            };
         };
         OverviewRow: {
             created_at: components["schemas"]["Timestamp"];
@@ -1304,6 +1313,7 @@ export interface components {
             remedy?: string | null;
         };
         Permission: "rw" | "ro";
+        Phase: "needs_user" | "done" | "failed" | "progressing";
         Placement: {
             constraints: components["schemas"]["Constraint"][];
             max_per_node?: number | null;
@@ -1312,6 +1322,7 @@ export interface components {
         };
         PlanDetails: components["schemas"]["PlanReply"] & {
             release?: components["schemas"]["AppliedRelease"] | null;
+            reruns?: boolean;
         };
         PlanReply: {
             configs?: components["schemas"]["PlannedConfig"][];
@@ -1756,6 +1767,12 @@ export interface components {
             group?: number | null;
             id?: number | null;
             privileged: boolean;
+        };
+        Verdict: {
+            cause?: components["schemas"]["Cause"] | null;
+            deadline?: components["schemas"]["Timestamp"] | null;
+            phase: components["schemas"]["Phase"];
+            proven?: number;
         };
         Violation: {
             code: string;

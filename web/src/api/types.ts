@@ -1,7 +1,8 @@
 import type { components } from "./schema";
 
 export type Api = components["schemas"];
-export type Row = Api["OverviewRow"];
+/** A cluster below version 6 has no verdicts. */
+export type Row = Api["OverviewRow"] & { verdict?: Api["Verdict"] };
 export type Session = Api["Session"];
 export type Disk = Api["NodeDisk"];
 export type NodeUsage = Api["NodeUsage"];

@@ -1,4 +1,4 @@
-import type { Node, Row } from "../api/types";
+import type { Api, Node, Row } from "../api/types";
 import { words } from "../format";
 
 export type Tone = "good" | "warn" | "bad" | "busy" | "idle";
@@ -21,6 +21,17 @@ const LABELS: Record<string, string> = {
   insufficient_resources: "No capacity",
   deleted: "Deleting",
 };
+/** The causes that end without a user and are no sign of a fault. */
+const NORMAL_CAUSES: Api["Cause"][] = [
+  "starting",
+  "running",
+  "queued",
+  "dependency",
+  "predecessor",
+  "unproven",
+  "updating",
+  "promotion",
+];
 const BLOCKED = ["not_placed", "dependency_missing", "dependency_failed"];
 const NORMAL_WAITS = ["rolling_out", "dependency_waiting", "replacing"];
 
@@ -38,6 +49,24 @@ export function rowHealth(row: Row): Health {
   if (row.is_schedule) return { tone: "idle", label: row.reason === "suspended" ? "Suspended" : "Scheduled" };
   if (row.reason === "stopped") return { tone: "idle", label: "Stopped" };
   if (row.unhealthy) return { tone: "warn", label: "Unhealthy" };
+  return row.verdict ? verdictHealth(row, row.verdict, plain) : releasedHealth(row, plain);
+}
+
+function verdictHealth(row: Row, { phase, cause }: Api["Verdict"], plain: Health): Health {
+  if (cause === "scaled_to_zero") return { tone: "idle", label: "Scaled to 0" };
+  if (phase === "done") return plain;
+  const lacks = cause === "no_node" || cause === "no_capacity" || cause === "too_large";
+  if (lacks || cause === "dependency_missing" || cause === "dependency_failed")
+    return { tone: "warn", label: row.ready ? "Degraded" : "Blocked" };
+  if (row.kind === "job") return { ...plain, tone: "busy" };
+  if (cause && !NORMAL_CAUSES.includes(cause)) return { tone: "warn", label: "Degraded" };
+  if (row.reason === "unproven") return { tone: "warn", label: "Unproven" };
+  if (row.ready >= row.desired) return { ...plain, tone: "busy" };
+  return { tone: "busy", label: row.parent_id ? "Updating" : row.status === "running" ? "Not ready" : plain.label };
+}
+
+/** The rules for a cluster without verdicts. */
+function releasedHealth(row: Row, plain: Health): Health {
   if (BLOCKED.includes(row.reason ?? "")) return { tone: "warn", label: row.ready ? "Degraded" : "Blocked" };
   if (row.kind === "job") return { ...plain, tone: "busy" };
   if (row.desired === 0) return { tone: "idle", label: "Scaled to 0" };

@@ -29,6 +29,7 @@ function summary(row: Row): [text: string, group: string] {
   if (row.unhealthy) return [`fails health checks on ${count(row.unhealthy, "instance")}`, "deployments fail health checks"];
   if (row.reason === "not_placed" || row.status === "insufficient_resources")
     return ["waits for a suitable node", "deployments wait for a suitable node"];
+  if (row.reason === "unproven") return ["has not passed a check or a route", "workers have not passed a check or a route"];
   if (rowHealth(row).label === "Degraded")
     return [`has ${row.ready} of ${count(row.desired, "instance")} ready`, "workers lack instances"];
   return ["cannot start", "deployments cannot start"];
