@@ -229,3 +229,21 @@ fn the_update_of_a_stopped_worker_says_that_it_stays_stopped_and_its_old_manifes
         assert_eq!(world.slots().len(), 1);
     }
 }
+
+#[test]
+fn a_version_that_a_rollback_has_restored_counts_as_good_before_it_starts() {
+    let mut world = World::running(gated("db", 1, "volume1"), 2);
+    let data = world.data();
+    world.create(gated("db", 1, "volume2"));
+    world.run_for(20);
+    scale(&mut world, 0);
+    world.run_for(5);
+    world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
+    world.run_for(5);
+    world.create(gated("db", 0, "volume3-broken"));
+    world.run_for(5);
+    world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
+    scale(&mut world, 1);
+    world.run_for(10);
+    assert_eq!((image(&world).as_str(), world.data()), ("volume1", data));
+}

@@ -75,11 +75,12 @@ impl Tx<'_> {
             let (previous, skipped) = (before.previous.clone(), before.skipped.clone());
             return History { previous, restarted_digest: digest, skipped, untested: before.untested };
         }
+        let is_requested = |previous: &PreviousVersion| equal_apart_from_policies(&previous.spec, &request.spec, true);
+        if before.previous.as_deref().is_some_and(|previous| !previous.untested && is_requested(previous)) {
+            // The new record returns to a version that has worked, so it counts as one also before it starts.
+            return History { previous: Some(before.with_digest(digest)), ..History::default() };
+        }
         match before.tested_predecessor().filter(|_| request.spec.kind == Kind::Worker) {
-            // The new record is the last version that has worked, also before it starts.
-            Some(tested) if equal_apart_from_policies(&tested.spec, &request.spec, true) => {
-                History { previous: Some(before.with_digest(digest)), ..History::default() }
-            }
             Some(tested) => History { previous: Some(tested), skipped: before.as_skipped(), ..first },
             None => History { previous: Some(before.with_digest(digest)), ..first },
         }
