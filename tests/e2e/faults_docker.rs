@@ -121,11 +121,15 @@ fn output_is_followed_from_another_host_through_every_control_node() {
 #[test]
 fn exit_codes_out_of_memory_and_kills_are_distinguished() {
     let Some((lab, cluster)) = lab_cluster::with_docker("ends") else { return };
-    let mut hungry = job("hungry", Runtime::Docker, "x=0123456789abcdef; while :; do x=$x$x; done");
+    // containerd begins to watch the memory after the start of the program, so the program waits for a file.
+    let grow = "until test -e /go; do sleep 0.1; done; x=0123456789abcdef; while :; do x=$x$x; done";
+    let mut hungry = on(job("hungry", Runtime::Docker, grow), "a1");
     hungry["resources"] = json!({ "limits": { "memory": "32Mi" } });
     let coded = job("coded", Runtime::Docker, "echo out; echo err >&2; exit 3");
     let killed = on(job("killed", Runtime::Docker, "sleep 1000"), "a1");
     let ids = cluster.apply(&manifest([coded, hungry, killed])).unwrap();
+    cluster.wait_status(&ids[1], "running").unwrap();
+    lab.docker("a1").ok(["exec", "--detach", &container(&lab, "a1", &ids[1]), "touch", "/go"]).unwrap();
     cluster.wait_status(&ids[2], "running").unwrap();
     lab.docker("a1").ok(["kill", &container(&lab, "a1", &ids[2])]).unwrap();
 
