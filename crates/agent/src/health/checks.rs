@@ -5,7 +5,8 @@
 //! - A readiness check becomes *ready* when no probe has failed for `min_healthy_time` after a success. It stays ready until
 //!   `threshold` consecutive probes fail, also within the `start_period`: that period only prevents a replacement.
 //! - Any other check is *unproven* unless its last probe has passed. That ends when it has passed for `min_healthy_time`.
-//! - The port of a route is unproven until it has accepted one connection. It never fails.
+//! - The port of a route is unproven in the same way, and never fails. With a readiness check, one connection is enough.
+//! - An image without a check is ready at once, but unproven for [`WINDOW`] unless the instance has another check.
 //! - Until it first passes, a check gets *early* probes between its intervals. Their failures do not count. Of readiness checks,
 //!   only command lists and the checks of images get them.
 //! - After a restart of the agent, each check keeps its last reported result until new probes change it.
@@ -27,6 +28,8 @@ const EARLY_DIVISOR: u64 = 8;
 /// From this age on, the health names the error of an unproven check. Earlier errors belong to a normal start, and each change
 /// costs a log entry.
 const EXPLAIN_FROM: Age = Span::seconds(3);
+/// The time that stands in for a check. It equals the default window of the leader for workers without checks.
+const WINDOW: Span = Span::seconds(10);
 /// The time between two connections to the port of a route.
 const ROUTE_INTERVAL: Span = Span::seconds(1);
 
@@ -63,6 +66,8 @@ struct Check {
     first_error: Option<String>,
     /// The check stands for the port of a route, and is not in the specification.
     of_route: bool,
+    /// The check stands for an image without one, and [`WINDOW`] has not ended.
+    awaits_window: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -89,6 +94,7 @@ impl Checks {
                 proven: spec.readiness || held.is_some_and(|held| held.unproven.is_none()),
                 first_error: None,
                 of_route: false,
+                awaits_window: false,
             };
             check.begin_early_probes(now);
             check
@@ -98,6 +104,7 @@ impl Checks {
 
     /// Adds the ports of routes. Their places follow those of the specification.
     pub(crate) fn with_routes(mut self, ports: &[u16], now: Age, held: Option<&Health>) -> Self {
+        let is_gated = self.checks.iter().any(|check| check.spec.readiness && check.spec.kind != Probe::Image);
         let check = |port: &u16| CheckSpec {
             kind: Probe::Tcp { port: *port },
             interval: ROUTE_INTERVAL,
@@ -105,7 +112,7 @@ impl Checks {
             threshold: u32::MAX,
             on_failure: CheckAction::Alert,
             readiness: false,
-            min_healthy_time: Span::ZERO,
+            min_healthy_time: if is_gated { Span::ZERO } else { WINDOW },
             start_period: Span::ZERO,
         };
         let added = Self::new(&ports.iter().map(check).collect::<Vec<_>>(), now, held).checks.into_iter();
@@ -120,12 +127,15 @@ impl Checks {
 
     /// Replaces a check of the type `image` with the check of the image. Without one, it passes and needs no probes.
     pub(crate) fn use_image_check(&mut self, place: usize, image: Option<&ImageCheck>, now: Age) {
+        let is_only = self.checks.iter().filter(|check| !check.of_route).count() == 1;
         let Some(check) = self.checks.get_mut(place) else { return };
         if let Some(spec) = image.and_then(|image| image.complete(&check.spec)) {
             (check.spec, check.next) = (spec, Some(now));
             check.begin_early_probes(now);
         } else {
             (check.ready, check.proven, check.failing) = (true, true, None);
+            // Without `readiness`, the leader waits for `min_healthy_time`.
+            check.awaits_window = is_only && check.spec.readiness;
         }
     }
 
@@ -141,7 +151,7 @@ impl Checks {
 
     /// Time of the next probe, or the time when a check becomes ready without a further probe.
     pub(crate) fn next_wakeup(&self) -> Option<Age> {
-        self.checks.iter().flat_map(|check| [check.next, check.ready_at()]).flatten().min()
+        self.checks.iter().flat_map(|check| [check.next, check.ready_at(), check.awaits_window.then_some(WINDOW)]).flatten().min()
     }
 
     /// Makes the next probe of a check due now, unless one is running.
@@ -184,6 +194,7 @@ impl Checks {
     pub(crate) fn health(&mut self, now: Age) -> Health {
         for check in &mut self.checks {
             check.ready |= check.ready_at().is_some_and(|from| from <= now);
+            check.awaits_window &= now < WINDOW;
         }
         let failing = self.checks.iter().zip(0..).filter_map(|(check, place)| {
             let message = check.failing.clone()?;
@@ -212,7 +223,7 @@ impl Check {
     /// Says why this check is no evidence for a working instance yet. The text is empty during a normal start.
     fn missing_evidence(&self, place: usize) -> Option<String> {
         if self.proven || self.healthy_since.is_some() {
-            return None;
+            return self.awaits_window.then(String::new);
         }
         let subject =
             if self.of_route { "its route cannot connect".to_owned() } else { format!("health check {place} has not passed") };

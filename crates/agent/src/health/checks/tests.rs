@@ -255,7 +255,7 @@ fn an_image_without_a_check_is_ready_and_gets_no_probes() {
     for config in [json!({}), json!({ "Healthcheck": { "Test": ["NONE"] } })] {
         let mut checks = of_image(&config);
         assert!(checks.health(MAX_FIRST_DELAY).ready);
-        assert_eq!(checks.next_wakeup(), None);
+        assert_eq!((checks.health(WINDOW).unproven, checks.next_wakeup()), (None, None));
     }
 }
 
@@ -306,4 +306,24 @@ fn the_port_of_a_route_needs_one_connection_and_never_fails() {
     checks.record_probe(1, (now, now), &seen(true));
     checks.finish_probe(1, now, now);
     assert_eq!((checks.health(now), checks.next_wakeup()), (held(true, &[]), None));
+}
+
+#[test]
+fn an_image_without_a_check_is_ready_at_once_but_unproven_for_the_window() {
+    let mut checks = Checks::new(&[CheckSpec { kind: Probe::Image, ..spec(true) }], Span::ZERO, None);
+    let now = Span::seconds(1);
+    assert_eq!(checks.due(now), [0]);
+    checks.use_image_check(0, None, now);
+    assert_eq!(checks.health(now), Health { unproven: Some(String::new()), ..held(true, &[]) });
+    assert_eq!(checks.next_wakeup(), Some(WINDOW));
+    assert_eq!((checks.health(WINDOW), checks.next_wakeup()), (held(true, &[]), None));
+}
+
+#[test]
+fn without_a_readiness_check_the_port_of_a_route_has_to_stay_open_for_the_window() {
+    let mut checks = Checks::new(&[], Span::ZERO, None).with_routes(&[80], Span::ZERO, None);
+    let ready =
+        [(1_000, true), (5_000, false), (6_000, true), (16_000, true)].map(|(at, open)| probe(&mut checks, at, open).ready);
+    assert_eq!(ready, [true, false, true, true]);
+    assert!(probe(&mut checks, 17_000, false).ready);
 }
