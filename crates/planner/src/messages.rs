@@ -113,6 +113,12 @@ pub(crate) fn cut_off_from_ingress(node: &Name) -> String {
     format!("no ingress node reaches its node '{node}'; show the cause with `ring node inspect {node}`")
 }
 
+/// No replica of a worker with a route is in the cluster network or on an ingress node.
+pub(crate) fn out_of_reach() -> String {
+    "no ingress node reaches it outside the cluster network; use that network, or name an ingress node in placement.nodes"
+        .to_owned()
+}
+
 /// Explains why the exit status is unknown.
 pub(crate) fn unknown_exit(reason: UnknownExit) -> &'static str {
     match reason {

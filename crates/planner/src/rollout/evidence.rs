@@ -9,7 +9,7 @@ use crate::messages;
 pub(super) fn lacks(state: &State, instance: &Instance, deployment: &Deployment) -> bool {
     // Cluster version 5 stores only `ready`.
     let is_unproven = instance.health.as_deref().is_some_and(|health| health.unproven.is_some() || !health.ready);
-    is_unproven || cut_off_node(state, instance, deployment).is_some()
+    is_unproven || cut_off_node(state, instance, deployment).is_some() || is_out_of_reach(state, instance, deployment)
 }
 
 /// Describes the first instance for which the cause is known.
@@ -17,6 +17,7 @@ pub(crate) fn describe(state: &State, deployment: &Deployment) -> Option<String>
     let mut running = state.live_instances_of(deployment.id).filter(|i| i.goal == Goal::Run && i.state == InstanceState::Running);
     running.find_map(|instance| match cut_off_node(state, instance, deployment) {
         Some(node) => Some(messages::cut_off_from_ingress(&node.name)),
+        None if is_out_of_reach(state, instance, deployment) => Some(messages::out_of_reach()),
         None => instance.health.as_deref()?.unproven.clone().filter(|cause| !cause.is_empty()),
     })
 }
@@ -24,4 +25,17 @@ pub(crate) fn describe(state: &State, deployment: &Deployment) -> Option<String>
 fn cut_off_node<'a>(state: &'a State, instance: &Instance, deployment: &Deployment) -> Option<&'a Node> {
     let node = state.node(instance.node).filter(|_| instance.network_address.is_some())?;
     (state.is_cut_off_from_ingress(node) && deployment.has_routes()).then_some(&**node)
+}
+
+/// Outside the cluster network, an ingress node reaches only the instances on its own host. One such replica is enough. Routes from
+/// labels do not count, because another proxy can serve them.
+fn is_out_of_reach(state: &State, instance: &Instance, deployment: &Deployment) -> bool {
+    let is_reached = |one: &Instance| one.network_address.is_some() || state.node(one.node).is_some_and(|node| node.ingress);
+    if is_reached(instance) || deployment.spec.routes.iter().all(|route| route.redirect.is_some()) {
+        return false;
+    }
+    let wanted = || state.live_instances_of(deployment.id).filter(|one| one.goal == Goal::Run);
+    state.nodes().any(|node| node.ingress)
+        && !wanted().any(|one| is_reached(one))
+        && wanted().count() as u32 >= deployment.desired_replicas()
 }

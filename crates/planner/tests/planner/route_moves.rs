@@ -178,3 +178,15 @@ fn a_route_cannot_move_to_a_worker_that_waits_for_the_end_of_the_update() {
     let failed = world.deployment(update);
     assert!(failed.has_failed_rollout() && failed.message.contains("use the condition `running`"), "{failed:?}");
 }
+
+#[test]
+fn an_update_that_no_ingress_node_reaches_fails() {
+    let mut world = cluster(&[routed(gated("app", 1, "1"), "/")]);
+    world.node("other", 4000, 8000, &[]);
+    let mut moved = routed(gated("app", 1, "2"), "/");
+    moved.placement.nodes = vec!["other".to_owned()];
+    let update = apply(&mut world, &[moved])[0];
+    run(&mut world, LONG);
+    let failed = world.deployment(update);
+    assert!(failed.has_failed_rollout() && failed.message.contains("no ingress node reaches it"), "{failed:?}");
+}
