@@ -247,3 +247,15 @@ fn a_version_that_a_rollback_has_restored_counts_as_good_before_it_starts() {
     world.run_for(10);
     assert_eq!((image(&world).as_str(), world.data()), ("volume1", data));
 }
+
+#[test]
+fn a_rollback_continues_with_the_volumes_that_a_working_version_keeps() {
+    let mut world = World::running(gated("db", 1, "volume1"), 2);
+    world.create(gated("db", 1, "volume2"));
+    world.run_for(20);
+    let data = world.data();
+    world.create(Specification { keep_anonymous: true, ..gated("db", 1, "volume2") });
+    world.restart_or_rollback(world.db(), Command::RollbackDeployment).unwrap();
+    world.run_for(20);
+    assert_eq!((image(&world).as_str(), world.data()), ("volume1", data));
+}

@@ -74,8 +74,10 @@ impl Tx<'_> {
         let previous = before.previous.as_ref().filter(|previous| is_requested(&previous.spec));
         let skipped = before.skipped.as_ref().filter(|skipped| is_requested(&skipped.spec));
         let owner = previous.and_then(|previous| previous.volume_origin).or(skipped.map(|skipped| skipped.volume_origin));
-        // A skipped version between the two can have given up the kept volumes. Its successor then has other ones.
-        let has_own = self.state.has(Feature::Verdicts) && owner.is_some_and(|owner| owner != before.volume_owner());
+        // Despite `keep`, the requested version returns to its own volumes if the present one has never worked, or if a skipped
+        // version has given up the kept ones.
+        let returns = before.untested || previous.is_some_and(|previous| previous.spec.keep_anonymous);
+        let has_own = returns && self.state.has(Feature::Verdicts) && owner.is_some_and(|owner| owner != before.volume_owner());
         // The field of the old version counts too, because a rollback can return to a manifest from before the field.
         let keeps = (request.spec.keep_anonymous || before.spec.keep_anonymous) && !has_own;
         // Versions without volumes share no owner, so a volume that only the new image declares cannot block a rolling update.
