@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ring_state::{Deployment, Instance, Phase, RowKey, State};
-use ring_types::{DeploymentStatus, InstanceId, Kind};
+use ring_types::{DeploymentStatus, InstanceId, Kind, Timestamp};
 
 use super::check::{Checked, ensure};
 
@@ -19,7 +19,9 @@ impl EverReady {
                 RowKey::Deployment(id) => {
                     let was_done = before.deployment(*id).is_some_and(|d| d.is_in_phase(Phase::Done));
                     if let Some(done) = after.deployment(*id).filter(|d| d.is_in_phase(Phase::Done) && !was_done) {
-                        ensure(self.has_evidence(before, done), || format!("{id} is done without evidence: {done:#?}"))?;
+                        ensure(self.has_evidence(before, done, after.clock()), || {
+                            format!("{id} is done without evidence: {done:#?}")
+                        })?;
                     }
                 }
                 _ => {}
@@ -28,14 +30,14 @@ impl EverReady {
         Ok(())
     }
 
-    fn has_evidence(&self, before: &State, done: &Deployment) -> bool {
+    fn has_evidence(&self, before: &State, done: &Deployment, now: Timestamp) -> bool {
         let spec = &done.spec;
         if spec.kind == Kind::Job {
             return done.status == DeploymentStatus::Completed || done.schedule.is_some();
         }
         let window = spec.health_checks.iter().map(|check| check.min_healthy_time).max();
         let window = window.unwrap_or(ring_planner::Waits::default().ready_after);
-        let has_lived = |i: &Instance| i.running_since.is_some_and(|since| since + window <= done.updated_at);
+        let has_lived = |i: &Instance| i.running_since.is_some_and(|since| since + window <= now);
         let is_proven =
             |i: &Instance| i.completes_slot(spec) || if spec.is_gated() { self.0.contains(&i.id) } else { has_lived(i) };
         let proven = before.instances_of(done.id).filter(|i| is_proven(i)).count() as u32;
