@@ -35,7 +35,6 @@ mod retention;
 mod rollouts;
 mod schedules;
 mod slot_homes;
-mod smoke_tests;
 mod stop;
 mod transfers;
 mod trust;

@@ -830,7 +830,7 @@ export interface components {
             namespace?: string | number;
         };
         ManifestDependency: {
-            condition?: "completed" | "running" | "started" | "deployed";
+            condition?: "completed" | "running" | "started";
             deployment: string | number;
         };
         ManifestDeployment: {
