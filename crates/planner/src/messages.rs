@@ -75,6 +75,7 @@ fn condition_text(condition: Prerequisite) -> &'static str {
         Prerequisite::Completed => "has completed",
         Prerequisite::Running => "runs and is ready",
         Prerequisite::Started => "has started",
+        Prerequisite::Deployed => "runs only its newest version",
     }
 }
 

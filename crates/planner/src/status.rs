@@ -89,6 +89,7 @@ impl DerivedStatus {
         Self::with_reason(DeploymentStatus::Pending, reason, message.to_owned()).with_finding(match unmet {
             UnmetDependency::Queued(_) => Finding::progressing(Cause::Queued),
             UnmetDependency::Waiting(_) => Finding::progressing(Cause::Dependency),
+            UnmetDependency::Unpromoted(_) => Finding::needs_user(Cause::Promotion),
             UnmetDependency::Missing(_) => Finding::needs_user(Cause::DependencyMissing),
             UnmetDependency::Blocked(_) => Finding::needs_user(Cause::DependencyFailed),
             UnmetDependency::Failed(_) => Finding::failed(Cause::DependencyFailed),

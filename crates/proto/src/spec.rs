@@ -119,7 +119,7 @@ enumeration! {
     Permission => Permission { ReadWrite, ReadOnly }
     CheckAction => CheckAction { Restart, Stop, Alert }
     PullPolicy => PullPolicy { Always, IfNotPresent, Never }
-    Prerequisite => DependencyCondition { Completed, Running, Started }
+    Prerequisite => DependencyCondition { Completed, Running, Started, Deployed }
     UploadChanges => UploadChanges { Merge, Ignore, Overwrite }
     SecurityLevel => SecurityLevel { Privileged, Baseline, Restricted }
 }

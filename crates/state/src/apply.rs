@@ -35,6 +35,7 @@ mod retention;
 mod rollouts;
 mod schedules;
 mod slot_homes;
+mod smoke_tests;
 mod stop;
 mod transfers;
 mod trust;

@@ -159,6 +159,7 @@ features! {
         Verdicts = "a verdict";
         /// The report says which check or port of a route has not passed.
         Evidence = "a report about missing evidence";
+        DeployedCondition = "the condition deployed";
         RerunInApply = "running finished jobs again in an apply";
         /// Before, only the jobs of a release did.
         JobsRunToEnd = "replaced jobs that run to their end";
@@ -269,6 +270,7 @@ const fn condition_feature(condition: Prerequisite) -> Option<Feature> {
     match condition {
         Prerequisite::Completed | Prerequisite::Running => None,
         Prerequisite::Started => Some(Feature::StartedCondition),
+        Prerequisite::Deployed => Some(Feature::DeployedCondition),
     }
 }
 

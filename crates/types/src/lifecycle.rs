@@ -32,9 +32,11 @@ pub enum Prerequisite {
     Running,
     /// A process has started, ready or not.
     Started,
+    /// All replicas of the newest version are ready, and no other version runs.
+    Deployed,
 }
 
-words!(Prerequisite { Completed = "completed", Running = "running", Started = "started" });
+words!(Prerequisite { Completed = "completed", Running = "running", Started = "started", Deployed = "deployed" });
 
 /// A deployment of the same namespace that comes first. [`Dependency`] is the released shape.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +59,7 @@ impl From<DependencySpec> for Dependency {
     fn from(DependencySpec { deployment, condition }: DependencySpec) -> Self {
         let condition = match condition {
             Prerequisite::Completed => DependencyCondition::Completed,
-            Prerequisite::Running | Prerequisite::Started => DependencyCondition::Running,
+            Prerequisite::Running | Prerequisite::Started | Prerequisite::Deployed => DependencyCondition::Running,
         };
         Self { deployment, condition }
     }

@@ -830,7 +830,7 @@ export interface components {
             namespace?: string | number;
         };
         ManifestDependency: {
-            condition?: "completed" | "running" | "started";
+            condition?: "completed" | "running" | "started" | "deployed";
             deployment: string | number;
         };
         ManifestDeployment: {

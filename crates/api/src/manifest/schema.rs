@@ -93,7 +93,7 @@ impl Target {
         if !about.trim().is_empty() {
             schema["description"] = about.trim().into();
         }
-        if let (Some(feature), None) = (row.feature, row.condition) {
+        if let [(feature, None)] = row.features {
             schema["x-cluster-version"] = feature.version().0.into();
         }
         schema

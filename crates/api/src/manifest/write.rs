@@ -32,7 +32,8 @@ fn add_features(value: &Json, shape: Shape, found: &mut BTreeSet<Feature>) {
     }
     for (key, entry) in value.as_object().into_iter().flatten() {
         let row = shape.layout().and_then(|layout| layout.row(key));
-        found.extend(row.filter(|row| row.condition.is_none_or(|holds| holds(value))).and_then(|row| row.feature));
+        let used = row.into_iter().flat_map(|row| row.features).filter(|(_, applies)| applies.is_none_or(|to| to(value)));
+        found.extend(used.map(|(feature, _)| *feature));
         add_features(entry, shape.of_entry(key), found);
     }
 }

@@ -81,7 +81,7 @@ pub enum Cause {
     DependencyFailed,
     /// A secret, config or volume does not exist.
     ReferenceMissing,
-    /// This version is a canary that waits for its promotion.
+    /// A canary waits for its promotion: this version, or a dependency.
     Promotion,
     /// No node is large enough for one instance.
     TooLarge,

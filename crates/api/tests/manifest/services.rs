@@ -32,6 +32,7 @@ pub(super) const ROWS: &[Row] = &[
     ("Placement", "group", "placement: {group: media}", |d| d.spec.node_group.as_ref().unwrap().as_str() == "media"),
     ("Restart", "on", "restart: {on: failure}", |d| d.spec.restart_on == RestartOn::Failure),
     ("Dependency", "condition", "depends_on: [{deployment: db, condition: started}]", |d| d.spec.depends_on[0].condition == Prerequisite::Started),
+    ("Dependency", "condition", "depends_on: [{deployment: db, condition: deployed}]", |d| d.spec.depends_on[0].condition == Prerequisite::Deployed),
     ("Health check", "command", "health_checks: [{type: command, command: [a, 'b c']}]", |d| matches!(&d.spec.health_checks[0].kind, Probe::Exec { command } if command == &["a", "b c"])),
     ("Health check", "type", "health_checks: [{type: image, timeout: 2s}]", |d| (d.spec.health_checks[0].interval, d.spec.health_checks[0].timeout) == (Span::ZERO, Span::seconds(2))),
     ("Mount", "shared", "replicas: 2, volumes: [{type: volume, source: s, destination: /s, shared: true}]", |d| d.spec.volumes[0].shared),

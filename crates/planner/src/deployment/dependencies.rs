@@ -1,8 +1,9 @@
 //! Checks the dependencies of a deployment before its first instance starts.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use ring_state::{Deployment, EventKind, Instance, Phase, State};
+use ring_state::{Cause, Deployment, EventKind, Instance, Phase, State, may_run};
 use ring_types::{DependencySpec, DeploymentStatus, ExitStatus, Feature, Goal, Kind, Name, Prerequisite, RestartOn, Timestamp};
 
 use crate::messages;
@@ -23,6 +24,8 @@ pub(crate) enum UnmetDependency {
     Queued(String),
     /// The dependency can still complete or become ready.
     Waiting(String),
+    /// The new version of the dependency is a canary that waits for a user.
+    Unpromoted(String),
     /// No deployment has this name.
     Missing(String),
     /// The dependency has failed, but a node that joins or returns can change that. Or it lacks a dependency itself.
@@ -36,7 +39,7 @@ impl UnmetDependency {
     pub(crate) fn reason_and_message(&self) -> (&'static str, &str) {
         match self {
             Self::Queued(message) => ("queued", message),
-            Self::Waiting(message) => (WAITING, message),
+            Self::Waiting(message) | Self::Unpromoted(message) => (WAITING, message),
             Self::Missing(message) => (MISSING, message),
             Self::Blocked(message) | Self::Failed(message) => (FAILED, message),
         }
@@ -77,6 +80,7 @@ pub(crate) fn delayed_until(state: &State, deployment: &Deployment, now: Timesta
                 Kind::Worker if waits && (is_interrupted(found) || (awaits_end(next, found) && is_ending(state, found))) => {
                     Some(now)
                 }
+                Kind::Worker if waits && found.is_rolling_out() && awaits(next, found, Prerequisite::Deployed) => Some(now),
                 Kind::Worker => {
                     state.events(found.id).rfind(|event| event.kind == EventKind::RolloutCompleted).map(|event| event.at)
                 }
@@ -114,6 +118,10 @@ fn check_dependency(state: &State, dependent: &Deployment, dependency: &Dependen
     let found = Name::new(name).ok().and_then(|name| state.deployment_named(namespace, &name));
     let Some(found) = found else { return Some(UnmetDependency::Missing(messages::no_such_dependency(namespace, name))) };
     let found = state.parent_of(found).filter(|_| handover::follows(state, found, dependent)).unwrap_or(found);
+    // After a failed update, the old version is complete again. It must not pass a test that was meant for the new one.
+    let is_failed_update = |d: &&Arc<Deployment>| d.parent == Some(found.id) && d.has_failed_rollout() && !d.deleting;
+    let failed_update = state.deployments_named(namespace, &found.spec.name).find(is_failed_update);
+    let found = failed_update.filter(|_| dependency.condition == Prerequisite::Deployed).unwrap_or(found);
     if is_met(state, found, dependency.condition) {
         return None;
     }
@@ -132,11 +140,19 @@ fn check_dependency(state: &State, dependent: &Deployment, dependency: &Dependen
     let may_recover =
         too_large || (found.spec.kind == Kind::Job && found.exit.as_ref().is_some_and(ExitStatus::may_be_corrected));
     let has_failed = found.is_in_phase(Phase::Failed);
+    let is_unpromoted = found.verdict().is_some_and(|verdict| verdict.cause == Some(Cause::Promotion));
     Some(match dependency.condition {
         condition if is_finished && may_recover => UnmetDependency::Blocked(messages::dependency_failed(found, condition)),
         condition if is_finished => UnmetDependency::Failed(messages::dependency_failed(found, condition)),
         _ if stuck && has_failed => UnmetDependency::Failed(messages::dependency_blocked(found)),
         _ if stuck => UnmetDependency::Blocked(messages::dependency_blocked(found)),
+        condition @ Prerequisite::Deployed if has_failed => {
+            UnmetDependency::Failed(messages::dependency_failed(found, condition))
+        }
+        // A canary has its old version for all other conditions.
+        condition if is_unpromoted && (condition == Prerequisite::Deployed || !found.is_canary()) => {
+            UnmetDependency::Unpromoted(messages::waits_for(name, condition))
+        }
         condition => UnmetDependency::Waiting(messages::waits_for(name, condition)),
     })
 }
@@ -146,6 +162,12 @@ fn is_met(state: &State, found: &Deployment, condition: Prerequisite) -> bool {
     let mut records = state.deployments_named(&found.spec.namespace, &found.spec.name).filter(|d| !d.deleting);
     match condition {
         Prerequisite::Completed => completed,
+        Prerequisite::Deployed => {
+            let mut others = state.deployments_named(&found.spec.namespace, &found.spec.name).filter(|d| d.id != found.id);
+            let is_done = found.is_in_phase(Phase::Done) && found.schedule.is_none() && found.desired_replicas() > 0;
+            let is_done = is_done || (completed && !found.is_rolling_out());
+            is_done && !others.any(|other| state.instances_of(other.id).any(|instance| may_run(instance)))
+        }
         // The process can have ended again.
         Prerequisite::Started => {
             let has_started = |i: &Instance| i.goal == Goal::Run && i.started_at.or(i.running_since).is_some();

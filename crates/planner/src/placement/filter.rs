@@ -138,6 +138,7 @@ pub(super) fn required_agent(spec: &Specification) -> ClusterVersion {
                 | Feature::EveryNode
                 | Feature::RestartOn
                 | Feature::StartedCondition
+                | Feature::DeployedCondition
                 | Feature::KeepAnonymous
         )
     };

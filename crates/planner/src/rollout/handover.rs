@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ring_state::{Deployment, RejectionReason, State};
 use ring_types::ingress::RouteKey;
-use ring_types::{DeploymentId, Name, Timestamp};
+use ring_types::{DependencySpec, DeploymentId, Name, Prerequisite, Timestamp};
 
 use super::progress;
 use crate::PlanTime;
@@ -46,6 +46,16 @@ fn check_route(state: &State, update: &Deployment, key: &RouteKey, recipient: &D
     if recipient.deleting || state.is_final(recipient) {
         let cause = if recipient.deleting { "was deleted" } else { "has failed" };
         return Handover::Failed(format!("route {key} cannot move, because '{name}' {cause}; the old version keeps the route"));
+    }
+    let needs_update =
+        |one: &DependencySpec| one.condition == Prerequisite::Deployed && one.deployment == update.spec.name.as_str();
+    if recipient.spec.depends_on.iter().any(needs_update)
+        && recipient.spec.namespace == update.spec.namespace
+        && !recipient.released
+        && follows(state, update, recipient)
+    {
+        let advice = "use the condition `running` in its depends_on";
+        return Handover::Failed(format!("route {key} cannot move, because '{name}' starts only after this update: {advice}"));
     }
     let ready = progress(state, recipient, when).ready;
     if recipient.stopped || needs_resources(state, update, recipient) {

@@ -169,6 +169,17 @@ fn an_update_waits_for_the_secret_of_its_route() {
 }
 
 #[test]
+fn a_route_cannot_move_to_a_worker_that_waits_for_the_end_of_the_update() {
+    let mut world = cluster(&[routed(gated("app", 1, "1"), "/")]);
+    let depends_on = vec![DependencySpec { deployment: "app".to_owned(), condition: Prerequisite::Deployed }];
+    let proxy = Specification { depends_on, ..routed(gated("proxy", 1, "1"), "/") };
+    let update = apply(&mut world, &[gated("app", 1, "2"), proxy])[0];
+    assert_eq!(watch(&mut world, 5, 1), ["app"]);
+    let failed = world.deployment(update);
+    assert!(failed.has_failed_rollout() && failed.message.contains("use the condition `running`"), "{failed:?}");
+}
+
+#[test]
 fn an_update_that_no_ingress_node_reaches_fails() {
     let mut world = cluster(&[routed(gated("app", 1, "1"), "/")]);
     world.node("other", 4000, 8000, &[]);

@@ -152,6 +152,29 @@ fn obstacles_have_their_causes() {
 }
 
 #[test]
+fn a_smoke_test_starts_only_when_no_old_instance_is_left() {
+    let mut world = World::running(gated("db", 2, "v1"), 2);
+    let old = world.db();
+    let new = world.create(gated("db", 2, "v2"));
+    let smoke = world.create(after(job("smoke"), "db", Prerequisite::Deployed));
+    for _ in 0..30 {
+        world.run_for(1);
+        assert!(world.live(smoke).is_empty() || (world.live(old).is_empty() && verdict(&world, new) == DONE));
+    }
+    assert_eq!(world.live(smoke).len(), 1);
+}
+
+#[test]
+fn a_smoke_test_does_not_test_the_old_version_after_a_failed_update() {
+    let mut world = World::running(gated("db", 2, "v1"), 2);
+    world.create(gated("db", 2, "v2-broken"));
+    let smoke = world.create(after(job("smoke"), "db", Prerequisite::Deployed));
+    world.run_for(200);
+    assert_eq!(verdict(&world, world.db()), DONE);
+    assert_eq!((verdict(&world, smoke), world.instances(smoke).len()), ((Phase::Failed, Some(Cause::DependencyFailed)), 0));
+}
+
+#[test]
 fn a_rerun_keeps_the_order_of_the_jobs() {
     let mut world = World::current(1);
     let specs = [after(job("fill"), "migrate", Prerequisite::Completed), job("migrate")];
@@ -198,4 +221,30 @@ fn a_job_that_has_ended_before_the_upgrade_keeps_its_row() {
     world.apply(Command::RaiseLevel { level: ClusterVersion(6) });
     world.settle();
     assert_eq!((verdict(&world, web), world.deployment(done)), (DONE, before));
+}
+
+#[test]
+fn an_unchanged_smoke_test_runs_again_for_each_new_version() {
+    for has_ended in [false, true] {
+        let mut world = World::running(gated("db", 1, "v1"), 2);
+        let apply = |world: &mut World, image: &str| {
+            let specs = [after(job("smoke"), "db", Prerequisite::Deployed), gated("db", 1, image)];
+            let deployments = specs.map(|spec| ApplyDeployment::new(DeploymentId(world.new_uuid()), Arc::new(spec))).to_vec();
+            let (namespaces, configs) = (Vec::new(), Vec::new());
+            let reply = world.apply(Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline: None });
+            world.run_for(10);
+            let Reply::Deployments(outcomes) = reply else { panic!("the apply was rejected") };
+            outcomes[0].id
+        };
+        let first = apply(&mut world, "v1");
+        if has_ended {
+            world.finish_jobs();
+        }
+        assert_eq!(apply(&mut world, "v1"), first);
+        let second = apply(&mut world, "v2");
+        assert_ne!(second, first);
+        world.finish_jobs();
+        world.finish_jobs();
+        assert_eq!((verdict(&world, second), apply(&mut world, "v2")), (DONE, second));
+    }
 }

@@ -7,6 +7,7 @@ use ring_types::{Condition, DeploymentId, DeploymentStatus, Feature, Kind, Name,
 
 use super::amend::differs_only_in_place;
 use super::previous::History;
+use super::smoke_tests::apply_order;
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
@@ -87,7 +88,9 @@ impl Tx<'_> {
 
     fn apply_deployments(&mut self, requests: &[ApplyDeployment], options: ApplyOptions) -> CommandResult {
         self.check_deployments(requests)?;
-        let outcomes: Vec<_> = requests.iter().map(|one| self.apply_one(one, options, &|_| true)).collect();
+        let apply = |position: usize| (position, self.apply_one(&requests[position], options, &|_| true));
+        let outcomes: BTreeMap<_, _> = apply_order(requests).into_iter().map(apply).collect();
+        let outcomes: Vec<_> = outcomes.into_values().collect();
         if !options.force {
             self.start_canaries(&outcomes)?;
         }
@@ -139,7 +142,7 @@ impl Tx<'_> {
             }
             return DeploymentOutcome { id: request.id, outcome: DeploymentChange::Created };
         };
-        let reruns = request.rerun && current.is_finished_job();
+        let reruns = (request.rerun && current.is_finished_job()) || self.tests_older_version(&current);
         if !options.force
             && !reruns
             && let Some(outcome) = self.update_in_place(&current, request, may_stay)

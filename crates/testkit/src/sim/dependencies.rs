@@ -27,6 +27,7 @@ fn is_fulfilled(state: &State, namespace: &Name, name: &Name, condition: Prerequ
     };
     match condition {
         Prerequisite::Completed => completed,
+        Prerequisite::Deployed => completed || (all.len() == 1 && all.iter().any(|d| serves(d))),
         Prerequisite::Running | Prerequisite::Started => completed || all.iter().any(|d| serves(d)),
     }
 }

@@ -59,12 +59,17 @@ table! {
     DEPENDENCY: DependencySpec = DependencySpec { deployment, condition }, "Dependency", "";
     "deployment": NAME, REQUIRED, "Name of a deployment in the same namespace.", deployment, read name_as_text;
     "condition": Words(Prerequisite::WORDS), "`completed`",
-        "Required state: a completed job, a ready worker, or a started process that need not be ready.",
-        condition, since StartedCondition if is_started;
+        "Required state: a completed job, a ready instance, a started process that need not be ready, or a worker whose newest \
+         version has replaced all others.",
+        condition, since StartedCondition if is_started, since DeployedCondition if is_deployed;
 }
 
 fn is_started(dependency: &serde_json::Value) -> bool {
     dependency["condition"] == Prerequisite::Started.as_str()
+}
+
+fn is_deployed(dependency: &serde_json::Value) -> bool {
+    dependency["condition"] == Prerequisite::Deployed.as_str()
 }
 
 impl FromNode for DependencySpec {

@@ -77,7 +77,7 @@ macro_rules! table {
     (@or [$given:expr] $default:expr) => { $given };
     (input $table:ident: $type:ty = $pattern:pat, $title:literal, $about:literal; $(
         $name:literal: $shape:expr, $default:expr, $text:literal, $place:ident
-        $(, read $read:path)? $(, write $write:path)? $(, since $feature:ident $(if $condition:path)?)?;
+        $(, read $read:path)? $(, write $write:path)? $(, since $feature:ident $(if $condition:path)?)*;
     )*) => {
         pub(crate) const $table: $crate::manifest::table::Table<$type> = {
             use $crate::manifest::syntax::Node;
@@ -112,8 +112,7 @@ macro_rules! table {
                         const SHAPE: t::Shape = $shape;
                         SHAPE
                     },
-                    feature: table!(@or [$(Some(ring_types::Feature::$feature))?] None),
-                    condition: table!(@or [$($(Some($condition))?)?] None),
+                    features: &[$((ring_types::Feature::$feature, table!(@or [$(Some($condition))?] None))),*],
                 }),*],
             };
             t::Table { layout: &LAYOUT, set }
@@ -121,7 +120,7 @@ macro_rules! table {
     };
     (@write $table:ident: $type:ty = $pattern:pat, $title:literal, $about:literal; $(
         $name:literal: $shape:expr, $default:expr, $text:literal, $place:ident
-        $(, read $read:path)? $(, write $write:path)? $(, since $feature:ident $(if $condition:path)?)?;
+        $(, read $read:path)? $(, write $write:path)? $(, since $feature:ident $(if $condition:path)?)*;
     )*) => {
         impl $crate::manifest::table::ToJson for $type {
             fn to_json(&self) -> serde_json::Value {

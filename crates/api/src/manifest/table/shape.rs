@@ -45,11 +45,12 @@ pub(crate) struct Layout {
 /// The typed part of a field.
 pub(crate) struct Row {
     pub(crate) shape: Shape,
-    /// The cluster needs this feature if the written deployment contains the field.
-    pub(crate) feature: Option<Feature>,
-    /// Limits `feature` to some values. It receives the map that contains the field.
-    pub(crate) condition: Option<fn(&Json) -> bool>,
+    /// The cluster needs these features if the written deployment contains the field.
+    pub(crate) features: &'static [(Feature, Option<AppliesTo>)],
 }
+
+/// Limits a feature to some values. It receives the map that contains the field.
+pub(crate) type AppliesTo = fn(&Json) -> bool;
 
 impl Layout {
     pub(crate) fn fields(&self) -> impl Iterator<Item = (&'static Field, &'static Row)> {

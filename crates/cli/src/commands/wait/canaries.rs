@@ -1,11 +1,11 @@
 //! The canaries of a wait. Their steps and counts are not a part of the deployments, so they need their own requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ring_api::client::Client;
-use ring_api::model::{Canary, CanaryPhase, Deployment, RolloutPhase};
-use ring_types::{DeploymentId, Timestamp};
+use ring_api::model::{Canary, CanaryPhase, Cause, Deployment, RolloutPhase, Verdict};
+use ring_types::{Condition, DeploymentId, Timestamp};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -63,6 +63,7 @@ async fn read(client: Client, namespace: Option<String>, to: mpsc::Sender<Vec<Ca
 #[derive(Default)]
 pub(super) struct Canaries {
     known: BTreeMap<DeploymentId, Canary>,
+    dependents: BTreeSet<DeploymentId>,
     /// The step of the last line of each canary, and its time.
     printed: BTreeMap<DeploymentId, (CanaryPhase, Instant)>,
 }
@@ -85,10 +86,18 @@ impl Canaries {
         })
     }
 
-    /// Whether only a promotion can advance the open deployments. No dependent waits for a canary, because the old version runs.
+    /// Records the deployments that wait for the promotion of a dependency.
+    pub(super) fn record_dependents(&mut self, found: &[(Deployment, Verdict)]) {
+        let waits = |(one, verdict): &&(Deployment, Verdict)| {
+            verdict.cause == Some(Cause::Promotion) && one.conditions.contains(&Condition::Waiting)
+        };
+        self.dependents = found.iter().filter(waits).map(|(one, _)| one.id).collect();
+    }
+
+    /// Whether only a promotion can advance the open deployments.
     pub(super) fn all_await_promotion(&self, open: &[Deployment]) -> bool {
         let awaits = |one: &Deployment| self.of(one).is_some_and(|canary| canary.phase == CanaryPhase::AwaitingPromotion);
-        !open.is_empty() && open.iter().all(awaits)
+        open.iter().any(awaits) && open.iter().all(|one| awaits(one) || self.dependents.contains(&one.id))
     }
 
     /// A line for each new step, and regular lines with the error rates.

@@ -155,6 +155,7 @@ impl Wait<'_> {
                     last_answer = Instant::now();
                     let found = self.judged(found).await;
                     state.stall.record(&found, last_answer);
+                    state.canaries.record_dependents(&found);
                     state.old.clone_from(watcher.old_instances());
                     self.apply_update(found, state).await;
                     state.check_old_instances(last_answer);

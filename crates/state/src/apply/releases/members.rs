@@ -1,10 +1,11 @@
 //! The deployments of a release: their new versions, their owner, and the effect of requests outside the release.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ring_types::{DeploymentId, Name};
 
 use crate::apply::deployments::ApplyOptions;
+use crate::apply::smoke_tests::apply_order;
 use crate::apply::{CommandResult, Tx};
 use crate::refusal::{full_name, name_of, reason};
 use crate::release::mounted_by;
@@ -62,9 +63,13 @@ impl Tx<'_> {
         let mut outcomes = Vec::with_capacity(wanted.len());
         let pruning = release.prune.then(|| release.name.clone());
         self.with_route_check(pruning.as_ref(), |tx| {
-            for one in wanted {
+            let mut applied = BTreeMap::new();
+            for position in apply_order(&requests) {
+                let one = &wanted[position];
                 let outcome = tx.apply_one(&one.request, options, &|version| fitting.contains(&version.id));
-                let member = tx.join_release(release, one, outcome.id);
+                applied.insert(position, (tx.join_release(release, one, outcome.id), outcome));
+            }
+            for (member, outcome) in applied.into_values() {
                 release.members.push(member);
                 outcomes.push(outcome);
             }
