@@ -21,7 +21,6 @@
 mod affected;
 mod autoscale;
 pub mod backups;
-pub mod canary;
 mod deployment;
 mod job;
 mod leases;
@@ -30,10 +29,9 @@ mod placement;
 mod plan_builder;
 mod preview;
 mod rebalance;
-mod release;
-mod rollout;
 mod status;
 pub mod transfers;
+mod update;
 mod verdict;
 mod worker;
 
@@ -49,8 +47,9 @@ use placement::Placer;
 use plan_builder::PlanBuilder;
 pub use preview::{Preview, PreviewInstance, preview};
 pub use rebalance::{PlannedMove, rebalance};
-pub use release::plan_releases;
-pub use rollout::outdated::outdated_workers;
+pub use update::canary;
+pub use update::outdated::outdated_workers;
+pub use update::release::plan_releases;
 
 /// Creates ids for new instances and runs, because the planner has no randomness.
 pub trait IdSource {

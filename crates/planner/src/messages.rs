@@ -239,7 +239,7 @@ pub(crate) fn rolling_out(ready: u32, of: u32) -> String {
 }
 
 /// The progress of a new version that stops the old instance of each slot first.
-pub(crate) fn rolling_out_by_slot(ready: u32, of: u32) -> String {
+pub(crate) fn rolling_out_stopping_first(ready: u32, of: u32) -> String {
     format!("{ready} of {of} ready; each old instance stops before its replacement starts")
 }
 

@@ -6,14 +6,14 @@
 
 use std::collections::BTreeSet;
 
-use ring_state::{Deployment, Instance, State, may_run};
+use ring_state::{Deployment, Instance, State, Strategy, may_run};
 use ring_types::{DeploymentId, NodeId};
 
 use crate::deployment::{dependencies, references, view};
 use crate::job::queue;
 use crate::messages;
 use crate::placement::{InstanceCounts, Placer};
-use crate::rollout::capacity;
+use crate::update::capacity;
 
 /// The predicted instances of one deployment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -88,7 +88,7 @@ fn preview_deployment<'a>(state: &'a State, placer: &mut Placer<'a>, deployment:
     let free = state.wanted_slots(deployment).into_iter().filter(|slot| !used.contains(slot)).take(missing);
     let instances = free.map(|slot| {
         placer.for_slot(deployment, slot, |placer| {
-            if deployment.replaces_by_slot() {
+            if deployment.has_strategy(Strategy::BySlot) {
                 state.slot_writers(deployment, slot).for_each(|writer| placer.release(writer));
                 replaced.clear();
             }

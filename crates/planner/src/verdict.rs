@@ -4,8 +4,8 @@ use ring_state::{Cause, Phase, Verdict};
 use ring_types::{Condition, DeploymentStatus, ExitStatus, Feature, Goal, InstanceState, Kind};
 
 use crate::deployment::DeploymentPlanner;
-use crate::rollout;
 use crate::status::{DerivedStatus, Finding};
+use crate::update;
 
 impl DeploymentPlanner<'_, '_> {
     /// Records the status and the verdict, if they have changed.
@@ -24,7 +24,7 @@ impl DeploymentPlanner<'_, '_> {
         let (found, proven) = match self.deployment.spec.kind {
             Kind::Job => (self.of_job(derived), 0),
             Kind::Worker => {
-                let progress = rollout::progress(self.state, self.deployment, self.when());
+                let progress = update::progress(self.state, self.deployment, self.when());
                 if let Some(at) = progress.next_ready_at {
                     self.out.wake_at(at);
                 }

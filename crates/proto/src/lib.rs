@@ -19,6 +19,7 @@ mod redact;
 mod refusal;
 mod release;
 mod reply;
+mod rollout;
 pub mod rows;
 mod spec;
 pub mod state_digest;

@@ -4,7 +4,7 @@ use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, CaPhase, CaRotation, Clock, ClusterMeta,
     ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, FailedStart, FailedStarts, Instance,
     JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PlainId, PlainObject,
-    PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, Rollout, RolloutPhase, Run, RuntimeOutage, Scale,
+    PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, RolloutPhase, Run, RuntimeOutage, Scale,
     ScheduleProgress, Secret, SlotHome, Volume,
 };
 use ring_state::{Canary, CanaryStep, Cause, Phase, SkippedVersion, Verdict};
@@ -29,7 +29,6 @@ message! {
     SlotHome => SlotHome { namespace, name, owner, slot, node, folders, volumes, used, updated_at, version }
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
-    Rollout => Rollout { phase, deadline, progress_at, ready, at_once, by_slot, canary }
     Canary => Canary { ready_at, promoted_at, switched }
     PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs, untested }
     Scale => Scale { replicas, at }

@@ -13,7 +13,6 @@ mod attempt_outcome;
 mod audit;
 mod authority;
 mod backup;
-mod canary;
 mod cluster_version;
 mod command;
 mod command_properties;
@@ -43,27 +42,24 @@ mod outage;
 mod parallel;
 mod placement;
 mod refusal;
-mod release;
 mod released_texts;
 mod remains;
 mod reply;
 mod report;
 mod retention;
-mod rollout;
 mod row;
 mod scale;
 mod schedule;
 mod slot_home;
 mod state;
-mod switchover;
 mod tables;
 mod transfer;
 mod trust;
+mod update;
 mod verdict;
 mod volume;
 mod volume_users;
 mod webhook;
-mod writers;
 
 pub use access::{ApiToken, TokenRotation, TokenUse, UserUpdate};
 pub use account::{Account, Role, Scope};
@@ -72,7 +68,6 @@ pub use attempt_outcome::AttemptOutcome;
 pub use audit::{AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, AuditedCommand};
 pub use authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};
 pub use backup::{BackupCommand, BackupRecord, BackupTarget, SnapshotPlan};
-pub use canary::{Canary, CanaryStep, TrafficRole};
 pub use cluster_version::{ClusterVersionRow, SUPPORTED_VERSION};
 pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, PlainCommand};
 pub use dependencies::dependency_cycle;
@@ -97,24 +92,26 @@ pub use outage::{LostRuntime, RuntimeOutage};
 pub use parallel::IndexProgress;
 pub use placement::{PlacementFailure, PlacementNote, RejectedNodes, RejectionReason};
 pub use refusal::{Explanation, Refusal, RefusalCode, RefusalReason};
-pub use release::{
-    AbortRelease, ApplyRelease, ConfigVersion, EndRelease, HistoryKey, Membership, PinnedConfigs, Release, ReleaseCommand,
-    ReleaseMember, ReleaseOutcome, ReleasePreview, ReleaseTarget, RollbackRelease,
-};
 pub use remains::{DeletedVolume, Remains, RemovedNode};
 pub use reply::{AppliedEntry, ClaimOutcome, DeploymentChange, DeploymentOutcome, Reply};
 pub use report::InstanceReport;
 pub use retention::KeptFor;
-pub use rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, SkippedVersion, may_run, parent_replicas};
 pub use row::{RowReader, RowWriter};
 pub use scale::Scale;
 pub use schedule::{Run, RunSchedule, ScheduleProgress};
 pub use slot_home::{SlotHome, SlotKey};
 pub use state::{LoadError, State, Usage};
-pub use switchover::may_start;
 pub use tables::*;
 pub use transfer::{Transfer, TransferCommand, TransferProgress, TransferWork, VolumeCopy};
 pub use trust::{BrowserLogin, IssuerKind, RequiredClaim, TrustCommand, TrustRule, TrustedIdentity, TrustedIssuer};
+pub use update::canary::{Canary, CanaryStep, TrafficRole};
+pub use update::release::{
+    AbortRelease, ApplyRelease, ConfigVersion, EndRelease, HistoryKey, Membership, PinnedConfigs, Release, ReleaseCommand,
+    ReleaseMember, ReleaseOutcome, ReleasePreview, ReleaseTarget, RollbackRelease,
+};
+pub use update::rollout::{PreviousVersion, ReplaceDeployment, Rollout, RolloutPhase, SkippedVersion, may_run, parent_replicas};
+pub use update::strategy::Strategy;
+pub use update::switchover::may_start;
 pub use verdict::{Cause, Phase, Verdict};
 pub use volume::{CreateVolume, RegistryPassword, Volume};
 pub use volume_users::VolumeUser;

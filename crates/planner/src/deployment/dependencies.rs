@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_state::{Cause, Deployment, EventKind, Instance, Phase, State, may_run};
+use ring_state::{Cause, Deployment, EventKind, Instance, Phase, State, Strategy, may_run};
 use ring_types::{DependencySpec, DeploymentStatus, ExitStatus, Feature, Goal, Kind, Name, Prerequisite, RestartOn, Timestamp};
 
 use crate::messages;
-use crate::rollout::handover;
+use crate::update::handover;
 use crate::worker::is_settled;
 
 /// The reason of a deployment with a failed dependency.
@@ -110,7 +110,7 @@ fn is_ending(state: &State, worker: &Deployment) -> bool {
 
 /// Returns true if an update is about to stop all instances that serve now. A migration would lose its database halfway.
 fn is_interrupted(worker: &Deployment) -> bool {
-    worker.is_rolling_out() && !worker.keeps_parent() && (worker.replaces_at_once() || worker.desired_replicas() <= 1)
+    worker.is_rolling_out() && !worker.keeps_parent() && (worker.has_strategy(Strategy::AtOnce) || worker.desired_replicas() <= 1)
 }
 
 fn check_dependency(state: &State, dependent: &Deployment, dependency: &DependencySpec) -> Option<UnmetDependency> {

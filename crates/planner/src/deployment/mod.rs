@@ -8,12 +8,12 @@ pub(crate) mod references;
 pub(crate) mod renames;
 pub(crate) mod view;
 
-use ring_state::{Action, Deployment, Instance, PlacementFailure, PlacementNote, State};
+use ring_state::{Action, Deployment, Instance, PlacementFailure, PlacementNote, State, Strategy};
 use ring_types::{DeploymentStatus, Goal, InstanceState, Kind, NodeId, OnNodeLoss, StopCause, Timestamp};
 
 use crate::placement::{InstanceCounts, NoFeasibleNode, Placer, same_reason};
 use crate::plan_builder::PlanBuilder;
-use crate::rollout::handover::{self, Handover};
+use crate::update::handover::{self, Handover};
 use crate::{IdSource, PlanTime, Waits, job, worker};
 use backoff::EventTimes;
 use dependencies::UnmetDependency;
@@ -132,7 +132,7 @@ impl DeploymentPlanner<'_, '_> {
             // The next version does not start on a draining node, so this one stays until the end of the drain.
             drain::stop_overdue(self, Goal::Remove);
             let running = self.views.iter().filter(|view| view.state == InstanceState::Running);
-            let is_paired = self.state.deployment_named(namespace, name).is_some_and(|next| next.replaces_by_slot());
+            let is_paired = self.state.deployment_named(namespace, name).is_some_and(|next| next.has_strategy(Strategy::BySlot));
             held.extend(running.filter(|view| is_paired && drain::has_other_work(self.state, view.node)).map(|view| view.id));
         }
         let cause = if followed && !self.retention_expired() { StopCause::Superseded } else { StopCause::Deleted };

@@ -1,6 +1,6 @@
 //! Derives the status of a worker.
 
-use ring_state::{Cause, PlacementFailure};
+use ring_state::{Cause, PlacementFailure, Strategy};
 use ring_types::{Condition, DeploymentStatus, ExitStatus, InstanceState, OnNodeLoss, StopCause, UnknownExit};
 
 use super::restarts::crash;
@@ -9,8 +9,8 @@ use super::{Findings, every_node, has_failed, health, is_lost};
 use crate::deployment::view::InstanceView;
 use crate::deployment::{Blocker, DeploymentPlanner};
 use crate::messages;
-use crate::rollout::{RolloutProgress, RolloutRole, evidence};
 use crate::status::{self, DerivedStatus, Finding};
+use crate::update::{RolloutProgress, RolloutRole, evidence};
 
 pub(super) fn derive(
     planner: &DeploymentPlanner<'_, '_>,
@@ -68,11 +68,11 @@ pub(super) fn with_rollout(
         RolloutRole::Child if let Some(old) = planner.state.unstoppable(deployment) => {
             messages::waits_for_unstoppable(planner.state.node(old.node).map_or("", |node| node.name.as_str()))
         }
-        RolloutRole::Child if planner.creates_on_hold() && deployment.replaces_at_once() => {
+        RolloutRole::Child if planner.creates_on_hold() && deployment.has_strategy(Strategy::AtOnce) => {
             messages::preparing(planner.state.prepared_count(deployment), deployment.desired_replicas())
         }
-        RolloutRole::Child if deployment.replaces_by_slot() => {
-            messages::rolling_out_by_slot(progress.ready, deployment.desired_replicas())
+        RolloutRole::Child if deployment.has_strategy(Strategy::BySlot) => {
+            messages::rolling_out_stopping_first(progress.ready, deployment.desired_replicas())
         }
         RolloutRole::Child => messages::rolling_out(progress.ready, deployment.desired_replicas()),
     };

@@ -7,7 +7,7 @@ use ring_types::{Goal, InstanceState, StopCause};
 use super::slots::{self, SlotState};
 use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{DeploymentPlanner, drain};
-use crate::rollout::{Readiness, RolloutRole};
+use crate::update::{Readiness, RolloutRole};
 
 /// Stops the next instance on a draining node, or allows one more instance as its replacement.
 ///

@@ -12,16 +12,16 @@ mod stopped;
 
 use std::collections::BTreeSet;
 
-use ring_state::{Instance, RejectionReason};
+use ring_state::{Instance, RejectionReason, Strategy};
 use ring_types::{DeploymentStatus, Goal, InstanceState, OnNodeLoss, Span, StopCause, Timestamp, UnknownExit};
 
 use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{Blocker, DeploymentPlanner, NewInstance, PlacementMode};
 use crate::messages;
 use crate::placement::NoFeasibleNode;
-use crate::rollout::capacity::{self, CapacityGrant};
-use crate::rollout::handover::Handover;
-use crate::rollout::{self, RolloutEnd, RolloutProgress, RolloutRole};
+use crate::update::capacity::{self, CapacityGrant};
+use crate::update::handover::Handover;
+use crate::update::{self, RolloutEnd, RolloutProgress, RolloutRole};
 use restarts::{Crash, StoppedSlots};
 use slots::{Slot, SlotState};
 
@@ -273,8 +273,8 @@ fn create_all(planner: &mut DeploymentPlanner<'_, '_>, missing: Vec<NewInstance>
 /// Returns true if the new version of a rolling update already has an instance that is not ready.
 fn has_starting_replacement(planner: &DeploymentPlanner<'_, '_>) -> bool {
     let child = planner.deployment;
-    let is_rolling = child.is_rolling_out() && !child.replaces_at_once();
-    is_rolling && (planner.placer.has_created(child.id) || rollout::progress(planner.state, child, planner.when()).unready > 0)
+    let is_rolling = child.is_rolling_out() && !child.has_strategy(Strategy::AtOnce);
+    is_rolling && (planner.placer.has_created(child.id) || update::progress(planner.state, child, planner.when()).unready > 0)
 }
 
 /// Creates an instance. `Err(None)` means that the rolling update has to wait for capacity.
@@ -294,7 +294,7 @@ fn create(planner: &mut DeploymentPlanner<'_, '_>, instance: NewInstance) -> Res
     if contended && planner.stopped_for_update {
         return Err(None);
     }
-    let is_rolling = planner.deployment.is_rolling_out() && !planner.deployment.replaces_by_slot();
+    let is_rolling = planner.deployment.is_rolling_out() && !planner.deployment.has_strategy(Strategy::BySlot);
     // Old instances free capacity for one new instance at a time, so further ones wait until that one is ready.
     if (contended || is_rolling) && has_starting_replacement(planner) {
         return Err(None);

@@ -11,7 +11,7 @@ use super::drain;
 use super::slots::{self, SlotState};
 use crate::deployment::{DeploymentPlanner, PlacementMode, view};
 use crate::placement::InstanceCounts;
-use crate::rollout::RolloutRole;
+use crate::update::RolloutRole;
 
 /// The next step of a migration.
 enum MigrationStep {

@@ -7,8 +7,8 @@ use ring_types::{ExitStatus, Goal, InstanceState, StopCause};
 
 use crate::deployment::view::{self, InstanceView};
 use crate::deployment::{DeploymentPlanner, NewInstance};
-use crate::rollout::pairs::OtherVersions;
-use crate::rollout::ready_slots;
+use crate::update::pairs::OtherVersions;
+use crate::update::ready_slots;
 
 /// One slot. The indexes refer to the list of instances.
 #[derive(Clone, Copy, Debug)]

@@ -176,8 +176,7 @@ pub(crate) fn rolling() -> Row {
             deadline: Span::seconds(600),
             progress_at: LATER,
             ready: 1,
-            at_once: false,
-            by_slot: false,
+            strategy: ring_state::Strategy::StartFirst,
             canary: None,
         }),
         previous: Some(Arc::new(previous)),
@@ -408,8 +407,7 @@ pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
         deadline: Span::seconds(600),
         progress_at: LATER,
         ready: 1,
-        at_once: true,
-        by_slot: false,
+        strategy: ring_state::Strategy::AtOnce,
         canary: None,
     };
     [

@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{Condition, DeploymentId, DeploymentStatus, Feature, Kind, Name, NodeStatus, Span, Specification, UpdateOrder};
+use ring_types::{Condition, DeploymentId, DeploymentStatus, Feature, Name, Span, Specification};
 
 use super::amend::differs_only_in_place;
-use super::previous::History;
-use super::smoke_tests::apply_order;
+use super::update::previous::History;
+use super::update::smoke_tests::apply_order;
+use super::update::strategy::Pace;
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
     ApplyConfig, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, RefusalReason, Reply,
-    Rollout, RolloutPhase, Row, Table, Verdict, dependency_cycle, limits, released_texts,
+    Rollout, RolloutPhase, Row, Strategy, Table, Verdict, dependency_cycle, limits, released_texts,
 };
 
 /// Options of an apply request.
@@ -48,21 +49,7 @@ pub(super) enum Predecessor<'a> {
 pub(super) struct RolloutOptions {
     /// Longest time between two ready instances.
     deadline: Span,
-    /// The old instances stop together when all new ones are prepared.
-    at_once: bool,
-    /// The old instance of each slot stops before the new one starts.
-    by_slot: bool,
-}
-
-/// How a request wants the instances to be replaced.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Pace {
-    /// All instances together.
-    Together,
-    /// A rolling update if health checks show the progress, if the slots have data, or if the manifest has `update`.
-    Default,
-    /// A rolling update, also without health checks.
-    OneByOne,
+    strategy: Strategy,
 }
 
 impl Tx<'_> {
@@ -209,25 +196,14 @@ impl Tx<'_> {
         let rollout_parent = self.state.parent_of(current).cloned();
         // During a rolling update, the parent still receives the requests.
         let base = rollout_parent.as_ref().unwrap_or(current).clone();
-        let serves = self.state.supports_worker_recovery() && self.state.has_running_instance(&base);
-        let active = rollout_parent.is_some() || serves || !self.state.is_final(&base);
-        let restarts = rollout_parent.is_none() && self.inherited_volumes(&base, request).0 == Some(base.volume_owner());
-        // No instance serves yet, so the restart can wait until the old ones have stopped and have reported their volumes.
-        let awaits_volumes = restarts && self.may_have_unknown_volumes(&base);
-        let may_roll = pace != Pace::Together && active && !awaits_volumes && self.state.can_roll_out(&base.spec, &request.spec);
-        let stops_first = self.shares_slot_data(&base, request) || self.is_asked_to_stop_first(&request.spec);
-        let has_several = request.spec.every_node || (base.desired_replicas() > 1 && request.spec.wanted() > 1);
-        let by_slot = may_roll && stops_first && has_several && self.agents_support_hold();
-        let rolls = pace == Pace::OneByOne || !request.spec.health_checks.is_empty() || request.spec.update.is_some();
-        let one_by_one = by_slot || (may_roll && rolls && !stops_first);
-        let at_once = !one_by_one && self.can_prepare(current, &base, &request.spec);
+        let strategy = self.select_strategy(current, &base, request, pace);
         self.clear_failed_updates(&request.spec);
-        let outcome = if one_by_one || at_once {
+        let outcome = if let Some(strategy) = strategy {
             if rollout_parent.is_some() {
                 self.mark_deleting(current, &released_texts::deleted_for_newer_update(request.id));
             }
-            self.create(request, &Predecessor::RollingUpdate(&base, RolloutOptions { deadline, at_once, by_slot }));
-            self.begin_rollout(&base, request.id, at_once);
+            self.create(request, &Predecessor::RollingUpdate(&base, RolloutOptions { deadline, strategy }));
+            self.begin_rollout(&base, request.id, strategy);
             DeploymentChange::Updated(base.id)
         } else {
             let volume_origin = self.state.protects_data().then(|| base.volume_owner());
@@ -256,7 +232,7 @@ impl Tx<'_> {
     /// replaces that one. Otherwise it replaces the parent, which keeps its volumes and returns after another failure.
     fn finish_switchover(&mut self, current: &Arc<Deployment>) -> Arc<Deployment> {
         let works = current.restart_count == 0 && self.state.serving_count(current) >= self.state.required_replicas(current);
-        let switched = current.replaces_at_once() && current.is_rolling_out() && self.state.has_switched(current);
+        let switched = current.has_strategy(Strategy::AtOnce) && current.is_rolling_out() && self.state.has_switched(current);
         let switched = switched && (works || !self.state.has(Feature::LastGoodVersion));
         // A promoted blue-green version has all requests, which must not return to its parent.
         let switched = switched || (current.has_standby_parent() && self.state.serving_count(current) > 0);
@@ -264,48 +240,6 @@ impl Tx<'_> {
             self.mark_deleting(&parent, &format!("{} took its place", current.id));
         }
         self.state.deployment(current.id).unwrap_or(current).clone()
-    }
-
-    /// The new version can be prepared on its hosts while the old one runs.
-    fn can_prepare(&self, current: &Deployment, base: &Deployment, spec: &Specification) -> bool {
-        let workers = base.spec.kind == Kind::Worker && spec.kind == Kind::Worker;
-        let alone = current.id == base.id || current.replaces_at_once() || self.state.has(Feature::LastGoodVersion);
-        self.state.supports_worker_recovery()
-            && workers
-            && spec.wanted() > 0
-            && ((alone && self.state.has_running_instance(base)) || self.may_return(base))
-            && self.agents_support_hold()
-    }
-
-    /// Whether an open, failed or cancelled update can be the reason that this version lacks instances.
-    fn may_return(&self, base: &Deployment) -> bool {
-        let is_unfinished = |d: &Deployment| self.state.parent_of(d).is_some_and(|parent| parent.id == base.id);
-        let has_begun = |d: &Deployment| self.state.instances_of(d.id).next().is_some();
-        self.state.has(Feature::LastGoodVersion)
-            && !base.stopped
-            && !self.state.is_final(base)
-            && self.state.deployments_named(&base.spec.namespace, &base.spec.name).any(|d| is_unfinished(d) && has_begun(d))
-    }
-
-    fn agents_support_hold(&self) -> bool {
-        self.state.nodes().filter(|node| node.status != NodeStatus::Lost).all(|node| node.supports_hold())
-    }
-
-    /// Whether `update.order` forbids two instances in a slot. An interrupted update with this order keeps its slots until a
-    /// later version stops its instances there.
-    fn is_asked_to_stop_first(&self, spec: &Specification) -> bool {
-        let keeps_slots = |d: &Arc<Deployment>| d.has_open_slot_update() && self.state.startable_count(d.id) > 0;
-        let mut versions = self.state.deployments_named(&spec.namespace, &spec.name);
-        spec.update.is_some_and(|update| update.order == UpdateOrder::StopFirst)
-            || versions.any(|version| version.spec.update.is_some() && keeps_slots(version))
-    }
-
-    /// Whether the slots of the requested version would use the data of a version that runs or can return.
-    fn shares_slot_data(&self, base: &Deployment, request: &ApplyDeployment) -> bool {
-        let (volume_origin, anonymous_volumes) = self.inherited_volumes(base, request);
-        let new = Deployment { id: request.id, spec: request.spec.clone(), volume_origin, anonymous_volumes, ..base.clone() };
-        let mut versions = self.state.deployments_named(&base.spec.namespace, &base.spec.name);
-        versions.any(|old| (old.id == base.id || self.state.startable_count(old.id) > 0) && self.state.share_slot_data(&new, old))
     }
 
     /// The newest deployment of this name that is being deleted. Its successor waits until it has stopped.
@@ -318,9 +252,9 @@ impl Tx<'_> {
             Predecessor::Deleting(deleting) => (None, *deleting, None),
             Predecessor::Replaced(old) => (Some(*old), Some(old.id), None),
             Predecessor::RollingUpdate(parent, options) => {
-                let RolloutOptions { deadline, at_once, by_slot } = *options;
+                let RolloutOptions { deadline, strategy } = *options;
                 let (phase, progress_at) = (RolloutPhase::Progressing, self.at);
-                (Some(*parent), None, Some(Rollout { phase, deadline, progress_at, ready: 0, at_once, by_slot, canary: None }))
+                (Some(*parent), None, Some(Rollout { phase, deadline, progress_at, ready: 0, strategy, canary: None }))
             }
         };
         let History { previous, restarted_digest, skipped, untested } = self.history(before, request);
@@ -416,8 +350,8 @@ impl Tx<'_> {
     pub(super) fn delete_deployment(&mut self, id: DeploymentId, reason: &str) {
         let Some(deployment) = self.state.deployment(id).filter(|d| !d.deleting).cloned() else { return };
         // For users, an update that replaces all instances together is one deployment. So the old version must not return.
-        let at_once = deployment.is_rolling_out() && deployment.replaces_at_once();
-        let before = self.state.parent_of(&deployment).filter(|_| at_once).map(|parent| parent.id);
+        let is_one_step = deployment.is_rolling_out() && deployment.has_strategy(Strategy::AtOnce);
+        let before = self.state.parent_of(&deployment).filter(|_| is_one_step).map(|parent| parent.id);
         self.mark_deleting(&deployment, reason);
         if deployment.schedule.is_some() {
             self.delete_runs(&deployment);

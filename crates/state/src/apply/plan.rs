@@ -10,7 +10,7 @@ use ring_types::{
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::finished::is_final_for_jobs;
-use crate::{Action, Deployment, EventKind, EventLevel, Instance, Node, Reply, RowKey, Scale};
+use crate::{Action, Deployment, EventKind, EventLevel, Instance, Node, Reply, RowKey, Scale, Strategy};
 
 /// The instance that an action creates.
 struct PlannedInstance {
@@ -185,7 +185,7 @@ impl Tx<'_> {
 
     /// The deadline of the new version starts when its instances start, not when they were prepared.
     fn restart_deadline(&mut self, id: ring_types::DeploymentId) {
-        let rolling = |d: &&Arc<Deployment>| d.is_rolling_out() && d.replaces_at_once();
+        let rolling = |d: &&Arc<Deployment>| d.is_rolling_out() && d.has_strategy(Strategy::AtOnce);
         let Some(child) = self.state.deployment(id).filter(rolling).cloned() else { return };
         let at = self.at;
         self.edit_deployment(&child, |d| {
@@ -259,7 +259,7 @@ impl Tx<'_> {
         // Ignore the resources of excluded versions, and of one old instance that ends before this one starts.
         // In an update slot by slot, that instance can also belong to an update that this one has superseded.
         let writer = self.state.slot_writers(deployment, slot).next().and_then(|writer| self.state.deployment(writer.deployment));
-        let replaced = writer.or(self.state.parent_of(deployment)).filter(|_| hold && !deployment.replaces_at_once());
+        let replaced = writer.or(self.state.parent_of(deployment)).filter(|_| hold && !deployment.has_strategy(Strategy::AtOnce));
         let others =
             self.state.excluded_versions(deployment).map(|other| (other, usize::MAX)).chain(replaced.map(|parent| (parent, 1)));
         for (other, limit) in others {

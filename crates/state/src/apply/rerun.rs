@@ -2,7 +2,7 @@
 
 use ring_types::DeploymentStatus;
 
-use super::rollouts::check_not_scheduled;
+use super::update::rollouts::check_not_scheduled;
 use super::{CommandResult, Tx};
 use crate::ReplaceDeployment;
 use crate::refusal::{name_of, reason};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ring_runtime::Observed;
-use ring_state::{Deployment, Instance, RowKey, State, may_start};
+use ring_state::{Deployment, Instance, RowKey, State, Strategy, may_start};
 use ring_types::{
     Condition, DeploymentId, DeploymentStatus, ExitOutcome, Goal, InstanceId, InstanceState, Kind, NodeStatus, OnNodeLoss,
     StopCause, UnknownExit,
@@ -359,7 +359,7 @@ impl Sim {
         let held: usize = named.iter().map(|d| state.instances_of(d.id).filter(|i| i.state.is_live()).count()).sum();
         let wanted = super::scaling::expected_replicas(deployment) as usize;
         // With data or `stop_first`, they stay in place of the old instances of their slots.
-        let holds_slots = state.has_slot_data(deployment) || named.iter().any(|d| d.replaces_by_slot());
+        let holds_slots = state.has_slot_data(deployment) || named.iter().any(|d| d.has_strategy(Strategy::BySlot));
         let parallelism = named.iter().map(|d| d.update_parallelism()).fold(deployment.update_parallelism(), u32::max) as usize;
         let totals = if holds_slots { wanted..=wanted + parallelism - 1 } else { wanted + 1..=wanted + parallelism };
         let right = count == wanted || (held > 0 && (totals.contains(&(count + held)) || count + held == wanted + 1));

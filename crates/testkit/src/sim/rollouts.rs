@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ring_state::{Deployment, Instance, RolloutPhase, RowKey, State};
+use ring_state::{Deployment, Instance, RolloutPhase, RowKey, State, Strategy};
 use ring_types::{Goal, InstanceState, Name, StopCause, UpdateParallelism};
 
 use super::placement::has_completed;
@@ -114,8 +114,9 @@ fn parallelism(deployment: &Deployment) -> u32 {
 /// instance, so the earlier state counts too.
 fn check_instance_count(before: &State, state: &State, name: &(Name, Name)) -> Checked {
     check_exclusive(state, name)?;
-    let one_by_one =
-        |d: &Deployment| !d.spec.every_node && d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
+    let one_by_one = |d: &Deployment| {
+        !d.spec.every_node && d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && r.strategy != Strategy::AtOnce)
+    };
     // The checks of releases limit the instances of a canary.
     if !all(state, name).any(one_by_one) || all(before, name).chain(all(state, name)).any(is_side_by_side) {
         return Ok(());
@@ -143,7 +144,7 @@ fn may_start(instance: &Instance) -> bool {
 
 /// Checks that two versions never run at the same time if one replaces the other at once.
 fn check_exclusive(state: &State, name: &(Name, Name)) -> Checked {
-    for new in all(state, name).filter(|d| d.rollout.is_some_and(|rollout| rollout.at_once)) {
+    for new in all(state, name).filter(|d| d.has_strategy(Strategy::AtOnce)) {
         let Some(old) = new.parent.and_then(|id| state.deployment(id)) else { continue };
         let begin = |d: &Deployment| state.instances_of(d.id).any(|i| may_start(i));
         if begin(new) && begin(old) {
@@ -188,11 +189,11 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
     let Some(parent) = parent.filter(|p| p.placement_failure.is_none() && had_room(p)) else { return Ok(()) };
     // A slot that the old version lacks has other data, so its instance replaces none of the old ones.
     let is_extra_slot = after.has_slot_data(deployment) && old.slot >= super::scaling::expected_replicas(parent);
-    if (deployment.replaces_at_once() || is_extra_slot) && (deployment.deleting || failed(deployment)) {
+    if (deployment.has_strategy(Strategy::AtOnce) || is_extra_slot) && (deployment.deleting || failed(deployment)) {
         return Ok(());
     }
     let child = all(after, &name).find(|d| d.parent == Some(parent.id) && d.is_rolling_out());
-    if let Some(child) = child.filter(|child| child.replaces_at_once()) {
+    if let Some(child) = child.filter(|child| child.has_strategy(Strategy::AtOnce)) {
         let prepared = check_prepared(before, after, child);
         // Ready instances of an earlier update stop for the old version too.
         if prepared.is_ok() || deployment.id == parent.id {
@@ -202,8 +203,9 @@ fn check_stopped(before: &State, after: &State, deployment: &Deployment, (old, n
     let wanted = super::scaling::expected_replicas;
     let least = child.map_or(wanted(parent), |child| wanted(child).min(wanted(parent)));
     // Two versions must not run in a slot together, so the slots that are being replaced are down.
-    let by_slot = all(after, &name).any(|d| d.rollout.is_some_and(|r| r.by_slot && r.phase != RolloutPhase::Completed));
-    let least = least.saturating_sub(all(after, &name).map(parallelism).max().filter(|_| by_slot).unwrap_or(0));
+    let stops_first = all(after, &name)
+        .any(|d| d.rollout.is_some_and(|r| r.strategy == Strategy::BySlot && r.phase != RolloutPhase::Completed));
+    let least = least.saturating_sub(all(after, &name).map(parallelism).max().filter(|_| stops_first).unwrap_or(0));
     let ended = |i: &Instance, d: &Deployment| {
         let served = before.instance(i.id).is_some_and(|i| before.serves(i, d));
         served && i.goal > Goal::Run && !matches!(i.stop_cause, Some(StopCause::Superseded | StopCause::MakesRoom))

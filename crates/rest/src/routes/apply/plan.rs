@@ -6,7 +6,7 @@ use ring_api::model::{
     PlannedNamespace,
 };
 use ring_planner::{Preview, preview};
-use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, ReleasePreview, Reply, State};
+use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, ReleasePreview, Reply, State, Strategy};
 use ring_types::{Name, Revision};
 
 use super::{apply_outcome, data_warnings, missing_references, namespaces};
@@ -97,7 +97,7 @@ fn deployment(
         PlannedInstance { slot: expected.slot, node, reason }
     });
     let then: Option<&Deployment> = after.deployment(outcome.id).map(AsRef::as_ref);
-    let how = manner(outcome.outcome, then.is_some_and(Deployment::replaces_at_once));
+    let how = manner(outcome.outcome, then.and_then(|then| then.rollout).map(|rollout| rollout.strategy));
     let rolling = then.filter(|_| how == Some(Manner::Rolling));
     let about_pace = rolling.and_then(canary).into_iter().chain(rolling.and_then(pace)).collect();
     let discarded = then.and_then(|new| data_warnings::discarded(before, new));
@@ -126,7 +126,7 @@ fn canary(new: &Deployment) -> Option<String> {
 
 /// Describes a rolling update whose manifest changes the default pace.
 fn pace(new: &Deployment) -> Option<String> {
-    let order = if new.replaces_by_slot() { ", and each old instance stops first" } else { "" };
+    let order = if new.has_strategy(Strategy::BySlot) { ", and each old instance stops first" } else { "" };
     match new.spec.update.map(|_| new.update_parallelism().min(new.desired_replicas()))? {
         0 | 1 if order.is_empty() => None,
         0 | 1 => Some(format!("{}one instance at a time{order}", PlannedDeployment::PACE)),
@@ -134,11 +134,11 @@ fn pace(new: &Deployment) -> Option<String> {
     }
 }
 
-const fn manner(outcome: DeploymentChange, at_once: bool) -> Option<Manner> {
+const fn manner(outcome: DeploymentChange, strategy: Option<Strategy>) -> Option<Manner> {
     match outcome {
         DeploymentChange::Created => Some(Manner::Create),
         DeploymentChange::Scaled => Some(Manner::Scale),
-        DeploymentChange::Updated(_) if !at_once => Some(Manner::Rolling),
+        DeploymentChange::Updated(_) if !matches!(strategy, Some(Strategy::AtOnce)) => Some(Manner::Rolling),
         DeploymentChange::Updated(_) | DeploymentChange::Replaced(_) => Some(Manner::Replace),
         DeploymentChange::Restored(_) => Some(Manner::Restore),
         DeploymentChange::Unchanged => None,

@@ -4,17 +4,21 @@
 //! keeps. So every leader makes the same decision.
 
 mod by_slot;
+pub mod canary;
 pub(crate) mod capacity;
 pub(crate) mod evidence;
 pub(crate) mod handover;
 mod hold;
 pub(crate) mod outdated;
 pub(crate) mod pairs;
+pub(crate) mod release;
 mod side_by_side;
 
 use std::collections::BTreeSet;
 
-use ring_state::{Action, Deployment, Instance, RejectedNodes, RejectionReason, RolloutPhase, State, may_run, parent_replicas};
+use ring_state::{
+    Action, Deployment, Instance, RejectedNodes, RejectionReason, RolloutPhase, State, Strategy, may_run, parent_replicas,
+};
 use ring_types::{CheckAction, DeploymentStatus, FailingCheck, Goal, InstanceId, InstanceState, Span, StopCause, Timestamp};
 
 use crate::deployment::backoff::EventTimes;
@@ -153,19 +157,19 @@ impl<'a> DeploymentPlanner<'a, '_> {
                 self.desired = self.deployment.phase_replicas();
                 progress(state, self.deployment, self.when())
             }
-            RolloutRole::Parent(child) if child.replaces_at_once() => {
+            RolloutRole::Parent(child) if child.has_strategy(Strategy::AtOnce) => {
                 if state.can_switch(child) {
                     self.desired = 0;
                 }
                 progress(state, child, self.when())
             }
-            RolloutRole::Child if self.deployment.replaces_at_once() => {
+            RolloutRole::Child if self.deployment.has_strategy(Strategy::AtOnce) => {
                 if !state.has_switched(self.deployment) {
                     self.placement = PlacementMode::OnHold { evicted: None };
                 }
                 progress(state, self.deployment, self.when())
             }
-            RolloutRole::Parent(child) if child.replaces_by_slot() => {
+            RolloutRole::Parent(child) if child.has_strategy(Strategy::BySlot) => {
                 let progress = progress(state, child, self.when());
                 // Without data, a drain can leave instances in slots above the replicas, which no new instance stops.
                 if !state.has_slot_data(self.deployment) {
@@ -186,7 +190,8 @@ impl<'a> DeploymentPlanner<'a, '_> {
             RolloutRole::Child => {
                 let progress = progress(state, self.deployment, self.when());
                 // An old instance frees capacity for the one on hold only while no other new instance is starting.
-                let needs_room = !self.deployment.replaces_by_slot() && hold::held_instance(state, self.deployment).is_some();
+                let needs_room =
+                    !self.deployment.has_strategy(Strategy::BySlot) && hold::held_instance(state, self.deployment).is_some();
                 let next = if needs_room { 0 } else { next_instances(self.deployment, progress) };
                 self.max_new = Some(surge.unwrap_or(next).min(next));
                 progress
@@ -225,7 +230,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
     fn deadline(&self) -> Option<(Option<Timestamp>, Timestamp)> {
         let rollout = self.deployment.rollout?;
         // All new instances are prepared, and the old ones are stopping. The deadline restarts with the release of the new ones.
-        let switches = rollout.at_once && self.creates_on_hold() && self.state.can_switch(self.deployment);
+        let switches = rollout.strategy == Strategy::AtOnce && self.creates_on_hold() && self.state.can_switch(self.deployment);
         if switches || self.is_observed() {
             return None;
         }
@@ -282,7 +287,10 @@ impl<'a> DeploymentPlanner<'a, '_> {
     /// A deleted update keeps them at most until the retention deadline, and not for an old version that has failed.
     pub(crate) fn retained_instances(&mut self) -> Vec<InstanceId> {
         // The old version starts only after all instances of this update have ended.
-        if self.deployment.replaces_at_once() || self.state.is_withdrawn_canary(self.deployment) || self.retention_expired() {
+        if self.deployment.has_strategy(Strategy::AtOnce)
+            || self.state.is_withdrawn_canary(self.deployment)
+            || self.retention_expired()
+        {
             return Vec::new();
         }
         let recovers = |parent: &Deployment| !(self.deployment.deleting && parent.status.is_final());
@@ -292,7 +300,11 @@ impl<'a> DeploymentPlanner<'a, '_> {
         if self.state.is_switching(parent) {
             return Vec::new();
         }
-        if self.state.child_of(parent).map_or(self.deployment.replaces_by_slot(), |child| child.replaces_by_slot()) {
+        if self
+            .state
+            .child_of(parent)
+            .map_or(self.deployment.has_strategy(Strategy::BySlot), |child| child.has_strategy(Strategy::BySlot))
+        {
             return self.retained_slots(parent);
         }
         let named = self.state.deployments_named(&parent.spec.namespace, &parent.spec.name);

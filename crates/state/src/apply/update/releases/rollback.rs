@@ -9,7 +9,7 @@ use super::members::{AppliedMembers, WantedMember};
 use crate::apply::Tx;
 use crate::apply::amend::differs_only_in_place;
 use crate::apply::deployments::ApplyOptions;
-use crate::apply::rollouts::with_replicas;
+use crate::apply::update::rollouts::with_replicas;
 use crate::refusal::{full_name, name_of, reason};
 use crate::state::uuid_from;
 use crate::{

@@ -12,7 +12,7 @@ use ring_types::{
     Specification, Timestamp, VolumeKind,
 };
 
-use crate::{Canary, Deployment, Instance, PinnedConfigs, RegistryPassword, State};
+use crate::{Canary, Deployment, Instance, PinnedConfigs, RegistryPassword, State, Strategy};
 
 /// Progress of a rolling update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,11 +25,7 @@ pub struct Rollout {
     pub progress_at: Timestamp,
     /// The highest number of ready instances so far.
     pub ready: u32,
-    /// All instances are replaced together. The old ones stop when all new ones are prepared. Requires cluster version 4.
-    pub at_once: bool,
-    /// The old instance of a slot stops before the new one starts, because of its data or `update.order`. Requires cluster
-    /// version 5.
-    pub by_slot: bool,
+    pub strategy: Strategy,
     /// The update begins with a canary. Requires cluster version 5.
     pub canary: Option<Canary>,
 }
@@ -213,7 +209,8 @@ impl State {
     /// Also None while two versions run side by side, because each of them then has its own number of instances. With
     /// `replicas: all`, the slots are the only limit.
     pub fn surge(&self, namespace: &Name, name: &Name) -> Option<u32> {
-        let unfinished = |d: &Deployment| d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && !r.at_once);
+        let unfinished =
+            |d: &Deployment| d.rollout.is_some_and(|r| r.phase != RolloutPhase::Completed && r.strategy != Strategy::AtOnce);
         let mut any = false;
         let (mut limit, mut live) = (0_u32, 0);
         for deployment in self.deployments_named(namespace, name) {

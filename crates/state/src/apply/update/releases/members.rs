@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use ring_types::{DeploymentId, Name};
 
 use crate::apply::deployments::ApplyOptions;
-use crate::apply::smoke_tests::apply_order;
+use crate::apply::update::smoke_tests::apply_order;
 use crate::apply::{CommandResult, Tx};
 use crate::refusal::{full_name, name_of, reason};
-use crate::release::mounted_by;
+use crate::update::release::mounted_by;
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, Membership, PinnedConfigs, RefusalReason, Release,
     ReleaseMember, ReplaceDeployment, Reply, State,

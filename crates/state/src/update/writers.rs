@@ -5,17 +5,12 @@ use std::sync::Arc;
 
 use ring_types::{InstanceState, Kind, NodeId};
 
-use crate::{Deployment, Instance, RolloutPhase, State, may_run, may_start};
+use crate::{Deployment, Instance, RolloutPhase, State, Strategy, may_run, may_start};
 
 impl Deployment {
-    /// The deployment replaces, or has replaced, its parent slot by slot, and stops each old instance first.
-    pub fn replaces_by_slot(&self) -> bool {
-        self.rollout.is_some_and(|rollout| rollout.by_slot)
-    }
-
     /// The update to this version stops each old instance first, and is in progress or has failed.
     pub fn has_open_slot_update(&self) -> bool {
-        self.rollout.is_some_and(|rollout| rollout.by_slot && rollout.phase != RolloutPhase::Completed)
+        self.rollout.is_some_and(|rollout| rollout.strategy == Strategy::BySlot && rollout.phase != RolloutPhase::Completed)
     }
 }
 
@@ -50,7 +45,8 @@ impl State {
             let on_all_nodes = worker.spec.every_node && other.spec.every_node;
             let conflicts = other.id != worker.id && (on_all_nodes || (is_single && has_folders(worker) && has_folders(other)));
             // An instance on hold is about to take the folder, unless it waits for all instances of the old version.
-            let occupies = move |i: &Instance| if other.replaces_at_once() || on_all_nodes { may_start(i) } else { may_run(i) };
+            let occupies =
+                move |i: &Instance| if other.has_strategy(Strategy::AtOnce) || on_all_nodes { may_start(i) } else { may_run(i) };
             // A lost instance can still run when its node returns.
             let has_returned = |i: &Instance| i.state == InstanceState::Lost && !i.hold && !i.process_ended;
             self.instances_on(node).filter(move |i| i.deployment == other.id && (has_returned(i) || (conflicts && occupies(i))))

@@ -4,13 +4,13 @@
 //! If a node accepts the next new instance, this instance starts first, as in every rolling update. Otherwise one old instance
 //! stops first, if this frees enough capacity. The planner checks all nodes for each decision and stores nothing.
 
-use ring_state::{Deployment, Instance, State, may_run};
+use ring_state::{Deployment, Instance, State, Strategy, may_run};
 use ring_types::{Condition, Goal, StopCause};
 
 use crate::deployment::{DeploymentPlanner, PlacementMode, dependencies, predecessor, references, view};
 use crate::placement::{InstanceCounts, Placer};
-use crate::rollout::pairs::OtherVersions;
-use crate::rollout::{RolloutProgress, hold};
+use crate::update::pairs::OtherVersions;
+use crate::update::{RolloutProgress, hold};
 
 /// What the next instance of a new version needs.
 #[derive(Clone, Copy)]
@@ -96,14 +96,14 @@ impl<'a> DeploymentPlanner<'a, '_> {
     pub(crate) fn make_room(&mut self) {
         let (namespace, name) = (&self.deployment.spec.namespace, &self.deployment.spec.name);
         let mut named = self.state.deployments_named(namespace, name);
-        let stops_first = |d: &Deployment| d.replaces_by_slot() || may_need_capacity(d);
+        let stops_first = |d: &Deployment| d.has_strategy(Strategy::BySlot) || may_need_capacity(d);
         let Some(child) = named.find(|d| d.is_rolling_out() && d.id != self.deployment.id && stops_first(d)) else {
             return;
         };
-        if child.replaces_at_once() || child.keeps_parent() {
+        if child.has_strategy(Strategy::AtOnce) || child.keeps_parent() {
             return;
         }
-        if child.replaces_by_slot() {
+        if child.has_strategy(Strategy::BySlot) {
             self.stop_for_prepared_slots(child);
             return;
         }
@@ -111,7 +111,7 @@ impl<'a> DeploymentPlanner<'a, '_> {
             self.make_room_for(held, child);
             return;
         }
-        let progress = crate::rollout::progress(self.state, child, self.when());
+        let progress = crate::update::progress(self.state, child, self.when());
         // Missing instances have stopped for the next new instance.
         self.stopped_for_update = progress.unready > 0 || self.placer.has_created(child.id);
         if self.is_new_leader() || !needs_next_instance(self.state, child, progress, self.placer) {

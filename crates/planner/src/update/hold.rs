@@ -3,7 +3,7 @@
 //! An update that replaces all instances at once holds the new ones until no old one can run. A rolling update holds the next
 //! instance while an old one still uses its capacity.
 
-use ring_state::{Action, Deployment, Instance, State};
+use ring_state::{Action, Deployment, Instance, State, Strategy};
 use ring_types::{Goal, StopCause};
 
 use crate::deployment::DeploymentPlanner;
@@ -56,13 +56,13 @@ impl DeploymentPlanner<'_, '_> {
         if !state.is_only_writer(deployment, held.slot, held.node) || !state.is_replica(deployment, held.slot) {
             return false;
         }
-        if deployment.replaces_at_once() {
+        if deployment.has_strategy(Strategy::AtOnce) {
             let prepares = deployment.is_rolling_out() && !state.can_switch(deployment);
             return !prepares && !state.excluded_version_runs(deployment);
         }
         let spec = &deployment.spec;
         // The placement of a slot has counted on the end of its old instance, and no other node could take it now.
-        let fits = deployment.replaces_by_slot() || has_capacity(state, self.placer, held, &[]);
+        let fits = deployment.has_strategy(Strategy::BySlot) || has_capacity(state, self.placer, held, &[]);
         fits && state.surge(&spec.namespace, &spec.name) != Some(0)
     }
 }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, Kind, Name, ReleaseStatus};
 
 use self::members::WantedMember;
-use super::deployments::ApplyOptions;
-use super::{CommandResult, Tx};
+use crate::apply::deployments::ApplyOptions;
+use crate::apply::{CommandResult, Tx};
 use crate::refusal::{full_name, reason};
 use crate::{
     ApplyDeployment, ApplyRelease, Config, EndRelease, HistoryKey, RefusalReason, Release, ReleaseCommand, ReleaseMember,
@@ -24,7 +24,7 @@ use crate::{
 const LISTED_NAMES: usize = 20;
 
 impl Tx<'_> {
-    pub(super) fn apply_release_command(&mut self, command: &ReleaseCommand) -> CommandResult {
+    pub(in crate::apply) fn apply_release_command(&mut self, command: &ReleaseCommand) -> CommandResult {
         let planned = |is_applied: bool| Reply::Planned { skipped: u32::from(!is_applied) };
         Ok(match command {
             ReleaseCommand::Apply(request) => Reply::Release(self.apply_release(request)?),

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use ring_state::{Deployment, Instance, State, may_start};
+use ring_state::{Deployment, Instance, State, Strategy, may_start};
 use ring_types::{Goal, InstanceId, InstanceState, StopCause};
 
 use super::pairs::{OtherVersions, SlotUse};
@@ -42,7 +42,7 @@ impl DeploymentPlanner<'_, '_> {
         if is_paired && state.protects_data() && versions().any(|other| self.placer.has_created(other.id)) {
             // The rules for writers see only stored instances. The new instance of the other version causes another plan.
             missing.clear();
-        } else if worker.is_rolling_out() && worker.replaces_by_slot() {
+        } else if worker.is_rolling_out() && worker.has_strategy(Strategy::BySlot) {
             // Slots that are down come first. If one cannot start, the update fails before it has stopped a healthy instance.
             missing.sort_by_cached_key(|one| state.is_served(worker, one.slot));
             let down = missing.partition_point(|one| !state.is_served(worker, one.slot));
@@ -54,7 +54,7 @@ impl DeploymentPlanner<'_, '_> {
             missing.truncate(down.max(limit).min(self.max_new.map_or(usize::MAX, |limit| limit as usize)));
             missing.retain(|one| !awaits_volumes(state, worker, one.slot));
         } else if !self.creates_on_hold() {
-            let child = state.child_of(worker).filter(|child| child.replaces_by_slot());
+            let child = state.child_of(worker).filter(|child| child.has_strategy(Strategy::BySlot));
             missing.retain(|one| {
                 state.slot_writers(worker, one.slot).next().is_none()
                     && !child.is_some_and(|child| is_taken(state, child, one.slot))
@@ -79,7 +79,7 @@ impl DeploymentPlanner<'_, '_> {
     /// Lets the next instance of the new version wait on hold while an old one uses its slot.
     pub(crate) fn hold_for_writer(&mut self, slot: u32) {
         let (state, worker) = (self.state, self.deployment);
-        if worker.is_rolling_out() && worker.replaces_by_slot() {
+        if worker.is_rolling_out() && worker.has_strategy(Strategy::BySlot) {
             self.placement = match state.slot_writers(worker, slot).next() {
                 Some(writer) => PlacementMode::OnHold { evicted: Some(writer) },
                 None => PlacementMode::BestNode,
@@ -131,7 +131,7 @@ impl DeploymentPlanner<'_, '_> {
         // Several ended updates would stop their instances in the same plan, so the one with the lowest id begins.
         let comes_first = |other: &Deployment| {
             let has_ended = other.parent == Some(parent.id) && !other.is_rolling_out();
-            let returns_slots = has_ended && (has_newer_update || other.replaces_by_slot());
+            let returns_slots = has_ended && (has_newer_update || other.has_strategy(Strategy::BySlot));
             other.id < update.id && returns_slots && state.instances_of(other.id).any(|i| counts(i, other))
         };
         if !versions().any(|other| comes_first(other)) {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ring_types::{DeploymentId, Feature, Kind};
 
-use super::Tx;
-use super::amend::{differs_only_in_place, equal_apart_from_policies};
+use crate::apply::Tx;
+use crate::apply::amend::{differs_only_in_place, equal_apart_from_policies};
 use crate::{ApplyDeployment, Deployment, Membership, PinnedConfigs, PreviousVersion, SkippedVersion};
 
 impl Deployment {
@@ -30,7 +30,7 @@ impl Deployment {
     }
 
     /// Turns a restart into a version of its own, because it has another image or other files than the restarted one.
-    pub(super) fn become_version(&mut self) {
+    pub(in crate::apply) fn become_version(&mut self) {
         let digest = self.restarted_digest.take();
         if self.tested_predecessor().is_none() {
             self.previous = Some(self.with_digest(digest));
@@ -45,7 +45,7 @@ impl Deployment {
     }
 
     /// The membership of the next version. Only a restart keeps the files, because another specification can need newer ones.
-    pub(super) fn inherited_membership(&self, request: &ApplyDeployment) -> Membership {
+    pub(in crate::apply) fn inherited_membership(&self, request: &ApplyDeployment) -> Membership {
         let is_restart = !self.membership.configs.is_empty() && differs_only_in_place(self, request, true);
         let configs = if is_restart { self.membership.configs.clone() } else { PinnedConfigs::new() };
         Membership { release: self.membership.release.clone(), configs, ..Membership::default() }
@@ -54,17 +54,17 @@ impl Deployment {
 
 /// What a new record knows about the versions before it. The fields are those of [`Deployment`].
 #[derive(Default)]
-pub(super) struct History {
-    pub(super) previous: Option<Arc<PreviousVersion>>,
-    pub(super) restarted_digest: Option<String>,
-    pub(super) skipped: Option<Arc<SkippedVersion>>,
-    pub(super) untested: bool,
+pub(in crate::apply) struct History {
+    pub(in crate::apply) previous: Option<Arc<PreviousVersion>>,
+    pub(in crate::apply) restarted_digest: Option<String>,
+    pub(in crate::apply) skipped: Option<Arc<SkippedVersion>>,
+    pub(in crate::apply) untested: bool,
 }
 
 impl Tx<'_> {
     /// The previous version is the replaced one. If that one was never ready, or if only values changed that can change in place,
     /// it is the predecessor of the replaced one.
-    pub(super) fn history(&self, before: Option<&Deployment>, request: &ApplyDeployment) -> History {
+    pub(in crate::apply) fn history(&self, before: Option<&Deployment>, request: &ApplyDeployment) -> History {
         let first =
             History { untested: request.spec.kind == Kind::Worker && self.state.has(Feature::Verdicts), ..History::default() };
         // The registry password of a run is encrypted for the name of its schedule.
@@ -87,14 +87,14 @@ impl Tx<'_> {
     }
 
     /// Makes a new record run this digest instead of resolving its tag.
-    pub(super) fn pin_digest(&mut self, id: DeploymentId, digest: &str) {
+    pub(in crate::apply) fn pin_digest(&mut self, id: DeploymentId, digest: &str) {
         let Some(deployment) = self.state.deployment(id).cloned() else { return };
         self.edit_deployment(&deployment, |d| d.image_digest = Some(digest.to_owned()));
         self.compare_restarted_digest(id, digest);
     }
 
     /// Records the first known digest of a restart. If it has changed, the restarted version becomes the previous one.
-    pub(super) fn compare_restarted_digest(&mut self, id: DeploymentId, digest: &str) {
+    pub(in crate::apply) fn compare_restarted_digest(&mut self, id: DeploymentId, digest: &str) {
         let Some(restart) = self.state.deployment(id).filter(|d| d.restarted_digest.is_some()).cloned() else { return };
         self.edit_deployment(&restart, |d| {
             if d.restarted_digest.as_deref() != Some(digest) {

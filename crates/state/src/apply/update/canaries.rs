@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use ring_types::{CanaryPolicy, DeploymentId, Feature, Goal, Kind, NodeStatus, Timestamp};
 
-use super::{CommandResult, EventSubject, Tx};
+use crate::apply::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
     Canary, CanaryStep, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Node, RefusalReason, Reply,
-    RolloutPhase, Table,
+    RolloutPhase, Strategy, Table,
 };
 
 impl Tx<'_> {
     /// Gives the new versions among these results the canary that their manifests request. A replacement without this call has no
     /// canary. After an error, the caller has to reject its whole command.
-    pub(super) fn start_canaries(&mut self, outcomes: &[DeploymentOutcome]) -> Result<(), RefusalReason> {
+    pub(in crate::apply) fn start_canaries(&mut self, outcomes: &[DeploymentOutcome]) -> Result<(), RefusalReason> {
         for one in outcomes {
             let is_new = matches!(one.outcome, DeploymentChange::Updated(_) | DeploymentChange::Replaced(_));
             if let Some(child) = self.state.deployment(one.id).filter(|d| is_new && d.canary_policy().is_some()).cloned() {
@@ -25,7 +25,7 @@ impl Tx<'_> {
     }
 
     fn start_canary(&mut self, child: &Arc<Deployment>) -> Result<(), RefusalReason> {
-        let overlaps = child.rollout.is_some_and(|rollout| !rollout.at_once && !rollout.by_slot);
+        let overlaps = child.has_strategy(Strategy::StartFirst);
         let is_active = |old: &Deployment| old.spec.kind == Kind::Worker && !old.stopped && old.desired_replicas() > 0;
         let has_old_version = if overlaps {
             self.state.parent_of(child).is_some_and(|parent| is_active(parent))
@@ -55,7 +55,7 @@ impl Tx<'_> {
     }
 
     /// Promotes a canary for a user. `id` is the canary or its parent. A repetition during the same update changes nothing.
-    pub(super) fn promote_deployment(&mut self, id: DeploymentId) -> CommandResult {
+    pub(in crate::apply) fn promote_deployment(&mut self, id: DeploymentId) -> CommandResult {
         let found = self.state.deployment(id).filter(|d| !d.deleting);
         let found = found.ok_or_else(|| RefusalReason::not_found(Table::Deployment, id))?;
         let child = self.state.child_of(found).unwrap_or(found).clone();
@@ -67,7 +67,7 @@ impl Tx<'_> {
     }
 
     /// Promotes one canary for a user. It changes nothing if `child` is no canary, or if one of its instances is not ready.
-    pub(super) fn promote_canary(&mut self, child: &Arc<Deployment>) -> Result<DeploymentOutcome, RefusalReason> {
+    pub(in crate::apply) fn promote_canary(&mut self, child: &Arc<Deployment>) -> Result<DeploymentOutcome, RefusalReason> {
         let deployment = name_of(&child.spec);
         if !child.is_canary() {
             return Err(reason!(NoCanary, deployment, id = child.id));
@@ -81,14 +81,14 @@ impl Tx<'_> {
     }
 
     /// Continues an update whose manifest no longer has a canary. It would otherwise wait without a policy.
-    pub(super) fn promote_without_policy(&mut self, id: DeploymentId) {
+    pub(in crate::apply) fn promote_without_policy(&mut self, id: DeploymentId) {
         if let Some(child) = self.state.deployment(id).filter(|d| d.is_canary() && d.canary_policy().is_none()).cloned() {
             self.promote(&child, "the manifest no longer has update.canary");
         }
     }
 
     /// Applies a step of the leader. Each one needs an undecided canary, so a late plan cannot change a decision.
-    pub(super) fn step_canary(&mut self, id: DeploymentId, step: CanaryStep, message: &str) -> bool {
+    pub(in crate::apply) fn step_canary(&mut self, id: DeploymentId, step: CanaryStep, message: &str) -> bool {
         let Some(child) = self.state.deployment(id).filter(|d| d.is_canary()).cloned() else { return false };
         let is_ready = self.state.serving_count(&child) >= child.phase_replicas();
         let (at, duration) = (self.at, child.canary_policy().and_then(|policy| policy.duration));
@@ -134,7 +134,7 @@ impl Tx<'_> {
     }
 
     /// Whether a canary may have another instance. Stopping ones do not count, because they receive no requests.
-    pub(super) fn canary_has_room(&self, child: &Deployment) -> bool {
+    pub(in crate::apply) fn canary_has_room(&self, child: &Deployment) -> bool {
         let limit = child.phase_replicas();
         // The slots already limit a version with all its replicas.
         if limit == child.desired_replicas() {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use ring_types::{Feature, Goal};
 
-use crate::{Deployment, Instance, Node, RolloutPhase, State, may_run};
+use crate::{Deployment, Instance, Node, RolloutPhase, State, Strategy, may_run};
 
 impl Node {
     /// The agent can prepare an instance without starting it.
@@ -29,15 +29,10 @@ pub fn may_start(instance: &Instance) -> bool {
 }
 
 impl Deployment {
-    /// The deployment replaces, or has replaced, all instances of its parent together.
-    pub fn replaces_at_once(&self) -> bool {
-        self.rollout.is_some_and(|rollout| rollout.at_once)
-    }
-
     /// The two versions must not run at the same time, because this one replaces all instances together.
     fn excludes(&self, other: &Self) -> bool {
         let unfinished = self.rollout.is_some_and(|rollout| rollout.phase != RolloutPhase::Completed);
-        self.replaces_at_once() && (unfinished || self.parent == Some(other.id))
+        self.has_strategy(Strategy::AtOnce) && (unfinished || self.parent == Some(other.id))
     }
 }
 
@@ -66,7 +61,7 @@ impl State {
 
     /// The old version has to stop now, because the new one is prepared.
     pub fn is_switching(&self, parent: &Deployment) -> bool {
-        self.child_of(parent).is_some_and(|child| child.replaces_at_once() && self.can_switch(child))
+        self.child_of(parent).is_some_and(|child| child.has_strategy(Strategy::AtOnce) && self.can_switch(child))
     }
 
     /// The old version may stop, because the new one is prepared or already running.

@@ -5,16 +5,17 @@ use std::sync::Arc;
 
 use ring_types::{ClusterVersion, Condition, DeploymentId, DeploymentStatus, Feature, Goal, InstanceState, Kind, Specification};
 
-use super::deployments::{ApplyOptions, Pace};
-use super::{CommandResult, EventSubject, Tx};
+use super::strategy::Pace;
+use crate::apply::deployments::ApplyOptions;
+use crate::apply::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
     ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason,
-    ReplaceDeployment, Reply, RolloutPhase, Run, Table, may_run, parent_replicas, released_texts,
+    ReplaceDeployment, Reply, RolloutPhase, Run, Strategy, Table, may_run, parent_replicas, released_texts,
 };
 
 impl Tx<'_> {
-    pub(super) fn restart_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {
+    pub(in crate::apply) fn restart_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let current = self.find_replaceable(request)?;
 
         let is_job = current.spec.kind == Kind::Job;
@@ -50,7 +51,7 @@ impl Tx<'_> {
         Ok(())
     }
 
-    pub(super) fn rollback_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {
+    pub(in crate::apply) fn rollback_deployment(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let current = self.find_replaceable(request)?;
         let child = if current.is_rolling_out() { Some(current.clone()) } else { self.state.child_of(&current).cloned() };
         if let Some(child) = child
@@ -87,7 +88,7 @@ impl Tx<'_> {
     }
 
     /// The deployment to replace, if it is the current one of its name.
-    pub(super) fn find_replaceable(&self, request: &ReplaceDeployment) -> Result<Arc<Deployment>, RefusalReason> {
+    pub(in crate::apply) fn find_replaceable(&self, request: &ReplaceDeployment) -> Result<Arc<Deployment>, RefusalReason> {
         let found = self.state.deployment(request.id).filter(|d| !d.deleting).cloned();
         let found = found.ok_or_else(|| RefusalReason::not_found(Table::Deployment, request.id))?;
         if found.has_failed_rollout() {
@@ -103,9 +104,9 @@ impl Tx<'_> {
         Ok(found)
     }
 
-    pub(super) fn begin_rollout(&mut self, parent: &Arc<Deployment>, child: DeploymentId, at_once: bool) {
+    pub(in crate::apply) fn begin_rollout(&mut self, parent: &Arc<Deployment>, child: DeploymentId, strategy: Strategy) {
         let description = match self.state.deployment(child).map_or(1, |child| child.update_parallelism()) {
-            _ if at_once => "when all its instances are prepared".to_owned(),
+            _ if strategy == Strategy::AtOnce => "when all its instances are prepared".to_owned(),
             1 => "one instance at a time".to_owned(),
             count => format!("up to {count} instances at a time"),
         };
@@ -127,7 +128,7 @@ impl Tx<'_> {
     }
 
     /// Cancels a rolling update and keeps the old version.
-    pub(super) fn cancel_rollout(
+    pub(in crate::apply) fn cancel_rollout(
         &mut self,
         child: &Arc<Deployment>,
         parent: &Arc<Deployment>,
@@ -144,7 +145,7 @@ impl Tx<'_> {
     }
 
     /// Deletes failed updates when another version is applied.
-    pub(super) fn clear_failed_updates(&mut self, spec: &Specification) {
+    pub(in crate::apply) fn clear_failed_updates(&mut self, spec: &Specification) {
         let all = self.state.deployments_named(&spec.namespace, &spec.name);
         let failed: Vec<_> = all.filter(|d| !d.deleting && d.has_failed_rollout()).cloned().collect();
         for deployment in &failed {
@@ -157,7 +158,7 @@ impl Tx<'_> {
 
     /// Deletes the failed updates of workers whose manifest has returned to the version that runs. A wait for the name would
     /// otherwise report their failure. If this has cancelled the update of a stopped worker, that worker starts as after any apply.
-    pub(super) fn clear_reverted_updates(&mut self, requests: &[ApplyDeployment]) {
+    pub(in crate::apply) fn clear_reverted_updates(&mut self, requests: &[ApplyDeployment]) {
         if self.state.has(Feature::NothingToUndo) {
             for request in requests {
                 self.clear_failed_updates(&request.spec);
@@ -172,7 +173,7 @@ impl Tx<'_> {
         }
     }
 
-    pub(super) fn set_phase(&mut self, deployment: &Arc<Deployment>, phase: RolloutPhase) {
+    pub(in crate::apply) fn set_phase(&mut self, deployment: &Arc<Deployment>, phase: RolloutPhase) {
         self.edit_deployment(deployment, |d| {
             if let Some(rollout) = &mut d.rollout {
                 rollout.phase = phase;
@@ -180,7 +181,7 @@ impl Tx<'_> {
         });
     }
 
-    pub(super) fn record_rollout_progress(&mut self, id: DeploymentId, ready: u32) -> bool {
+    pub(in crate::apply) fn record_rollout_progress(&mut self, id: DeploymentId, ready: u32) -> bool {
         let found = self.state.deployment(id).filter(|d| d.is_rolling_out()).cloned();
         let Some(deployment) = found.filter(|d| d.rollout.is_some_and(|rollout| rollout.ready < ready)) else { return false };
         let at = self.at;
@@ -193,7 +194,7 @@ impl Tx<'_> {
         true
     }
 
-    pub(super) fn end_rollout(&mut self, id: DeploymentId, phase: RolloutPhase, reason: &str, message: &str) -> bool {
+    pub(in crate::apply) fn end_rollout(&mut self, id: DeploymentId, phase: RolloutPhase, reason: &str, message: &str) -> bool {
         let Some(child) = self.state.deployment(id).filter(|d| d.is_rolling_out()).cloned() else { return false };
         let Some(parent) = self.state.parent_of(&child).cloned() else { return false };
         match phase {
@@ -243,14 +244,14 @@ impl Tx<'_> {
 
     /// Whether an old instance may stop during a rolling update. Enough others must be able to receive requests. The plan can be
     /// older than a cancellation of the update or the latest readiness reports.
-    pub(super) fn may_stop_superseded(&self, instance: &Instance) -> bool {
+    pub(in crate::apply) fn may_stop_superseded(&self, instance: &Instance) -> bool {
         let Some(deployment) = self.state.deployment(instance.deployment) else { return true };
         if !self.state.serves(instance, deployment) || deployment.is_replaced_run() || self.state.is_withdrawn_canary(deployment)
         {
             return true;
         }
         if deployment.deleting || deployment.has_failed_rollout() {
-            if deployment.replaces_at_once() {
+            if deployment.has_strategy(Strategy::AtOnce) {
                 // The old version starts again only after this one has ended.
                 return true;
             }
@@ -262,7 +263,7 @@ impl Tx<'_> {
             });
         }
         let Some(child) = self.state.child_of(deployment).filter(|child| !child.keeps_parent()) else { return false };
-        if child.replaces_at_once() {
+        if child.has_strategy(Strategy::AtOnce) {
             return self.state.can_switch(child);
         }
         let keeps = parent_replicas(deployment.desired_replicas(), child.desired_replicas(), self.state.serving_count(child));
@@ -283,10 +284,10 @@ impl Tx<'_> {
 
     /// Whether an update slot by slot may prepare another slot. The old instance of a prepared slot stops, so a late plan would
     /// otherwise take more slots down than `update.parallelism` allows. A slot that is already down can always be prepared.
-    pub(super) fn may_prepare_slot(&self, child: &Deployment, slot: u32) -> bool {
+    pub(in crate::apply) fn may_prepare_slot(&self, child: &Deployment, slot: u32) -> bool {
         let state = &*self.state;
         let is_served = |slot: u32| state.is_served(child, slot);
-        if !child.replaces_by_slot() || !is_served(slot) {
+        if !child.has_strategy(Strategy::BySlot) || !is_served(slot) {
             return true;
         }
         let is_pending = |i: &&Arc<Instance>| match i.state {
@@ -306,7 +307,7 @@ impl Tx<'_> {
     ///
     /// The new version must need an instance, and none may be starting. The requested number of instances must be able to receive
     /// requests.
-    pub(super) fn may_stop_for_room(&self, instance: &Instance) -> bool {
+    pub(in crate::apply) fn may_stop_for_room(&self, instance: &Instance) -> bool {
         let Some(deployment) = self.state.deployment(instance.deployment) else { return true };
         if !self.state.serves(instance, deployment) {
             return true;
@@ -314,7 +315,7 @@ impl Tx<'_> {
         let mut named = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
         let Some(child) = named.find(|d| d.is_rolling_out() && d.id != deployment.id) else { return false };
         let Some(parent) = self.state.parent_of(child).filter(|_| !child.keeps_parent()) else { return false };
-        if child.replaces_by_slot() {
+        if child.has_strategy(Strategy::BySlot) {
             let is_prepared = |i: &Arc<Instance>| i.hold && i.prepared && i.goal == Goal::Run && i.state.is_live();
             return self.state.instances_of_slot(child.id, instance.slot).any(is_prepared) && self.state.spare_members(child) > 0;
         }
@@ -331,7 +332,7 @@ impl Tx<'_> {
     }
 }
 
-pub(super) fn check_not_scheduled(job: &Deployment) -> Result<(), RefusalReason> {
+pub(in crate::apply) fn check_not_scheduled(job: &Deployment) -> Result<(), RefusalReason> {
     if job.schedule.is_none() {
         return Ok(());
     }
@@ -339,7 +340,7 @@ pub(super) fn check_not_scheduled(job: &Deployment) -> Result<(), RefusalReason>
 }
 
 /// The specification with this number of replicas, if that is valid.
-pub(super) fn with_replicas(spec: &Arc<Specification>, replicas: u32, level: ClusterVersion) -> Arc<Specification> {
+pub(in crate::apply) fn with_replicas(spec: &Arc<Specification>, replicas: u32, level: ClusterVersion) -> Arc<Specification> {
     let scaled = Specification { replicas, ..Specification::clone(spec) };
     // From cluster version 4 on, an accepted specification can violate an old rule of `validate`. So only additional violations
     // count.

@@ -4,7 +4,7 @@ use ring_state::{Cause, Deployment, EndRelease, Phase, Release, ReleaseCommand, 
 use ring_types::{DeploymentId, DeploymentStatus, InstanceState, Kind, ReleaseStatus, Span, Timestamp};
 
 use crate::deployment::dependencies;
-use crate::{IdSource, PlanTime, rollout};
+use crate::{IdSource, PlanTime, update};
 
 /// The progress of one member.
 enum Progress {
@@ -89,7 +89,7 @@ fn unjudged_phase(state: &State, release: &Release, member: &Deployment, when: P
         return Phase::Failed;
     }
     let was_updated = member.rollout.is_some() && member.created_at >= release.created_at;
-    let is_ready = || was_updated || rollout::progress(state, member, when).ready >= member.desired_replicas();
+    let is_ready = || was_updated || update::progress(state, member, when).ready >= member.desired_replicas();
     let runs = member.spec.kind == Kind::Worker && !member.is_rolling_out() && member.status == DeploymentStatus::Running;
     if runs && is_ready() { Phase::Done } else { Phase::Progressing }
 }

@@ -3,9 +3,9 @@
 
 use ring_types::{Feature, Kind, Name, Span, VolumeKind};
 
-use super::deployments::Pace;
-use super::{CommandResult, Tx};
-use crate::{ApplyDeployment, Deployment, DeploymentOutcome, RefusalReason, ReplaceDeployment, Reply, State};
+use super::strategy::Pace;
+use crate::apply::{CommandResult, Tx};
+use crate::{ApplyDeployment, Deployment, DeploymentOutcome, RefusalReason, ReplaceDeployment, Reply, State, Strategy};
 
 impl State {
     /// A live instance of this worker is older than a config that it mounts with `on_change: rollout`.
@@ -21,7 +21,12 @@ impl State {
 
 impl Tx<'_> {
     /// Restarts the versions that the apply has kept although they have old files. `applied` is its reply.
-    pub(super) fn restart_for_configs(&mut self, requests: &[ApplyDeployment], applied: Reply, deadline: Span) -> CommandResult {
+    pub(in crate::apply) fn restart_for_configs(
+        &mut self,
+        requests: &[ApplyDeployment],
+        applied: Reply,
+        deadline: Span,
+    ) -> CommandResult {
         match applied {
             Reply::Deployments(mut outcomes) if self.state.has(Feature::RestartInApply) => {
                 for (request, outcome) in requests.iter().zip(&mut outcomes) {
@@ -44,7 +49,7 @@ impl Tx<'_> {
         let Some(kept) = kept.cloned() else { return Ok(applied) };
         if kept.is_rolling_out() {
             // The update begins again with the same method. An undecided canary stays one, because its version is untested.
-            let pace = if kept.replaces_at_once() { Pace::Default } else { Pace::OneByOne };
+            let pace = if kept.has_strategy(Strategy::AtOnce) { Pace::Default } else { Pace::OneByOne };
             let outcome = self.replace_deployment(&kept, request, pace, deadline);
             if kept.is_canary() {
                 self.start_canaries(std::slice::from_ref(&outcome))?;
