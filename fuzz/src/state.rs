@@ -34,7 +34,7 @@ impl World {
         let spec = Specification::new(namespace, web, Kind::Worker, RuntimeKind::Docker, "img");
         let deployments = vec![ApplyDeployment::new(DEPLOYMENT, Arc::new(spec))];
         let (namespaces, configs, rollout_deadline) = (Vec::new(), Vec::new(), None);
-        world.apply(Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline });
+        world.apply(Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline, secrets: Vec::new() });
         let (id, deployment, node) = (INSTANCE, DEPLOYMENT, NODE);
         let create = Action::CreateInstance { id, deployment, slot: 0, attempt: 1, node, restart: false, hold: false };
         world.apply(Command::Plan { actions: vec![create] });

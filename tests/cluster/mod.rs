@@ -29,6 +29,7 @@ mod mounted_files;
 mod otlp_receiver;
 mod outdated_copy;
 mod parallel_jobs;
+mod pipeline_inputs;
 mod pipelines;
 mod plan_and_output;
 mod rebalance;

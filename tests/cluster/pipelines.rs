@@ -213,3 +213,25 @@ fn scaling_to_zero_does_not_turn_a_broken_update_into_a_success() {
         assert!(pipeline.log().unwrap().contains("to zero"), "{}", pipeline.tail());
     }
 }
+
+#[test]
+fn a_worker_that_crashes_during_the_smoke_test_is_no_success() {
+    let cluster = Cluster::loopback_with(1, 1, &Options::default().short_waits()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    for namespace in ["plain", "release"] {
+        let gate = Gate::new(&dir.path().join(namespace)).unwrap();
+        let broken = dir.path().join(format!("{namespace}.broken"));
+        let server = web(&format!("until test -e {}; do sleep 0.1; done; exit 4", broken.display()));
+        let server = with(server, json!({ "restart": { "max": 2, "backoff": "5s" } }));
+        let smoke = after(gate.job("smoke", Runtime::Process, 0), "web", "deployed");
+        let file = write(dir.path(), namespace, &[server, smoke], namespace == "release");
+        let log = dir.path().join(format!("{namespace}.log"));
+        let pipeline = cluster.cli().spawn("pipeline", &log, ["apply", &file, "--wait"]).unwrap();
+        gate.wait_started("smoke").unwrap();
+        fs::write(broken, "").unwrap();
+        let versions = || cluster.get_any(&format!("/deployments?namespace[]={namespace}&name=web"));
+        wait::until(IN_TIME, "the crash", || versions().is_ok_and(|all| all[0]["verdict"]["cause"] == "crashing")).unwrap();
+        gate.open().unwrap();
+        assert_eq!(pipeline.wait_exit(IN_TIME).unwrap().code(), Some(1), "{}", pipeline.tail());
+    }
+}

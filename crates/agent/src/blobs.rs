@@ -4,12 +4,13 @@ mod download;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
+use futures::{StreamExt as _, TryStreamExt as _};
 use ring_runtime::{BlobSource, BlobStream, ImageSource, RuntimeError};
-use ring_types::Name;
 use ring_types::image::{Blob, ImageContents};
+use ring_types::{Name, PullProgress};
 use tokio::sync::{Semaphore, watch};
 use tonic::transport::Channel;
 
@@ -39,6 +40,7 @@ struct Source {
     reference: String,
     /// The address and the connection that have delivered the previous blob.
     idle: Arc<Mutex<Option<(String, Channel)>>>,
+    progress: Arc<Mutex<Option<PullProgress>>>,
 }
 
 impl Blobs {
@@ -56,8 +58,13 @@ impl Blobs {
     /// None if the reference is not one of `images`.
     pub(crate) fn image(self: &Arc<Self>, namespace: &Name, reference: &str, images: &StoredImages) -> Option<ImageSource> {
         let contents = images.get(reference)?.clone();
-        let source =
-            Source { blobs: Arc::clone(self), namespace: namespace.clone(), reference: reference.into(), idle: Arc::default() };
+        let source = Source {
+            blobs: Arc::clone(self),
+            namespace: namespace.clone(),
+            reference: reference.into(),
+            idle: Arc::default(),
+            progress: Arc::default(),
+        };
         Some(ImageSource { contents, blobs: Arc::new(source) })
     }
 
@@ -74,6 +81,17 @@ impl Blobs {
 #[async_trait]
 impl BlobSource for Source {
     async fn open(&self, blob: &Blob) -> Result<BlobStream, RuntimeError> {
-        Ok(download::start(self.clone(), blob.clone()))
+        let progress = Arc::clone(&self.progress);
+        let count = move |bytes: u64, total: u64| {
+            let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+            let sum = progress.unwrap_or_default();
+            *progress = Some(PullProgress { bytes: sum.bytes + bytes, total: sum.total + total });
+        };
+        count(0, blob.size);
+        Ok(download::start(self.clone(), blob.clone()).inspect_ok(move |part| count(part.len() as u64, 0)).boxed())
+    }
+
+    fn progress(&self) -> Option<PullProgress> {
+        *self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -108,7 +108,8 @@ async fn resolve(field: &str, path: &str, allowed: &HostPaths, resolver: &PathRe
             format!(
                 "{field}: there is no path '{path}' on this node; create it, or list the nodes that have it in placement.nodes"
             ),
-        ),
+        )
+        .with_missing_path(path),
         io::ErrorKind::TimedOut => refuse(
             StartFailure::FileSystem,
             format!("{field}: cannot resolve '{path}' on this node: {error}; check the mounts of the node"),

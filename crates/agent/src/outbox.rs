@@ -121,12 +121,15 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
         prepared: _,
         volumes,
         process_ended,
+        obstacle,
+        pull: _,
     } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
     report.image_digest = report.image_digest.take().or(image_digest);
     report.started_at = report.started_at.or(started_at);
     report.exit = report.exit.take().or(exit);
+    report.obstacle = report.obstacle.or(obstacle);
     report.health = report.health.take().or(health);
     report.process_ended |= process_ended && report.state == InstanceState::Running;
     if report.volumes.is_empty() {

@@ -1,7 +1,7 @@
 //! Record of one instance in the ledger. It contains no specification and no environment, and therefore no secrets.
 
 use ring_runtime::AnonymousVolumes;
-use ring_types::{DeploymentId, ExitStatus, Generation, Health, InstanceState, Revision, RuntimeKind, Span, Timestamp};
+use ring_types::{DeploymentId, ExitStatus, Generation, Health, InstanceState, Obstacle, Revision, RuntimeKind, Span, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Progress of an instance on this node. It only moves forward.
@@ -51,6 +51,9 @@ pub struct Record {
     /// Exit status. Set from [`Phase::Exited`] on, except for instances that were only found missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit: Option<ExitStatus>,
+    /// Why the instance could not start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<Obstacle>,
     /// Newest state that the cluster has committed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported: Option<InstanceState>,

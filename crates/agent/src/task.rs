@@ -2,19 +2,18 @@
 
 mod clearing;
 mod data;
+mod prepare;
 mod watch;
 
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
-use ring_runtime::{AnonymousVolumes, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, now};
+use ring_runtime::{Observed, Runtime, RuntimeError, RuntimeErrorKind, now};
 use ring_state::InstanceReport;
-use ring_types::{Feature, Goal, InstanceId, InstanceState, RuntimeKind, Span, StartFailure};
+use ring_types::{Feature, Goal, InstanceId, RuntimeKind, Span};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::clearing::Clearing;
 use crate::context::{Context, backoff};
-use crate::data::Folders;
 use crate::desired::Desired;
 use crate::health::{History, Prober};
 use crate::instances::Instances;
@@ -23,11 +22,6 @@ use crate::ledger::LedgerError;
 use crate::mailbox::{ClaimAnswer, Grant, InstanceUpdate, Mailbox, short_id};
 use crate::record::{Phase, Record};
 use crate::step::{Claim, Durability, InstanceFacts, RunState, Step, next_step};
-
-/// A longer preparation is reported to the cluster, so that users see the progress.
-const SLOW_PREPARE: Duration = Duration::from_secs(2);
-/// Number of consecutive unexplained errors after which the preparation fails.
-const PREPARE_TRIES: u32 = 5;
 
 pub(crate) struct InstanceTask {
     context: Arc<Context>,
@@ -310,92 +304,13 @@ impl InstanceTask {
         self.context.outbox.report(report);
     }
 
-    /// Prepares the instance. An update that requires another step cancels the preparation.
-    async fn prepare(&mut self) -> Result<(), StepError> {
-        let Desired::Assigned(assignment) = self.desired.clone() else { return Ok(()) };
-        let workload = self.workload(&assignment);
-        let Ok(runtime) = self.runtime() else {
-            let message = format!("the {} runtime is not configured on this node", workload.spec.runtime);
-            self.run_state.failure = Some((StartFailure::Create, message));
-            return Ok(());
-        };
-        let (context, mailbox) = (Arc::clone(&self.context), Arc::clone(&self.mailbox));
-        let (images, current) = (self.grant.images.clone(), self.current_uploads(&assignment));
-        self.volumes_updated = false;
-        // A host path can be on an unresponsive file system. So an update also cancels its check.
-        let mut preparing = Box::pin(async {
-            let prepared = data::prepare(&context, &*runtime, &workload, &assignment, (&images, &current)).await;
-            prepared.map_err(|error| Folders::explain(&workload, error))
-        });
-        let mut slow = Box::pin(tokio::time::sleep(SLOW_PREPARE));
-        let mut reported = false;
-        let result = loop {
-            tokio::select! {
-                result = &mut preparing => break result,
-                () = &mut slow, if !reported => {
-                    reported = true;
-                    self.report_preparing();
-                }
-                news = mailbox.next() => {
-                    self.apply_update(news);
-                    if !self.still_preparing().await {
-                        return Ok(());
-                    }
-                }
-            }
-        };
-        self.observed = None;
-        self.prepared(result)
-    }
-
-    fn prepared(&mut self, result: Result<(Prepared, AnonymousVolumes), RuntimeError>) -> Result<(), StepError> {
-        match result {
-            Ok((prepared, volumes)) => {
-                self.run_state.prepared = Some(prepared);
-                self.set_volumes(volumes);
-            }
-            Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message }) => {
-                self.run_state.failure = Some((cause, message));
-            }
-            Err(error) => {
-                let tries = self.failing.map_or(0, |(_, times)| times) + 1;
-                if error.kind != RuntimeErrorKind::Other || tries < PREPARE_TRIES {
-                    return Err(error.into());
-                }
-                self.run_state.failure = Some((StartFailure::Other, error.message));
-            }
-        }
-        Ok(())
-    }
-
-    async fn still_preparing(&mut self) -> bool {
-        loop {
-            match self.next() {
-                Step::Prepare => return true,
-                Step::Write(record, Durability::Lazy) => {
-                    if self.write(*record, Durability::Lazy).await.is_err() {
-                        // The write is retried after the preparation.
-                        return true;
-                    }
-                }
-                _ => return false,
-            }
-        }
-    }
-
-    fn report_preparing(&mut self) {
-        if self.run_state.queued_state.is_none() {
-            self.report(InstanceReport::new(self.instance, InstanceState::Preparing));
-        }
-    }
-
     async fn start(&mut self) -> Result<(), StepError> {
         self.observed = None;
         match self.runtime()?.start(self.instance).await {
-            Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message }) => {
-                self.run_state.failure = Some((cause, message));
+            Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message, obstacle, .. }) => {
+                (self.run_state.failure, self.run_state.obstacle) = (Some((cause, message)), obstacle);
             }
-            Err(RuntimeError { kind: RuntimeErrorKind::Command(code), message }) => {
+            Err(RuntimeError { kind: RuntimeErrorKind::Command(code), message, .. }) => {
                 self.run_state.command_error = Some((code, message));
             }
             // The next inspection shows the actual state.

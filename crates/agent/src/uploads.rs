@@ -43,7 +43,7 @@ impl Uploads {
     /// Replaces the advice to create the path of a bind mount, because the manifest has no such mount.
     pub(crate) fn explain(&self, error: RuntimeError) -> RuntimeError {
         let dir = self.unpacked.display();
-        if !error.message.starts_with(&format!("bind mount of '{dir}")) || !error.message.contains("no such path") {
+        if !error.missing_path.as_ref().is_some_and(|path| Path::new(path).starts_with(&self.unpacked)) {
             return error;
         }
         let message = format!("the engine cannot see the uploaded files in {dir}: run the agent on the host of the engine");

@@ -362,6 +362,11 @@ pub fn value(query: &str, name: &str) -> Option<String> {
     form_urlencoded::parse(query.as_bytes()).filter(|(k, _)| k == name).last().map(|(_, v)| v.into_owned())
 }
 
+/// All values of a key.
+pub fn values(query: &str, name: &str) -> Vec<String> {
+    form_urlencoded::parse(query.as_bytes()).filter(|(key, _)| key == name).map(|(_, value)| value.into_owned()).collect()
+}
+
 /// The values of all `namespace` and `namespace[]` keys. An empty list does not filter.
 pub fn namespaces(query: &str) -> Vec<String> {
     let requested = form_urlencoded::parse(query.as_bytes()).filter(|(key, _)| key.trim_end_matches("[]") == "namespace");

@@ -22,7 +22,7 @@ impl Error {
     }
 
     pub(crate) fn damaged(cause: impl Display) -> Self {
-        // The state machine recognises the beginning of this text.
+        // A cluster below version 6 recognises the beginning of this text.
         let text = format!(
             "the repository is damaged, because {cause}: rename its folder to begin a new one, or examine it with \
              `ring backup key` and `restic check --read-data`"
@@ -30,7 +30,8 @@ impl Error {
         Self { damage: true, ..Self::new(text) }
     }
 
-    pub(crate) fn is_damage(&self) -> bool {
+    /// Whether the repository is damaged, so that another attempt fails too.
+    pub fn is_damage(&self) -> bool {
         self.damage
     }
 

@@ -64,7 +64,7 @@ pub fn login(key: &SecretKey, state: &State, deployment: &Deployment) -> Result<
         return Ok(Some(RegistryLogin { server, username: username.clone(), password }));
     }
     let Some(name) = &config.image_pull_secret else { return Ok(None) };
-    secret_login(key, state, &deployment.spec, name).map(Some)
+    secret_login(key, state, deployment, name).map(Some)
 }
 
 fn manifest_password(key: &SecretKey, state: &State, deployment: &Deployment) -> Result<String, String> {
@@ -76,9 +76,10 @@ fn manifest_password(key: &SecretKey, state: &State, deployment: &Deployment) ->
     String::from_utf8(clear.to_vec()).map_err(|_| fault("is not text"))
 }
 
-fn secret_login(key: &SecretKey, state: &State, spec: &Specification, name: &str) -> Result<RegistryLogin, String> {
+fn secret_login(key: &SecretKey, state: &State, deployment: &Deployment, name: &str) -> Result<RegistryLogin, String> {
+    let spec = &deployment.spec;
     let field = "config.image_pull_secret";
-    let clear = secrets::open_variable(key, state, &spec.namespace, name).map_err(|reason| format!("{field}: {reason}"))?;
+    let clear = secrets::open_variable(key, state, deployment, name).map_err(|reason| format!("{field}: {reason}"))?;
     let registry = spec.config.server.clone().unwrap_or_else(|| registry_of(&spec.image).to_owned());
     let (username, password) = credentials(&clear, &registry, repository_of(&spec.image)).map_err(|reason| {
         format!(

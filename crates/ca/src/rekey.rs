@@ -12,6 +12,7 @@ use crate::{certificates, registry_credentials, secrets, webhook_secrets};
 pub fn rekey(secret: &SecretKey, state: &State, value: &SealedValue) -> Result<Vec<u8>, SealError> {
     match value {
         SealedValue::Secret { id, .. } => secrets::rekey(secret, state, *id),
+        SealedValue::OtherSecretValue { id, number } => secrets::rekey_other(secret, state, *id, *number),
         SealedValue::Password { deployment, digest } => registry_credentials::rekey(secret, state, *deployment, digest),
         SealedValue::ReleasePassword { release, member, .. } => {
             registry_credentials::rekey_of_release(secret, state, release, member)
@@ -26,7 +27,7 @@ pub fn rekey(secret: &SecretKey, state: &State, value: &SealedValue) -> Result<V
 pub fn unreadable(secret: &SecretKey, state: &State, value: &SealedValue) -> Option<String> {
     rekey(secret, state, value).err()?;
     Some(match value {
-        SealedValue::Secret { id, .. } => {
+        SealedValue::Secret { id, .. } | SealedValue::OtherSecretValue { id, .. } => {
             let found = state.secret(*id)?;
             format!("secret {}/{}", found.namespace, found.name)
         }
@@ -92,7 +93,7 @@ mod tests {
     }
 
     fn value(state: &State, secret: &SecretKey) -> Result<String, String> {
-        secrets::open_variable(secret, state, &Name::new("shop").unwrap(), "pass")
+        secrets::open(secret, state, &Name::new("shop").unwrap(), "pass").map(|value| String::from_utf8(value).unwrap())
     }
 
     fn rotate(state: &mut State, secret: &SecretKey) {

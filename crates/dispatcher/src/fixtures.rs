@@ -59,7 +59,10 @@ pub(crate) fn cluster_with(change: impl FnOnce(&mut Specification)) -> State {
     change(&mut spec);
     let deployments = vec![ApplyDeployment::new(DEPLOYMENT, Arc::new(spec))];
     let (namespaces, configs) = (Vec::new(), Vec::new());
-    run(&mut state, Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline: None });
+    run(
+        &mut state,
+        Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline: None, secrets: Vec::new() },
+    );
     let create = |slot| Action::CreateInstance {
         id: instance(slot),
         deployment: DEPLOYMENT,

@@ -50,7 +50,7 @@ fn add_data(
 ) -> Result<ClaimResult, String> {
     let spec = &*deployment.spec;
     Ok(ClaimResult {
-        secret_environment: environment(key, state, spec)?,
+        secret_environment: environment(key, state, deployment)?,
         files: files(key, state, deployment)?,
         registry: registry_credentials::login(key, state, deployment)?,
         exports: exports(state, spec)?,
@@ -95,13 +95,13 @@ fn used_data(state: &State, instance: &Instance, deployment: &Deployment) -> Vec
 }
 
 /// Returns the environment variables with values of secrets.
-fn environment(key: &SecretKey, state: &State, spec: &Specification) -> Result<BTreeMap<String, String>, String> {
-    let references = spec.environment.iter().filter_map(|(variable, value)| match value {
+fn environment(key: &SecretKey, state: &State, deployment: &Deployment) -> Result<BTreeMap<String, String>, String> {
+    let references = deployment.spec.environment.iter().filter_map(|(variable, value)| match value {
         EnvValue::Secret(name) => Some((variable, name)),
         EnvValue::Plain(_) => None,
     });
     let open = |(variable, name): (&String, &String)| {
-        let clear = secrets::open_variable(key, state, &spec.namespace, name);
+        let clear = secrets::open_variable(key, state, deployment, name);
         let clear = clear.map_err(|why| format!("environment.{variable}: {why}"))?;
         Ok((variable.clone(), clear))
     };
@@ -116,7 +116,7 @@ fn files(key: &SecretKey, state: &State, deployment: &Deployment) -> Result<Vec<
         match mount.kind {
             VolumeKind::Config => found.push(config(state, deployment, mount, at)?),
             VolumeKind::Secret => {
-                let clear = secrets::open(key, state, &spec.namespace, &mount.source);
+                let clear = secrets::open_for(key, state, deployment, &mount.source);
                 let content = clear.map_err(|why| format!("{}: {why}", at("source")))?;
                 found.push(MountedFile { destination: mount.destination.clone(), content, secret: true });
             }

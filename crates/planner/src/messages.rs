@@ -6,8 +6,8 @@ pub(crate) mod canary;
 
 use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason};
 use ring_types::{
-    Cpu, DeploymentId, ExitOutcome, Memory, Name, Prerequisite, Probe, RestartPolicy, RuntimeKind, Span, Specification,
-    StartFailure, UnknownExit,
+    Cpu, DeploymentId, ExitOutcome, Memory, Name, Obstacle, Prerequisite, Probe, PullProgress, RestartPolicy, RuntimeKind, Span,
+    Specification, StartFailure, UnknownExit,
 };
 
 use crate::placement::Improvement;
@@ -21,9 +21,7 @@ fn counted(count: impl std::fmt::Display, noun: &str) -> String {
 /// A deployment waits for the replaced job of an earlier release.
 pub(crate) fn waits_for_job(job: &Deployment) -> String {
     let id = job.id;
-    format!(
-        "waits for the end of the job that an earlier release has started; to interrupt it, run `ring deployment delete {id}`"
-    )
+    format!("waits for the end of the job that an earlier apply has started; to interrupt it, run `ring deployment delete {id}`")
 }
 
 /// Rounds up, because the memory of a host is an odd number of KiB, and so is each difference to it.
@@ -138,19 +136,11 @@ pub(crate) fn unknown_exit(reason: UnknownExit) -> &'static str {
     }
 }
 
-/// Agents name this field in each conflict of an upload.
-const UPLOAD_CONFLICT: &str = "`upload.changes`";
-
-/// The cause of a failed start that each retry would repeat, without the advice of [`start_failure`]. The released list of
-/// failures has no value for these causes, so the text decides.
-pub(crate) fn permanent_start_failure(message: &str) -> Option<&str> {
-    let is_permanent = [UPLOAD_CONFLICT, "unable to find user", "unable to find group"].iter().any(|text| message.contains(text));
-    message.strip_suffix("; ring retries with growing delays").filter(|_| is_permanent)
-}
-
 /// Combines the message of the runtime for a failed start with the next step.
-pub(crate) fn start_failure(cause: StartFailure, detail: &str) -> String {
+pub(crate) fn start_failure(cause: StartFailure, obstacle: Obstacle, detail: &str) -> String {
     let advice = match cause {
+        _ if obstacle == Obstacle::UnknownUser => "correct the field user, or add the user; ring retries with growing delays",
+        _ if obstacle == Obstacle::UploadConflict => "ring retries with growing delays",
         StartFailure::ImageNotFound | StartFailure::ImagePull
             if detail.contains("ring image push") || detail.contains("stored image") =>
         {
@@ -164,13 +154,20 @@ pub(crate) fn start_failure(cause: StartFailure, detail: &str) -> String {
         }
         StartFailure::Network => "free the port or publish another one; ring retries with growing delays",
         StartFailure::Config => "check the secrets and configs that it uses; ring retries with growing delays",
-        StartFailure::FileSystem if detail.contains(UPLOAD_CONFLICT) => "ring retries with growing delays",
         StartFailure::FileSystem => "check volumes and disk space on the node; ring retries with growing delays",
         StartFailure::Cancelled => "ring stopped it before it started",
         StartFailure::NodeGone => "its node was lost or removed before it started",
         StartFailure::Other => "check the log of the agent on the node; ring retries with growing delays",
     };
     if detail.is_empty() { advice.to_owned() } else { format!("{detail}; {advice}") }
+}
+
+/// A node downloads the image of an instance.
+pub(crate) fn pulling(node: &Name, PullProgress { bytes, total }: PullProgress) -> String {
+    if total == 0 {
+        return format!("node '{node}' prepares the image");
+    }
+    format!("node '{node}' pulls the image: {} of {} MiB", bytes.div_ceil(1 << 20), total.div_ceil(1 << 20))
 }
 
 /// Describes a crash and the planned restart.
@@ -277,6 +274,8 @@ pub(crate) fn old_version(state: &ring_state::State, update: &Deployment) -> Str
         format!("the old version stays without replicas until `ring scale {name}=N`")
     } else if old.restart_count > 0 && state.serving_count(old) == 0 {
         "the old version stays, but it has crashed too".to_owned()
+    } else if update.has_strategy(ring_state::Strategy::AtOnce) && state.serving_count(old) == 0 {
+        "the old version starts again".to_owned()
     } else {
         "the old version keeps running".to_owned()
     }

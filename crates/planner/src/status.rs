@@ -1,7 +1,7 @@
 //! Derives the status of a deployment from its instances.
 
 use ring_state::{Action, Cause, Deployment, Phase, PlacementFailure, State, Verdict};
-use ring_types::{Condition, DeploymentStatus, ExitOutcome, ExitStatus, Goal, StartFailure};
+use ring_types::{Condition, DeploymentStatus, ExitOutcome, ExitStatus, Goal, InstanceState, Obstacle, StartFailure};
 
 use crate::deployment::dependencies::UnmetDependency;
 use crate::deployment::references::MissingReference;
@@ -118,6 +118,17 @@ impl DerivedStatus {
         }
     }
 
+    /// Shows the download of an image, unless the status has a problem to explain.
+    pub(crate) fn explain_pull(&mut self, state: &State, views: &[InstanceView<'_>]) {
+        let mut preparing = views.iter().filter(|view| view.state == InstanceState::Preparing && view.goal == Goal::Run);
+        let pull = preparing.find_map(|view| Some((state.node(view.node)?, **view.record?.pull.as_ref()?)));
+        let is_free = self.finding.is_none() && (self.message.is_empty() || self.conditions.contains(&Condition::RollingOut));
+        if let Some((node, progress)) = pull.filter(|_| is_free) {
+            self.message = messages::pulling(&node.name, progress);
+            self.finding = Some(Finding::progressing(Cause::Pulling));
+        }
+    }
+
     /// Records the status and the verdict if one of them has changed.
     pub(crate) fn record(mut self, deployment: &Deployment, verdict: Option<Verdict>, out: &mut PlanBuilder) {
         self.conditions.sort_unstable();
@@ -131,7 +142,7 @@ impl DerivedStatus {
 }
 
 /// Returns the status for a failed start.
-pub(crate) fn from_start_failure(cause: StartFailure, message: &str) -> DerivedStatus {
+pub(crate) fn from_start_failure((cause, obstacle, message): (StartFailure, Obstacle, &str)) -> DerivedStatus {
     let status = match cause {
         StartFailure::ImageNotFound | StartFailure::ImagePull => DeploymentStatus::ImagePullBackOff,
         StartFailure::Create => DeploymentStatus::CreateContainerError,
@@ -140,8 +151,13 @@ pub(crate) fn from_start_failure(cause: StartFailure, message: &str) -> DerivedS
         StartFailure::FileSystem => DeploymentStatus::FileSystemError,
         StartFailure::Cancelled | StartFailure::NodeGone | StartFailure::Other => DeploymentStatus::Error,
     };
-    DerivedStatus::with_reason(status, cause.as_str(), messages::start_failure(cause, message))
-        .with_finding(Finding::progressing(Cause::StartFailed))
+    let finding = match obstacle {
+        Obstacle::DataMissing => Finding::needs_user(Cause::DataMissing),
+        Obstacle::UnknownUser => Finding::failed(Cause::UnknownUser),
+        Obstacle::UploadConflict => Finding::failed(Cause::UploadConflict),
+        Obstacle::Other => Finding::progressing(Cause::StartFailed),
+    };
+    DerivedStatus::with_reason(status, cause.as_str(), messages::start_failure(cause, obstacle, message)).with_finding(finding)
 }
 
 /// Returns the reason for an unsuccessful end.

@@ -9,7 +9,8 @@ use crate::update;
 
 impl DeploymentPlanner<'_, '_> {
     /// Records the status and the verdict, if they have changed.
-    pub(crate) fn record_status(&mut self, derived: DerivedStatus) {
+    pub(crate) fn record_status(&mut self, mut derived: DerivedStatus) {
+        derived.explain_pull(self.state, &self.views);
         let verdict = self.is_judged().then(|| self.verdict(&derived));
         derived.record(self.deployment, verdict, self.out);
     }

@@ -1,10 +1,10 @@
 //! Conversion of log entries: commands and actions.
 
 use ring_state::{
-    Action, ApplyConfig, ApplyDeployment, AuditedCommand, Bootstrap, CaConfirm, CaStep, Command, CreateVolume, EnrolMember,
-    EnrolNode, Entry, LostRuntime, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate, PlacementNote,
-    PlainCommand, Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation, TokenUse,
-    UserUpdate,
+    Action, ApplyConfig, ApplyDeployment, ApplySecret, AuditedCommand, Bootstrap, CaConfirm, CaStep, Command, CreateVolume,
+    EnrolMember, EnrolNode, Entry, LostRuntime, MigrationRequest, NewCa, NewDataKey, NewIncarnation, NodeChange, NodeUpdate,
+    PlacementNote, PlainCommand, Rebalance, Rekey, RekeyedValue, ReplaceDeployment, RunSchedule, SealedValue, TokenRotation,
+    TokenUse, UserUpdate,
 };
 
 message! {
@@ -14,7 +14,8 @@ message! {
         data_key_sealed, level,
     }
     ApplyConfig => ApplyConfig { id, namespace, name, data, binary, labels }
-    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun }
+    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat }
+    ApplySecret => ApplySecret { id, namespace, name, sealed, key, digest, equal_to }
     CreateVolume => CreateVolume { id, namespace, name, driver, source, labels, node }
     ReplaceDeployment => Succession { id, successor, rollout_deadline }
     RunSchedule => RunSchedule { id, run, environment }
@@ -47,7 +48,7 @@ oneof! {
             RerunFailed, RunSchedule, Ingress, LoseRuntime, Host, Transfer, Backup, Image, Plain, Release, Trust,
         }
         records {
-            Apply { namespaces, configs, deployments, force, rollout_deadline },
+            Apply { namespaces, configs, secrets, deployments, force, rollout_deadline },
             DeleteDeployments { ids },
             ScaleDeployment { id, replicas },
             PromoteDeployment { id },
@@ -127,6 +128,7 @@ oneof! {
         values {}
         records {
             Secret { id, version },
+            OtherSecretValue { id, number },
             Password { deployment, digest },
             Webhook { id, key },
             Certificate { host, version },

@@ -2,8 +2,8 @@
 
 use ring_state::InstanceReport;
 use ring_types::{
-    ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceState, NodeCapacity, NodeInfo, NodeStatus, RuntimeReport,
-    StartFailure, StopCause, UnknownExit,
+    ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceState, NodeCapacity, NodeInfo, NodeStatus, Obstacle,
+    PullProgress, RuntimeReport, StartFailure, StopCause, UnknownExit,
 };
 
 message! {
@@ -11,8 +11,10 @@ message! {
     NodeCapacity => NodeCapacity { cpu, memory }
     RuntimeReport => RuntimeReport { kind, version, problem }
     InstanceReport => InstanceReport {
-        instance, state, address, image_digest, started_at, exit, health, cut_off, prepared, volumes, process_ended,
+        instance, state, address, image_digest, started_at, exit, health, cut_off, prepared, volumes, process_ended, obstacle,
+        pull,
     }
+    PullProgress => PullProgress { bytes, total }
     Health => Health { ready, failing, unproven }
     FailingCheck => FailingCheck { check, message }
     ExitStatus => ExitStatus { outcome, started_at, finished_at, node }
@@ -27,6 +29,7 @@ oneof! {
 }
 
 enumeration! {
+    Obstacle => Obstacle { DataMissing, UnknownUser, UploadConflict, Other }
     NodeStatus => NodeStatus { Joining, Ready, Unreachable, Lost }
     Goal => Goal { Run, Stop, Remove }
     InstanceState => InstanceState { Assigned, Claimed, Preparing, Starting, Running, Lost, Exited, Removed }

@@ -7,7 +7,7 @@ use ring_state::{
     PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, RolloutPhase, Run, RuntimeOutage, Scale,
     ScheduleProgress, Secret, SlotHome, Volume,
 };
-use ring_state::{Canary, CanaryStep, Cause, Phase, SkippedVersion, Verdict};
+use ring_state::{Canary, CanaryStep, Cause, Phase, SecretHistory, SecretValue, SkippedVersion, Verdict};
 use ring_types::{Condition, DeploymentStatus};
 
 message! {
@@ -30,7 +30,7 @@ message! {
     ScheduleProgress => ScheduleProgress { handled_until, suspended }
     Run => Run { schedule, scheduled_at, manual, exclusive, replaced }
     Canary => Canary { ready_at, promoted_at, switched }
-    PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs, untested }
+    PreviousVersion => Previous { spec, registry_password, volume_origin, image_digest, configs, untested, secrets }
     Scale => Scale { replicas, at }
     RegistryPassword => RegistryPassword { sealed, key, digest }
     ClusterVersionRow => ClusterLevel { level }
@@ -41,7 +41,7 @@ message! {
     Instance => Instance {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
         stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
-        network_address, volumes, process_ended, stop_requested_at,
+        network_address, volumes, process_ended, stop_requested_at, obstacle, pull,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {
@@ -51,7 +51,9 @@ message! {
     RuntimeOutage => RuntimeOutage { runtime, since, lost }
     FailedStarts => FailedStarts { count, message, at }
     Drain => Drain { since, deadline, until_return }
-    Secret => Secret { id, namespace, name, sealed, key, created_at, updated_at, version }
+    Secret => Secret { id, namespace, name, sealed, key, created_at, updated_at, version; history }
+    SecretHistory => SecretHistory { number, digest, is_rotated, others, pending, readers, revoked }
+    SecretValue => SecretValue { number, sealed, key, digest }
     Config => Config { id, namespace, name, data, binary, labels, created_at, updated_at, version }
     Volume => VolumeObject {
         id, namespace, name, driver, source, labels, node, stored_by_id, used, backups, created_at, updated_at, version,
@@ -106,7 +108,7 @@ enumeration! {
     Cause => Cause {
         Starting, Running, Queued, Dependency, Predecessor, NoCapacity, Unproven, Updating, Crashing, Unhealthy, StartFailed,
         NodeUnreachable, NoNode, DependencyMissing, DependencyFailed, ReferenceMissing, Promotion, TooLarge, Exited, NodeLost,
-        InvalidSchedule, UpdateFailed, Stopped, Deleted, Scheduled, ScaledToZero,
+        InvalidSchedule, UpdateFailed, Stopped, Deleted, Scheduled, ScaledToZero, DataMissing, UnknownUser, UploadConflict, Pulling,
     }
     CanaryStep => CanaryStep { Observe, Interrupt, Promote, FailErrors, FailUnobserved }
     CaPhase => CaPhase { Trust, Renew }

@@ -19,7 +19,7 @@ message! {
         updated_at, version, keeps_lock,
     }
     VolumeCopy => VolumeCopy { name, old, old_by_id, new }
-    TransferProgress => TransferProgress { bytes, total, message }
+    TransferProgress => TransferProgress { bytes, total, message, is_damage }
 }
 
 enumeration! {

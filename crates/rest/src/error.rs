@@ -14,8 +14,9 @@ use super::audit::RejectedRequest;
 use crate::rejection_metrics::Limit;
 
 /// Marks a reply whose rejection was committed in the log. Other rejections come from a possibly outdated copy of the state.
+/// The second field is the owner that the rejection names.
 #[derive(Clone, Debug)]
-pub(super) struct RejectedByLog(pub(super) Box<Problem>);
+pub(super) struct RejectedByLog(pub(super) Box<Problem>, pub(super) Option<Box<str>>);
 
 /// An error reply.
 #[derive(Clone, Debug)]
@@ -32,6 +33,8 @@ pub(super) struct ApiError {
     limit: Option<Limit>,
     /// The rejection was committed in the log.
     rejected_by_log: bool,
+    /// See [`ring_state::Explanation::owner`].
+    owner: Option<Box<str>>,
 }
 
 pub(super) type Result<T> = std::result::Result<T, ApiError>;
@@ -51,6 +54,7 @@ impl ApiError {
             hidden_reason: None,
             limit: None,
             rejected_by_log: false,
+            owner: None,
         }
     }
 
@@ -154,7 +158,7 @@ impl IntoResponse for ApiError {
             response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         if self.rejected_by_log {
-            response.extensions_mut().insert(RejectedByLog(self.problem.clone()));
+            response.extensions_mut().insert(RejectedByLog(self.problem.clone(), self.owner.clone()));
         }
         if let Some(limit) = self.limit {
             response.extensions_mut().insert(limit);
@@ -191,7 +195,11 @@ const fn error_code(code: RefusalCode) -> ErrorCode {
 
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
-        Self { rejected_by_log: true, ..Self::new(error_code(refusal.code), refusal.to_string()) }
+        Self {
+            rejected_by_log: true,
+            owner: refusal.explanation.owner().map(Into::into),
+            ..Self::new(error_code(refusal.code), refusal.to_string())
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use bollard::models::{
     RestartPolicyNameEnum,
 };
 use ring_runtime::Workload;
-use ring_types::{ContainerOptions, NetworkMode, NodeId, Port, RuntimeKind, Specification, StartFailure, UserConfig};
+use ring_types::{ContainerOptions, NetworkMode, NodeId, Obstacle, Port, RuntimeKind, Specification, StartFailure, UserConfig};
 
 use crate::labels;
 
@@ -131,6 +131,12 @@ fn bindings(ports: &[Port], runtime: RuntimeKind) -> HashMap<String, Option<Vec<
         bindings.entry(target(port)).or_default().get_or_insert_default().push(binding);
     }
     bindings
+}
+
+/// Engines name an unknown user only in the text of their error.
+pub(crate) fn obstacle(message: &str) -> Obstacle {
+    let is_unknown = ["unable to find user", "unable to find group"].iter().any(|words| message.contains(words));
+    if is_unknown { Obstacle::UnknownUser } else { Obstacle::Other }
 }
 
 /// Classifies an error message of the engine as a start failure.

@@ -105,6 +105,10 @@ impl Runtime for DockerRuntime {
         answer.map_err(|_| client.timed_out())??.map(drop).map_err(|error| client.unavailable(&error))
     }
 
+    fn pull_progress(&self, workload: &Workload) -> Option<ring_types::PullProgress> {
+        self.containers.pulls.progress(&workload.image())
+    }
+
     fn is_present(&self) -> bool {
         let config = &self.containers.config;
         !config.optional || config.sockets.socket().is_some_and(std::path::Path::exists)

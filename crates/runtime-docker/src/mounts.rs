@@ -197,7 +197,7 @@ fn nfs(volume: &MountSpec) -> Result<HashMap<String, String>, RuntimeError> {
 }
 
 /// The error message when the engine cannot find the path of a bind mount.
-pub(crate) fn missing_path(workload: &Workload, message: &str, host: &str) -> Option<String> {
+pub(crate) fn missing_path(workload: &Workload, message: &str, host: &str) -> Option<RuntimeError> {
     let absent = ["bind source path does not exist", "no such file or directory"];
     let missing = absent.iter().any(|words| message.contains(words));
     let named = |volume: &&MountSpec| missing && message.contains(&volume.source);
@@ -206,7 +206,7 @@ pub(crate) fn missing_path(workload: &Workload, message: &str, host: &str) -> Op
 }
 
 /// The same check before the start, for an engine on this host that would detect the missing path only at the start.
-pub(crate) fn missing_local_path(workload: &Workload, host: &str) -> Option<String> {
+pub(crate) fn missing_local_path(workload: &Workload, host: &str) -> Option<RuntimeError> {
     binds(workload).find(|volume| !Path::new(&volume.source).exists()).map(|volume| no_such_path(volume, host))
 }
 
@@ -214,11 +214,12 @@ fn binds(workload: &Workload) -> impl Iterator<Item = &MountSpec> {
     workload.spec.volumes.iter().filter(|volume| volume.kind == VolumeKind::Bind)
 }
 
-fn no_such_path(volume: &MountSpec, host: &str) -> String {
-    format!(
+fn no_such_path(volume: &MountSpec, host: &str) -> RuntimeError {
+    let message = format!(
         "bind mount of '{}' at '{}': there is no such path on node '{host}'; create it, or list the nodes that have it in placement.nodes",
         volume.source, volume.destination
-    )
+    );
+    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message).with_missing_path(&volume.source)
 }
 
 #[cfg(test)]

@@ -46,7 +46,7 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
         return Ok(earlier_result(existing));
     }
     if config.engine == Engine::Podman && containers.is_local() {
-        mounts::missing_local_path(workload, &host(containers)).map_or(Ok(()), |message| Err(path_error(message)))?;
+        mounts::missing_local_path(workload, &host(containers)).map_or(Ok(()), Err)?;
     }
     devices::check_engine(containers, workload).await?;
     let image = provide_image(containers, workload, local_image?).await?;
@@ -182,18 +182,17 @@ async fn adopt(containers: &Containers, workload: &Workload, conflict: &Error) -
 }
 
 fn create_error(containers: &Containers, workload: &Workload, error: &Error) -> RuntimeError {
-    if let Some(message) = mounts::missing_path(workload, &error_message(error), &host(containers)) {
-        return path_error(message);
+    if let Some(missing) = mounts::missing_path(workload, &error_message(error), &host(containers)) {
+        return missing;
     }
     if let Some(explained) = devices::create_error(workload, &error_message(error)) {
         return explained;
     }
     let kind = RuntimeErrorKind::Start(create::cause(&error_message(error)));
-    containers.client.error(kind, "the engine cannot create the container", error)
-}
-
-fn path_error(message: String) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+    containers
+        .client
+        .error(kind, "the engine cannot create the container", error)
+        .with_obstacle(create::obstacle(&error_message(error)))
 }
 
 /// Name of the engine's host.

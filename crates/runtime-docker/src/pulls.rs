@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, WeakShared};
+use ring_types::PullProgress;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use ring_runtime::registry::PullError;
@@ -32,20 +33,55 @@ type Pulled = Result<Option<String>, PullError>;
 
 type Pulling = BoxFuture<'static, Pulled>;
 
+/// The progress of one pull, by layer.
+#[derive(Default)]
+pub(crate) struct Meter(Mutex<HashMap<String, PullProgress>>);
+
+impl Meter {
+    /// Reads one message of the engine. `counts` are the done and the total bytes of its step.
+    pub(crate) fn record(&self, layer: &str, status: &str, counts: Option<(u64, u64)>) {
+        let mut layers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match (status, counts, layers.get_mut(layer)) {
+            ("Downloading", Some((bytes, total)), _) => drop(layers.insert(layer.to_owned(), PullProgress { bytes, total })),
+            ("Download complete", _, Some(known)) => known.bytes = known.total,
+            _ => {}
+        }
+    }
+
+    fn sum(&self) -> PullProgress {
+        let layers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        PullProgress { bytes: layers.values().map(|one| one.bytes).sum(), total: layers.values().map(|one| one.total).sum() }
+    }
+}
+
 /// The pulls of one engine. A pull is cancelled when no request waits for it.
 #[derive(Clone)]
 pub(crate) struct Pulls {
     slots: Arc<Semaphore>,
     running: Arc<Mutex<HashMap<String, WeakShared<Pulling>>>>,
+    /// By image. An entry lives as long as its pull.
+    meters: Arc<Mutex<HashMap<String, Weak<Meter>>>>,
 }
 
 impl Default for Pulls {
     fn default() -> Self {
-        Self { slots: Arc::new(Semaphore::new(MAX_PULLS)), running: Arc::default() }
+        Self { slots: Arc::new(Semaphore::new(MAX_PULLS)), running: Arc::default(), meters: Arc::default() }
     }
 }
 
 impl Pulls {
+    pub(crate) fn meter(&self, image: &str) -> Arc<Meter> {
+        let (mut meters, meter) = (self.meters.lock().unwrap_or_else(PoisonError::into_inner), Arc::default());
+        meters.retain(|_, meter| meter.strong_count() > 0);
+        meters.insert(image.to_owned(), Arc::downgrade(&meter));
+        meter
+    }
+
+    /// None unless the image is being pulled.
+    pub(crate) fn progress(&self, image: &str) -> Option<PullProgress> {
+        Some(self.meters.lock().unwrap_or_else(PoisonError::into_inner).get(image)?.upgrade()?.sum())
+    }
+
     /// Joins the pull with this key, or starts it.
     pub(crate) async fn join<Pull>(&self, key: String, pull: impl FnOnce(PullSlot) -> Pull + Send + 'static) -> Pulled
     where
@@ -102,6 +138,19 @@ mod tests {
         go.notify_one();
         pulls.join("a".to_owned(), pull()).await.unwrap_err();
         assert_eq!(begun.load(Ordering::SeqCst), 2);
+    }
+
+    #[test]
+    fn the_progress_sums_the_downloads_of_all_layers_until_the_pull_ends() {
+        let pulls = Pulls::default();
+        let meter = pulls.meter("shop:1");
+        meter.record("a", "Downloading", Some((1, 10)));
+        meter.record("b", "Downloading", Some((5, 20)));
+        meter.record("a", "Download complete", None);
+        meter.record("a", "Extracting", Some((2, 10)));
+        assert_eq!(pulls.progress("shop:1"), Some(PullProgress { bytes: 15, total: 30 }));
+        drop(meter);
+        assert_eq!(pulls.progress("shop:1"), None);
     }
 
     #[tokio::test]

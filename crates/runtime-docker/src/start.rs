@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::client::{Client, error_message, status};
 use crate::config::Engine;
 use crate::containers::{Containers, absent};
-use crate::create::cause;
+use crate::create::{cause, obstacle};
 use crate::state::{command_error, command_outcome, was_started};
 use crate::{devices, network};
 use turns::Turns;
@@ -97,7 +97,7 @@ async fn start_once(containers: &Containers, instance: InstanceId) -> Result<(),
             // Podman stores no state for a command that it could not execute.
             let kind =
                 command_error(&message).map_or_else(|| RuntimeErrorKind::Start(cause(&message)), RuntimeErrorKind::Command);
-            Err(client.error(kind, "the engine cannot start the container", &error))
+            Err(client.error(kind, "the engine cannot start the container", &error).with_obstacle(obstacle(&message)))
         }
     }
 }

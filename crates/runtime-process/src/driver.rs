@@ -200,7 +200,7 @@ impl Runtime for ProcessRuntime {
 
     /// A process has no image, but an error here stops a move to a host that could not start it.
     async fn fetch_image(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
-        let checked = mounts::check_rights(workload).map_err(|error| error.message).and(crate::user::resolve(&workload.spec));
+        let checked = mounts::check_rights(workload).and(crate::user::resolve(&workload.spec));
         let refuse =
             |cause| RuntimeError::other(format!("{cause}; for another destination, first run `ring node cordon` with this node"));
         checked.map(|_| Prepared::default()).map_err(refuse)
@@ -355,5 +355,5 @@ pub(crate) fn not_found(instance: InstanceId) -> RuntimeError {
 
 /// Turns a failed creation of the directory into a start failure, whose reason users can see.
 fn start_failure(error: RuntimeError) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(ring_types::StartFailure::FileSystem), error.message)
+    RuntimeError { kind: RuntimeErrorKind::Start(ring_types::StartFailure::FileSystem), ..error }
 }

@@ -74,7 +74,7 @@ fn plan_mount(
         VolumeKind::Bind => {
             let source = PathBuf::from(&volume.source);
             if !source.exists() {
-                return Err(start_error(StartFailure::FileSystem, missing(volume)));
+                return Err(start_error(StartFailure::FileSystem, missing(volume)).with_missing_path(&volume.source));
             }
             if is_visible(volume) {
                 return Ok(None);

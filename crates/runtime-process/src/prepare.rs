@@ -42,7 +42,8 @@ fn stop_signal(name: &str) -> Result<i32, RuntimeError> {
 
 pub(crate) fn record(workload: &Workload, mounts: Vec<Mount>) -> Result<Record, RuntimeError> {
     let spec = &workload.spec;
-    let (user, group) = user::resolve(spec).map_err(|message| refuse(StartFailure::Create, &message))?;
+    let (user, group) =
+        user::resolve(spec).map_err(|error| refuse(StartFailure::Create, &error.message).with_obstacle(error.obstacle))?;
     Ok(Record {
         deployment: workload.deployment,
         generation: workload.generation,

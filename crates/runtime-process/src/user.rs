@@ -2,16 +2,18 @@
 
 use std::fs;
 
-use ring_types::Specification;
+use ring_runtime::RuntimeError;
+use ring_types::{Obstacle, Specification};
 use rustix::process::{getegid, geteuid};
 
 /// The ids of user and group. None keeps the id of the agent.
 pub(crate) type Ids = (Option<u32>, Option<u32>);
 
-pub(crate) fn resolve(spec: &Specification) -> Result<Ids, String> {
+pub(crate) fn resolve(spec: &Specification) -> Result<Ids, RuntimeError> {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
+    let unknown = |message| RuntimeError::other(message).with_obstacle(Obstacle::UnknownUser);
     let (field, (user, group)) = match &spec.process.user {
-        Some(text) => ("user", parse(text, &read("/etc/passwd"), &read("/etc/group"))?),
+        Some(text) => ("user", parse(text, &read("/etc/passwd"), &read("/etc/group")).map_err(unknown)?),
         None => ("config.user", (spec.config.user.id, spec.config.user.group)),
     };
     if geteuid().is_root() {
@@ -19,7 +21,7 @@ pub(crate) fn resolve(spec: &Specification) -> Result<Ids, String> {
         return Ok((user, group.or_else(|| primary_group(user?, &read("/etc/passwd")))));
     }
     if user.is_some_and(|id| id != geteuid().as_raw()) || group.is_some_and(|id| id != getegid().as_raw()) {
-        return Err(format!("{field} selects another user, which requires an agent that runs as root"));
+        return Err(RuntimeError::other(format!("{field} selects another user, which requires an agent that runs as root")));
     }
     Ok((user, group))
 }

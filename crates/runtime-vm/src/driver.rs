@@ -133,6 +133,11 @@ impl Runtime for VmRuntime {
         RuntimeKind::CloudHypervisor
     }
 
+    /// A slow preparation downloads or converts the image. The size of its disk is unknown until the end.
+    fn pull_progress(&self, _: &Workload) -> Option<ring_types::PullProgress> {
+        Some(ring_types::PullProgress::default())
+    }
+
     async fn probe(&self) -> RuntimeReport {
         self.probe.probe().await
     }

@@ -95,6 +95,8 @@ enum MachineEnd {
     Exited(ring_guest::WorkloadExit),
     /// The workload was not executed.
     StartFailed(StartFailure, String),
+    /// The guest has not found the user, and has executed nothing.
+    UnknownUser(String),
     /// The command cannot be executed. Contains the exit code of a shell and the reason.
     CommandFailed(i32, String),
     /// A disk image was shut down by its guest.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use ring_types::{MountSpec, Name, StartFailure, VolumeDriver, VolumeKind};
+use ring_types::{MountSpec, Name, Obstacle, StartFailure, VolumeDriver, VolumeKind};
 
 use crate::{RuntimeError, RuntimeErrorKind, Workload};
 
@@ -53,7 +53,7 @@ impl Workload {
         self.missing_data(&format!("the anonymous volume '{name}' at '{destination}'"), cause)
     }
 
-    /// The error that blocks a start without the data of `what`. The cluster recognizes it by the text `--empty`.
+    /// The error that blocks a start without the data of `what`. A cluster below version 6 recognizes it by `--empty`.
     pub fn missing_data(&self, what: &str, cause: &str) -> RuntimeError {
         let message = format!(
             "the data of {what} is missing on node '{}': probably {cause}; restore the data, for a named volume with \
@@ -61,6 +61,6 @@ impl Workload {
              `ring start {}/{} --empty`",
             self.data.node, self.spec.namespace, self.spec.name
         );
-        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message).with_obstacle(Obstacle::DataMissing)
     }
 }

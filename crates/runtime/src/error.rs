@@ -1,6 +1,6 @@
 //! Errors of drivers.
 
-use ring_types::StartFailure;
+use ring_types::{Obstacle, StartFailure};
 
 /// Type of an error. It determines the reaction of the agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,12 +26,26 @@ pub struct RuntimeError {
     pub kind: RuntimeErrorKind,
     /// Message for users, with the object and the cause.
     pub message: String,
+    /// The cause of a failed start, for the decisions of the leader.
+    pub obstacle: Obstacle,
+    /// The source of a bind mount that does not exist.
+    pub missing_path: Option<String>,
 }
 
 impl RuntimeError {
     /// Creates an error of this kind.
     pub fn new(kind: RuntimeErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into() }
+        Self { kind, message: message.into(), obstacle: Obstacle::Other, missing_path: None }
+    }
+
+    #[must_use]
+    pub fn with_obstacle(self, obstacle: Obstacle) -> Self {
+        Self { obstacle, ..self }
+    }
+
+    #[must_use]
+    pub fn with_missing_path(self, path: &str) -> Self {
+        Self { missing_path: Some(path.to_owned()), ..self }
     }
 
     /// Creates an error of the kind [`RuntimeErrorKind::Other`].

@@ -94,6 +94,12 @@ pub trait Runtime: Send + Sync + 'static {
     /// take minutes. Dropping the future cancels the preparation without remains that affect a later call.
     async fn prepare(&self, workload: &Workload) -> Result<Prepared, RuntimeError>;
 
+    /// The state of the pull that [`Self::prepare`] waits for. None without one.
+    fn pull_progress(&self, workload: &Workload) -> Option<ring_types::PullProgress> {
+        let _ = workload;
+        None
+    }
+
     /// Starts a prepared instance at most once. An instance that was started before stays unchanged. Returns after the process
     /// was seen alive or has exited.
     ///

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use ring_types::image::{Blob, ImageContents, PREFIX};
-use ring_types::{Name, StartFailure};
+use ring_types::{Name, PullProgress, StartFailure};
 
 use crate::{Prepared, RuntimeError, RuntimeErrorKind, Workload};
 
@@ -18,6 +18,11 @@ pub type BlobStream = BoxStream<'static, Result<Bytes, RuntimeError>>;
 pub trait BlobSource: Send + Sync + 'static {
     /// The stream returns an error for a wrong size or digest, and when it makes no progress.
     async fn open(&self, blob: &Blob) -> Result<BlobStream, RuntimeError>;
+
+    /// The bytes of all blobs that were opened. None before the first one.
+    fn progress(&self) -> Option<PullProgress> {
+        None
+    }
 }
 
 /// The stored image of an instance.

@@ -29,6 +29,7 @@ mod plan;
 mod rerun;
 mod retention;
 mod schedules;
+mod secret_values;
 mod slot_homes;
 mod stop;
 mod transfers;
@@ -191,9 +192,9 @@ impl<'a> Tx<'a> {
     /// The part of [`Self::run`] for the commands that carry the contents of objects.
     fn store_objects(&mut self, command: &Command) -> CommandResult {
         match command {
-            Command::Apply { namespaces, configs, deployments, force, rollout_deadline } => {
+            Command::Apply { namespaces, configs, secrets, deployments, force, rollout_deadline } => {
                 let options = ApplyOptions::new(*force, *rollout_deadline);
-                self.with_route_check(None, |tx| tx.apply_manifest(namespaces, configs, deployments, options))
+                self.with_route_check(None, |tx| tx.apply_manifest(namespaces, (configs, secrets), deployments, options))
             }
             Command::PutSecret { id, namespace, name, sealed, key, create } => {
                 self.put_secret(*id, (namespace, name), (sealed, *key), *create)

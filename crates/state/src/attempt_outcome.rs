@@ -124,6 +124,8 @@ mod tests {
             volumes: std::collections::BTreeMap::new(),
             process_ended: false,
             stop_requested_at: None,
+            obstacle: None,
+            pull: None,
         }
     }
 

@@ -6,8 +6,8 @@ use ring_types::{ClusterVersion, Epoch, EventFilter, ExitOutcome, Feature, HookK
 
 use crate::RejectionReason::{Data, Disk, Network, Writer};
 use crate::{
-    Action, ApplyConfig, ApplyDeployment, Command, InstanceReport, JoinToken, NodeChange, NodeUpdate, Refusal, RefusalCode,
-    Rekey, SealedValue, State, UserUpdate,
+    Action, ApplyConfig, ApplyDeployment, ApplySecret, Command, InstanceReport, JoinToken, NodeChange, NodeUpdate, Refusal,
+    RefusalCode, Rekey, SealedValue, State, UserUpdate,
 };
 
 /// The cluster version that this release supports.
@@ -32,12 +32,13 @@ impl Command {
     }
 }
 
-pub(crate) fn of_manifest(configs: &[ApplyConfig], deployments: &[ApplyDeployment]) -> Option<Feature> {
+pub(crate) fn of_manifest(configs: &[ApplyConfig], secrets: &[ApplySecret], deployments: &[ApplyDeployment]) -> Option<Feature> {
     let of_configs = configs.iter().filter_map(|one| of_config(&one.binary));
     // An older control node would accept a wildcard without a zone.
     let has_wildcard = deployments.iter().flat_map(|one| &one.spec.routes).any(crate::ingress::needs_zone);
     let of_configs = of_configs.chain(has_wildcard.then_some(Feature::DnsZones));
-    let of_reruns = deployments.iter().any(|one| one.rerun).then_some(Feature::RerunInApply);
+    let of_reruns = deployments.iter().any(|one| one.rerun || one.repeat).then_some(Feature::RerunInApply);
+    let of_configs = of_configs.chain((!secrets.is_empty()).then_some(Feature::SecretsInApply));
     Feature::newest(of_configs.chain(of_reruns).chain(deployments.iter().flat_map(|one| one.spec.features())))
 }
 
@@ -49,6 +50,7 @@ pub(crate) fn of_rekey(request: &Rekey) -> Option<Feature> {
     Feature::newest(request.values.iter().filter_map(|one| match one.value {
         SealedValue::Secret { .. } | SealedValue::Password { .. } | SealedValue::Webhook { .. } => None,
         SealedValue::Certificate { .. } | SealedValue::AcmeAccount => Some(Feature::Ingress),
+        SealedValue::OtherSecretValue { .. } => Some(Feature::SecretsInApply),
         SealedValue::ReleasePassword { .. } => Some(Feature::Releases),
     }))
 }
@@ -93,6 +95,7 @@ pub(crate) fn of_report(epoch: Option<Epoch>, reports: &[InstanceReport]) -> Opt
     let of_one = |report: &InstanceReport| {
         Feature::used([
             (report.health.as_ref().is_some_and(|health| health.unproven.is_some()), Feature::Evidence),
+            (report.obstacle.is_some() || report.pull.is_some(), Feature::TypedCauses),
             (report.process_ended || !report.volumes.is_empty(), Feature::DataReport),
             (report.prepared, Feature::PreparedReport),
             (matches!(report.outcome(), Some(ExitOutcome::CommandError { .. })), Feature::CommandError),

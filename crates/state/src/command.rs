@@ -10,10 +10,10 @@ use ring_types::{
 };
 
 use crate::{
-    Action, ApiToken, AuditRecord, AuditedCommand, BackupCommand, CaConfirm, CaStep, CreateVolume, HookCommand, HostCommand,
-    ImageCommand, IngressCommand, InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation, NodeChange,
-    NodeUpdate, PlainId, PlainObject, Rebalance, RegistryPassword, Rekey, ReleaseCommand, ReplaceDeployment, Role, RunSchedule,
-    TokenRotation, TokenUse, TransferCommand, TrustCommand, UserUpdate,
+    Action, ApiToken, ApplySecret, AuditRecord, AuditedCommand, BackupCommand, CaConfirm, CaStep, CreateVolume, HookCommand,
+    HostCommand, ImageCommand, IngressCommand, InstanceReport, JoinToken, LostRuntime, NewCa, NewDataKey, NewIncarnation,
+    NodeChange, NodeUpdate, PlainId, PlainObject, Rebalance, RegistryPassword, Rekey, ReleaseCommand, ReplaceDeployment, Role,
+    RunSchedule, TokenRotation, TokenUse, TransferCommand, TrustCommand, UserUpdate,
 };
 
 /// A log entry: a command with the time of the leader.
@@ -37,6 +37,7 @@ pub enum Command {
         namespaces: Vec<Name>,
         /// Configs with their complete contents.
         configs: Vec<ApplyConfig>,
+        secrets: Vec<ApplySecret>,
         /// Deployments in the order of the manifest.
         deployments: Vec<ApplyDeployment>,
         /// Replaces deployments even if they are unchanged.
@@ -399,12 +400,14 @@ pub struct ApplyDeployment {
     pub volumes: BTreeMap<String, VolumeId>,
     /// A finished job runs again, also if it is unchanged. Requires cluster version 6.
     pub rerun: bool,
+    /// A new record replaces an unchanged one in any state, and resolves its tag again. Requires cluster version 6.
+    pub repeat: bool,
 }
 
 impl ApplyDeployment {
     /// A deployment without a registry password and without new volumes.
     pub fn new(id: DeploymentId, spec: Arc<Specification>) -> Self {
-        Self { id, spec, registry_password: None, volumes: BTreeMap::new(), rerun: false }
+        Self { id, spec, registry_password: None, volumes: BTreeMap::new(), rerun: false, repeat: false }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::slice::from_ref;
 
-use ring_types::{DeploymentId, Feature, MemberId, Name, NodeId, SecretId, TokenId, UserId, VolumeId, WebhookId};
+use ring_types::{DeploymentId, Feature, MemberId, Name, NodeId, SecretId, Span, TokenId, UserId, VolumeId, WebhookId};
 
 use self::Access::{Revoked, Unchanged};
 use self::AuditedObjects::{self as Objects, Deployments, Global, Named, Namespace};
@@ -11,7 +11,7 @@ use self::Rejection::{Anytime, BeforeChange};
 use crate::cluster_version as version;
 use crate::webhook::origin;
 use crate::{
-    ApplyConfig, ApplyDeployment, BackupCommand, Command, HookCommand, HostCommand, ImageCommand, IngressCommand,
+    ApplyConfig, ApplyDeployment, ApplySecret, BackupCommand, Command, HookCommand, HostCommand, ImageCommand, IngressCommand,
     MigrationRequest, PlainCommand, PlainId, PlainObject, ReleaseCommand, RunSchedule, TransferCommand, TrustCommand,
 };
 
@@ -49,8 +49,8 @@ pub(crate) enum Rejection {
 /// The objects that a command names, for the audit log. The log also contains those of the reply.
 pub(crate) enum AuditedObjects<'c> {
     None,
-    /// The namespaces, configs and deployments of a manifest.
-    Manifest(&'c [Name], &'c [ApplyConfig], &'c [ApplyDeployment]),
+    /// The namespaces, configs, secrets and deployments of a manifest.
+    Manifest(&'c [Name], &'c [ApplyConfig], &'c [ApplySecret], &'c [ApplyDeployment]),
     /// The kind, namespace, name and id of an object.
     Named(&'static str, &'c Name, &'c Name, &'c dyn Display),
     /// The kind, name and id of an object without a namespace.
@@ -81,23 +81,22 @@ impl Command {
 
     /// The properties of the command, or of the inner one if it is audited.
     pub(crate) fn properties(&self) -> Properties<'_> {
+        let in_place = |feature, id| (Some(feature), Unchanged, Anytime, Deployments(from_ref(id)));
         let (feature, access, rejection, objects) = match self {
             Self::Audited(audited) => return audited.command.properties(),
             Self::Bootstrap(_) | Self::RaiseLevel { .. } | Self::RecordAudit { .. } => (ANY, Unchanged, Anytime, Objects::None),
-            Self::Apply { namespaces, configs, deployments, .. } => return of_manifest(namespaces, configs, deployments),
+            Self::Apply { namespaces, configs, secrets, deployments, .. } => {
+                return of_manifest(namespaces, configs, secrets, deployments);
+            }
             Self::Release(command) => return command.properties(),
             Self::RestartDeployment(request) => (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id))),
             Self::RollbackDeployment(request) => (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id))),
-            Self::ScaleDeployment { id, .. } => (Some(Feature::Scale), Unchanged, Anytime, Deployments(from_ref(id))),
-            Self::PromoteDeployment { id } => (Some(Feature::Canaries), Unchanged, Anytime, Deployments(from_ref(id))),
-            Self::StopDeployment { id } | Self::StartDeployment { id, .. } => {
-                (Some(Feature::StopAndStart), Unchanged, Anytime, Deployments(from_ref(id)))
-            }
+            Self::ScaleDeployment { id, .. } => in_place(Feature::Scale, id),
+            Self::PromoteDeployment { id } => in_place(Feature::Canaries, id),
+            Self::StopDeployment { id } | Self::StartDeployment { id, .. } => in_place(Feature::StopAndStart, id),
             Self::LoseRuntime(_) => (Some(Feature::RuntimeOutages), Unchanged, BeforeChange, Objects::None),
             Self::RerunFailed(request) => (Some(Feature::ParallelJobs), Unchanged, Anytime, Deployments(from_ref(&request.id))),
-            Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => {
-                (Some(Feature::Schedules), Unchanged, Anytime, Deployments(from_ref(id)))
-            }
+            Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => in_place(Feature::Schedules, id),
             Self::DeleteDeployments { ids } => (ANY, Unchanged, Anytime, Deployments(ids)),
             Self::Prune { namespace, .. } => (ANY, Unchanged, Anytime, Namespace(namespace)),
             Self::CreateNamespace { name } | Self::DeleteNamespace { name } => (ANY, Unchanged, Anytime, Namespace(name)),
@@ -152,9 +151,14 @@ impl Command {
     }
 }
 
-fn of_manifest<'c>(namespaces: &'c [Name], configs: &'c [ApplyConfig], deployments: &'c [ApplyDeployment]) -> Properties<'c> {
-    let objects = Objects::Manifest(namespaces, configs, deployments);
-    Properties { feature: version::of_manifest(configs, deployments), access: Unchanged, rejection: Anytime, objects }
+fn of_manifest<'c>(
+    namespaces: &'c [Name],
+    configs: &'c [ApplyConfig],
+    secrets: &'c [ApplySecret],
+    deployments: &'c [ApplyDeployment],
+) -> Properties<'c> {
+    let objects = Objects::Manifest(namespaces, configs, secrets, deployments);
+    Properties { feature: version::of_manifest(configs, secrets, deployments), access: Unchanged, rejection: Anytime, objects }
 }
 
 impl ReleaseCommand {
@@ -163,10 +167,13 @@ impl ReleaseCommand {
         let of = |objects| Properties { feature: Some(Feature::Releases), access: Unchanged, rejection: Anytime, objects };
         match self {
             Self::Apply(request) => {
-                let manifest = of_manifest(&request.namespaces, &request.configs, &request.deployments);
-                Properties { feature: Feature::newest([Feature::Releases].into_iter().chain(manifest.feature)), ..manifest }
+                let manifest = of_manifest(&request.namespaces, &request.configs, &request.secrets, &request.deployments);
+                let is_watched = request.watch > Span::ZERO || !request.files.is_empty();
+                let own = if is_watched { Feature::WatchedReleases } else { Feature::Releases };
+                Properties { feature: Feature::newest([own].into_iter().chain(manifest.feature)), ..manifest }
             }
             Self::Rollback(_) | Self::Abort(_) | Self::Promote(_) => of(Named("release", namespace, name, &"")),
+            Self::End(end) if end.member.is_some() => Properties { feature: Some(Feature::WatchedReleases), ..of(Objects::None) },
             Self::Advance { .. } | Self::End(_) => of(Objects::None),
         }
     }
@@ -207,7 +214,13 @@ impl TransferCommand {
                 (BeforeChange, Objects::None)
             }
         };
-        Properties { feature: Some(Feature::Transfers), access: Unchanged, rejection, objects }
+        let has_cause = matches!(self, Self::Report { progress, .. } if progress.is_damage.is_some());
+        Properties {
+            feature: Some(if has_cause { Feature::TypedCauses } else { Feature::Transfers }),
+            access: Unchanged,
+            rejection,
+            objects,
+        }
     }
 }
 

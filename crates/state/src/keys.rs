@@ -1,5 +1,4 @@
-//! Secrets, and the data keys that encrypt them. Data keys also encrypt registry passwords, the signing secrets of webhooks,
-//! and the private keys of the ingress.
+//! The data keys. They encrypt secrets, registry passwords, the signing secrets of webhooks, and the private keys of the ingress.
 //!
 //! The state contains each data key, encrypted with the secret key of the cluster. An encrypted value names its data key. The key
 //! with the highest id is the current one. A rotation adds a data key, and the leader then rekeys all values. The rotation is
@@ -10,25 +9,6 @@ use std::sync::Arc;
 use ring_types::{DeploymentId, KeyId, Name, Revision, SecretId, Timestamp, WebhookId};
 
 use crate::{Deployment, HistoryKey, RegistryPassword, Release, State};
-
-/// A secret. The state contains only the encrypted value.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Secret {
-    /// Secret id. The encryption authenticates it.
-    pub id: SecretId,
-    pub namespace: Name,
-    pub name: Name,
-    /// Nonce and ciphertext.
-    pub sealed: Vec<u8>,
-    /// The data key that encrypted the value.
-    pub key: KeyId,
-    /// Creation time.
-    pub created_at: Timestamp,
-    /// Time of the last change.
-    pub updated_at: Timestamp,
-    /// Index of the log entry that last changed the object.
-    pub version: Revision,
-}
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct DataKey {
@@ -74,6 +54,8 @@ pub enum SealedValue {
         /// The version that was read.
         version: Revision,
     },
+    /// One of [`crate::SecretHistory::others`]. Requires cluster version 6.
+    OtherSecretValue { id: SecretId, number: u64 },
     /// The registry password of a deployment. The previous version of the deployment may contain the same one.
     Password {
         deployment: DeploymentId,
@@ -152,6 +134,11 @@ impl State {
         let key = self.current_key_id();
         let secrets = self.secrets().filter(move |secret| secret.key != key);
         let secrets = secrets.map(|secret| SealedValue::Secret { id: secret.id, version: secret.version });
+        // These values come later, because their new encryption changes the version of the row.
+        let secrets = secrets.chain(self.secrets().flat_map(move |secret| {
+            let old = secret.history.others.iter().filter(move |value| value.key != key);
+            old.map(|value| SealedValue::OtherSecretValue { id: secret.id, number: value.number })
+        }));
         let webhooks = self.webhooks().filter(move |webhook| webhook.key != key);
         let webhooks = webhooks.map(|webhook| SealedValue::Webhook { id: webhook.id, key: webhook.key });
         let passwords = self.deployments().flat_map(move |deployment| old_passwords(deployment, key));

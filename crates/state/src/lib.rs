@@ -42,6 +42,7 @@ mod outage;
 mod parallel;
 mod placement;
 mod refusal;
+mod released_causes;
 mod released_texts;
 mod remains;
 mod reply;
@@ -50,6 +51,7 @@ mod retention;
 mod row;
 mod scale;
 mod schedule;
+mod secret;
 mod slot_home;
 mod state;
 mod tables;
@@ -80,7 +82,7 @@ pub use ingress::{
     AcmeAccount, Certificate, CertificateFailure, CertificateOrder, DnsChallenge, IngressCommand, IngressSnapshot,
     IssuedCertificate, ListedRoute, TlsHost, ZoneProblem, routed_ports,
 };
-pub use keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue, Secret};
+pub use keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue};
 pub use migration::{Migration, MigrationRequest, Rebalance};
 pub use network::NetworkSnapshot;
 pub use node_change::{NodeChange, NodeUpdate};
@@ -99,6 +101,7 @@ pub use retention::KeptFor;
 pub use row::{RowReader, RowWriter};
 pub use scale::Scale;
 pub use schedule::{Run, RunSchedule, ScheduleProgress};
+pub use secret::{ApplySecret, PinnedSecrets, Secret, SecretHistory, SecretValue};
 pub use slot_home::{SlotHome, SlotKey};
 pub use state::{LoadError, State, Usage};
 pub use tables::*;
@@ -129,6 +132,12 @@ pub mod limits {
     pub const RELEASES_PER_NAME: usize = 10;
     /// Bytes of the specifications and configs in the releases of one name, with the same rule. Equal configs count once.
     pub const RELEASE_BYTES_PER_NAME: usize = 32 << 20;
+    /// Names of files that a release stores.
+    pub const FILES_PER_RELEASE: usize = 64;
+
+    /// Values that a secret remembers as replaced by a rotation. The oldest is forgotten first.
+    pub const REVOKED_VALUES_PER_SECRET: usize = 32;
+
     /// Actions in one plan.
     pub const ACTIONS_PER_PLAN: usize = 2_000;
     /// Instances in one rebalance request.

@@ -8,8 +8,8 @@ use ring_types::ingress::{DnsZone, IngressSettings};
 use ring_types::network::{AddressPlan, Ipv4Net};
 use ring_types::{
     ClusterId, ClusterIncarnation, Condition, DeploymentId, DeploymentStatus, Epoch, ExitStatus, Generation, Goal, Health,
-    InstanceId, InstanceState, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, Revision, SecurityLevel,
-    Span, Specification, StopCause, Timestamp,
+    InstanceId, InstanceState, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, Obstacle, PullProgress, RequestId,
+    Revision, SecurityLevel, Span, Specification, StopCause, Timestamp,
 };
 
 use crate::ingress::routed_ports;
@@ -211,6 +211,10 @@ pub struct Instance {
     pub process_ended: bool,
     /// The earliest time at which the agent can have interrupted this attempt of a job. Requires cluster version 5.
     pub stop_requested_at: Option<Timestamp>,
+    /// Read it with [`Self::start_obstacle`].
+    pub obstacle: Option<Obstacle>,
+    /// See [`crate::InstanceReport::pull`].
+    pub pull: Option<Box<PullProgress>>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }

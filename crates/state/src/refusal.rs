@@ -73,6 +73,13 @@ pub enum Explanation {
     Reason(Box<RefusalReason>),
 }
 
+impl Explanation {
+    /// `NAMESPACE/NAME` of another deployment that has what the request wanted.
+    pub fn owner(&self) -> Option<&str> {
+        if let Self::Reason(reason) = self { reason.argument("owner") } else { None }
+    }
+}
+
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Timestamp};
+use ring_types::{ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Obstacle, PullProgress, Timestamp};
 
 /// The observed state of one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +26,10 @@ pub struct InstanceReport {
     pub volumes: BTreeMap<String, String>,
     /// The process of a worker has ended, but its runtime cannot give the exit status now. Requires cluster version 5.
     pub process_ended: bool,
+    /// Why the instance could not start. Requires cluster version 6.
+    pub obstacle: Option<Obstacle>,
+    /// The node downloads the image at present. Requires cluster version 6.
+    pub pull: Option<PullProgress>,
 }
 
 impl InstanceReport {
@@ -44,6 +48,8 @@ impl InstanceReport {
             prepared: false,
             volumes: BTreeMap::new(),
             process_ended: false,
+            obstacle: None,
+            pull: None,
         }
     }
 

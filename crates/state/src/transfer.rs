@@ -85,6 +85,8 @@ pub struct TransferProgress {
     pub total: u64,
     /// The cause of a wait or of the failure.
     pub message: String,
+    /// The node has found a damaged repository. None if its agent does not report that. Requires cluster version 6.
+    pub is_damage: Option<bool>,
 }
 
 /// The log entries of transfers. All steps of an ended transfer are rejected, so a former leader cannot continue one.

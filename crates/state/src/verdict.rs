@@ -61,6 +61,17 @@ pub enum Cause {
     Deleted,
     Scheduled,
     ScaledToZero,
+    DataMissing,
+    UnknownUser,
+    UploadConflict,
+    Pulling,
+}
+
+impl Cause {
+    /// ring repeats the start, but only a user can make it succeed.
+    pub const fn is_permanent_start_failure(self) -> bool {
+        matches!(self, Self::UnknownUser | Self::UploadConflict)
+    }
 }
 
 impl Verdict {

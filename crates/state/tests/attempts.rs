@@ -140,6 +140,7 @@ fn a_cycle_created_by_two_clients_is_rejected() {
         deployments,
         force: false,
         rollout_deadline: None,
+        secrets: Vec::new(),
     });
     let Reply::Refused(refusal) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.code, RefusalCode::Conflict);

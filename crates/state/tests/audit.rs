@@ -26,7 +26,14 @@ fn by_alice(action: &str, command: Command) -> Command {
 }
 
 fn apply(deployments: Vec<ApplyDeployment>) -> Command {
-    Command::Apply { namespaces: Vec::new(), configs: Vec::new(), deployments, force: false, rollout_deadline: None }
+    Command::Apply {
+        namespaces: Vec::new(),
+        configs: Vec::new(),
+        deployments,
+        force: false,
+        rollout_deadline: None,
+        secrets: Vec::new(),
+    }
 }
 
 fn lines(state: &State) -> Vec<&AuditEntry> {

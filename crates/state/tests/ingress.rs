@@ -87,7 +87,14 @@ fn labelled(namespace: &str, label: &str, path: &str) -> Specification {
 
 fn manifest(first: u128, specs: Vec<Specification>) -> Command {
     let deployments = (first..).zip(specs).map(|(n, spec)| ApplyDeployment::new(deployment_id(n), Arc::new(spec))).collect();
-    Command::Apply { namespaces: Vec::new(), configs: Vec::new(), deployments, force: false, rollout_deadline: None }
+    Command::Apply {
+        namespaces: Vec::new(),
+        configs: Vec::new(),
+        deployments,
+        force: false,
+        rollout_deadline: None,
+        secrets: Vec::new(),
+    }
 }
 
 /// Runs instance `n` of deployment `n`.

@@ -44,6 +44,7 @@ fn apply(world: &mut World, n: u128, registry_password: RegistryPassword) -> Rep
         deployments: vec![deployment],
         force: false,
         rollout_deadline: None,
+        secrets: Vec::new(),
     })
 }
 

@@ -13,8 +13,8 @@ use ring_state::{
     HistoryKey, Release, ReleaseCommand, ReleaseOutcome, ReleaseTarget, Reply, RollbackRelease,
 };
 use ring_types::{
-    ConfigId, DeploymentId, MountSpec, OnReleaseFailure, Permission, ReleaseStatus, Specification, UpdatePolicy, VolumeDriver,
-    VolumeKind,
+    ConfigId, DeploymentId, MountSpec, OnReleaseFailure, Permission, ReleaseStatus, Span, Specification, UpdatePolicy,
+    VolumeDriver, VolumeKind,
 };
 use uuid::Uuid;
 
@@ -86,6 +86,9 @@ impl World {
             deployments: (0..).zip(specs).map(request).collect(),
             force: false,
             rollout_deadline: None,
+            secrets: Vec::new(),
+            files: Vec::new(),
+            watch: Span::ZERO,
         }
     }
 
@@ -139,7 +142,7 @@ impl World {
 
     fn fail_release(&mut self, number: u64) -> Reply {
         let (status, message, id_seed) = (ReleaseStatus::Failed, "it broke".to_owned(), Some(self.fresh_id(0)));
-        self.run(ReleaseCommand::End(EndRelease { release: key(number), status, message, id_seed }).into())
+        self.run(ReleaseCommand::End(EndRelease { release: key(number), status, message, id_seed, member: None }).into())
     }
 
     fn forget_deleted(&mut self) {

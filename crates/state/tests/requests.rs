@@ -34,6 +34,7 @@ fn the_same_request_twice_is_done_once() {
         deployments: vec![ApplyDeployment::new(deployment_id(n), Arc::new(job("j")))],
         force: true,
         rollout_deadline: None,
+        secrets: Vec::new(),
     };
     let first = world.run_as(request, apply(1));
     let revision = world.last.as_ref().unwrap().revision;
@@ -57,6 +58,7 @@ fn a_refused_command_changes_nothing_but_the_clock() {
         deployments: vec![one(5, "new"), one(6, "new")],
         force: false,
         rollout_deadline: None,
+        secrets: Vec::new(),
     };
     assert!(matches!(world.run(twice), Reply::Refused(r) if r.code == RefusalCode::Conflict));
     assert_eq!(before, timeless(&world));

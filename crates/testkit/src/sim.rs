@@ -41,6 +41,7 @@ mod rollouts;
 mod run;
 mod scaling;
 mod secrets;
+mod texts;
 mod verdicts;
 
 pub use broken::{HostHistory, run_broken_hosts};

@@ -163,6 +163,12 @@ features! {
         RerunInApply = "running finished jobs again in an apply";
         /// Before, only the jobs of a release did.
         JobsRunToEnd = "replaced jobs that run to their end";
+        /// A version keeps the values with which it was applied.
+        SecretsInApply = "values of secrets in an apply";
+        /// A release stores its files and its failed member, and the leader watches it after its success.
+        WatchedReleases = "watching a release after its success";
+        /// Reports have the obstacle of a start and the progress of a pull, and transfers say whether they have found damage.
+        TypedCauses = "the typed cause of a failure";
     }
 }
 

@@ -37,6 +37,7 @@ mod security;
 mod spec;
 pub mod spec_limits;
 mod spec_parts;
+mod start;
 mod status;
 mod time;
 pub mod traffic;
@@ -77,6 +78,7 @@ pub use spec_parts::{
     Autoscale, CheckAction, CheckKind, Constraint, Dependency, DependencyCondition, EnvValue, HealthCheck, ImageConfig,
     Placement, Port, Protocol, PullPolicy, ResourceAmounts, Resources, RestartPolicy, Spread, UserConfig,
 };
+pub use start::{Obstacle, PullProgress};
 pub use status::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
 pub use time::{Span, SpanError, Timestamp};
 pub use transfer::{FINAL_PASS, LIVE_PASS, REPLACED_VOLUME_MARK, TransferKind, TransferPhase, VolumeNote};

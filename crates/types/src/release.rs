@@ -6,17 +6,20 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::Name;
 use crate::status::words;
+use crate::{Name, Span};
 
 /// The name under which the deployments and configs of a manifest have a common history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReleasePolicy {
     pub name: Name,
     pub on_failure: OnReleaseFailure,
+    /// The time after the success in which a failed worker still causes the rollback. None stands for [`Self::WATCH`].
+    pub watch: Option<Span>,
 }
 
 impl ReleasePolicy {
+    pub const WATCH: Span = Span::seconds(60);
     /// Maximum length of the note of a release in bytes.
     pub const MAX_NOTE: usize = 4096;
 }

@@ -72,6 +72,8 @@ pub enum VolumeNote {
     Exported { changed: u64 },
     /// A new or listed backup.
     Backup(StoredBackup),
+    /// Precedes an error that a damaged repository has caused.
+    Damage,
 }
 
 /// The input of the source of a move that requests a pass while instances still write.

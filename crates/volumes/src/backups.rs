@@ -5,7 +5,7 @@ use ring_proto::agent::v1::volume_stream::{Backup, Restore, Work};
 use ring_proto::agent::v1::{NewData, VolumeData};
 use ring_state::TransferCommand;
 use ring_types::TransferPhase::{Final, Stopping, Succeeded};
-use ring_types::{BackupPolicy, Name, RuntimeKind, VolumeNote};
+use ring_types::{BackupPolicy, Feature, Name, RuntimeKind, VolumeNote};
 
 use crate::cluster::Result;
 use crate::run::Run;
@@ -36,6 +36,13 @@ pub(crate) async fn restore(run: &Run, target: &Name, origin: &Name, backup: &st
 
 async fn follow(run: &Run, volume: VolumeData, work: Work) -> Result<()> {
     let mut stream = Stream::open(&run.cluster, run.transfer.node, volume, work).await?;
+    let state = run.cluster.store.local_state();
+    let agent = state.node(run.transfer.node).map(|node| node.info.level);
+    let names_damage = state.has(Feature::TypedCauses) && agent.is_some_and(|level| level.has(Feature::TypedCauses));
+    drop(state);
+    if names_damage {
+        record_damage(run, false).await?;
+    }
     let mut is_stored = false;
     let after_backup = |error| format!("the backup is stored, but its check or retention has failed: {error}");
     while let Some(note) = stream.note().await.map_err(|error| if is_stored { after_backup(error) } else { error })? {
@@ -46,10 +53,21 @@ async fn follow(run: &Run, volume: VolumeData, work: Work) -> Result<()> {
                 is_stored = true;
                 (stored.bytes, stored.bytes)
             }
+            VolumeNote::Damage if names_damage => {
+                record_damage(run, true).await?;
+                continue;
+            }
             _ => continue,
         };
         run.progress.send_modify(|progress| (progress.bytes, progress.total) = (bytes, total));
     }
     run.report().await;
     Ok(())
+}
+
+/// The failure of the transfer takes the flag from its progress, so this report must not get lost.
+async fn record_damage(run: &Run, is_damage: bool) -> Result<()> {
+    run.progress.send_modify(|progress| progress.is_damage = Some(is_damage));
+    let progress = run.progress.borrow().clone();
+    run.cluster.commit(TransferCommand::Report { id: run.transfer.id, progress }).await.map(drop)
 }

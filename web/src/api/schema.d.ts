@@ -22,10 +22,17 @@ export interface components {
             namespace: string;
             number: number;
         };
+        AppliedSecret: {
+            changed: boolean;
+            name: string;
+            namespace: string;
+            warnings?: string[];
+        };
         ApplyAnswer: components["schemas"]["ApplyDetails"] | components["schemas"]["PlanDetails"];
         ApplyDetails: components["schemas"]["ApplyReply"] & {
             release?: components["schemas"]["AppliedRelease"] | null;
             reruns?: components["schemas"]["Id"][] | null;
+            secrets?: components["schemas"]["AppliedSecret"][];
         };
         ApplyOutcome: "created" | "updated" | "replaced" | "restored" | "unchanged";
         ApplyReply: {
@@ -127,7 +134,7 @@ export interface components {
             replicas: number;
             requests: number;
         };
-        Cause: "starting" | "running" | "queued" | "dependency" | "predecessor" | "no_capacity" | "unproven" | "updating" | "crashing" | "unhealthy" | "start_failed" | "node_unreachable" | "no_node" | "dependency_missing" | "dependency_failed" | "reference_missing" | "promotion" | "too_large" | "exited" | "node_lost" | "invalid_schedule" | "update_failed" | "stopped" | "deleted" | "scheduled" | "scaled_to_zero" | "other";
+        Cause: "starting" | "running" | "queued" | "dependency" | "predecessor" | "no_capacity" | "unproven" | "updating" | "crashing" | "unhealthy" | "start_failed" | "node_unreachable" | "no_node" | "dependency_missing" | "dependency_failed" | "reference_missing" | "promotion" | "too_large" | "exited" | "node_lost" | "invalid_schedule" | "update_failed" | "stopped" | "deleted" | "scheduled" | "scaled_to_zero" | "data_missing" | "unknown_user" | "upload_conflict" | "pulling" | "other";
         Certificate: {
             error?: string | null;
             host: string;
@@ -746,6 +753,9 @@ export interface components {
                 [key: string]: components["schemas"]["ManifestNamespace"] | null;
             };
             release?: components["schemas"]["ManifestRelease"] | (string | number);
+            secret_values?: {
+                [key: string]: string | number | boolean;
+            };
             secrets?: {
                 [key: string]: components["schemas"]["ManifestSecret"];
             };
@@ -996,6 +1006,7 @@ export interface components {
         ManifestRelease: {
             name: string | number;
             on_failure?: "keep" | "rollback";
+            watch?: string;
         };
         ManifestResources: {
             limits?: components["schemas"]["ManifestAmounts"];
@@ -1321,6 +1332,7 @@ export interface components {
             spread: components["schemas"]["Spread"];
         };
         PlanDetails: components["schemas"]["PlanReply"] & {
+            complete_apply?: boolean;
             release?: components["schemas"]["AppliedRelease"] | null;
             reruns?: boolean;
         };
@@ -1446,6 +1458,8 @@ export interface components {
             configs?: string[];
             created_at: components["schemas"]["Timestamp"];
             ended_at?: components["schemas"]["Timestamp"] | null;
+            failed_member?: string | null;
+            files?: string[];
             members?: components["schemas"]["ReleaseMember"][];
             message?: string;
             name: string;
@@ -1455,6 +1469,7 @@ export interface components {
             on_failure?: components["schemas"]["OnReleaseFailure"];
             rollback_to?: number | null;
             status: components["schemas"]["ReleaseStatus"];
+            watched_until?: components["schemas"]["Timestamp"] | null;
         };
         ReleaseChange: {
             effect: components["schemas"]["ReleaseEffect"];

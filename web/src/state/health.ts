@@ -24,6 +24,7 @@ const LABELS: Record<string, string> = {
 /** The causes that end without a user and are no sign of a fault. */
 const NORMAL_CAUSES: Api["Cause"][] = [
   "starting",
+  "pulling",
   "running",
   "queued",
   "dependency",

@@ -89,6 +89,7 @@ impl World {
             deployments,
             force: false,
             rollout_deadline: None,
+            secrets: Vec::new(),
         });
     }
 

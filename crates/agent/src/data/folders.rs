@@ -94,9 +94,7 @@ impl Folders {
 
     /// Replaces an error about the missing path of a used folder. Its advice to create the path would start the program empty.
     pub(crate) fn explain(workload: &Workload, error: RuntimeError) -> RuntimeError {
-        let names_missing_path = ["there is no such path", "there is no path", "the path does not exist"];
-        let is_missing = names_missing_path.iter().any(|words| error.message.contains(words));
-        let is_named = |volume: &&MountSpec| is_missing && error.message.contains(&format!("'{}'", volume.source));
+        let is_named = |volume: &&MountSpec| error.missing_path.as_ref() == Some(&volume.source);
         let mut used = workload.spec.volumes.iter().filter(|v| v.is_data_folder() && workload.data.used.contains(&v.destination));
         let named = used.find(is_named);
         named.map_or(error, |volume| missing(workload, volume))

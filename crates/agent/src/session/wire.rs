@@ -100,13 +100,16 @@ fn assignment(
     })
 }
 
-/// Encodes a report for this cluster version. Versions below 4 do not support command errors.
+/// Encodes a report for this cluster version. Versions below 4 do not support command errors, and those below 6 no causes.
 pub(super) fn report(report: &InstanceReport, level: ClusterVersion) -> ring_proto::state::v1::InstanceReport {
     let mut report = report.clone();
     if let Some(exit) = report.exit.as_mut().filter(|_| !level.has(Feature::CommandError))
         && let ExitOutcome::CommandError { code, .. } = exit.outcome
     {
         exit.outcome = ExitOutcome::Code(code);
+    }
+    if !level.has(Feature::TypedCauses) {
+        (report.obstacle, report.pull) = (None, None);
     }
     report.to_wire()
 }

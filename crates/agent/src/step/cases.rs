@@ -66,6 +66,7 @@ pub(crate) fn record(phase: Phase) -> Record {
         job: true,
         volumes: ring_runtime::AnonymousVolumes::new(),
         process: None,
+        obstacle: None,
     }
 }
 

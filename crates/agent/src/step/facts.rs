@@ -3,8 +3,8 @@
 use ring_runtime::{AnonymousVolumes, Observed, Prepared};
 use ring_state::{InstanceReport, routed_ports};
 use ring_types::{
-    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Kind, NodeId, RestartOn, Span, Specification, StartFailure,
-    Timestamp, UnknownExit,
+    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Kind, NodeId, Obstacle, RestartOn, Span, Specification,
+    StartFailure, Timestamp, UnknownExit,
 };
 
 use super::{Durability, Step};
@@ -20,6 +20,8 @@ pub struct RunState {
     pub prepared: Option<Prepared>,
     /// The runtime reported that the instance cannot start.
     pub failure: Option<(StartFailure, String)>,
+    /// The cause of `failure`.
+    pub obstacle: Obstacle,
     /// The runtime reported that the command cannot be executed: exit code of a shell, and message.
     pub command_error: Option<(i32, String)>,
     /// Newest state with a queued report.
@@ -219,6 +221,7 @@ impl InstanceFacts<'_> {
             address: None,
             started_at: None,
             exit: None,
+            obstacle: None,
             reported: None,
             health: None,
             stop_on_disconnect: assignment.spec.stop_on_disconnect,
@@ -287,7 +290,9 @@ impl InstanceFacts<'_> {
 
     pub(super) fn record_not_started(&self, record: &Record, cause: StartFailure, message: &str) -> Step {
         let outcome = ExitOutcome::NotStarted { cause, message: message.to_owned() };
-        self.record_exit(record.clone(), outcome, self.now)
+        let is_refused = self.run_state.failure.as_ref().is_some_and(|(failure, _)| *failure == cause);
+        let obstacle = Some(if is_refused { self.run_state.obstacle } else { Obstacle::Other });
+        self.record_exit(Record { obstacle, ..record.clone() }, outcome, self.now)
     }
 
     pub(super) fn record_unknown_exit(&self, record: &Record, reason: UnknownExit) -> Step {
@@ -372,6 +377,7 @@ impl InstanceFacts<'_> {
             image_digest: record.image_digest.clone(),
             started_at: record.started_at,
             exit: record.exit.clone(),
+            obstacle: record.obstacle,
             health: self.health(record).filter(|_| runs),
             cut_off: record.cut_off && state >= InstanceState::Exited,
             volumes: if self.is_job(record) { AnonymousVolumes::new() } else { record.volumes.clone() },

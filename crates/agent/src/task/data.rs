@@ -59,8 +59,8 @@ impl InstanceTask {
         if let Desired::Assigned(assignment) = &self.desired {
             let (workload, current, runtime) = (self.workload(assignment), self.current_uploads(assignment), self.runtime()?);
             match uploads::update_volumes(&self.context, &*runtime, (&workload, &current), Moment::Start).await {
-                Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message }) => {
-                    self.run_state.failure = Some((cause, message));
+                Err(RuntimeError { kind: RuntimeErrorKind::Start(cause), message, obstacle, .. }) => {
+                    (self.run_state.failure, self.run_state.obstacle) = (Some((cause, message)), obstacle);
                 }
                 result => result?,
             }

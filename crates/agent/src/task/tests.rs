@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::thread;
+use std::time::Duration;
 
 use ring_runtime::{FakeCall, FakeRuntime};
-use ring_types::{ExitOutcome, HostPaths, MountSpec, NodeId, Permission, VolumeDriver, VolumeKind};
+use ring_types::{ExitOutcome, HostPaths, InstanceState, MountSpec, NodeId, Permission, StartFailure, VolumeDriver, VolumeKind};
 use tokio::sync::mpsc;
 
 use super::*;

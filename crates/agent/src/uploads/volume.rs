@@ -9,7 +9,7 @@ use ring_runtime::{Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, Worklo
 use ring_transfer::upload::{
     Merge, MergeError, MountPoint, Policy, Version, create_mount_points, is_interrupted, link_file, recover,
 };
-use ring_types::{InstanceId, MountSpec, Name, UploadChanges, VolumeDriver, VolumeKind};
+use ring_types::{InstanceId, MountSpec, Name, Obstacle, UploadChanges, VolumeDriver, VolumeKind};
 
 use super::cache::digest;
 use super::{blocking, failed, nested};
@@ -149,7 +149,7 @@ impl Update {
     }
 
     fn explain(&self, error: &MergeError) -> RuntimeError {
-        match error {
+        let explained = match error {
             MergeError::Conflict(_) if self.link.is_some() => failed(
                 &self.mount,
                 "both the upload and an instance have changed the file; set `upload.changes` to `overwrite` or `ignore` (in a \
@@ -157,8 +157,9 @@ impl Update {
             ),
             MergeError::Conflict(_) => failed(&self.mount, format_args!("{error}; {REMEDIES}")),
             MergeError::Deletion { .. } => failed(&self.mount, format_args!("{error}; {DELETION_REMEDIES}")),
-            MergeError::Failed(_) => failed(&self.mount, error),
-        }
+            MergeError::Failed(_) => return failed(&self.mount, error),
+        };
+        explained.with_obstacle(Obstacle::UploadConflict)
     }
 }
 

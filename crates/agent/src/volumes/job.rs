@@ -60,7 +60,10 @@ impl Job {
             let result = catch_unwind(AssertUnwindSafe(|| work(&job, input)));
             let result = result.unwrap_or_else(|_| Err("internal error of the agent: see its log".into()));
             drop(permit);
-            // This fails only after a cancellation.
+            // These calls fail only after a cancellation.
+            if result.as_ref().is_err_and(|error| error.downcast_ref().is_some_and(ring_backup::Error::is_damage)) {
+                let _ = job.note(&VolumeNote::Damage);
+            }
             let _ = job.send(result.map(|()| ExecEvent::Exited(0)).map_err(|error| RuntimeError::other(error.to_string())));
         });
         thread.map_err(|error| RuntimeError::other(format!("cannot start a thread: {}: try again", error.kind())))?;

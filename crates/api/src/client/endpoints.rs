@@ -88,6 +88,11 @@ impl Client {
         self.get_at(&with_query("/deployments", &query.encode())).await
     }
 
+    /// Like [`Self::deployments`], with the verdicts.
+    pub async fn listed_deployments(&self, query: &DeploymentQuery) -> Reply<Vec<crate::model::ListedDeployment>> {
+        self.get_at(&with_query("/deployments", &query.encode())).await
+    }
+
     /// Returns a deployment.
     pub async fn deployment(&self, id: DeploymentId) -> Reply<Deployment> {
         self.get_at(&format!("/deployments/{id}")).await

@@ -14,7 +14,7 @@ use crate::model::{
     ReleaseReply, RollbackRelease, Traffic,
 };
 
-/// The options of an apply. All except `force` and `rerun` need a manifest with `release`, which servers of earlier releases reject.
+/// The options of an apply. All except `force`, `rerun` and `repeat` need a manifest with `release`, which servers of earlier releases reject.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ApplyOptions {
@@ -28,6 +28,10 @@ pub struct ApplyOptions {
     pub if_release: Option<u64>,
     /// Runs finished jobs again, in the order of their dependencies. `reruns` in the reply says whether the cluster supports it.
     pub rerun: bool,
+    /// The labels of deployments that get new instances although they are unchanged. It needs [`PlanDetails::complete_apply`].
+    pub repeat: Vec<String>,
+    /// The names of the files of the manifest, for the history. Earlier servers ignore them.
+    pub files: Vec<String>,
 }
 
 impl ApplyOptions {
@@ -41,11 +45,13 @@ impl ApplyOptions {
             ("prune", flag(self.prune)),
             ("if_release", self.if_release.map(|number| number.to_string())),
         ];
-        with_pairs("/deployments", pairs)
+        let lists = [("repeat", &self.repeat), ("file", &self.files)];
+        let listed = lists.into_iter().flat_map(|(key, values)| values.iter().map(move |value| (key, Some(value.clone()))));
+        with_pairs("/deployments", pairs.into_iter().chain(listed))
     }
 }
 
-fn with_pairs<const N: usize>(path: &str, pairs: [(&str, Option<String>); N]) -> String {
+fn with_pairs<'a>(path: &str, pairs: impl IntoIterator<Item = (&'a str, Option<String>)>) -> String {
     let present = pairs.into_iter().filter_map(|(key, value)| Some((key, value?)));
     with_query(path, &Serializer::new(String::new()).extend_pairs(present).finish())
 }

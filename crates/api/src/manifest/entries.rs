@@ -14,6 +14,8 @@ pub struct ParsedManifest {
     pub namespaces: Vec<NamespaceEntry>,
     /// Configs in the order of the text.
     pub configs: Vec<ConfigEntry>,
+    /// The values that the apply stores.
+    pub secret_values: Vec<SecretValueEntry>,
     /// Deployments in the order of the text.
     pub deployments: Vec<ParsedDeployment>,
 }
@@ -25,6 +27,21 @@ pub struct NamespaceEntry {
     pub label: String,
     /// Name.
     pub name: Name,
+}
+
+/// The value of a secret in a request.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq)]
+pub struct SecretValueEntry {
+    pub namespace: Name,
+    pub name: Name,
+    pub value: Vec<u8>,
+}
+
+impl std::fmt::Debug for SecretValueEntry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SecretValueEntry").field("namespace", &self.namespace).field("name", &self.name).finish_non_exhaustive()
+    }
 }
 
 /// A config of a manifest.

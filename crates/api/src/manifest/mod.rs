@@ -27,7 +27,7 @@ mod variables;
 mod write;
 
 pub use defaults::{Defaults, set_defaults};
-pub use entries::{ConfigEntry, NamespaceEntry, ParsedDeployment, ParsedManifest};
+pub use entries::{ConfigEntry, NamespaceEntry, ParsedDeployment, ParsedManifest, SecretValueEntry};
 pub use fields::SECTIONS;
 pub use files::{take_in_files, take_in_files_as_bytes};
 pub use local_mounts::convert_local_mounts;
@@ -38,4 +38,4 @@ pub use table::{Field, Section};
 #[allow(deprecated)]
 pub use variables::NotReplaced;
 pub use variables::{EnvFileError, ExpandError, Interpolated, TooLong, Unset, Variables, expand, interpolate, interpolate_text};
-pub use write::{reply_to_manifest, required_features, to_manifest};
+pub use write::{release_to_manifest, reply_to_manifest, required_features, to_manifest};

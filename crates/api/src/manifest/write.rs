@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ring_types::{Feature, Kind, Specification};
+use ring_types::{Feature, Kind, ReleasePolicy, Specification};
 use serde_json::{Map, Value as Json};
 
 use super::fields::{DEPLOYMENT, DeploymentFields};
@@ -16,6 +16,13 @@ use crate::model::{Deployment, DeploymentOptions, RouteSpec};
 #[doc(hidden)]
 pub fn to_manifest(spec: &Specification) -> Json {
     DeploymentFields::from(spec).to_json()
+}
+
+/// The field `release` of a manifest. Servers of earlier releases accept it unless it has `watch`.
+#[doc(hidden)]
+pub fn release_to_manifest(release: &ReleasePolicy) -> Json {
+    let (name, on_failure) = (serde_json::json!(release.name), serde_json::json!(release.on_failure));
+    present([("name", name), ("on_failure", on_failure), ("watch", release.watch.to_json())])
 }
 
 /// The features of the cluster that the manifest of a specification needs.

@@ -77,8 +77,8 @@ pub use plan::{
 };
 pub use rebalance::{Move, MoveState, Rebalance, RebalanceRequest};
 pub use release::{
-    AbortRelease, AppliedRelease, ApplyDetails, PlanDetails, PromoteRelease, Release, ReleaseChange, ReleaseDetails, ReleaseDiff,
-    ReleaseEffect, ReleaseMember, ReleaseObject, ReleaseReply, RollbackRelease,
+    AbortRelease, AppliedRelease, AppliedSecret, ApplyDetails, PlanDetails, PromoteRelease, Release, ReleaseChange,
+    ReleaseDetails, ReleaseDiff, ReleaseEffect, ReleaseMember, ReleaseObject, ReleaseReply, RollbackRelease,
 };
 pub use route_spec::RouteSpec;
 pub use schedule::{RunOrigin, Schedule, ScheduleRun, StartRun};

@@ -34,6 +34,15 @@ pub struct Release {
     /// Time at which the status became final.
     #[serde(default)]
     pub ended_at: Option<Timestamp>,
+    /// Until this time, the failure of a changed worker still turns the success into a failure, and causes the rollback.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watched_until: Option<Timestamp>,
+    /// The name of the member that has caused the failure. Absent below cluster version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_member: Option<String>,
+    /// The names of the files of the manifest, if the client has sent them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<String>,
     /// The reaction to a failure.
     #[serde(default)]
     pub on_failure: OnReleaseFailure,
@@ -240,12 +249,30 @@ pub struct ApplyDetails {
     /// The new ids of the unchanged jobs that run again. Absent without `rerun`, and below cluster version 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reruns: Option<Vec<DeploymentId>>,
+    /// The result for each entry of `secret_values`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<AppliedSecret>,
+}
+
+/// The effect of an apply on one secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct AppliedSecret {
+    /// Namespace.
+    pub namespace: String,
+    /// Name.
+    pub name: String,
+    /// The secret is new, or its current value is another one.
+    pub changed: bool,
+    /// Effects that the caller may not expect.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 impl ApplyDetails {
     /// Combines both parts.
     pub const fn new(reply: ApplyReply, release: Option<AppliedRelease>) -> Self {
-        Self { reply, release, reruns: None }
+        Self { reply, release, reruns: None, secrets: Vec::new() }
     }
 }
 
@@ -262,11 +289,14 @@ pub struct PlanDetails {
     /// The request had `rerun`, and the cluster supports it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reruns: bool,
+    /// The cluster accepts `secret_values` and `repeat`, so one request makes all changes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub complete_apply: bool,
 }
 
 impl PlanDetails {
     /// Combines both parts.
     pub const fn new(plan: PlanReply, release: Option<AppliedRelease>) -> Self {
-        Self { plan, release, reruns: false }
+        Self { plan, release, reruns: false, complete_apply: false }
     }
 }

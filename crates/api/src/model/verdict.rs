@@ -49,7 +49,7 @@ pub enum Phase {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Cause {
-    /// Instances are being prepared or started. This includes the pull of the image.
+    /// Instances are being prepared or started.
     Starting,
     /// An attempt of the job runs.
     Running,
@@ -101,6 +101,14 @@ pub enum Cause {
     Scheduled,
     /// The worker has no replicas, so nothing has tested this version.
     ScaledToZero,
+    /// The node lacks the data that earlier instances have written.
+    DataMissing,
+    /// The image or the node does not have the user or its group.
+    UnknownUser,
+    /// An upload would overwrite or delete files that an instance has changed.
+    UploadConflict,
+    /// A node downloads the image. The message has the progress.
+    Pulling,
     /// A cause of a later release.
     #[serde(other)]
     Other,

@@ -20,6 +20,7 @@ pub(crate) mod diff;
 pub(crate) mod doctor;
 mod drain;
 mod drain_volumes;
+mod explain;
 #[cfg(test)]
 pub(crate) mod fixtures;
 pub(crate) mod image;
@@ -27,6 +28,7 @@ mod image_names;
 mod image_progress;
 pub(crate) mod ingress;
 pub(crate) mod init;
+mod job_output;
 pub(crate) mod login;
 pub(crate) mod namespace;
 pub(crate) mod namespaced;

@@ -1,10 +1,14 @@
 //! `ring secret`: secrets and the rotation of their data key.
 
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use ring_api::model::{PutSecret, Secret};
+use ring_api::client::Client;
+use ring_api::model::{Deployment, PutSecret, Secret};
+use ring_api::query::DeploymentQuery;
+use ring_types::{EnvValue, Kind, VolumeKind};
 
 use super::namespaced::List;
 use super::resource::{Delete, Managed, list};
@@ -13,6 +17,7 @@ use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::output::{Cell, Reply, Row};
+use crate::resolve::Named;
 use crate::text;
 
 #[derive(Debug, Subcommand)]
@@ -85,7 +90,26 @@ async fn create(context: &Context, args: Create) -> Result<Reply, CliError> {
     };
     let created = client.create::<Secret>(&PutSecret::new(namespace, args.name, value)).await?.object;
     let done = if created.created_at == created.updated_at { "created" } else { "changed" };
-    Ok(Reply::line(format!("secret {}/{} {done} (id {})", created.namespace, created.name, created.id)))
+    let reply = Reply::line(format!("secret {}/{} {done} (id {})", created.namespace, created.name, created.id));
+    let users = if done == "changed" { running_users(&client, &created).await } else { Vec::new() };
+    if users.is_empty() {
+        return Ok(reply);
+    }
+    let commands: Vec<_> = users.iter().map(|name| format!("ring deployment restart {name}")).collect();
+    Ok(reply.note(format!("running instances keep the value of their start; restart them with: {}", commands.join("; "))))
+}
+
+/// The workers that read the secret. A token that may not list them finds none.
+async fn running_users(client: &Client, secret: &Secret) -> Vec<String> {
+    let query = DeploymentQuery { namespaces: vec![secret.namespace.clone()], kind: Some(Kind::Worker), ..Default::default() };
+    let reads = |one: &&Deployment| {
+        let in_variable = one.environment.values().any(|value| matches!(value, EnvValue::Secret(name) if *name == secret.name));
+        in_variable || one.volumes.iter().any(|mount| mount.kind == VolumeKind::Secret && mount.source == secret.name)
+    };
+    let all = client.deployments(&query).await.unwrap_or_default();
+    let names: BTreeSet<_> =
+        all.iter().filter(|one| one.stands() && one.replicas > 0).filter(reads).map(Named::full_name).collect();
+    names.into_iter().collect()
 }
 
 pub(super) fn read_file(path: &Path) -> Result<String, CliError> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_api::model::{Canary, Deployment, DeploymentDetails, DeploymentEvent, HealthCheckResult};
+use ring_api::model::{Canary, Deployment, DeploymentDetails, DeploymentEvent, HealthCheckResult, ListedDeployment};
 use ring_types::{DeploymentStatus, Kind};
 use serde::Serialize;
 use serde_json::Value;
@@ -185,6 +185,15 @@ impl Named for Deployment {
 
     fn preferred(&self) -> bool {
         self.stands()
+    }
+}
+
+impl Row for ListedDeployment {
+    const COLUMNS: &'static [(&'static str, bool)] = Deployment::COLUMNS;
+    const OPTIONAL: &'static [&'static str] = Deployment::OPTIONAL;
+
+    fn cells(&self) -> Vec<Cell> {
+        self.deployment.cells()
     }
 }
 

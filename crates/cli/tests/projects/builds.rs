@@ -26,7 +26,7 @@ fn equal_builds_run_once_after_their_dependencies_for_the_platform_of_the_nodes(
     assert!(builds.len() == 2 && builds[0].contains("base"), "{builds:?}");
     assert!(["linux/arm64", "shop-a", "shop-b"].iter().all(|text| builds[1].contains(text)), "{builds:?}");
     assert!(sent["b"]["image"] == stored("b") && messages.contains("shop/c | step 1 done"), "{sent} {messages}");
-    assert_eq!(station.changes()[2..], ["/namespaces/shop/images", "/secrets", "/deployments"]);
+    assert_eq!(station.changes()[2..], ["/namespaces/shop/images", "/secrets", "/deployments?file=compose.yaml"]);
     assert_eq!(station.apply("shop").0, sent);
 }
 

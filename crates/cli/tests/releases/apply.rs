@@ -22,7 +22,7 @@ fn the_options_reach_the_control_node_and_the_name_replaces_that_of_the_manifest
         let end = "release 2 of ci/shop created\ndeployment ci/mailer has left the manifest; ring deletes it after the success\n";
         assert!(ran.out.ends_with(end), "{ran:?}");
         let (path, body) = &changes(&stub)[0];
-        assert_eq!(path, "/deployments?note=a%26b&prune=true&if_release=0");
+        assert_eq!(path, "/deployments?note=a%26b&prune=true&if_release=0&file=shop.yaml");
         assert_eq!(body["release"], json!({ "name": "shop", "on_failure": on_failure }));
         assert_eq!(body["deployments"]["web"]["image"], "app:2");
     }
@@ -113,9 +113,9 @@ fn a_failed_job_runs_again_before_its_release_is_applied() {
     assert_eq!(
         paths,
         [
-            "/deployments?dry_run=true&rerun=true&if_release=1",
+            "/deployments?dry_run=true&rerun=true&if_release=1&file=shop.yaml",
             &format!("/deployments/{OLD}/restart"),
-            "/deployments?if_release=1"
+            "/deployments?if_release=1&file=shop.yaml"
         ]
     );
 }

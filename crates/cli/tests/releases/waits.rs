@@ -1,6 +1,6 @@
 //! `--wait` for releases and canaries.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use serde_json::{Value, json};
 
@@ -160,12 +160,14 @@ fn a_release_prints_each_cause_once() {
         state.releases[0]["members"].as_array_mut().unwrap().push(json!({ "name": "api", "kind": "worker", "id": API }));
         state.deployments.push(with(web(API), json!({ "name": "api" })));
         let output = json!([{ "instance": NEW, "node": "host-1", "stream": "stderr", "line": "no such column" }]);
-        let looks = AtomicUsize::new(0);
+        let (looks, has_read) = (AtomicUsize::new(0), [false; 2].map(AtomicBool::new));
         let stub = state.start_with(move |cluster, request| {
-            looks.fetch_add(usize::from(request.path.starts_with("/releases")), Ordering::SeqCst);
-            // The client lists the whole namespace after it has printed the results of both members.
-            let lists_all = request.path.starts_with("/deployments?") && !request.path.contains("name=");
-            if lists_all && looks.load(Ordering::SeqCst) > 0 {
+            // The release ends only when the client has read both members, and has then asked for it several times.
+            for (read, name) in [(&has_read[0], "name=web"), (&has_read[1], "name=api")] {
+                read.fetch_or(request.path.contains(name), Ordering::SeqCst);
+            }
+            let counts = has_read.iter().all(|read| read.load(Ordering::SeqCst)) && request.path.starts_with("/releases");
+            if looks.fetch_add(usize::from(counts), Ordering::SeqCst) > 5 {
                 cluster.releases[0]["status"] = json!(status);
                 cluster.releases[0]["message"] = json!(message);
             }

@@ -228,6 +228,7 @@ impl FakeCluster {
             deployments: vec![ApplyDeployment::new(id, Arc::new(spec))],
             force: false,
             rollout_deadline: None,
+            secrets: Vec::new(),
         });
         id
     }
@@ -243,6 +244,7 @@ impl FakeCluster {
                 deployments: vec![ApplyDeployment::new(id, Arc::new(spec))],
                 force: false,
                 rollout_deadline: None,
+                secrets: Vec::new(),
             },
         );
         id

@@ -92,7 +92,14 @@ fn a_certificate_does_not_follow_its_host_to_another_namespace() {
     let deployments = vec![ring_state::ApplyDeployment::new(ring_types::DeploymentId(Uuid::from_u128(77)), spec.into())];
     run(
         &mut state,
-        Command::Apply { namespaces: Vec::new(), configs: Vec::new(), deployments, force: false, rollout_deadline: None },
+        Command::Apply {
+            namespaces: Vec::new(),
+            configs: Vec::new(),
+            deployments,
+            force: false,
+            rollout_deadline: None,
+            secrets: Vec::new(),
+        },
     );
     let update = sent.advance(&SecretKey::generate(), &state, true, |_| Ok(None)).unwrap();
     assert!(

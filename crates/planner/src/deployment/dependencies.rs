@@ -135,7 +135,8 @@ fn check_dependency(state: &State, dependent: &Deployment, dependency: &Dependen
         return Some(UnmetDependency::Failed(messages::dependency_is_scheduled(name)));
     }
     let too_large = found.status == DeploymentStatus::InsufficientResources;
-    let is_finished = too_large || (found.status.is_final() && found.status != DeploymentStatus::Completed);
+    let cannot_start = found.verdict().and_then(|verdict| verdict.cause).is_some_and(Cause::is_permanent_start_failure);
+    let is_finished = too_large || cannot_start || (found.status.is_final() && found.status != DeploymentStatus::Completed);
     let stuck = found.status == DeploymentStatus::Pending && matches!(found.reason.as_str(), FAILED | MISSING);
     let may_recover =
         too_large || (found.spec.kind == Kind::Job && found.exit.as_ref().is_some_and(ExitStatus::may_be_corrected));

@@ -2,8 +2,8 @@
 
 use ring_state::{Action, Deployment, Instance, Migration, State};
 use ring_types::{
-    ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeId, Specification, StartFailure, StopCause, Timestamp,
-    UnknownExit,
+    ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeId, Obstacle, Specification, StartFailure, StopCause,
+    Timestamp, UnknownExit,
 };
 
 use crate::plan_builder::PlanBuilder;
@@ -87,12 +87,13 @@ impl<'a> InstanceView<'a> {
     }
 
     /// Returns why the instance never started, with the message of the runtime.
-    pub(crate) fn start_failure_detail(&self) -> Option<(StartFailure, &'a str)> {
+    pub(crate) fn start_failure_detail(&self) -> Option<(StartFailure, Obstacle, &'a str)> {
         let detail = match self.exit().map(|exit| &exit.outcome) {
             Some(ExitOutcome::NotStarted { message, .. }) => message.as_str(),
             _ => "",
         };
-        self.start_failure().map(|cause| (cause, detail))
+        let obstacle = self.record.and_then(Instance::start_obstacle).unwrap_or_default();
+        self.start_failure().map(|cause| (cause, obstacle, detail))
     }
 
     /// Returns true if the instance was withdrawn before it started. It has no logs, and it does not count as a failure.

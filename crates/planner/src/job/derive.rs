@@ -76,9 +76,8 @@ fn blocked_status(
 
 fn start_failure(views: &[InstanceView<'_>]) -> Option<DerivedStatus> {
     let failed = views.iter().rev().filter(|view| !view.forgotten && !view.was_withdrawn());
-    let (cause, message) =
-        failed.filter(|view| view.goal == ring_types::Goal::Run).find_map(InstanceView::start_failure_detail)?;
-    Some(status::from_start_failure(cause, message))
+    let failure = failed.filter(|view| view.goal == ring_types::Goal::Run).find_map(InstanceView::start_failure_detail)?;
+    Some(status::from_start_failure(failure))
 }
 
 /// Returns the newest attempt before this one.

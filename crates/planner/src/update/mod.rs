@@ -19,7 +19,10 @@ use std::collections::BTreeSet;
 use ring_state::{
     Action, Deployment, Instance, RejectedNodes, RejectionReason, RolloutPhase, State, Strategy, may_run, parent_replicas,
 };
-use ring_types::{CheckAction, DeploymentStatus, FailingCheck, Goal, InstanceId, InstanceState, Span, StopCause, Timestamp};
+use ring_types::{
+    CheckAction, DeploymentStatus, ExitOutcome, FailingCheck, Goal, InstanceId, InstanceState, Obstacle, Span, StopCause,
+    Timestamp,
+};
 
 use crate::deployment::backoff::EventTimes;
 use crate::deployment::view::{self, InstanceView};
@@ -398,8 +401,17 @@ impl RolloutEnd {
     pub(crate) fn from_status(state: &State, update: &Deployment, derived: &DerivedStatus, stopped: bool) -> Option<Self> {
         let failed = |detail: &str| messages::rollout_failed(detail, &messages::old_version(state, update));
         // The old instance may have stopped already, so the wait for the deadline would be downtime.
-        if let Some(cause) = messages::permanent_start_failure(&derived.message) {
-            return Some(Self::Failed { reason: derived.status.to_string(), message: failed(cause) });
+        if derived.finding.is_some_and(|finding| finding.cause.is_permanent_start_failure()) {
+            let mut refused =
+                state.instances_of(update.id).filter(|one| one.start_obstacle().is_some_and(Obstacle::is_permanent));
+            let detail = refused.find_map(|one| match &one.exit.as_deref()?.outcome {
+                ExitOutcome::NotStarted { message, .. } => Some(message),
+                _ => None,
+            });
+            return Some(Self::Failed {
+                reason: derived.status.to_string(),
+                message: failed(detail.unwrap_or(&derived.message)),
+            });
         }
         let has_failed =
             matches!(derived.status, DeploymentStatus::CrashLoopBackOff | DeploymentStatus::InsufficientResources) || stopped;

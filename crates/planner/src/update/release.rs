@@ -1,7 +1,11 @@
-//! Decides which members of a release have finished, and when a release has failed.
+//! Decides which members of a release have finished, and when a release has failed, also in the time after its success.
+
+use std::sync::Arc;
 
 use ring_state::{Cause, Deployment, EndRelease, Phase, Release, ReleaseCommand, ReleaseMember, State};
-use ring_types::{DeploymentId, DeploymentStatus, InstanceState, Kind, ReleaseStatus, Span, Timestamp};
+use ring_types::{
+    Condition, DeploymentId, DeploymentStatus, Feature, InstanceState, Kind, Name, ReleaseStatus, Span, Specification, Timestamp,
+};
 
 use crate::deployment::dependencies;
 use crate::{IdSource, PlanTime, update};
@@ -17,31 +21,95 @@ enum Progress {
     Withdrawn(ReleaseStatus, String),
 }
 
-/// Returns at most one command for each progressing release. The state machine skips a command that is outdated or repeated.
+/// Returns at most one command for each progressing or watched release. The state machine skips a command that is outdated or repeated.
 pub fn plan_releases(state: &State, when: PlanTime, ids: &mut dyn IdSource) -> Vec<ReleaseCommand> {
-    let progressing = state.releases().filter(|release| release.is_progressing());
-    progressing.filter_map(|release| plan_release(state, release, when, ids)).collect()
+    let plan = |release: &Arc<Release>| {
+        if release.is_progressing() { plan_release(state, release, when, ids) } else { watch_release(state, release, when, ids) }
+    };
+    state.releases().filter_map(plan).collect()
+}
+
+/// The command for a failure, which may start the rollback.
+fn fail(state: &State, release: &Release, (member, message): (&Name, String), ids: &mut dyn IdSource) -> ReleaseCommand {
+    let member = state.has(Feature::WatchedReleases).then(|| member.clone());
+    let id_seed = Some(ids.deployment());
+    ReleaseCommand::End(EndRelease { release: release.key(), status: ReleaseStatus::Failed, message, id_seed, member })
+}
+
+fn watch_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn IdSource) -> Option<ReleaseCommand> {
+    let succeeded_at = release.ended_at.filter(|_| release.watched_until().is_some_and(|until| when.now < until))?;
+    state.newest_release(&release.namespace, &release.name).filter(|newest| newest.number == release.number)?;
+    let failed = failed_under_watch(state, release, succeeded_at)?;
+    let text = format!("worker '{}' failed within {} after the success", failed.spec.name, release.watch);
+    Some(fail(state, release, (&failed.spec.name, with_cause(text, failed)), ids))
+}
+
+/// A finished worker that has failed since then. Only new versions count, because a rollback changes no others.
+fn failed_under_watch<'s>(state: &'s State, release: &'s Release, since: Timestamp) -> Option<&'s Arc<Deployment>> {
+    let target = state.success_before(release).filter(|_| release.watch > Span::ZERO)?;
+    let is_new = |one: &ReleaseMember| target.member(&one.spec.name).is_none_or(|old| old.deployment != one.deployment);
+    let mut watched = release.members.iter().filter(|one| one.finished && one.spec.kind == Kind::Worker && is_new(one));
+    watched.find_map(|member| {
+        // A restart gives the member another id. Any other version is the decision of a user, which a rollback would undo.
+        let is_member = |one: &Deployment| {
+            Some(one.id) == member.deployment
+                || Specification { replicas: member.spec.replicas, ..Specification::clone(&one.spec) } == *member.spec
+        };
+        state.deployment_named(&release.namespace, &member.spec.name).filter(|current| is_member(current))?;
+        let mut versions = state.deployments_named(&release.namespace, &member.spec.name);
+        versions.find(|one| !one.deleting && is_member(one) && has_failed_since(state, one, since))
+    })
+}
+
+fn has_failed_since(state: &State, worker: &Deployment, since: Timestamp) -> bool {
+    let Some(verdict) = worker.verdict() else { return false };
+    // The cause stays `crashing` for each later start, if the worker has crashed once before its success.
+    let has_restarted = || state.instances_of(worker.id).any(|one| one.restarts > 0 && one.created_at > since);
+    match verdict.cause {
+        Some(Cause::Crashing) => {
+            verdict.phase == Phase::Failed || worker.conditions.contains(&Condition::BackingOff) || has_restarted()
+        }
+        Some(Cause::Unhealthy | Cause::Exited) => true,
+        _ => false,
+    }
 }
 
 fn plan_release(state: &State, release: &Release, when: PlanTime, ids: &mut dyn IdSource) -> Option<ReleaseCommand> {
     let mut finished = Vec::new();
     let (mut failure, mut blocked, mut overdue) = (None, None, None);
-    let end = |status, message, id_seed| ReleaseCommand::End(EndRelease { release: release.key(), status, message, id_seed });
     for member in &release.members {
         let Some(id) = member.deployment else { continue };
+        let name = &member.spec.name;
         match progress(state, release, member, id, when) {
-            Progress::Withdrawn(status, message) => return Some(end(status, message, None)),
-            Progress::Failed(message) => failure = failure.or(Some(message)),
-            Progress::Blocked(message) => blocked = blocked.or(Some(message)),
+            Progress::Withdrawn(status, message) => {
+                return Some(ReleaseCommand::End(EndRelease {
+                    release: release.key(),
+                    status,
+                    message,
+                    id_seed: None,
+                    member: None,
+                }));
+            }
+            Progress::Failed(message) => failure = failure.or(Some((name, message))),
+            Progress::Blocked(message) => blocked = blocked.or(Some((name, message))),
             _ if member.finished => {}
             Progress::Finished(id) => finished.push(id),
-            Progress::Waiting => overdue = overdue.or_else(|| overdue_message(state, release, state.deployment(id)?, when)),
+            Progress::Waiting => {
+                overdue = overdue.or_else(|| Some((name, overdue_message(state, release, state.deployment(id)?, when)?)));
+            }
         }
     }
+    let crashed = failed_under_watch(state, release, release.progress_at).map(|worker| {
+        (&worker.spec.name, with_cause(format!("worker '{}' failed after it was ready", worker.spec.name), worker))
+    });
+    let is_complete = release.members.iter().all(|member| member.finished);
+    let relapsed = state.relapsed_member(release).filter(|_| is_complete);
+    let overdue =
+        overdue.or_else(|| relapsed.and_then(|one| Some((&one.spec.name, overdue_message(state, release, one, when)?))));
     // A finished member restarts the deadline of the others, which may have waited for it.
-    let advances = !finished.is_empty() || release.members.iter().all(|member| member.finished);
-    match failure.or(blocked).or(overdue.filter(|_| !advances)) {
-        Some(message) => Some(end(ReleaseStatus::Failed, message, Some(ids.deployment()))),
+    let advances = !finished.is_empty() || (is_complete && relapsed.is_none());
+    match failure.or(crashed).or(blocked).or(overdue.filter(|_| !advances)) {
+        Some(cause) => Some(fail(state, release, cause, ids)),
         None => advances.then(|| ReleaseCommand::Advance { release: release.key(), finished }),
     }
 }

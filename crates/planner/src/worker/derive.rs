@@ -212,8 +212,8 @@ fn start_failure(planner: &DeploymentPlanner<'_, '_>, slots: &[Slot]) -> Option<
         })
     };
     let mut failed = ended.filter(|view| crash(planner, view).is_none() && !is_outdated(view));
-    let (cause, message) = failed.find_map(InstanceView::start_failure_detail)?;
-    Some(status::from_start_failure(cause, message))
+    let failure = failed.find_map(InstanceView::start_failure_detail)?;
+    Some(status::from_start_failure(failure))
 }
 
 /// Returns the status of a worker with `on_node_loss: fail` after a node loss. A recorded failure stays. Only the reason changes

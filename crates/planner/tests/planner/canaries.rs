@@ -281,7 +281,14 @@ fn a_canary_that_cannot_overlap_is_refused() {
         let (mut world, old, _) = update(first.clone(), first);
         let deployments = vec![ring_state::ApplyDeployment::new(DeploymentId(world.new_uuid()), manual(second, Count(1)).into())];
         let (namespaces, configs) = (Vec::new(), Vec::new());
-        let reply = world.apply(Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline: None });
+        let reply = world.apply(Command::Apply {
+            namespaces,
+            configs,
+            deployments,
+            force: false,
+            rollout_deadline: None,
+            secrets: Vec::new(),
+        });
         assert!(matches!(&reply, Reply::Refused(refusal) if refusal.to_string().contains("cannot run beside")), "{reply:?}");
         assert_eq!((world.db(), world.state.deployments().count()), (old, 1));
     }

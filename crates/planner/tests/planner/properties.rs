@@ -159,7 +159,7 @@ pub(crate) fn apply_step(world: &mut World, step: &Step) {
 
 /// Checks that a version never runs beside another one that it replaces at once.
 fn check_exclusive(world: &World) -> Result<(), TestCaseError> {
-    for new in world.state.deployments().filter(|d| d.has_strategy(Strategy::AtOnce)) {
+    for new in world.state.deployments().filter(|d| d.has_strategy(ring_state::Strategy::AtOnce)) {
         let begins = |id| world.state.instances_of(id).any(|i| ring_state::may_start(i));
         let both = new.parent.is_some_and(|old| begins(old) && begins(new.id));
         prop_assert!(!both, "{} may run beside {:?}", new.id, new.parent);

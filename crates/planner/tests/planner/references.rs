@@ -98,6 +98,7 @@ impl World {
             deployments: vec![one],
             force: false,
             rollout_deadline: None,
+            secrets: Vec::new(),
         });
         id
     }

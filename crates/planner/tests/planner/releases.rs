@@ -2,6 +2,8 @@
 
 mod overlaps;
 mod projects;
+mod secrets;
+mod watch;
 
 use std::sync::Arc;
 
@@ -83,6 +85,9 @@ fn manifest(world: &mut World, specs: &[Specification]) -> ApplyRelease {
         deployments: deployments.collect(),
         force: false,
         rollout_deadline: Some(DEADLINE),
+        secrets: Vec::new(),
+        files: Vec::new(),
+        watch: Span::ZERO,
     }
 }
 
@@ -310,6 +315,27 @@ fn on_change_restarts_a_member_only_for_a_change_outside_the_release() {
         assert_eq!(outdated_workers(&world.state), []);
     }
     let (namespaces, deployments) = (Vec::new(), Vec::new());
-    world.apply(Command::Apply { namespaces, configs: site("2", "b"), deployments, force: false, rollout_deadline: None });
+    world.apply(Command::Apply {
+        namespaces,
+        configs: site("2", "b"),
+        deployments,
+        force: false,
+        rollout_deadline: None,
+        secrets: Vec::new(),
+    });
     assert_eq!(outdated_workers(&world.state), [current(&world, "web")]);
+}
+
+#[test]
+fn a_first_version_whose_migration_has_failed_never_starts() {
+    let mut world = cluster();
+    release(&mut world, Keep, &[migrate(BAD), after_migration(gated("web", 1, "1"))]);
+    run(&mut world, 10);
+    let first = current(&world, "web");
+    release(&mut world, Keep, &[migrate("2"), after_migration(gated("web", 1, "2"))]);
+    for _ in 0..20 {
+        run(&mut world, 1);
+        assert_eq!(world.instances(first), []);
+    }
+    assert_eq!((statuses(&world), serving(&world, "web")), (vec![Failed, Succeeded], vec!["2".to_owned()]));
 }

@@ -20,7 +20,14 @@ fn apply(world: &mut World, specs: &[Specification]) -> Vec<DeploymentId> {
     world.advance(Span::seconds(1));
     let deployments = specs.iter().map(|spec| ApplyDeployment::new(DeploymentId(world.new_uuid()), Arc::new(spec.clone())));
     let (deployments, rollout_deadline) = (deployments.collect(), Some(DEADLINE));
-    match world.apply(Command::Apply { namespaces: vec![], configs: vec![], deployments, force: false, rollout_deadline }) {
+    match world.apply(Command::Apply {
+        namespaces: vec![],
+        configs: vec![],
+        deployments,
+        force: false,
+        rollout_deadline,
+        secrets: Vec::new(),
+    }) {
         Reply::Deployments(outcomes) => outcomes.iter().map(|outcome| outcome.id).collect(),
         other => panic!("{other:?}"),
     }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ring_state::{ApplyDeployment, Cause, Command, DeploymentChange, InstanceReport, Phase, Reply};
 use ring_types::{
-    CheckAction, ClusterVersion, DependencySpec, DeploymentId, ExitOutcome, Goal, Health, InstanceId, InstanceState,
-    Prerequisite, Span, Specification,
+    CheckAction, ClusterVersion, DependencySpec, DeploymentId, ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState,
+    Obstacle, Prerequisite, PullProgress, Span, Specification, StartFailure,
 };
 
 use crate::world::{DEADLINE, World, check, gated, job, needs, worker};
@@ -187,7 +187,14 @@ fn a_rerun_keeps_the_order_of_the_jobs() {
     let mut again =
         |spec| ApplyDeployment { rerun: true, ..ApplyDeployment::new(DeploymentId(world.new_uuid()), Arc::new(spec)) };
     let deployments = specs.map(&mut again).to_vec();
-    let apply = Command::Apply { namespaces: Vec::new(), configs: Vec::new(), deployments, force: false, rollout_deadline: None };
+    let apply = Command::Apply {
+        namespaces: Vec::new(),
+        configs: Vec::new(),
+        deployments,
+        force: false,
+        rollout_deadline: None,
+        secrets: Vec::new(),
+    };
     let Reply::Deployments(outcomes) = world.apply(apply) else { panic!("the apply was rejected") };
     assert!(outcomes.iter().all(|one| matches!(one.outcome, DeploymentChange::Replaced(_))), "{outcomes:?}");
     world.settle();
@@ -231,7 +238,14 @@ fn an_unchanged_smoke_test_runs_again_for_each_new_version() {
             let specs = [after(job("smoke"), "db", Prerequisite::Deployed), gated("db", 1, image)];
             let deployments = specs.map(|spec| ApplyDeployment::new(DeploymentId(world.new_uuid()), Arc::new(spec))).to_vec();
             let (namespaces, configs) = (Vec::new(), Vec::new());
-            let reply = world.apply(Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline: None });
+            let reply = world.apply(Command::Apply {
+                namespaces,
+                configs,
+                deployments,
+                force: false,
+                rollout_deadline: None,
+                secrets: Vec::new(),
+            });
             world.run_for(10);
             let Reply::Deployments(outcomes) = reply else { panic!("the apply was rejected") };
             outcomes[0].id
@@ -247,4 +261,44 @@ fn an_unchanged_smoke_test_runs_again_for_each_new_version() {
         world.finish_jobs();
         assert_eq!((verdict(&world, second), apply(&mut world, "v2")), (DONE, second));
     }
+}
+
+#[test]
+fn the_obstacle_of_a_start_decides_and_only_older_agents_need_its_text() {
+    let cases = [
+        (Some(Obstacle::DataMissing), "no such folder", (Phase::NeedsUser, Some(Cause::DataMissing))),
+        (Some(Obstacle::UnknownUser), "another wording", (Phase::Failed, Some(Cause::UnknownUser))),
+        (Some(Obstacle::Other), "cannot read /srv/--empty", progressing(Cause::StartFailed)),
+        (None, "restore it, or start with --empty", (Phase::NeedsUser, Some(Cause::DataMissing))),
+    ];
+    for (obstacle, message, expected) in cases {
+        let mut world = World::with_agents(1, ClusterVersion(6));
+        let id = world.create(worker("db", 1));
+        world.settle();
+        let instance = world.live(id).remove(0);
+        world.claim(instance.id);
+        let outcome = ExitOutcome::NotStarted { cause: StartFailure::FileSystem, message: message.to_owned() };
+        let exit = Some(ExitStatus { outcome, started_at: None, finished_at: world.now, node: instance.node });
+        world.send_report(InstanceReport { exit, obstacle, ..InstanceReport::new(instance.id, InstanceState::Exited) });
+        world.settle();
+        assert_eq!(verdict(&world, id), expected, "{message}");
+        let is_refused = matches!(world.apply(Command::StartDeployment { id, empty: true, slot: None }), Reply::Refused(_));
+        assert!(is_refused || expected.1 == Some(Cause::DataMissing), "'{message}' allows a start without data");
+    }
+}
+
+#[test]
+fn a_pull_shows_its_progress_until_the_start() {
+    let mut world = World::with_agents(1, ClusterVersion(6));
+    let id = world.create(worker("web", 1));
+    world.settle();
+    let instance = world.live(id)[0].id;
+    world.claim(instance);
+    let pull = Some(PullProgress { bytes: 3 << 20, total: 40 << 20 });
+    world.send_report(InstanceReport { pull, ..InstanceReport::new(instance, InstanceState::Preparing) });
+    world.settle();
+    assert_eq!(verdict(&world, id), progressing(Cause::Pulling));
+    assert_eq!(world.deployment(id).message, "node 'n0' pulls the image: 3 of 40 MiB");
+    world.run_all(id);
+    assert_eq!(verdict(&world, id), progressing(Cause::Unproven));
 }

@@ -43,7 +43,14 @@ impl World {
         let deployments =
             vec![ApplyDeployment { volumes, ..ApplyDeployment::new(DeploymentId(self.new_uuid()), Arc::new(spec)) }];
         let rollout_deadline = Some(Span::seconds(30));
-        self.attempt(Command::Apply { namespaces: Vec::new(), configs: Vec::new(), deployments, force: false, rollout_deadline })
+        self.attempt(Command::Apply {
+            namespaces: Vec::new(),
+            configs: Vec::new(),
+            deployments,
+            force: false,
+            rollout_deadline,
+            secrets: Vec::new(),
+        })
     }
 
     pub(crate) fn named_volume(&self, volume: &str) -> Arc<Volume> {

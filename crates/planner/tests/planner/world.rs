@@ -158,7 +158,8 @@ impl World {
         let id = DeploymentId(self.new_uuid());
         let deployments = vec![ApplyDeployment::new(id, Arc::new(spec))];
         let (namespaces, configs) = (Vec::new(), Vec::new());
-        let apply = Command::Apply { namespaces, configs, deployments, force, rollout_deadline: Some(DEADLINE) };
+        let apply =
+            Command::Apply { namespaces, configs, deployments, force, rollout_deadline: Some(DEADLINE), secrets: Vec::new() };
         let Reply::Deployments(outcomes) = self.apply(apply) else { panic!("the apply was rejected") };
         outcomes[0].clone()
     }

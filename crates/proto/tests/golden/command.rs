@@ -66,6 +66,7 @@ fn deployments() -> Vec<Command> {
             deployments,
             force: true,
             rollout_deadline: None,
+            secrets: Vec::new(),
         },
         Command::RestartDeployment(succession()),
         Command::RollbackDeployment(succession()),
@@ -91,7 +92,7 @@ fn succession() -> ReplaceDeployment {
 pub(crate) fn rolling() -> Command {
     let deployments = vec![ApplyDeployment::new(DEPLOYMENT, Arc::new(spec::plain()))];
     let (namespaces, configs, rollout_deadline) = (Vec::new(), Vec::new(), Some(Span::seconds(600)));
-    Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline }
+    Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline, secrets: Vec::new() }
 }
 
 /// An apply with a registry password and volume ids.
@@ -102,7 +103,7 @@ pub(crate) fn carrying() -> Command {
         ..ApplyDeployment::new(DEPLOYMENT, Arc::new(spec::plain()))
     };
     let (namespaces, configs) = (Vec::new(), Vec::new());
-    Command::Apply { namespaces, configs, deployments: vec![one], force: false, rollout_deadline: None }
+    Command::Apply { namespaces, configs, deployments: vec![one], force: false, rollout_deadline: None, secrets: Vec::new() }
 }
 
 fn config() -> ApplyConfig {
@@ -219,7 +220,14 @@ fn bootstrap(change: impl Fn(Bootstrap) -> Bootstrap) -> Command {
 pub(crate) fn cut_off() -> [(&'static str, Command); 5] {
     let spec = Arc::new(Specification { stop_on_disconnect: Some(Span(30_000)), ..crate::spec::plain() });
     let deployments = vec![ApplyDeployment::new(DEPLOYMENT, spec)];
-    let apply = Command::Apply { namespaces: vec![], configs: vec![], deployments, force: false, rollout_deadline: None };
+    let apply = Command::Apply {
+        namespaces: vec![],
+        configs: vec![],
+        deployments,
+        force: false,
+        rollout_deadline: None,
+        secrets: Vec::new(),
+    };
     let (node, epoch, status) = (NODE, Epoch(5), NodeStatus::Lost);
     let change = NodeChange { node, epoch, status, held: false, silent_since: Some(AT) };
     let info = NodeInfo { level: ClusterVersion(2), ..crate::object::info() };
@@ -259,7 +267,14 @@ pub(crate) fn fourth_level() -> [(&'static str, Command); 4] {
         ("user_revoke_tokens", Command::UpdateUser(update)),
         (
             "apply_binary_config",
-            Command::Apply { namespaces, configs, deployments: Vec::new(), force: false, rollout_deadline: None },
+            Command::Apply {
+                namespaces,
+                configs,
+                deployments: Vec::new(),
+                force: false,
+                rollout_deadline: None,
+                secrets: Vec::new(),
+            },
         ),
     ]
 }

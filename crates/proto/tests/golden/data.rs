@@ -83,6 +83,7 @@ fn restarted() -> Deployment {
         volume_origin: None,
         image_digest: Some("sha256:01".to_owned()),
         configs: Default::default(),
+        secrets: Default::default(),
     };
     Deployment {
         spec: spec(UpdateParallelism::Percent(25), UpdateOrder::StopFirst, Some(Span::seconds(60))),
@@ -107,6 +108,7 @@ fn deployment() -> Deployment {
         volume_origin: Some(OLDER),
         image_digest: None,
         configs: Default::default(),
+        secrets: Default::default(),
     };
     Deployment {
         spec: Arc::new(spec),

@@ -15,6 +15,7 @@ mod jobs;
 mod names;
 mod network;
 mod object;
+mod pipelines;
 mod plain;
 mod refusal;
 mod release;
@@ -190,6 +191,16 @@ fn releases_keep_their_bytes() {
     check_wire("reseal_release", &release::resealed());
     let row = release::member();
     check("deployment_of_release", &row, &encode_row(&row), |bytes| decode_row(Table::Deployment, bytes));
+}
+
+#[test]
+fn data_of_pipelines_keeps_its_bytes() {
+    for (example, command) in pipelines::commands() {
+        check_wire(example, &command);
+    }
+    for (example, row) in pipelines::rows() {
+        check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
+    }
 }
 
 #[test]
@@ -413,6 +424,8 @@ fn examples_cover_all_kinds_and_files() {
     .chain(command::fourth_level().map(|(example, _)| example))
     .chain(object::fourth_level().map(|(example, _)| example))
     .chain(data::rows().map(|(example, _)| example))
+    .chain(pipelines::commands().map(|(example, _)| example))
+    .chain(pipelines::rows().map(|(example, _)| example))
     .chain(network::rows().map(|(example, _)| example))
     .chain(ingress::rows().map(|(example, _)| example))
     .chain(host::rows().map(|(example, _)| example))

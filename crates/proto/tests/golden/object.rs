@@ -62,16 +62,7 @@ fn objects() -> Vec<Row> {
         Row::Instance(Arc::new(instance())),
         Row::Node(Arc::new(node())),
         Row::Certificate(Arc::new(crate::ingress::certificate())),
-        Row::Secret(Arc::new(Secret {
-            id: SECRET,
-            namespace: name("shop"),
-            name: name("web-key"),
-            sealed: vec![9; 40],
-            key: KeyId(0),
-            created_at,
-            updated_at,
-            version,
-        })),
+        Row::Secret(Arc::new(secret())),
         Row::Config(Arc::new(Config {
             id: CONFIG,
             namespace: name("shop"),
@@ -169,6 +160,7 @@ pub(crate) fn rolling() -> Row {
         volume_origin: None,
         image_digest: None,
         configs: Default::default(),
+        secrets: Default::default(),
     };
     Row::Deployment(Arc::new(Deployment {
         rollout: Some(Rollout {
@@ -203,18 +195,24 @@ pub(crate) fn rotations() -> Vec<Row> {
     ]
 }
 
-/// A secret and a registry password with the id of their data key.
-pub(crate) fn sealed() -> [(&'static str, Row); 2] {
-    let secret = Secret {
+fn secret() -> Secret {
+    let (namespace, sealed, key, history) = (name("shop"), vec![9; 40], KeyId(0), Default::default());
+    Secret {
         id: SECRET,
-        namespace: name("shop"),
+        namespace,
         name: name("web-key"),
-        sealed: vec![9; 40],
-        key: KeyId(2),
+        sealed,
+        key,
+        history,
         created_at: AT,
         updated_at: LATER,
         version: VERSION,
-    };
+    }
+}
+
+/// A secret and a registry password with the id of their data key.
+pub(crate) fn sealed() -> [(&'static str, Row); 2] {
+    let secret = Secret { key: KeyId(2), ..secret() };
     let registry_password = Some(RegistryPassword { key: KeyId(2), ..password() });
     let deployment = Deployment { registry_password, ..deployment() };
     [("secret_sealed", Row::Secret(Arc::new(secret))), ("deployment_sealed", Row::Deployment(Arc::new(deployment)))]
@@ -334,6 +332,8 @@ pub(crate) fn instance() -> Instance {
         volumes: map(&[]),
         process_ended: false,
         stop_requested_at: None,
+        obstacle: None,
+        pull: None,
     }
 }
 

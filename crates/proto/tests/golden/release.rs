@@ -46,6 +46,9 @@ pub(crate) fn commands() -> Vec<ReleaseCommand> {
         deployments: vec![ApplyDeployment::new(DEPLOYMENT, Arc::new(spec::plain()))],
         force: true,
         rollout_deadline: Some(DEADLINE),
+        secrets: Vec::new(),
+        files: Vec::new(),
+        watch: Span::ZERO,
     };
     let rollback = RollbackRelease {
         target: target(),
@@ -63,7 +66,13 @@ pub(crate) fn commands() -> Vec<ReleaseCommand> {
         ReleaseCommand::Abort(AbortRelease { target: target(), author: "ci".to_owned(), id_seed: OLDER }),
         promote(),
         ReleaseCommand::Advance { release: key(), finished: vec![DEPLOYMENT] },
-        ReleaseCommand::End(EndRelease { release: key(), status: ReleaseStatus::Failed, message, id_seed: Some(OLDER) }),
+        ReleaseCommand::End(EndRelease {
+            release: key(),
+            status: ReleaseStatus::Failed,
+            message,
+            id_seed: Some(OLDER),
+            member: None,
+        }),
     ]
 }
 
@@ -104,6 +113,10 @@ pub(crate) fn rows() -> Vec<Row> {
         progress_at: LATER,
         ended_at: Some(LATER),
         version: Revision(9),
+        secrets: Default::default(),
+        files: Vec::new(),
+        watch: Span::ZERO,
+        failed_member: None,
     };
     let ApplyConfig { id, namespace, name, data, binary, labels } = config();
     let config = Config { id, namespace, name, data, binary, labels, created_at: AT, updated_at: LATER, version: Revision(8) };
@@ -117,6 +130,7 @@ pub(crate) fn member() -> Row {
         skipped_dependencies: vec!["migrate".to_owned()],
         runs_to_end: true,
         waited_until: Some(LATER),
+        secrets: Default::default(),
     };
     let spec = Arc::new(spec::plain());
     let previous = PreviousVersion {
@@ -126,6 +140,7 @@ pub(crate) fn member() -> Row {
         image_digest: None,
         configs: pinned(1),
         untested: false,
+        secrets: Default::default(),
     };
     Row::Deployment(Arc::new(Deployment { membership, previous: Some(Arc::new(previous)), ..object::deployment() }))
 }

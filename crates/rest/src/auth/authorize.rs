@@ -53,8 +53,8 @@ pub(crate) async fn authorize(State(app): State<App>, mut request: Request, next
 
 /// A rejection of the state machine can name the owner of a route or port. Each handler can return one, so no handler filters it.
 fn adapt_rejection(caller: &Caller, response: &mut Response) {
-    let Some(RejectedByLog(mut problem)) = response.extensions().get().cloned() else { return };
-    problem.detail = hide_foreign_names(caller, &problem.detail);
+    let Some(RejectedByLog(mut problem, owner)) = response.extensions().get().cloned() else { return };
+    problem.detail = hide_foreign_names(caller, &problem.detail, owner.as_deref());
     response.headers_mut().remove(header::CONTENT_LENGTH);
     *response.body_mut() = serde_json::to_vec(&problem).unwrap_or_default().into();
 }

@@ -71,7 +71,7 @@ impl Caller {
         if self.has_permission(verb, resource) {
             return Ok(());
         }
-        let error = ApiError::forbidden(format!("user '{}' lacks the permission {}", self.name(), permission(verb, resource)));
+        let error = ApiError::forbidden(self.describe_lack(verb, resource));
         Err(match &self.token.identity {
             Some(_) if self.would_extend_access(verb, resource) => {
                 error.hint("no trust rule gives the right to change users, tokens or rules; log in as a local administrator")
@@ -79,6 +79,18 @@ impl Caller {
             Some(TrustedIdentity { rule, .. }) => error.hint(&format!("ask an administrator to extend the trust rule '{rule}'")),
             None => error,
         })
+    }
+
+    /// Names the token if it has fewer rights than its user.
+    fn describe_lack(&self, verb: Verb, resource: Resource) -> String {
+        let (user, token, wanted) = (self.name(), &self.token.name, permission(verb, resource));
+        if self.token.identity.is_some() || !role_allows(self.user.role, verb, resource) {
+            format!("user '{user}' lacks the permission {wanted}")
+        } else if scopes_allow(&self.token.scopes, verb, resource) {
+            format!("token '{token}' of user '{user}' is limited to namespaces, but the permission {wanted} concerns the cluster")
+        } else {
+            format!("token '{token}' of user '{user}' lacks the permission {wanted}")
+        }
     }
 
     /// Checks for unrestricted rights. A token with limited scopes or namespaces has none, even if its user is an administrator.

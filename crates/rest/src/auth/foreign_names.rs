@@ -1,7 +1,7 @@
 //! Removes the names of objects in other namespaces from the texts of the state machine.
 //!
-//! The state machine stores one refusal for all readers, so only a reply can adapt it to its caller. The filter works on the
-//! finished text, because clusters below version 5 store nothing else.
+//! The state machine stores one refusal for all readers, so only a reply can adapt it to its caller. The argument `owner` of a
+//! reason decides what is hidden. Nouns before a quote only select the grammar, and cover the texts of clusters below version 5.
 
 use ring_api::resource::NOUNS;
 use ring_types::Name;
@@ -12,9 +12,18 @@ use super::Caller;
 /// not secret.
 const WORKLOADS: [&str; 3] = ["deployment", "job", "worker"];
 
-/// Replaces each `KIND 'NAMESPACE/NAME'` whose namespace the caller may not access.
-pub(crate) fn hide_foreign_names(caller: &Caller, text: &str) -> String {
-    hide(text, |namespace| caller.may_access_namespace(namespace))
+/// Replaces each `KIND 'NAMESPACE/NAME'` whose namespace the caller may not access, and a foreign `owner` in any wording.
+pub(crate) fn hide_foreign_names(caller: &Caller, text: &str, owner: Option<&str>) -> String {
+    let is_visible = |namespace: &Name| caller.may_access_namespace(namespace);
+    hide_owner(hide(text, is_visible), owner, is_visible)
+}
+
+fn hide_owner(text: String, owner: Option<&str>, is_visible: impl Fn(&Name) -> bool) -> String {
+    let namespace = owner.and_then(|owner| Name::new(owner.split_once('/')?.0).ok());
+    match owner.zip(namespace) {
+        Some((owner, namespace)) if !is_visible(&namespace) => text.replace(owner, "(another namespace)"),
+        _ => text,
+    }
 }
 
 fn hide(text: &str, is_visible: impl Fn(&Name) -> bool) -> String {
@@ -59,6 +68,12 @@ mod tests {
             }
         }
         assert!(checked > 0, "no reason has the argument `owner`");
+    }
+
+    #[test]
+    fn an_owner_is_hidden_in_any_wording() {
+        let shown = |owner| hide_owner(format!("ask {owner} first"), Some(owner), |namespace| namespace.as_str() == "own");
+        assert_eq!([shown("other/web"), shown("own/web")], ["ask (another namespace) first", "ask own/web first"]);
     }
 
     #[test]

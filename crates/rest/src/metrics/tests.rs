@@ -68,7 +68,11 @@ fn with_deployment(kind: Kind, change: fn(&mut Specification)) -> State {
     change(&mut spec);
     let deployments = vec![ApplyDeployment::new(DeploymentId(ID), Arc::new(spec))];
     let (namespaces, configs) = (Vec::new(), Vec::new());
-    run(&mut state, 1000, Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline: None });
+    run(
+        &mut state,
+        1000,
+        Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline: None, secrets: Vec::new() },
+    );
     state
 }
 

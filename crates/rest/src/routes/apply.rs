@@ -5,6 +5,7 @@ mod outdated;
 mod plan;
 mod release;
 mod restarts;
+mod secrets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,9 +53,11 @@ enum ApplyAnswer {
 
 /// The parameters that change how deployments are replaced.
 #[derive(Clone, Copy)]
-struct Flags {
+struct Flags<'a> {
     force: bool,
     rerun: bool,
+    /// Labels of the manifest.
+    repeat: &'a [String],
 }
 
 /// Applies a manifest completely, or rejects it with all violations.
@@ -63,6 +66,8 @@ struct Flags {
         ("dry_run" = Option<bool>, Query,
             description = "Return the planned changes and placements without applying them"),
         ("rerun" = Option<bool>, Query, description = "Run finished jobs again. Below cluster version 6, it has no effect"),
+        ("repeat" = Option<Vec<String>>, Query, description = "Labels of unchanged deployments that get new instances"),
+        ("file" = Option<Vec<String>>, Query, description = "With a release: the names of its files, for its history"),
         ("note" = Option<String>, Query, description = "With a release: a text for its history"),
         ("prune" = Option<bool>, Query, description = "With a release: delete the deployments that left it, after its success"),
         ("if_release" = Option<u64>, Query, description = "With a release: the required newest number, or 0 for no history"),
@@ -77,7 +82,7 @@ async fn apply_deployments(
     Raw(body): Raw,
 ) -> Result<Json<ApplyAnswer>> {
     let (force, dry_run) = (query::flag(&query, "force")?, query::flag(&query, "dry_run")?);
-    let rerun = query::flag(&query, "rerun")?;
+    let (rerun, repeat) = (query::flag(&query, "rerun")?, query::values(&query, "repeat"));
     // A commit checks the state again. A plan does not, so it needs the current state.
     let view = if dry_run { StateView::current(&app).await? } else { view };
     let manifest = parse_manifest(&body, &caller, &view.state)?;
@@ -85,24 +90,28 @@ async fn apply_deployments(
     // The permissions and the reply of a release depend on its history, and the local copy can still have a deleted image or
     // an older secret.
     let needs_current = release.is_some() || images::are_used(&manifest) || route_secrets::are_used(&manifest);
+    let needs_current = needs_current || !manifest.secret_values.is_empty();
     let view = if needs_current && !dry_run { StateView::current(&app).await? } else { view };
     check_permissions(&caller, &manifest, &view.state)?;
     release.iter().try_for_each(|release| release.check_permissions(&caller, &view.state))?;
     auth::check_security_levels(&app, manifest.deployments.iter().map(|entry| (entry.label.as_str(), &entry.spec)), &view.state)?;
-    route_secrets::check_manifest(&app.secret, &manifest, &view.state)?;
+    let values = secrets::seal(&app.secret, &view.state, &request, &manifest)?;
+    let with_values = secrets::with_values(&view.state, &values);
+    route_secrets::check_manifest(&app.secret, &manifest, &with_values)?;
     // A client plans before it builds and uploads.
     images::check(&manifest, &view.state, |reference| !dry_run || reference.digest.is_none())?;
     // A client that has learned of the support from a plan must not lose it to an outdated local copy.
     let rerun = rerun && (view.state.has(Feature::RerunInApply) || app.store.read().await?.has(Feature::RerunInApply));
-    let flags = Flags { force, rerun };
+    let flags = Flags { force, rerun, repeat: &repeat };
     let build =
         |state: &State| command((&app.secret, app.rollout_deadline), state, &request, (&manifest, release.as_ref()), flags);
     if dry_run {
-        let command = build(&view.state)?;
+        let (command, complete_apply) = (build(&view.state)?, view.state.has(Feature::SecretsInApply));
+        view.state.check_version(&command).filter(|_| !values.is_empty()).map_or(Ok(()), Err)?;
         // Placement of many instances takes long, so it must not block an async thread.
         let planned = tokio::task::spawn_blocking(move || plan::plan(&view.state, &manifest, &request, command));
         let mut plan = planned.await.map_err(ApiError::internal)??;
-        plan.reruns = rerun;
+        (plan.reruns, plan.complete_apply) = (rerun, complete_apply);
         return Ok(Json(ApplyAnswer::Planned(plan)));
     }
     let done = app.commit_sealed(&request, &view.state, build).await?;
@@ -111,7 +120,8 @@ async fn apply_deployments(
         Reply::Release(outcome) => (&outcome.deployments, release.as_ref().map(|release| (&release.target, outcome))),
         other => return Err(ApiError::internal(format!("unexpected reply to an apply command: {other:?}"))),
     };
-    let mut details = ApplyDetails::new(reply(&manifest, outcomes, &view.state, done.revision.0), None);
+    let mut details = ApplyDetails::new(reply(&manifest, outcomes, &with_values, done.revision.0), None);
+    details.secrets = secrets::results(&view.state, &values);
     details.reruns = rerun.then(|| repeated_jobs(&manifest, outcomes, &view.state));
     let mounts = |entry: &ParsedDeployment| !entry.spec.volumes.is_empty() || has_anonymous_volumes(&view.state, &entry.spec);
     // Most requests need nothing from the new state, and do not wait until this control node has it.
@@ -176,7 +186,12 @@ const fn restore_old_restart_limit(spec: &mut Specification) {
 /// All namespaces that a manifest affects.
 fn namespaces(manifest: &ParsedManifest) -> BTreeSet<&Name> {
     let deployments = manifest.deployments.iter().map(|d| &d.spec.namespace);
-    deployments.chain(manifest.configs.iter().map(|c| &c.namespace)).chain(manifest.namespaces.iter().map(|n| &n.name)).collect()
+    let secrets = manifest.secret_values.iter().map(|secret| &secret.namespace);
+    deployments
+        .chain(secrets)
+        .chain(manifest.configs.iter().map(|c| &c.namespace))
+        .chain(manifest.namespaces.iter().map(|n| &n.name))
+        .collect()
 }
 
 fn check_permissions(caller: &Caller, manifest: &ParsedManifest, state: &State) -> Result<()> {
@@ -185,8 +200,15 @@ fn check_permissions(caller: &Caller, manifest: &ParsedManifest, state: &State) 
     if touched.iter().any(|namespace| state.namespace(namespace).is_none()) {
         caller.require(Verb::Write, Resource::Namespaces)?;
     }
-    if !manifest.configs.is_empty() {
-        caller.require(Verb::Write, Resource::Configs)?;
+    if let Some(config) = manifest.configs.first() {
+        let cause =
+            format!("the manifest has the config '{}'; a read-only mount of a relative path becomes one too", config.name);
+        caller
+            .require(Verb::Write, Resource::Configs)
+            .map_err(|error| error.hint(&format!("{cause}, unless it has `upload`")))?;
+    }
+    if !manifest.secret_values.is_empty() {
+        caller.require(Verb::Write, Resource::Secrets)?;
     }
     Ok(())
 }
@@ -197,7 +219,7 @@ fn command(
     state: &State,
     request: &RequestContext,
     (manifest, release): (&ParsedManifest, Option<&ReleaseOptions>),
-    Flags { force, rerun }: Flags,
+    flags: Flags<'_>,
 ) -> Result<Command> {
     let config = |entry: &ring_api::manifest::ConfigEntry| ApplyConfig {
         id: ConfigId(request.derive_id(&format!("config/{}/{}", entry.namespace, entry.name)).0),
@@ -209,16 +231,22 @@ fn command(
     };
     let namespaces = manifest.namespaces.iter().map(|entry| entry.name.clone()).collect();
     let configs = manifest.configs.iter().map(config).collect();
-    let (deployments, rollout_deadline) = (deployments((key, state), request, manifest, rerun)?, Some(deadline));
-    let Some(release) = release else { return Ok(Command::Apply { namespaces, configs, deployments, force, rollout_deadline }) };
+    let (deployments, rollout_deadline) = (deployments((key, state), request, manifest, flags)?, Some(deadline));
+    let (secrets, force) = (secrets::seal(key, state, request, manifest)?, flags.force);
+    let Some(release) = release else {
+        return Ok(Command::Apply { namespaces, configs, secrets, deployments, force, rollout_deadline });
+    };
     Ok(Command::from(ReleaseCommand::Apply(ApplyRelease {
         target: release.target.clone(),
         on_failure: release.on_failure,
         author: release.author.clone(),
         note: release.note.clone(),
         prune: release.prune,
+        files: release.files(state),
+        watch: release.watch(state),
         namespaces,
         configs,
+        secrets,
         deployments,
         force,
         rollout_deadline,
@@ -229,7 +257,7 @@ fn deployments(
     (key, state): (&SecretKey, &State),
     request: &RequestContext,
     manifest: &ParsedManifest,
-    rerun: bool,
+    Flags { rerun, repeat, .. }: Flags<'_>,
 ) -> Result<Vec<ApplyDeployment>> {
     let one = |(i, entry): (usize, &ParsedDeployment)| {
         let password =
@@ -238,6 +266,7 @@ fn deployments(
             registry_password: password.transpose()?,
             volumes: volumes(request, entry),
             rerun: rerun && entry.spec.kind == Kind::Job,
+            repeat: repeat.contains(&entry.label),
             ..ApplyDeployment::new(DeploymentId(request.derive_id(&format!("deployment/{i}")).0), Arc::new(entry.spec.clone()))
         })
     };

@@ -137,7 +137,7 @@ async fn list_routes(
     let has_tcp = routes.iter().any(|route| route.base.listen.is_some());
     let reports = if has_tcp { ingress_reports::collect(&app, &view.state).await } else { Vec::new() };
     for route in routes.iter_mut().map(|route| &mut route.base) {
-        let problem = route.problem.as_ref().map(|problem| hide_foreign_names(&caller, problem));
+        let problem = route.problem.as_ref().map(|problem| hide_foreign_names(&caller, problem, None));
         route.problem = problem.or_else(|| closed_port(&reports, route.listen?));
     }
     Json(routes)

@@ -43,11 +43,7 @@ impl Served for model::Secret {
 
     async fn create(change: &Change, namespace: Name, name: Name, body: PutSecret) -> Result<Committed> {
         let value = body.bytes().map_err(|message| ApiError::violation("value", "secret.value", Rule::Invalid, message))?;
-        if value.len() > MAX_VALUE {
-            let message = format!("the value has {} bytes, at most {MAX_VALUE} are allowed", value.len());
-            return Err(ApiError::violation("value", "secret.value", Rule::TooLarge, message));
-        }
-        route_secrets::check_value(&change.state, &namespace, &name, &value)?;
+        check_value(&change.state, (&namespace, &name), &value)?;
         if let Some(done) = keep_equal(change, &namespace, &name, &value).await? {
             return Ok(done);
         }
@@ -64,6 +60,14 @@ impl Served for model::Secret {
     async fn delete(change: &Change, id: SecretId, query: &str) -> Result<Committed> {
         change.commit(Command::DeleteSecret { id, force: query::flag(query, "force")? }).await
     }
+}
+
+pub(super) fn check_value(state: &State, (namespace, name): (&Name, &Name), value: &[u8]) -> Result<()> {
+    if value.len() > MAX_VALUE {
+        let message = format!("the value has {} bytes, at most {MAX_VALUE} are allowed", value.len());
+        return Err(ApiError::violation("value", "secret.value", Rule::TooLarge, format!("secret '{name}': {message}")));
+    }
+    route_secrets::check_value(state, namespace, name, value)
 }
 
 /// Records a request whose value is already stored. Clients update deployments when `updated_at` changes, so that time stays.

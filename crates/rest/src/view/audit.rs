@@ -34,7 +34,7 @@ pub(crate) fn audit(state: &State, entry: &AuditEntry, caller: &Caller) -> model
 
 fn message(state: &State, entry: &AuditEntry, refused: &AuditRefusal, caller: &Caller) -> String {
     if caller.token.namespaces.is_empty() || may_read_whole_request(state, entry, caller) {
-        return hide_foreign_names(caller, &refused.explanation.to_string());
+        return hide_foreign_names(caller, &refused.explanation.to_string(), refused.explanation.owner());
     }
     HIDDEN_REASON.to_owned()
 }

@@ -1,9 +1,10 @@
 //! Releases in the form of the API.
 
-use ring_api::manifest::to_manifest;
+use ring_api::manifest::{release_to_manifest, to_manifest};
 use ring_api::model;
 use ring_state::{Config, Release, ReleaseMember, State};
-use serde_json::{Map, Value, json};
+use ring_types::{ReleasePolicy, Span};
+use serde_json::{Map, Value};
 
 use super::differences::stored_contents;
 use crate::auth::{Caller, Resource, Verb};
@@ -19,6 +20,9 @@ pub(crate) fn release(stored: &Release) -> model::Release {
     release.note.clone_from(&stored.note);
     release.created_at = stored.created_at;
     release.ended_at = stored.ended_at;
+    release.watched_until = stored.watched_until();
+    release.failed_member = stored.failed_member.as_ref().map(ToString::to_string);
+    release.files.clone_from(&stored.files);
     release.on_failure = stored.on_failure;
     release.rollback_to = stored.rollback_to;
     release.members = stored.members.iter().map(member).collect();
@@ -39,7 +43,9 @@ pub(crate) fn release_details(state: &State, stored: &Release, caller: &Caller) 
     let mut details = model::ReleaseDetails::default();
     details.release = release(stored);
     let deployments = stored.members.iter().map(|member| (member.spec.name.to_string(), to_manifest(&member.spec)));
-    details.manifest.insert("release".to_owned(), json!({ "name": stored.name.as_str(), "on_failure": stored.on_failure }));
+    let watch = Some(stored.watch).filter(|watch| ![Span::ZERO, ReleasePolicy::WATCH].contains(watch));
+    let policy = ReleasePolicy { name: stored.name.clone(), on_failure: stored.on_failure, watch };
+    details.manifest.insert("release".to_owned(), release_to_manifest(&policy));
     details.manifest.insert("deployments".to_owned(), deployments.collect());
     if !stored.configs.is_empty() && caller.has_permission(Verb::Read, Resource::Configs) {
         let configs: Map<_, _> = state.release_configs(stored).map(|one| (one.name.to_string(), config(one))).collect();

@@ -23,6 +23,6 @@ const fn cause(cause: Cause) -> model::Cause {
     same_name! { cause, Cause {
         Starting, Running, Queued, Dependency, Predecessor, NoCapacity, Unproven, Updating, Crashing, Unhealthy, StartFailed,
         NodeUnreachable, NoNode, DependencyMissing, DependencyFailed, ReferenceMissing, Promotion, TooLarge, Exited, NodeLost,
-        InvalidSchedule, UpdateFailed, Stopped, Deleted, Scheduled, ScaledToZero,
+        InvalidSchedule, UpdateFailed, Stopped, Deleted, Scheduled, ScaledToZero, DataMissing, UnknownUser, UploadConflict, Pulling,
     } }
 }

@@ -13,7 +13,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use super::options::variable;
 
-const DEFAULT_FILTER: &str = "info,openraft=error,h2=warn,hyper=warn,rustls=warn,tonic=warn";
+/// The verifier of certificates also logs an error for one that ring then accepts. Its callers report the real failures.
+const DEFAULT_FILTER: &str = "info,openraft=error,h2=warn,hyper=warn,rustls=warn,rustls_platform_verifier=off,tonic=warn";
 
 /// Crates whose messages a filter for `ring_server` selects too. They are parts of the control node.
 const SERVER_PARTS: [&str; 4] = ["ring_ca", "ring_dispatcher", "ring_rest", "ring_webhooks"];

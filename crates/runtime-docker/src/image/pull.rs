@@ -15,7 +15,7 @@ use super::ImageRequest;
 use super::answer::answer;
 use super::reference::split;
 use crate::client::{Client, error_message};
-use crate::pulls::{PullSlot, Pulls};
+use crate::pulls::{Meter, PullSlot, Pulls};
 
 /// A pull without progress for this time fails.
 const PROGRESS_TIMEOUT: Duration = Duration::from_mins(5);
@@ -38,8 +38,8 @@ pub(super) async fn fetch(
 ) -> Result<Option<String>, PullError> {
     // Requests with different credentials do not share a pull, because the registry has to check each of them.
     let key = format!("{} {:?} {}", request.image, credentials(request.login.as_ref()), timeout.as_secs());
-    let client = Arc::clone(client);
-    pulls.join(key, move |slot| async move { pull(&client, &request, timeout, slot).await }).await
+    let (client, all) = (Arc::clone(client), pulls.clone());
+    pulls.join(key, move |slot| async move { pull(&client, &request, timeout, (slot, &all.meter(&request.image))).await }).await
 }
 
 /// `time_limit` is the timeout for the first message of the registry. Later, the pull continues as long as it makes progress.
@@ -47,7 +47,7 @@ async fn pull(
     client: &Client,
     request: &ImageRequest,
     time_limit: Duration,
-    mut slot: PullSlot,
+    (mut slot, meter): (PullSlot, &Meter),
 ) -> Result<Option<String>, PullError> {
     let unreached = |error| PullError { error, by_registry: false };
     let (name, tag) = split(&request.image);
@@ -62,6 +62,13 @@ async fn pull(
             // Another pull can use the slot.
             Err(_) if slot.is_held() && last.elapsed() < time_limit => slot.release(),
             Ok(Some(Ok(pull_event))) => {
+                let detail = pull_event.progress_detail.as_ref();
+                let counts = detail.and_then(|one| Some((one.current?.try_into().ok()?, one.total?.try_into().ok()?)));
+                meter.record(
+                    pull_event.id.as_deref().unwrap_or_default(),
+                    pull_event.status.as_deref().unwrap_or_default(),
+                    counts,
+                );
                 digest = pull_event.status.and_then(|status| status.strip_prefix(DIGEST).map(str::to_owned)).or(digest);
                 (time_limit, last) = (PROGRESS_TIMEOUT, Instant::now());
             }

@@ -106,7 +106,7 @@ fn a_path_of_a_file_server_is_mounted_by_the_engine() {
 fn a_missing_path_is_reported_with_its_node() {
     let workload = with(vec![volume(VolumeKind::Bind, "/srv", "/a"), volume(VolumeKind::Bind, "/srv/pages", "/b")]);
     let docker = "invalid mount config for type \"bind\": bind source path does not exist: /srv/pages";
-    let told = missing_path(&workload, docker, "h1").unwrap();
+    let told = missing_path(&workload, docker, "h1").unwrap().message;
     assert!(told.contains("'/srv/pages' at '/b'") && told.contains("node 'h1'"), "{told}");
-    assert_eq!(missing_path(&workload, "no space left on device", "h1"), None);
+    assert!(missing_path(&workload, "no space left on device", "h1").is_none());
 }

@@ -53,7 +53,8 @@ async fn copy_output(source: LogSource, mut pipe: Receiver, logs: Arc<Mutex<LogW
         let read = pipe.read(&mut buffer).await.unwrap_or(0);
         let at = ring_runtime::now();
         if read == 0 {
-            write(at, &lines.finish(at));
+            // A last line without a line break stays incomplete, so that `ring run` adds no byte.
+            write(at, &lines.take_part(at));
             return;
         }
         write(at, &lines.push(at, &buffer[..read]));

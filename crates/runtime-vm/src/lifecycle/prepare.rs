@@ -127,5 +127,5 @@ fn create_files(dir: &InstanceDir, record: &InstanceRecord, link_volumes: impl F
 
 /// Converts the error, so that the user sees why the instance does not start.
 fn file_system_error(error: RuntimeError) -> RuntimeError {
-    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), error.message)
+    RuntimeError { kind: RuntimeErrorKind::Start(StartFailure::FileSystem), ..error }
 }

@@ -159,7 +159,8 @@ fn start_failure(StartError { step, message }: StartError) -> MachineEnd {
         StartStep::Root | StartStep::Mount => StartFailure::FileSystem,
         StartStep::File => StartFailure::Config,
         StartStep::Network => StartFailure::Network,
-        StartStep::User | StartStep::Execute => StartFailure::Create,
+        StartStep::User => return MachineEnd::UnknownUser(message),
+        StartStep::Execute => StartFailure::Create,
     };
     MachineEnd::StartFailed(cause, message)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring_guest::{ToGuest, ToHost, WorkloadExit};
-use ring_types::{ExitOutcome, StartFailure, UnknownExit};
+use ring_types::{ExitOutcome, Obstacle, StartFailure, UnknownExit};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Machine, MachineEnd, Stage};
@@ -29,6 +29,9 @@ impl Machine {
         self.execs.connection_lost();
         let refused = match ending {
             MachineEnd::NeverStarted(reason) => Some(self.start_error(StartFailure::Create, &reason)),
+            MachineEnd::UnknownUser(reason) => {
+                Some(self.start_error(StartFailure::Create, &reason).with_obstacle(Obstacle::UnknownUser))
+            }
             MachineEnd::Killed if self.starting.is_none() => {
                 Some(self.start_error(StartFailure::Cancelled, "stopped before the workload was sent to the guest"))
             }
@@ -73,8 +76,12 @@ impl Machine {
             if matches!(event, GuestEvent::Connected | GuestEvent::Message(ToHost::Hello(_))) {
                 break;
             }
-            if let Some(reported @ (MachineEnd::Exited(_) | MachineEnd::StartFailed(..) | MachineEnd::CommandFailed(..))) =
-                self.handle_event(event).await
+            if let Some(
+                reported @ (MachineEnd::Exited(_)
+                | MachineEnd::StartFailed(..)
+                | MachineEnd::UnknownUser(_)
+                | MachineEnd::CommandFailed(..)),
+            ) = self.handle_event(event).await
             {
                 return reported;
             }
@@ -128,7 +135,7 @@ impl Machine {
             MachineEnd::Killed => (killed_by_us, None, None),
             MachineEnd::PoweredOff | MachineEnd::Lost(_) if killed => (killed_by_us, None, None),
             MachineEnd::PoweredOff => (ExitOutcome::Code(0), None, None),
-            MachineEnd::Lost(reason) | MachineEnd::NeverStarted(reason) => {
+            MachineEnd::Lost(reason) | MachineEnd::NeverStarted(reason) | MachineEnd::UnknownUser(reason) => {
                 (lost, None, Some(format!("the micro-VM was lost: {reason}; the exit status of the workload is unknown")))
             }
         }

@@ -143,7 +143,7 @@ pub async fn start(
     (spec, volume_ids): (&Specification, &BTreeMap<String, VolumeId>),
 ) -> Result<Vec<Share>, RuntimeError> {
     stop(places, instance).await?;
-    let plan = plan::plan(config, places, spec, volume_ids).map_err(|message| refuse(instance, &message))?;
+    let plan = plan::plan(config, places, spec, volume_ids).map_err(|message| refuse_mounts(instance, spec, &message))?;
     if plan.is_empty() {
         return Ok(Vec::new());
     }
@@ -166,7 +166,7 @@ pub fn check(
 ) -> Result<(), RuntimeError> {
     let possible = plan::check(config, places, spec);
     let served = possible.and_then(|()| if needs_virtiofsd(spec) { find_virtiofsd(config).map(drop) } else { Ok(()) });
-    served.map_err(|message| refuse(instance, &message))
+    served.map_err(|message| refuse_mounts(instance, spec, &message))
 }
 
 /// Checks whether this host can share any directory. The error contains the next step.
@@ -192,6 +192,13 @@ pub fn running(places: ShareDirs<'_>) -> Vec<Share> {
 /// Returns the `virtiofsd` processes of an instance that were started since the last boot of the host.
 pub(crate) fn daemons(places: ShareDirs<'_>) -> Vec<ShareDaemon> {
     daemon::daemons(places)
+}
+
+/// The error also has the first path that the host lacks.
+fn refuse_mounts(instance: InstanceId, spec: &Specification, message: &str) -> RuntimeError {
+    let mut binds = spec.volumes.iter().filter(|volume| volume.kind == ring_types::VolumeKind::Bind);
+    let missing = binds.find(|volume| matches!(std::fs::exists(&volume.source), Ok(false)));
+    RuntimeError { missing_path: missing.map(|volume| volume.source.clone()), ..refuse(instance, message) }
 }
 
 /// Returns whether a specification needs `virtiofsd`.

@@ -253,6 +253,7 @@ async fn assert_blocked(runtime: &dyn Runtime, mut workload: Workload, subject: 
     for _ in 0..2 {
         let refused = runtime.prepare(&workload).await.expect_err("missing data must block the start");
         assert_eq!(refused.kind, RuntimeErrorKind::Start(StartFailure::FileSystem), "{refused}");
+        assert_eq!(refused.obstacle, ring_types::Obstacle::DataMissing, "{refused}");
         assert!([subject, "node-7", &command].iter().all(|part| refused.message.contains(part)), "{refused}");
     }
     remove_completely(runtime, workload.instance).await;

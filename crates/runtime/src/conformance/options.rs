@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use ring_types::{ExitOutcome, ProcessOptions, RuntimeKind, Span};
+use ring_types::{ExitOutcome, Obstacle, ProcessOptions, RuntimeKind, Span};
 
 use super::exec::run;
 use super::{FOLLOW, Make, finish, launch, lines, outcome, printed, texts};
-use crate::{LogRequest, Runtime, Workload};
+use crate::{LogRequest, Runtime, RuntimeErrorKind, Workload};
 
 /// Runs the cases that the runtime supports.
 pub async fn check(runtime: &dyn Runtime, make: Make<'_>) {
     user_directory_and_signal(runtime, make).await;
+    unknown_user(runtime, make).await;
     if runtime.kind() != RuntimeKind::Process {
         entrypoint_and_hostname(runtime, make).await;
     }
@@ -23,6 +24,20 @@ fn with(make: Make<'_>, command: &[&str], process: ProcessOptions) -> Workload {
     let mut workload = make(command);
     Arc::make_mut(&mut workload.spec).process = process;
     workload
+}
+
+/// Each driver has its own wording, so only the obstacle can tell the leader that a retry is useless.
+async fn unknown_user(runtime: &dyn Runtime, make: Make<'_>) {
+    for user in ["nobody-has-this-name", "0:nobody-has-this-name"] {
+        let workload = with(make, &["true"], ProcessOptions { user: Some(user.to_owned()), ..ProcessOptions::default() });
+        let refused = match runtime.prepare(&workload).await {
+            Ok(_) => runtime.start(workload.instance).await.expect_err("an unknown user must prevent the start"),
+            Err(refused) => refused,
+        };
+        assert!(matches!(refused.kind, RuntimeErrorKind::Start(_)), "{refused:?}");
+        assert_eq!(refused.obstacle, Obstacle::UnknownUser, "{refused}");
+        runtime.remove(workload.instance).await.expect("remove");
+    }
 }
 
 /// The process and its commands have the user and the directory. A stop sends the chosen signal.

@@ -119,12 +119,13 @@ fn command_objects(state: &State, named: &AuditedObjects<'_>, in_reply: bool) ->
     };
     let found = match *named {
         AuditedObjects::None => Vec::new(),
-        AuditedObjects::Manifest(namespaces, configs, deployments) => {
+        AuditedObjects::Manifest(namespaces, configs, secrets, deployments) => {
             let namespaces = namespaces.iter().map(|name| (Some(name.clone()), object("namespace", name, "", "")));
             let configs = configs.iter().map(|one| (Some(one.namespace.clone()), object("config", &one.name, "", "")));
+            let secrets = secrets.iter().map(|one| (Some(one.namespace.clone()), object("secret", &one.name, one.id, "")));
             let deployments = deployments.iter().filter(|_| !in_reply).map(|one| &one.spec);
             let deployments = deployments.map(|spec| (Some(spec.namespace.clone()), object("deployment", &spec.name, "", "")));
-            namespaces.chain(configs).chain(deployments).collect()
+            namespaces.chain(configs).chain(secrets).chain(deployments).collect()
         }
         AuditedObjects::Named(kind, namespace, name, id) => vec![known(kind, Some((namespace, name)), id)],
         AuditedObjects::Global(kind, name, id) => vec![global(kind, Some(name), id)],

@@ -12,9 +12,6 @@ use crate::{
     Volume, limits,
 };
 
-/// The errors of nodes are texts. This part marks those that another attempt does not remove.
-const DAMAGE_MARK: &str = "the repository is damaged";
-
 impl State {
     /// # Errors
     /// [`RefusalReason`] if the target is missing.
@@ -108,7 +105,7 @@ impl Tx<'_> {
 
     /// Records the result of an ended transfer, if it says something about the backups of its volume.
     pub(super) fn record_backup(&mut self, transfer: &Transfer) {
-        let is_damaged = transfer.progress.message.contains(DAMAGE_MARK);
+        let is_damaged = transfer.progress.has_found_damage();
         if let TransferWork::Restore { target, origin, .. } = &transfer.work
             && let Some(volume) = self.state.volume_named(&transfer.namespace, origin).filter(|_| is_damaged)
             && volume.backups.as_ref().is_none_or(|record| record.target == target.as_str())

@@ -12,8 +12,8 @@ use super::update::strategy::Pace;
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
-    ApplyConfig, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, RefusalReason, Reply,
-    Rollout, RolloutPhase, Row, Strategy, Table, Verdict, dependency_cycle, limits, released_texts,
+    ApplyConfig, ApplyDeployment, ApplySecret, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel,
+    RefusalReason, Reply, Rollout, RolloutPhase, Row, Strategy, Table, Verdict, dependency_cycle, limits, released_texts,
 };
 
 /// Options of an apply request.
@@ -57,7 +57,7 @@ impl Tx<'_> {
     pub(super) fn apply_manifest(
         &mut self,
         namespaces: &[Name],
-        configs: &[ApplyConfig],
+        (configs, secrets): (&[ApplyConfig], &[ApplySecret]),
         deployments: &[ApplyDeployment],
         options: ApplyOptions,
     ) -> CommandResult {
@@ -67,9 +67,23 @@ impl Tx<'_> {
         for config in configs {
             self.apply_config(config);
         }
-        let applied = self.apply_deployments(deployments, options)?;
-        let reply = self.restart_for_configs(deployments, applied, options.deadline)?;
-        self.clear_reverted_updates(deployments);
+        let (values, deployments) = self.store_values(secrets, deployments)?;
+        let applied = self.apply_deployments(&deployments, options)?;
+        let reply = self.restart_for_configs(&deployments, applied, options.deadline)?;
+        self.clear_reverted_updates(&deployments);
+        for (namespace, values) in &values {
+            let specs: Vec<_> = deployments.iter().map(|one| &*one.spec).filter(|spec| spec.namespace == *namespace).collect();
+            let versions = specs.iter().filter_map(|spec| self.state.deployment_named(namespace, &spec.name));
+            let ids: Vec<_> = versions.map(|version| version.id).collect();
+            for id in &ids {
+                self.pin_values(*id, values);
+            }
+            self.offer_values(namespace, values, &specs, None);
+            for id in ids {
+                self.confirm_values_of(id);
+            }
+            self.delete_unused_values(namespace);
+        }
         Ok(reply)
     }
 
@@ -129,7 +143,7 @@ impl Tx<'_> {
             }
             return DeploymentOutcome { id: request.id, outcome: DeploymentChange::Created };
         };
-        let reruns = (request.rerun && current.is_finished_job()) || self.tests_older_version(&current);
+        let reruns = request.repeat || (request.rerun && current.is_finished_job()) || self.tests_older_version(&current);
         if !options.force
             && !reruns
             && let Some(outcome) = self.update_in_place(&current, request, may_stay)
@@ -196,7 +210,7 @@ impl Tx<'_> {
         let rollout_parent = self.state.parent_of(current).cloned();
         // During a rolling update, the parent still receives the requests.
         let base = rollout_parent.as_ref().unwrap_or(current).clone();
-        let strategy = self.select_strategy(current, &base, request, pace);
+        let strategy = self.select_strategy(current, &base, request, pace).filter(|_| !self.has_only_waited(&base));
         self.clear_failed_updates(&request.spec);
         let outcome = if let Some(strategy) = strategy {
             if rollout_parent.is_some() {
@@ -226,6 +240,16 @@ impl Tx<'_> {
             self.edit_deployment(&new, |d| d.routed_since = routed_since);
         }
         DeploymentOutcome { id: request.id, outcome }
+    }
+
+    /// A first version that still waits for its dependencies. As the parent of an update, it would start after the migration of
+    /// its successor.
+    fn has_only_waited(&self, version: &Deployment) -> bool {
+        let waits = !version.released && !version.spec.depends_on.is_empty();
+        waits
+            && version.untested
+            && self.state.instances_of(version.id).next().is_none()
+            && self.state.has(Feature::WatchedReleases)
     }
 
     /// Completes an update whose new version already serves, although its check period has not ended. The next version then

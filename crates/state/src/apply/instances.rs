@@ -68,6 +68,7 @@ impl Tx<'_> {
         }
         after.started_at = after.started_at.or(report.started_at);
         after.prepared |= report.prepared;
+        after.pull = report.pull.map(Box::new);
         after.process_ended |= report.process_ended && self.is_worker(before);
         if !report.volumes.is_empty() && self.is_worker(before) {
             after.volumes.clone_from(&report.volumes);
@@ -79,6 +80,7 @@ impl Tx<'_> {
         if let Some(exit) = report.exit.as_ref().filter(|_| may_set_exit(before)) {
             let outcome = self.credible_outcome(before, &exit.outcome);
             after.exit = Some(Box::new(ExitStatus { node: before.node, outcome, ..exit.clone() }));
+            after.obstacle = report.obstacle;
             if report.cut_off {
                 after.stop_cause = after.stop_cause.or(Some(StopCause::Disconnected));
                 // The agent reports this only for a process that it has stopped.

@@ -58,6 +58,9 @@ impl Tx<'_> {
             let fits = request.key == self.state.current_key_id()
                 && match &one.value {
                     SealedValue::Secret { id, version } => self.rekey_secret(*id, *version, request.key, &one.sealed),
+                    SealedValue::OtherSecretValue { id, number } => {
+                        self.rekey_other_value(*id, *number, request.key, &one.sealed)
+                    }
                     SealedValue::Password { deployment, digest } => {
                         self.rekey_password(*deployment, digest, request.key, &one.sealed)
                     }

@@ -81,6 +81,7 @@ impl Tx<'_> {
             name: name.clone(),
             sealed: sealed.to_vec(),
             key,
+            history: self.history_after_put(current.as_deref()),
             created_at: current.map_or(self.at, |s| s.created_at),
             updated_at: self.at,
             version: self.revision,

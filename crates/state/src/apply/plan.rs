@@ -117,6 +117,8 @@ impl Tx<'_> {
             volumes: BTreeMap::new(),
             process_ended: false,
             stop_requested_at: None,
+            obstacle: None,
+            pull: None,
             version: self.revision,
         };
         let message = format!("assigned to {}", node.name);

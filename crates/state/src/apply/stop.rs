@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, ExitOutcome, Goal, InstanceState, Kind, NodeId, StartFailure, StopCause};
+use ring_types::{DeploymentId, Goal, InstanceState, Kind, NodeId, Obstacle, StopCause};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{full_name, name_of, reason};
@@ -11,10 +11,6 @@ use crate::{
     Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, Instance, RefusalReason, Reply, Row, SlotHome, Table,
     Volume, may_run,
 };
-
-/// The message of a start that failed because of missing data recommends this option. Released clients cannot parse another
-/// [`StartFailure`], so the text marks this case.
-const EMPTY_START_OPTION: &str = "--empty";
 
 impl Tx<'_> {
     pub(super) fn stop_deployment(&mut self, id: DeploymentId) -> CommandResult {
@@ -119,12 +115,7 @@ impl Tx<'_> {
     }
 
     fn reports_missing_data(&self, deployment: &Deployment, slot: u32) -> bool {
-        let is_missing = |i: &Instance| {
-            matches!(
-                i.exit.as_deref().map(|exit| &exit.outcome),
-                Some(ExitOutcome::NotStarted { cause: StartFailure::FileSystem, message }) if message.contains(EMPTY_START_OPTION)
-            )
-        };
+        let is_missing = |i: &Instance| i.start_obstacle() == Some(Obstacle::DataMissing);
         let ended_or_running = self.state.instances_of_slot(deployment.id, slot).filter(|i| i.state >= InstanceState::Running);
         ended_or_running.max_by_key(|i| (i.attempt, i.created_at)).is_some_and(|latest| is_missing(latest))
     }

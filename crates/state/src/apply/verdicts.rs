@@ -16,6 +16,9 @@ impl Tx<'_> {
         let is_accepted = verdict.round == current.verdict_round() && !is_early && current.verdict != Some(verdict);
         if is_accepted {
             self.put_verdict(&current, verdict);
+            if verdict.phase == Phase::Done {
+                self.confirm_values_of(id);
+            }
         }
         is_accepted
     }

@@ -50,7 +50,14 @@ fn apply(change: impl Fn(&mut ApplyConfig, &mut Specification)) -> Command {
     let mut spec = Specification::new(name("ns"), name("web"), Kind::Worker, RuntimeKind::Docker, "web:1");
     change(&mut config, &mut spec);
     let deployments = vec![ApplyDeployment::new(DeploymentId(ID), Arc::new(spec))];
-    Command::Apply { namespaces: vec![name("ns")], configs: vec![config], deployments, force: false, rollout_deadline: None }
+    Command::Apply {
+        namespaces: vec![name("ns")],
+        configs: vec![config],
+        deployments,
+        force: false,
+        rollout_deadline: None,
+        secrets: Vec::new(),
+    }
 }
 
 fn put_secret() -> Command {

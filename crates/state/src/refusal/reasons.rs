@@ -4,7 +4,7 @@
 //! these never change. A text can change in any release, because it is not stored. It names the object and the next step.
 //!
 //! A `deployment`, `owner`, `secret`, `config` or `volume` is `NAMESPACE/NAME`. An `owner` can be in a namespace that the caller
-//! may not read. The REST API hides it only in the form `deployment '{owner}'`, so no text may repeat it in a command.
+//! may not read, so the REST API hides it.
 
 use std::fmt;
 
@@ -33,6 +33,14 @@ macro_rules! reasons {
                 match self {
                     $(Self::$name { $($argument),* } => ($number, vec![$($argument.clone()),*]),)*
                 }
+            }
+
+            /// The value of the argument with this name.
+            pub fn argument(&self, name: &str) -> Option<&str> {
+                let arguments: &[(&str, &String)] = match self {
+                    $(Self::$name { $($argument),* } => &[$((stringify!($argument), $argument)),*],)*
+                };
+                arguments.iter().find(|(own, _)| *own == name).map(|(_, value)| value.as_str())
             }
 
             /// Reads the stored form. None for an unknown number, or for another count of arguments.
@@ -133,6 +141,9 @@ reasons! {
         "volume '{volume}' is used by deployment '{user}', which has not stopped yet; use force to delete it";
     407 VolumeSourceMismatch { volume } Invalid
         "volume '{volume}': with the driver nfs, set a source and no node; with the driver local, set no source";
+    420 SecretRotated { secret, namespace, name } Conflict
+        "secret '{secret}': `ring secret create` has replaced the value that this apply contains; write the new value into its \
+         file or variable, or first return to the old one with `ring secret create {name} -n {namespace}`";
 
     // Deployments.
     500 TooManyDeployments { count, limit } LimitReached

@@ -18,7 +18,7 @@ pub use self::command::{AbortRelease, ApplyRelease, EndRelease, ReleaseCommand, 
 pub use self::configs::ConfigVersion;
 pub(crate) use self::configs::mounted_by;
 pub use self::history::ReleasePreview;
-use crate::RegistryPassword;
+use crate::{PinnedSecrets, RegistryPassword};
 
 /// Identifies a release, or a version of a config.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -60,6 +60,14 @@ pub struct Release {
     pub members: Vec<ReleaseMember>,
     /// The configs of the manifest.
     pub configs: PinnedConfigs,
+    /// The values of the secrets of the manifest. Requires cluster version 6, as do the next three fields.
+    pub secrets: PinnedSecrets,
+    /// The names of the files that the client has read. Empty if they are unknown.
+    pub files: Vec<String>,
+    /// The time after the success in which a failed worker still causes the rollback.
+    pub watch: Span,
+    /// The member that has caused the failure.
+    pub failed_member: Option<Name>,
     /// Longest time without progress for a member that has no `update.deadline`.
     pub deadline: Span,
     pub created_at: Timestamp,
@@ -78,6 +86,11 @@ impl Release {
 
     pub fn is_progressing(&self) -> bool {
         self.status == ReleaseStatus::Progressing
+    }
+
+    /// The end of the time in which a release that has succeeded can still fail. Only the newest release of a name does.
+    pub fn watched_until(&self) -> Option<Timestamp> {
+        self.ended_at.filter(|_| self.status == ReleaseStatus::Succeeded && self.watch > Span::ZERO).map(|at| at + self.watch)
     }
 
     pub fn member(&self, name: &Name) -> Option<&ReleaseMember> {
@@ -107,13 +120,15 @@ impl ReleaseMember {
     }
 }
 
-/// The part of a deployment that comes from a release. The default stands for a deployment without one.
+/// The part of a deployment that comes from its release or its apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
     /// The name of the release. Later versions inherit it, also those from other requests.
     pub release: Option<Name>,
     /// The mounted configs with fixed contents. Instances read all others from the current config.
     pub configs: PinnedConfigs,
+    /// The values with which this version was applied. Requires cluster version 6.
+    pub secrets: PinnedSecrets,
     /// The entries of `depends_on` that do not count, because a rollback runs no jobs. The specification keeps them, so that it
     /// stays equal to the manifest.
     pub skipped_dependencies: Vec<String>,

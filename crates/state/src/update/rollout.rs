@@ -12,7 +12,7 @@ use ring_types::{
     Specification, Timestamp, VolumeKind,
 };
 
-use crate::{Canary, Deployment, Instance, PinnedConfigs, RegistryPassword, State, Strategy};
+use crate::{Canary, Deployment, Instance, PinnedConfigs, PinnedSecrets, RegistryPassword, State, Strategy};
 
 /// Progress of a rolling update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +63,8 @@ pub struct PreviousVersion {
     pub image_digest: Option<String>,
     /// The contents of configs that a release gave it. Requires cluster version 5.
     pub configs: PinnedConfigs,
+    /// See [`crate::Membership::secrets`].
+    pub secrets: PinnedSecrets,
     /// See [`Deployment::untested`].
     pub untested: bool,
 }

@@ -128,6 +128,7 @@ impl World {
             deployments: vec![one],
             force: false,
             rollout_deadline: None,
+            secrets: Vec::new(),
         }) {
             Reply::Deployments(outcomes) => (outcomes[0].id, outcomes[0].outcome),
             other => panic!("{other:?}"),

@@ -146,6 +146,17 @@ fn a_rollback_starts_no_stopped_worker_that_stays_the_same() {
 }
 
 #[test]
+fn a_stopped_worker_gets_its_policies_back() {
+    let mut world = World::new();
+    let keeping = Specification { keep_anonymous: true, ..version("api", "1") };
+    world.succeeded(&[keeping, version("web", "1")]);
+    world.succeeded(&[version("api", "1"), version("web", "2")]);
+    world.run(Command::StopDeployment { id: world.current("api").id });
+    world.rollback(None).unwrap();
+    assert!(world.current("api").stopped && world.current("api").spec.keep_anonymous);
+}
+
+#[test]
 fn a_rollback_starts_a_stopped_worker_that_had_left_the_release() {
     let mut world = World::new();
     world.succeeded(&[version("api", "1")]);

@@ -162,7 +162,14 @@ impl Sim {
         let id = DeploymentId(self.rng.uuid());
         let deployments = vec![ApplyDeployment::new(id, Arc::new(spec))];
         let (namespaces, configs) = (Vec::new(), Vec::new());
-        self.submit(Command::Apply { namespaces, configs, deployments, force: false, rollout_deadline: None })?;
+        self.submit(Command::Apply {
+            namespaces,
+            configs,
+            deployments,
+            force: false,
+            rollout_deadline: None,
+            secrets: Vec::new(),
+        })?;
         let is_done =
             |state: &State| state.deployment(id).is_some_and(|d| !d.is_rolling_out() && state.serving_count(d) == NODES as u32);
         let deadline = self.now + UPDATE_TIME;

@@ -74,7 +74,14 @@ impl Sim {
         self.propose(
             Origin::Client,
             request,
-            Command::Apply { namespaces: Vec::new(), configs: Vec::new(), deployments, force, rollout_deadline: Some(DEADLINE) },
+            Command::Apply {
+                namespaces: Vec::new(),
+                configs: Vec::new(),
+                deployments,
+                force,
+                rollout_deadline: Some(DEADLINE),
+                secrets: Vec::new(),
+            },
         );
     }
 

@@ -218,7 +218,10 @@ impl Sim {
         let mut state = before.clone();
         let index = Revision(self.control.states.len() as u64);
         let at = Timestamp(self.now + self.control.skew);
-        let entry = Entry { at, request: proposal.request, command: proposal.command.clone() };
+        let mut entry = Entry { at, request: proposal.request, command: proposal.command.clone() };
+        if self.options.scrambles_texts {
+            super::texts::scramble(&mut entry.command);
+        }
         let applied = state.apply(index, &entry);
         self.summary.entries += 1;
         self.record_event(|| format!("entry {index} {:?} -> {:?}", proposal.command, applied.reply));

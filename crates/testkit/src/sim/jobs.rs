@@ -169,6 +169,7 @@ impl Sim {
             deployments,
             force: false,
             rollout_deadline: None,
+            secrets: Vec::new(),
         })
     }
 

@@ -87,7 +87,14 @@ impl Sim {
         }
         let deployments = vec![ApplyDeployment::new(DeploymentId(self.rng.uuid()), Arc::new(spec))];
         let rollout_deadline = Some(Span::seconds(15));
-        self.submit(Command::Apply { namespaces: Vec::new(), configs: Vec::new(), deployments, force: false, rollout_deadline })
+        self.submit(Command::Apply {
+            namespaces: Vec::new(),
+            configs: Vec::new(),
+            deployments,
+            force: false,
+            rollout_deadline,
+            secrets: Vec::new(),
+        })
     }
 }
 

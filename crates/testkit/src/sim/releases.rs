@@ -212,6 +212,9 @@ impl Sim {
             deployments,
             force: false,
             rollout_deadline: self.chaos.then_some(SHORT_DEADLINE),
+            secrets: Vec::new(),
+            files: Vec::new(),
+            watch: Span::ZERO,
         }))
     }
 

@@ -40,12 +40,14 @@ pub struct Options {
     pub pace: u64,
     /// The number of events that a violation shows.
     pub trace: usize,
+    /// Replaces the texts for users in all log entries with misleading ones.
+    pub scrambles_texts: bool,
 }
 
 impl Options {
     /// Returns the default settings.
     pub fn of(seed: u64) -> Self {
-        Self { seed, mutation: None, chaos: CHAOS, pace: 1, trace: TRACE }
+        Self { seed, mutation: None, chaos: CHAOS, pace: 1, trace: TRACE, scrambles_texts: false }
     }
 }
 

@@ -18,7 +18,7 @@ mod releases;
 
 use std::collections::BTreeMap;
 
-use ring_testkit::sim::{Mutation, Options, Summary, Violation, run};
+use ring_testkit::sim::{Mutation, Options, ReleaseScenario, Summary, Violation, run, run_broken_hosts, run_releases};
 use ring_types::Span;
 
 /// The default number of histories.
@@ -98,6 +98,23 @@ fn random_histories_keep_all_invariants_and_converge() {
 fn the_same_seed_is_the_same_history() {
     let options = Options::of(42);
     assert_eq!(run(options).ok(), run(options).ok());
+}
+
+/// Compares histories with those that have misleading texts in their log entries.
+fn ignores_texts<T: PartialEq + std::fmt::Debug>(run: Run<T>) {
+    for seed in seeds("RING_SIM_TEXT_SEEDS", 15) {
+        let [plain, scrambled] = [false, true].map(|scrambles_texts| {
+            run(Options { scrambles_texts, ..Options::of(seed) }).unwrap_or_else(|found| panic!("{found}"))
+        });
+        assert_eq!(plain, scrambled, "seed {seed}");
+    }
+}
+
+#[test]
+fn no_decision_depends_on_the_text_of_a_message() {
+    ignores_texts(run);
+    ignores_texts(run_broken_hosts);
+    ignores_texts(|options| run_releases(options, ReleaseScenario::Random));
 }
 
 fn finds(mutation: Mutation, expected: &str) {

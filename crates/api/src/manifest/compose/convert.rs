@@ -51,7 +51,7 @@ pub fn convert(text: &str, project: &Project<'_>) -> Result<Conversion, Manifest
         let message = error.to_string();
         syntax_error(message.strip_prefix(&format!("{UNNAMED}: ")).unwrap_or(&message))
     })?;
-    let note = |Finding { file, line, path, reason }| Note {
+    let note = |Finding { file, line, path, reason, .. }| Note {
         path,
         line,
         reason: if file == UNNAMED { reason } else { format!("{reason} (in {file})") },

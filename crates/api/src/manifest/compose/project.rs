@@ -123,7 +123,13 @@ impl Loaded {
         let mut ends = std::iter::once(path.len()).chain(path.rmatch_indices(['.', '[']).map(|(at, _)| at));
         match ends.find_map(|end| self.origins.get(&path[..end])) {
             Some(origin) => Finding { reason, ..origin.clone() },
-            None => Finding { file: self.files.first().cloned().unwrap_or_default(), line: 1, path: path.clone(), reason },
+            None => Finding {
+                file: self.files.first().cloned().unwrap_or_default(),
+                line: 1,
+                path: path.clone(),
+                reason,
+                has_unset_variable: false,
+            },
         }
     }
 }
@@ -152,6 +158,8 @@ pub struct Finding {
     pub path: String,
     /// The reason and the next step.
     pub reason: String,
+    /// A variable has no value, so the key has lost a part of its text.
+    pub has_unset_variable: bool,
 }
 
 impl fmt::Display for Finding {

@@ -24,6 +24,7 @@ mod release;
 mod root;
 mod route;
 mod route_rules;
+mod secret_values;
 mod upload;
 
 pub use build::{BuildFields, BuildSecretFields};

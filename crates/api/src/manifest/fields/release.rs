@@ -1,7 +1,7 @@
 //! The name of a release, and the trial of a new version.
 
 use ring_types::spec_limits::MAX_REPLICAS;
-use ring_types::{CanaryPolicy, Name, OnReleaseFailure, ReleasePolicy};
+use ring_types::{CanaryPolicy, Name, OnReleaseFailure, ReleasePolicy, Rule, Span};
 
 use crate::manifest::syntax::Node;
 use crate::manifest::table::Shape::{Either, Words};
@@ -13,24 +13,36 @@ use crate::manifest::table::{FieldPath, FromNode, REQUIRED, Reader, table};
 pub(crate) struct ReleaseFields {
     name: Option<Name>,
     on_failure: OnReleaseFailure,
+    watch: Option<Span>,
 }
 
 table! {
-    input RELEASE: ReleaseFields = ReleaseFields { name, on_failure },
+    input RELEASE: ReleaseFields = ReleaseFields { name, on_failure, watch },
     "Release",
     "Gives the deployments and configs of the manifest a common [history](../how-to/releases.md). They must be in one namespace.";
     "name": NAME, REQUIRED, "Unique in the namespace.", name;
     "on_failure": Words(OnReleaseFailure::WORDS), "`keep`",
         "With `rollback`, the leader returns to the last successful release when a job, an update or a canary fails.", on_failure;
+    "watch": DURATION, "`1m`",
+        "Only with `rollback`. A changed worker that crashes or fails a health check within this time after the success also \
+         causes the rollback. `0s` turns this off.", watch, since WatchedReleases;
 }
 
 impl FromNode for ReleasePolicy {
     fn from_node(reader: &mut Reader, node: &Node, at: &FieldPath) -> Option<Self> {
         if node.entries().is_none() {
-            return Name::from_node(reader, node, at).map(|name| Self { name, on_failure: OnReleaseFailure::default() });
+            return Name::from_node(reader, node, at).map(|name| Self {
+                name,
+                on_failure: OnReleaseFailure::default(),
+                watch: None,
+            });
         }
         let fields = RELEASE.parse(ReleaseFields::default(), reader, node, at)?;
-        Some(Self { name: fields.name?, on_failure: fields.on_failure })
+        if fields.watch.is_some() && fields.on_failure != OnReleaseFailure::Rollback {
+            let message = "only a release with a rollback is watched: add on_failure: rollback, or remove watch";
+            reader.fail(&at.field("watch"), node.line, Rule::Invalid, message);
+        }
+        Some(Self { name: fields.name?, on_failure: fields.on_failure, watch: fields.watch })
     }
 }
 

@@ -3,16 +3,16 @@
 use super::client_only::{ClientOnly, ENV_FILE, ENV_FILES, SECRET};
 use super::{
     backup, build, config, container, deployment, deployment_table, environment, health_check, image, job, lifecycle, logs,
-    mount, network, placement, release, route, route_rules, upload,
+    mount, network, placement, release, route, route_rules, secret_values, upload,
 };
 use crate::manifest::entries::ParsedManifest;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
 use crate::manifest::table::Shape::{Either, Nothing};
-use crate::manifest::table::shape::{NAME, map};
+use crate::manifest::table::shape::{NAME, TEXT, map};
 use crate::manifest::table::{Layout, Section, table};
 
 table! {
-    input MANIFEST: (ParsedManifest, ClientOnly) = (ParsedManifest { release, namespaces, configs, deployments }, client_only),
+    input MANIFEST: (ParsedManifest, ClientOnly) = (ParsedManifest { release, namespaces, configs, secret_values, deployments }, client_only),
     "Manifest",
     "The keys of the maps are labels for the reader. An object is identified by its namespace and name. A single deployment \
      without `deployments:` is also valid. Several YAML documents are merged. In the manifest, namespaces, configs and \
@@ -25,6 +25,9 @@ table! {
     "configs": map("label", &[config::CONFIG.shape()]), "none",
         "Created or updated before the deployments.", configs, read config::configs;
     "secrets": map("label", &[SECRET.shape()]), "none", "Only for the command line.", client_only;
+    "secret_values": map("NAMESPACE/NAME", &[TEXT]), "none",
+        "Only for the REST API. The values of secrets in base64; `ring apply` fills it from `secrets`.",
+        secret_values, read secret_values::read, since SecretsInApply;
     "deployments": map("label", &[deployment_table::DEPLOYMENT.shape()]).at_most(MAX_DEPLOYMENTS), "none",
         "Workers and jobs.", deployments, read deployment::deployments;
 }

@@ -7,7 +7,7 @@ use ring_api::manifest::{
     Defaults, Interpolated, ManifestError, Node, ParsedManifest, Variables, expand, interpolate, set_defaults,
     take_in_files_as_bytes,
 };
-use ring_types::Name;
+use ring_types::{Name, Rule, Violation};
 
 pub(crate) use super::sources::Needs;
 
@@ -16,6 +16,7 @@ use super::input::{self, Input, check_size};
 use super::loaded::{ComposeProject, LoadedManifest};
 use super::local_files;
 use super::merge::{self, LoadedFile};
+use super::missing_files::file_names;
 use super::sources::Resolver;
 use crate::amounts::counted;
 use crate::context::Context;
@@ -46,10 +47,13 @@ pub(crate) fn load(
     missing: MissingVariables,
     needs: Needs,
 ) -> Result<LoadedManifest, CliError> {
-    match args.read()? {
-        Inputs::Manifests(files) => from_manifests(context, args, &files, missing, needs),
-        Inputs::Compose(project) => from_project(project, args, needs),
-    }
+    let (paths, loaded) = match args.read()? {
+        Inputs::Manifests(files) => {
+            (files.iter().map(|file| file.name.clone()).collect(), from_manifests(context, args, &files, missing, needs)?)
+        }
+        Inputs::Compose(project) => (project.loaded.files.clone(), from_project(project, args, needs)?),
+    };
+    Ok(LoadedManifest { files: file_names(&paths), ..loaded })
 }
 
 pub(crate) fn from_manifests(
@@ -74,8 +78,7 @@ fn from_project(project: ComposeProject, args: &ManifestArgs, needs: Needs) -> R
     let (namespace, variables) = (&compose.namespace, &compose.variables);
     let source = Source { folder: &project.folder, namespace, variables, missing: MissingVariables::Error, needs };
     let warnings = compose.warnings.iter().map(ToString::to_string).collect();
-    let unset =
-        compose.warnings.iter().filter(|warning| args.strict_env && warning.reason.starts_with("variables without a value"));
+    let unset = compose.warnings.iter().filter(|warning| args.strict_env && warning.has_unset_variable);
     let mut errors: Vec<_> = compose.errors.iter().chain(unset).map(ToString::to_string).collect();
     // A service with errors is incomplete, so its violations would mislead.
     if errors.is_empty() {
@@ -172,6 +175,10 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
     let Source { folder, namespace, variables, missing, needs } = source;
     set_defaults(&mut tree, &Defaults { namespace: namespace.clone() });
     found.violations.extend(convert_relative_mounts(&mut tree, |path| local_files::list(folder, path)));
+    if tree.get("secret_values").is_some() {
+        let message = "this field is only for the REST API: write `secrets` with a file or a variable";
+        found.violations.push(Violation::new("secret_values", "manifest.secret_values", Rule::Invalid, message));
+    }
     let programs = local_files::Programs::find(&tree, folder);
     let (fields, violations) = take_client_fields(&mut tree, namespace);
     found.violations.extend(violations);
@@ -185,7 +192,13 @@ fn from_tree(mut tree: Node, source: Source<'_>, mut found: Interpolated) -> Res
         Ok(manifest) if found.violations.is_empty() => {
             let mut local = Resolver { folder, variables, needs }.resolve(fields, &manifest).map_err(ManifestError::Invalid)?;
             local.programs = programs.mounts(&manifest);
-            Ok(LoadedManifest { manifest, json: request_json(&tree), warnings: found.warnings, local, project: None })
+            Ok(LoadedManifest {
+                manifest,
+                json: request_json(&tree),
+                warnings: found.warnings,
+                local,
+                ..LoadedManifest::default()
+            })
         }
         // A missing variable can also make a name invalid. Each path appears once.
         Err(ManifestError::Invalid(more)) => {

@@ -1,8 +1,11 @@
 //! The result of reading manifest files.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::path::PathBuf;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use ring_api::manifest::ParsedManifest;
 use ring_api::manifest::compose::Loaded;
 use ring_image::Build;
@@ -18,6 +21,12 @@ pub(crate) struct LoadedManifest {
     pub(crate) warnings: Vec<String>,
     pub(super) local: LocalSources,
     pub(crate) project: Option<ComposeProject>,
+    /// The names of the files, without their folders.
+    pub(super) files: Vec<String>,
+    /// The labels of the deployments that get new instances although they are unchanged.
+    pub(super) repeats: Vec<String>,
+    /// The request contains the values of `local.secrets`. They never enter `json`, which `--verbose` prints.
+    pub(super) sends_secrets: bool,
 }
 
 #[derive(Debug)]
@@ -118,6 +127,16 @@ impl LoadedManifest {
 
     pub(crate) fn secret_names(&self) -> impl Iterator<Item = &FullName> {
         self.local.secrets.iter().map(|secret| &secret.name)
+    }
+
+    pub(super) fn body(&self) -> Cow<'_, Value> {
+        if !self.sends_secrets {
+            return Cow::Borrowed(&self.json);
+        }
+        let mut body = self.json.clone();
+        let encode = |secret: &LocalSecret| (secret.name.to_string(), Value::from(STANDARD.encode(&secret.value)));
+        body["secret_values"] = self.local.secrets.iter().map(encode).collect();
+        Cow::Owned(body)
     }
 
     pub(super) fn set_image(&mut self, deployment: &FullName, image: &str) {

@@ -153,7 +153,7 @@ impl<'a> Merged<'a> {
     fn into_json(self) -> Value {
         let mut json = Map::new();
         if let Some((release, _)) = self.release {
-            json.insert("release".to_owned(), serde_json::json!({ "name": release.name, "on_failure": release.on_failure }));
+            json.insert("release".to_owned(), ring_api::manifest::release_to_manifest(release));
         }
         for (section, entries) in [("namespaces", self.namespaces), ("configs", self.configs)] {
             if !entries.is_empty() {

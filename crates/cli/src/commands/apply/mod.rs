@@ -9,6 +9,8 @@ pub(crate) mod load;
 pub(crate) mod loaded;
 mod local_files;
 mod merge;
+pub(crate) mod missing_files;
+mod open_ends;
 mod ports;
 pub(crate) mod prepare;
 pub(crate) mod project;
@@ -35,19 +37,17 @@ use release::ReleaseArgs;
 use result::{PrintLine, full_name, has_result, line_printer, print_result};
 use unchanged::DeploymentGroups;
 
+use super::explain::{SCALED_TO_ZERO, overtaken, start_warnings, succeeded, summary};
 use super::image_progress::until_interrupt;
+use super::job_output::JobOutput;
 use super::plan::{PlanView, outcome_summary, warnings};
 use super::scheduled::next_run_line;
-use super::wait::{
-    JobOutput, ReleaseEnd, ReleaseWait, SCALED_TO_ZERO, START_TIMEOUT, Until, Wait, WaitTarget, overtaken, start_warnings,
-    summary,
-};
+use super::wait::{ReleaseId, START_TIMEOUT, Until, Wait, WaitEnd, WaitTarget};
 use crate::context::Context;
 use crate::error::{CliError, Exit};
 use crate::format::{Format, ListFormat};
 use crate::output::{Reply, print_note, print_warning};
 use crate::resolve::Named;
-use crate::rows::release_title;
 use crate::time::parse_duration;
 
 /// `ring apply`
@@ -78,6 +78,9 @@ pub(crate) struct ApplyArgs {
     rerun: bool,
     #[command(flatten)]
     release: ReleaseArgs,
+    /// Do not ask if a file of the last release is missing
+    #[arg(short, long)]
+    yes: bool,
     /// Text for the history of the release, such as a commit
     #[arg(long, value_name = "TEXT")]
     note: Option<String>,
@@ -122,6 +125,7 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     if let Some(project) = &loaded.project {
         project::check_namespace(context, &client, project).await?;
     }
+    missing_files::check(&client, &loaded, args.yes || args.dry_run).await?;
     if args.dry_run {
         prepare::for_plan(&client, &mut loaded, &options, builds).await?;
         print_request(&args, &loaded)?;
@@ -139,11 +143,14 @@ pub(crate) async fn run(context: &Context, args: ApplyArgs) -> Result<Reply, Cli
     for job in reply.deployments.iter().filter(|one| repeated.contains(&one.id)) {
         print_line(&format!("deployment {} runs again (id {})", full_name(job), job.id))?;
     }
-    loaded.secret_names().try_for_each(|name| print_line(&format!("secret {name} applied")))?;
+    print_secrets(&loaded, &details, print_line)?;
     details.release.iter().flat_map(release::applied_lines).try_for_each(|line| print_line(&line))?;
     print_next_runs(&client, &loaded.manifest, reply, print_line).await?;
     routes::print_routes(&client, &loaded.manifest, print_line).await?;
     let (end, result) = wait(&client, &args, &loaded, &details).await?;
+    if args.wait && result.is_ok() {
+        open_ends::warn(&loaded, &end.deployments);
+    }
     image_volumes::warn(&client, &loaded, reply, &end.deployments).await;
     if loaded.project.is_some() {
         ports::print_ports(&client, &end.deployments, print_line).await?;
@@ -175,7 +182,7 @@ async fn send(
 }
 
 /// The last known state of the deployments, and the result of the command.
-type WaitEnd = (Vec<Deployment>, Result<Reply, CliError>);
+type Started = (Vec<Deployment>, Result<Reply, CliError>);
 
 /// Waits as requested.
 async fn wait(
@@ -183,7 +190,7 @@ async fn wait(
     args: &ApplyArgs,
     LoadedManifest { manifest, project, .. }: &LoadedManifest,
     details: &ApplyDetails,
-) -> Result<(ReleaseEnd, Result<Reply, CliError>), CliError> {
+) -> Result<(WaitEnd, Result<Reply, CliError>), CliError> {
     let reply = &details.reply;
     let groups = if args.detach { DeploymentGroups::default() } else { unchanged::group(client, &reply.deployments).await? };
     // The tags of a project are already compared.
@@ -193,17 +200,12 @@ async fn wait(
     let (deployments, result) = match (args.wait, args.detach) {
         (true, _) => {
             let output = if args.logs { JobOutput::follow(client, &jobs(manifest, &groups.active)) } else { JobOutput::none() };
-            if let Some(release) = &details.release {
-                return wait_for_release(client, release, groups, output, args.timeout).await;
-            }
-            let (done, result) = wait_done(client, groups, output, args.timeout).await?;
-            let result = result.and_then(|reply| check_replicas(manifest, &done).map(|()| reply));
-            (done, result)
+            return wait_done(client, manifest, details.release.as_ref(), groups, output, args.timeout).await;
         }
         (_, true) => (Vec::new(), Ok(Reply::default())),
         _ => wait_started(client, groups, args.timeout).await?,
     };
-    Ok((ReleaseEnd { deployments, ..ReleaseEnd::default() }, result))
+    Ok((WaitEnd { deployments, ..WaitEnd::default() }, result))
 }
 
 /// Another request can scale a worker to zero before the wait has seen its replicas. The worker is then done, but untested.
@@ -216,18 +218,29 @@ fn check_replicas(manifest: &ParsedManifest, done: &[Deployment]) -> Result<(), 
     idle.map_or(Ok(()), |worker| Err(overtaken(&worker.full_name(), SCALED_TO_ZERO)))
 }
 
-async fn wait_for_release(
+/// Waits for the verdicts of the deployments, and for the status of their release.
+async fn wait_done(
     client: &Client,
-    applied: &AppliedRelease,
+    manifest: &ParsedManifest,
+    release: Option<&AppliedRelease>,
     groups: DeploymentGroups,
     output: JobOutput,
     limit: Option<Span>,
-) -> Result<(ReleaseEnd, Result<Reply, CliError>), CliError> {
-    let wait = ReleaseWait::start(client, (&applied.namespace, &applied.name), applied.number, limit.map(Span::duration));
-    let mut end = wait.run(all_watched(&groups), output).await?;
+) -> Result<(WaitEnd, Result<Reply, CliError>), CliError> {
+    let wait = Wait { client, until: Until::Done, timeout: limit.map(Span::duration) };
+    let release = release.map(|one| ReleaseId::new(&one.namespace, &one.name, one.number));
+    let mut end = wait.observe(all_watched(&groups), output, release).await?;
+    let result = match (end.failure.take(), &end.release, end.deployments.as_slice()) {
+        (Some(error), ..) => Err(error),
+        (None, Some(release), _) => Ok(Reply::default().note(succeeded(release))),
+        (None, None, all) => check_replicas(manifest, all).map(|()| match all {
+            [] => Reply::default(),
+            [one] => Reply::default().note(format!("deployment {} {}", one.full_name(), summary(one))),
+            // Their results are already printed.
+            _ => Reply::default().note(format!("all {} deployments are done", all.len())),
+        }),
+    };
     end.deployments.extend(groups.finished);
-    let success = end.release.iter().fold(Reply::default(), |reply, one| reply.note(format!("{} succeeded", release_title(one))));
-    let result = end.failure.take().map_or(Ok(success), Err);
     Ok((end, result))
 }
 
@@ -291,6 +304,17 @@ fn print_applied(manifest: &ParsedManifest, reply: &ApplyReply, print_line: Prin
     Ok(())
 }
 
+/// An older cluster stores secrets in requests of their own, whose replies do not show a change.
+fn print_secrets(loaded: &LoadedManifest, details: &ApplyDetails, print_line: PrintLine) -> Result<(), CliError> {
+    for name in loaded.secret_names() {
+        let applied = details.secrets.iter().find(|one| name.is(&one.namespace, &one.name));
+        let change = applied.map_or("", |one| if one.changed { " (new value)" } else { " (unchanged)" });
+        print_line(&format!("secret {name} applied{change}"))?;
+        applied.into_iter().flat_map(|one| &one.warnings).for_each(|warning| print_warning(&format!("secret {name}: {warning}")));
+    }
+    Ok(())
+}
+
 /// Prints the next run of each scheduled job. A failed request is only a warning, because the manifest is applied.
 async fn print_next_runs(
     client: &Client,
@@ -316,11 +340,11 @@ fn outdated_warning(outdated: &Outdated) -> String {
 
 /// Waits until each deployment has started, has crashed or needs an action of the user. Problems are only warnings, because the manifest is
 /// applied.
-async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<Span>) -> Result<WaitEnd, CliError> {
+async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<Span>) -> Result<Started, CliError> {
     let timeout = limit.map_or(START_TIMEOUT, Span::duration);
     let wait = Wait { client, until: Until::Started, timeout: Some(timeout) };
-    let (started, failure) = if limit.is_some() {
-        wait.observe(groups.active, JobOutput::none()).await?
+    let WaitEnd { deployments: started, failure, .. } = if limit.is_some() {
+        wait.observe(groups.active, JobOutput::none(), None).await?
     } else {
         observe_queued(&wait, groups.active).await?
     };
@@ -344,39 +368,16 @@ async fn wait_started(client: &Client, groups: DeploymentGroups, limit: Option<S
 }
 
 /// Repeats a wait while a job is queued. Otherwise, a loop that polls for `running` would take the job for finished.
-async fn observe_queued(wait: &Wait<'_>, watched: Vec<WaitTarget>) -> Result<(Vec<Deployment>, Option<CliError>), CliError> {
+async fn observe_queued(wait: &Wait<'_>, watched: Vec<WaitTarget>) -> Result<WaitEnd, CliError> {
     let mut may_have_been_queued = true;
     loop {
-        let (found, failure) = wait.observe(watched.clone(), JobOutput::none()).await?;
-        let is_queued = found.iter().any(Deployment::is_queued);
+        let end = wait.observe(watched.clone(), JobOutput::none(), None).await?;
+        let is_queued = end.deployments.iter().any(Deployment::is_queued);
         // A job that has just left its queue gets the full time for its start.
-        let needs_time = may_have_been_queued && found.iter().any(|job| job.options.concurrency.is_some());
-        if failure.is_none() || !(is_queued || needs_time) {
-            return Ok((found, failure));
+        let needs_time = may_have_been_queued && end.deployments.iter().any(|job| job.options.concurrency.is_some());
+        if end.failure.is_none() || !(is_queued || needs_time) {
+            return Ok(end);
         }
         may_have_been_queued = is_queued;
     }
-}
-
-async fn wait_done(
-    client: &Client,
-    groups: DeploymentGroups,
-    output: JobOutput,
-    limit: Option<Span>,
-) -> Result<WaitEnd, CliError> {
-    let wait = Wait { client, until: Until::Done, timeout: limit.map(Span::duration) };
-    let watched = all_watched(&groups);
-    let several = watched.len() > 1;
-    let (mut done, failure) = wait.observe(watched, output).await?;
-    let result = match (failure, done.as_slice()) {
-        (Some(error), _) => Err(error),
-        // The results of several deployments are already printed.
-        (None, all) if several => Ok(Reply::default().note(format!("all {} deployments are done", all.len()))),
-        (None, all) => {
-            let note = |reply: Reply, one: &Deployment| reply.note(format!("deployment {} {}", one.full_name(), summary(one)));
-            Ok(all.iter().fold(Reply::default(), note))
-        }
-    };
-    done.extend(groups.finished);
-    Ok((done, result))
 }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use ring_api::client::{ApplyOptions, Client};
-use ring_api::manifest::{ManifestError, ParsedManifest};
+use ring_api::manifest::{ManifestError, ParsedManifest, release_to_manifest};
 use ring_api::model::{AppliedRelease, ApplyDetails, PlanDetails, ReleaseEffect};
 use ring_types::{Name, ReleasePolicy};
 use serde_json::json;
@@ -29,6 +29,9 @@ impl ReleaseArgs {
             set_name(loaded, name)?;
         }
         options.prune = self.prune;
+        if loaded.manifest.release.is_some() {
+            options.files.clone_from(&loaded.files);
+        }
         // Older control nodes ignore these parameters, and only the field `release` makes them reject the request.
         let given =
             [("--note", options.note.is_some()), ("--prune", options.prune), ("--if-release", options.if_release.is_some())];
@@ -49,8 +52,8 @@ fn set_name(loaded: &mut LoadedManifest, name: &Name) -> Result<(), CliError> {
     if let (None, [only]) = (loaded.json.get("deployments"), loaded.manifest.deployments.as_slice()) {
         loaded.json = json!({ "deployments": { only.label.as_str(): loaded.json.take() } });
     }
-    let on_failure = loaded.manifest.release.as_ref().map(|release| release.on_failure).unwrap_or_default();
-    loaded.json["release"] = json!({ "name": name, "on_failure": on_failure });
+    let (on_failure, watch) = loaded.manifest.release.as_ref().map(|old| (old.on_failure, old.watch)).unwrap_or_default();
+    loaded.json["release"] = release_to_manifest(&ReleasePolicy { name: name.clone(), on_failure, watch });
     let file = format!("manifest with --release {name}");
     let checked = ParsedManifest::from_json(loaded.json.to_string().as_bytes()).map_err(|error| match error {
         ManifestError::Syntax { message } => CliError::Syntax { file, message },
@@ -62,7 +65,8 @@ fn set_name(loaded: &mut LoadedManifest, name: &Name) -> Result<(), CliError> {
 }
 
 pub(super) async fn apply(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<ApplyDetails, CliError> {
-    let mut details = client.apply_with(&loaded.json, &loaded.queue_order(), options).await.map_err(explain_old_server)?;
+    let options = &with_repeats(loaded, options);
+    let mut details = client.apply_with(&loaded.body(), &loaded.queue_order(), options).await.map_err(explain_old_server)?;
     if loaded.manifest.release.is_some() && details.release.is_none() {
         return Err(unsupported("it has applied the manifest without a release"));
     }
@@ -71,7 +75,8 @@ pub(super) async fn apply(client: &Client, loaded: &LoadedManifest, options: &Ap
 }
 
 pub(crate) async fn plan(client: &Client, loaded: &LoadedManifest, options: &ApplyOptions) -> Result<PlanDetails, CliError> {
-    let mut details = client.plan_with(&loaded.json, &loaded.queue_order(), options).await.map_err(explain_old_server)?;
+    let options = &with_repeats(loaded, options);
+    let mut details = client.plan_with(&loaded.body(), &loaded.queue_order(), options).await.map_err(explain_old_server)?;
     if loaded.manifest.release.is_some() && details.release.is_none() {
         return Err(unsupported("its plan lacks the release"));
     }
@@ -82,6 +87,12 @@ pub(crate) async fn plan(client: &Client, loaded: &LoadedManifest, options: &App
         details.plan.deployments.iter_mut().for_each(|one| one.warnings.retain(|warning| !warning.contains(&missing)));
     }
     Ok(details)
+}
+
+fn with_repeats(loaded: &LoadedManifest, options: &ApplyOptions) -> ApplyOptions {
+    let mut options = options.clone();
+    options.repeat.clone_from(&loaded.repeats);
+    options
 }
 
 /// The services of other profiles have not left the Compose file.

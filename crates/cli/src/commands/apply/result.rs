@@ -4,7 +4,7 @@ use ring_api::model::{Applied, AppliedRelease, ApplyDetails, Deployment, Outdate
 use ring_types::ReleaseStatus;
 use serde::Serialize;
 
-use crate::commands::wait::ReleaseEnd;
+use crate::commands::wait::WaitEnd;
 use crate::error::CliError;
 use crate::format::Format;
 use crate::output::{Cell, ListView, ObjectView, Row, View, print_data, print_note, stdout_info};
@@ -64,7 +64,7 @@ impl Row for AppliedDeployment<'_> {
 }
 
 /// Prints the result in a format for programs. People have already seen it.
-pub(super) fn print_result(format: Option<Format>, details: &ApplyDetails, end: &ReleaseEnd) -> Result<(), CliError> {
+pub(super) fn print_result(format: Option<Format>, details: &ApplyDetails, end: &WaitEnd) -> Result<(), CliError> {
     let Some(format) = format.filter(|format| has_result(Some(*format))) else { return Ok(()) };
     let (reply, ended) = (&details.reply, &end.deployments);
     // A job that runs again has a new id.

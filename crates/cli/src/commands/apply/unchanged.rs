@@ -5,7 +5,8 @@ use ring_api::model::{Applied, ApplyOutcome, Deployment};
 use ring_types::{DeploymentStatus, Kind};
 
 use super::result::full_name;
-use crate::commands::wait::{WaitTarget, exit_summary, needs_new_command, summary};
+use crate::commands::explain::{exit_summary, summary};
+use crate::commands::wait::{WaitTarget, needs_new_command};
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
 use crate::resolve::Named;

@@ -6,7 +6,8 @@ use ring_api::model::ApplyReply;
 use ring_types::Span;
 
 use super::lookup::DeploymentArg;
-use crate::commands::wait::{Until, Wait, WaitTarget, summary};
+use crate::commands::explain::summary;
+use crate::commands::wait::{Until, Wait, WaitTarget};
 use crate::error::CliError;
 use crate::output::{Reply, print_data, print_warning};
 use crate::time::parse_duration;

@@ -6,8 +6,9 @@ use ring_api::model::{ApplyOutcome, StartDeployment};
 use ring_types::Span;
 
 use super::lookup::find_in;
+use crate::commands::explain::{explain, start_warnings, summary};
 use crate::commands::namespaced::{NamespaceArg, collect_failures};
-use crate::commands::wait::{START_TIMEOUT, Until, Wait, WaitTarget, explain, needs_new_command, start_warnings, summary};
+use crate::commands::wait::{START_TIMEOUT, Until, Wait, WaitTarget, needs_new_command};
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::output::{Reply, print_data, print_note, print_warning};

@@ -11,9 +11,9 @@ use ring_types::{InstanceState, Kind, Span};
 use tokio::time::Instant;
 
 use super::lookup::find_in;
+use crate::commands::explain::summary;
 use crate::commands::namespaced::{NamespaceArg, collect_failures};
 use crate::commands::poll::poll;
-use crate::commands::wait::summary;
 use crate::completion::{NamesOf, names};
 use crate::error::{CliError, Exit};
 use crate::output::{ProgressDisplay, Reply, print_data, print_note};

@@ -5,7 +5,8 @@ use ring_api::client::Client;
 use ring_types::{DeploymentStatus, Span};
 
 use super::lookup::DeploymentArg;
-use crate::commands::wait::{Until, Wait, summary};
+use crate::commands::explain::summary;
+use crate::commands::wait::{Until, Wait};
 use crate::error::CliError;
 use crate::output::Reply;
 use crate::resolve::Named;

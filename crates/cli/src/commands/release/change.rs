@@ -6,14 +6,15 @@ use ring_api::model::{AbortRelease, PromoteRelease, Release, ReleaseReply, Rollb
 use ring_types::{ReleaseStatus, Span};
 
 use super::lookup::{History, ReleaseArg};
+use crate::commands::apply::missing_files;
+use crate::commands::explain::{succeeded, summary};
 use crate::commands::plan::ChangesView;
 use crate::commands::resource::Purpose;
-use crate::commands::wait::{ReleaseWait, Until, Wait, summary};
+use crate::commands::wait::{Until, Wait};
 use crate::error::CliError;
 use crate::format::{Format, OutputArgs};
 use crate::output::{Reply, View, print_data, print_warning, stdout_info};
 use crate::resolve::Named;
-use crate::rows::release_title;
 use crate::time::{format_time, parse_duration};
 
 /// The arguments of all three commands.
@@ -48,6 +49,9 @@ pub(crate) struct Rollback {
     /// anonymous ones are deleted
     #[arg(long)]
     prune: bool,
+    /// Do not ask if the restored release lacks a file of the current one
+    #[arg(short, long)]
+    yes: bool,
     /// Show the changes without making them
     #[arg(short, long, conflicts_with = "wait")]
     dry_run: bool,
@@ -80,9 +84,24 @@ pub(super) async fn rollback(client: &Client, args: Rollback) -> Result<Reply, C
     let mut body = RollbackRelease::default();
     (body.to, body.note, body.prune) = (args.to, args.note.unwrap_or_default(), args.prune);
     (body.if_release, body.dry_run) = (args.change.if_release, args.dry_run);
+    check_files(client, &history, &body, args.yes).await?;
     let reply = client.rollback_release(&history.newest.namespace, &history.newest.name, &body).await?;
     let heading = return_heading("rollback", &history, &reply);
     report(client, &args.change, &history, reply, heading).await
+}
+
+/// The leader selects the target, so a dry run has to name it. Its error is left to the rollback.
+async fn check_files(client: &Client, history: &History, body: &RollbackRelease, is_confirmed: bool) -> Result<(), CliError> {
+    let History { newest, kept } = history;
+    let lacking = |target: &Release| missing_files::describe(newest, &target.files, &format!("release {}", target.number));
+    if kept.iter().all(|one| lacking(one).is_none()) {
+        return Ok(());
+    }
+    let mut dry_run = body.clone();
+    dry_run.dry_run = true;
+    let target = client.rollback_release(&newest.namespace, &newest.name, &dry_run).await.ok().and_then(|reply| reply.to);
+    let Some(warning) = kept.iter().find(|one| Some(one.number) == target).and_then(lacking) else { return Ok(()) };
+    missing_files::warn_or_ask(&warning, is_confirmed || body.dry_run, "show the changes with --dry-run")
 }
 
 pub(super) async fn abort(client: &Client, args: Abort) -> Result<Reply, CliError> {
@@ -167,10 +186,9 @@ async fn wait(client: &Client, timeout: Option<Span>, reply: &mut ReleaseReply) 
             Reply::default().note(format!("deployment {} {}", one.full_name(), summary(one)))
         }));
     };
-    let wait = ReleaseWait::start(client, (&release.namespace, &release.name), release.number, timeout);
-    let end = wait.run_for_members(release).await?;
+    let end = Wait { client, until: Until::Done, timeout }.run_release(release).await?;
     if let Some(last) = end.release {
         *release = last;
     }
-    end.failure.map_or_else(|| Ok(Reply::default().note(format!("{} succeeded", release_title(release)))), Err)
+    end.failure.map_or_else(|| Ok(Reply::default().note(succeeded(release))), Err)
 }

@@ -7,7 +7,7 @@ use ring_types::{ReleaseStatus, Span};
 
 use super::lookup::{History, ReleaseArg};
 use crate::commands::resource::Purpose;
-use crate::commands::wait::{ReleaseWait, is_automatic_rollback};
+use crate::commands::wait::{Until, Wait, is_automatic_rollback};
 use crate::error::CliError;
 use crate::output::Reply;
 use crate::resolve::Named;
@@ -28,8 +28,8 @@ pub(crate) struct WaitFor {
 pub(super) async fn run(client: &Client, args: WaitFor) -> Result<Reply, CliError> {
     let history = args.release.find(client, Purpose::Use).await?;
     let release = select(&history, args.number)?;
-    let wait = ReleaseWait::start(client, (&release.namespace, &release.name), release.number, args.timeout.map(Span::duration));
-    if let Some(failure) = wait.run_for_members(release).await?.failure {
+    let wait = Wait { client, until: Until::Done, timeout: args.timeout.map(Span::duration) };
+    if let Some(failure) = wait.run_release(release).await?.failure {
         return Err(failure);
     }
     let (reply, newest) = (Reply::lines(vec![format!("{} succeeded", release_title(release))]), &history.newest);

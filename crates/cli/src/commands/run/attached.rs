@@ -6,7 +6,7 @@ use ring_api::client::Client;
 use ring_api::model::Deployment;
 use ring_types::{DeploymentStatus, RuntimeKind};
 
-use crate::commands::wait::{AttachedJob, Until, Wait, WaitTarget};
+use crate::commands::wait::{Until, Wait, WaitEnd, WaitTarget};
 use crate::error::CliError;
 use crate::output::{Reply, print_note, print_warning};
 use crate::signals::{SignalEvent, Signals};
@@ -65,13 +65,14 @@ async fn stop(client: &Client, job: &WaitTarget) -> Result<(), CliError> {
 }
 
 /// Returns the exit code of the job, else the reason why it has none.
-async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: AttachedJob) -> Result<Reply, CliError> {
-    if let Some(blocked) = end.state.as_ref().filter(|state| state.placement_blocked) {
+async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: WaitEnd) -> Result<Reply, CliError> {
+    if let Some(blocked) = end.deployments.first().filter(|state| state.placement_blocked) {
         // The job must not start later without its user.
         delete(client, job).await;
         return Err(blocked_error(blocked));
     }
-    let ended = end.state.filter(|state| matches!(state.status, DeploymentStatus::Completed | DeploymentStatus::Failed));
+    let ended =
+        end.deployments.into_iter().find(|state| matches!(state.status, DeploymentStatus::Completed | DeploymentStatus::Failed));
     match (rm && ended.is_some(), end.has_all_output) {
         (true, true) => delete(client, job).await,
         // The node can have the only copy of the missing output.
@@ -85,6 +86,10 @@ async fn finish(client: &Client, job: &WaitTarget, rm: bool, end: AttachedJob) -
             format!("job '{}' has completed, but its output is incomplete", job.1),
             format!("show the stored output with: ring logs {}; write large output to a volume, with -v NAME:/out", job.1),
         )),
+        // The program has not run, so no output explains this code.
+        (Some(code @ (126 | 127)), Some(failure)) => {
+            Ok(Reply::default().note(failure.to_string()).exit(if code == 126 { 126 } else { 127 }))
+        }
         (code, _) => Ok(Reply::default().exit(u8::try_from(code.unwrap_or_default()).unwrap_or(u8::MAX))),
     }
 }

@@ -20,14 +20,14 @@ const LINE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Requests the canaries from the first update on, so other waits send no additional request.
 #[derive(Default)]
-pub(super) struct CanaryWatcher {
+pub(crate) struct CanaryWatcher {
     answers: Option<mpsc::Receiver<Vec<Canary>>>,
     /// The reader stops when this set is dropped.
     reader: JoinSet<()>,
 }
 
 impl CanaryWatcher {
-    pub(super) fn start_if_needed(&mut self, client: &Client, open: &[Deployment]) {
+    pub(crate) fn start_if_needed(&mut self, client: &Client, open: &[Deployment]) {
         let is_updated = |one: &Deployment| one.rollout == Some(RolloutPhase::Progressing);
         if self.answers.is_some() || !open.iter().any(is_updated) {
             return;
@@ -39,7 +39,7 @@ impl CanaryWatcher {
     }
 
     /// The next list. `None` if no list will arrive at present.
-    pub(super) async fn next(&mut self) -> Option<Vec<Canary>> {
+    pub(crate) async fn next(&mut self) -> Option<Vec<Canary>> {
         self.answers.as_mut()?.recv().await
     }
 }
@@ -61,7 +61,7 @@ async fn read(client: Client, namespace: Option<String>, to: mpsc::Sender<Vec<Ca
 
 /// The last known canaries, by the id of their new version.
 #[derive(Default)]
-pub(super) struct Canaries {
+pub(crate) struct Canaries {
     known: BTreeMap<DeploymentId, Canary>,
     dependents: BTreeSet<DeploymentId>,
     /// The step of the last line of each canary, and its time.
@@ -69,16 +69,16 @@ pub(super) struct Canaries {
 }
 
 impl Canaries {
-    pub(super) fn record(&mut self, found: Vec<Canary>) {
+    pub(crate) fn record(&mut self, found: Vec<Canary>) {
         self.known = found.into_iter().map(|one| (one.canary.id, one)).collect();
     }
 
-    pub(super) fn of(&self, deployment: &Deployment) -> Option<&Canary> {
+    pub(crate) fn of(&self, deployment: &Deployment) -> Option<&Canary> {
         self.known.get(&deployment.id)
     }
 
     /// Whether ring lets time pass on purpose: for an observation, or for `keep_previous`. Both can take hours.
-    pub(super) fn lets_time_pass(&self, deployment: &Deployment, now: Timestamp) -> bool {
+    pub(crate) fn lets_time_pass(&self, deployment: &Deployment, now: Timestamp) -> bool {
         self.of(deployment).is_some_and(|canary| match canary.phase {
             CanaryPhase::Observing => true,
             CanaryPhase::Promoted => canary.until.is_some_and(|until| until > now),
@@ -87,7 +87,7 @@ impl Canaries {
     }
 
     /// Records the deployments that wait for the promotion of a dependency.
-    pub(super) fn record_dependents(&mut self, found: &[(Deployment, Verdict)]) {
+    pub(crate) fn record_dependents(&mut self, found: &[(Deployment, Verdict)]) {
         let waits = |(one, verdict): &&(Deployment, Verdict)| {
             verdict.cause == Some(Cause::Promotion) && one.conditions.contains(&Condition::Waiting)
         };
@@ -95,13 +95,13 @@ impl Canaries {
     }
 
     /// Whether only a promotion can advance the open deployments.
-    pub(super) fn all_await_promotion(&self, open: &[Deployment]) -> bool {
+    pub(crate) fn all_await_promotion(&self, open: &[Deployment]) -> bool {
         let awaits = |one: &Deployment| self.of(one).is_some_and(|canary| canary.phase == CanaryPhase::AwaitingPromotion);
         open.iter().any(awaits) && open.iter().all(|one| awaits(one) || self.dependents.contains(&one.id))
     }
 
     /// A line for each new step, and regular lines with the error rates.
-    pub(super) fn lines(&mut self, open: &[Deployment], now: Instant) -> Vec<String> {
+    pub(crate) fn lines(&mut self, open: &[Deployment], now: Instant) -> Vec<String> {
         let mut lines = Vec::new();
         for deployment in open {
             let Some(canary) = self.known.get(&deployment.id) else { continue };

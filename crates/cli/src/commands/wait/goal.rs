@@ -18,7 +18,7 @@ pub(crate) enum Until {
 
 /// The progress of a deployment towards the goal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum GoalState {
+pub(crate) enum GoalState {
     /// Ring still works on the deployment.
     Pending,
     /// The deployment has reached the goal.
@@ -33,13 +33,13 @@ pub(crate) const fn is_successful(status: DeploymentStatus) -> bool {
 }
 
 /// Returns whether the deployment has a failure with its own cause. A stop, a deletion and a failed dependency have none.
-pub(super) fn has_own_cause(deployment: &Deployment) -> bool {
+pub(crate) fn has_own_cause(deployment: &Deployment) -> bool {
     (needs_new_command(deployment) || has_no_matching_node(deployment))
         && !deployment.is_stopped()
         && deployment.status != DeploymentStatus::Deleted
 }
 
-pub(super) fn check_goal(until: Until, deployment: &Deployment, verdict: Verdict) -> GoalState {
+pub(crate) fn check_goal(until: Until, deployment: &Deployment, verdict: Verdict) -> GoalState {
     use DeploymentStatus::{Completed, Creating, Deleted, Pending};
     let status = deployment.status;
     match until {
@@ -65,12 +65,12 @@ pub(super) fn check_goal(until: Until, deployment: &Deployment, verdict: Verdict
 }
 
 /// Whether time passes for a good reason, such as an image pull, a job or a queue. An update ends at its own deadline.
-pub(super) const fn is_active(verdict: Verdict) -> bool {
-    verdict.deadline.is_some() || matches!(verdict.cause, Some(Cause::Starting | Cause::Running | Cause::Queued))
+pub(crate) const fn is_active(verdict: Verdict) -> bool {
+    verdict.deadline.is_some() || matches!(verdict.cause, Some(Cause::Starting | Cause::Pulling | Cause::Running | Cause::Queued))
 }
 
 /// The last crash of a worker that ring is restarting. Restarts have no limit by default, so the status does not become final.
-pub(super) fn last_crash(deployment: &Deployment) -> Option<&ExitStatus> {
+pub(crate) fn last_crash(deployment: &Deployment) -> Option<&ExitStatus> {
     let is_restarting = match deployment.status {
         DeploymentStatus::Creating => true,
         DeploymentStatus::Running => deployment.conditions.contains(&Condition::BackingOff),
@@ -85,23 +85,23 @@ pub(super) fn last_crash(deployment: &Deployment) -> Option<&ExitStatus> {
 }
 
 /// Returns whether an instance of a worker has ended by itself or because of a health check.
-pub(super) fn has_crashed(instance: &Instance) -> bool {
+pub(crate) fn has_crashed(instance: &Instance) -> bool {
     instance.exit_status.is_some() && matches!(instance.stop_cause, None | Some(StopCause::Unhealthy | StopCause::StoppedByCheck))
 }
 
 /// Returns whether a worker is not ready and has a crashed instance.
-pub(super) fn is_crashing(deployment: &Deployment) -> bool {
+pub(crate) fn is_crashing(deployment: &Deployment) -> bool {
     deployment.kind == Kind::Worker && !is_worker_done(deployment) && deployment.instances.iter().any(has_crashed)
 }
 
 /// Returns whether the start of a deployment needs a warning.
-pub(super) fn has_start_problem(deployment: &Deployment) -> bool {
+pub(crate) fn has_start_problem(deployment: &Deployment) -> bool {
     let runs = is_successful(deployment.status) && !deployment.is_stopped() && last_crash(deployment).is_none();
     !runs && !deployment.is_scheduled()
 }
 
 /// Returns whether a deployment waits for one of `others` that has a problem with its start.
-pub(super) fn waits_for_problem(deployment: &Deployment, verdict: Verdict, others: &[Deployment]) -> bool {
+pub(crate) fn waits_for_problem(deployment: &Deployment, verdict: Verdict, others: &[Deployment]) -> bool {
     let is_dependency = |other: &&Deployment| {
         other.namespace == deployment.namespace && deployment.depends_on.iter().any(|one| one.deployment == other.name)
     };

@@ -1,60 +1,52 @@
-//! Waits until deployments reach a goal or fail, even if control nodes fail in the meantime.
+//! Waits until deployments reach a goal or fail, even if control nodes fail in the meantime. One loop serves all waits, with and
+//! without a release. `explain/` has their texts.
 
-mod canaries;
-mod goal;
-mod indexes;
-mod job_output;
-mod old_instances;
-mod progress;
-mod release;
-mod release_report;
-mod released;
-mod report;
-mod request;
-mod stall;
+pub(super) mod canaries;
+pub(super) mod goal;
+pub(super) mod old_instances;
+pub(super) mod release;
+pub(super) mod released;
+pub(super) mod request;
+pub(super) mod result;
+pub(super) mod stall;
 mod state;
-mod text;
+mod update;
 mod watcher;
 
 use std::collections::BTreeSet;
-use std::future::pending;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use ring_api::client::{Client, ClientError};
-use ring_api::model::{Cause, Deployment, ListedDeployment, Phase, Verdict};
-use ring_api::query::DeploymentQuery;
-use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind, RuntimeKind, Span};
+use futures::future::OptionFuture;
+use ring_api::client::Client;
+use ring_api::model::{Deployment, Release};
+use ring_types::{ReleaseStatus, RuntimeKind, Span};
 use tokio::time::{Instant, timeout};
 
 pub(crate) use goal::Until;
-pub(crate) use job_output::JobOutput;
-pub(crate) use release::{ReleaseEnd, ReleaseWait};
-pub(crate) use release_report::is_automatic_rollback;
+pub(crate) use release::is_automatic_rollback;
 pub(crate) use released::{may_change_result, needs_new_command};
-pub(crate) use report::{SCALED_TO_ZERO, overtaken};
-pub(crate) use request::{AttachedJob, Wait, WaitTarget};
-pub(crate) use text::{exit_summary, explain, start_warnings, summary};
+pub(crate) use request::{ReleaseId, Wait, WaitEnd, WaitTarget};
 
 use canaries::CanaryWatcher;
-use goal::{GoalState, check_goal};
-use report::{Causes, WaitResult};
+use release::{ReleaseWatcher, expects_rollback, open_members};
+use result::{Causes, WaitResult};
 use state::WaitState;
 use watcher::DeploymentWatcher;
 
+use super::explain::{release as report, summary};
+use super::job_output::JobOutput;
 use super::poll::MAX_OUTAGE;
 use crate::error::CliError;
 use crate::output::{Reply, print_note};
 use crate::resolve::Named;
+use crate::rows::release_title;
 
 /// Maximum waiting time for a start without `--timeout`.
 pub(super) const START_TIMEOUT: Duration = Duration::from_mins(5);
-/// Maximum time for the remaining output of jobs after a stop. Other jobs may still write.
+/// Maximum time for the remaining output of jobs after the bad end of their release. Other jobs may still write.
 const STOP_OUTPUT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Maximum time for a request that only adds details. A node that does not answer must not delay the result.
-const DETAIL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Maximum number of workers whose crash loop is shown with its output.
-const MAX_SHOWN_CRASHES: usize = 3;
+/// Maximum time between the failure of a member and the reaction of the leader. It covers an election.
+const REACTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Wait<'_> {
     /// Waits for all deployments and returns them. The results of several deployments are printed as they arrive. The caller
@@ -63,79 +55,130 @@ impl Wait<'_> {
     /// # Errors
     /// [`CliError::WaitFailed`] with exit code 1, 7 or 124, [`CliError::Interrupted`] after Ctrl-C, or an error of the API.
     pub(crate) async fn run(&self, watched: Vec<WaitTarget>) -> Result<Vec<Deployment>, CliError> {
-        self.run_with(watched, JobOutput::none()).await
+        self.observe(watched, JobOutput::none(), None).await?.into_result()
     }
 
-    /// Like [`Self::run`], but also prints the output of jobs.
-    ///
-    /// # Errors
-    /// As [`Self::run`].
-    pub(crate) async fn run_with(&self, watched: Vec<WaitTarget>, output: JobOutput) -> Result<Vec<Deployment>, CliError> {
-        let (ended, failure) = self.observe(watched, output).await?;
-        failure.map_or(Ok(ended), Err)
+    /// Like [`Self::observe`], for the members that can still change.
+    pub(crate) async fn run_release(&self, release: &Release) -> Result<WaitEnd, CliError> {
+        let id = ReleaseId::new(&release.namespace, &release.name, release.number);
+        self.observe(open_members(self.client, release).await?, JobOutput::none(), Some(id)).await
     }
 
-    /// Like [`Self::run_with`], but returns the last known state of all deployments even if some of them failed.
+    /// Prints the output of a job as if it ran in this terminal. The caller handles Ctrl-C.
+    pub(crate) async fn attach(&self, job: &WaitTarget, runtime: RuntimeKind) -> Result<WaitEnd, CliError> {
+        let output = JobOutput::attach(self.client, job, runtime);
+        Ok(Box::pin(self.judge(vec![job.clone()], output, None, Instant::now())).await?.0)
+    }
+
+    /// Waits for these deployments and for their release. After its failure, it also waits for the automatic rollback.
     ///
     /// # Errors
-    /// [`CliError::Interrupted`] after Ctrl-C, or an error of the API.
+    /// [`CliError::Interrupted`] after Ctrl-C, or an error of the API. Neither hides a failure that is already known.
     pub(crate) async fn observe(
         &self,
         watched: Vec<WaitTarget>,
         output: JobOutput,
-    ) -> Result<(Vec<Deployment>, Option<CliError>), CliError> {
-        tokio::select! {
-            result = self.run_to_end(watched, output) => result.map(|(ended, failure)| (ended.into_states(), failure)),
-            _ = tokio::signal::ctrl_c() => Err(CliError::Interrupted),
+        release: Option<ReleaseId>,
+    ) -> Result<WaitEnd, CliError> {
+        let start = Instant::now();
+        let (mut end, history) = interruptible(Box::pin(self.judge(watched, output, release, start))).await?;
+        let Some(failed) = end.release.as_ref().filter(|release| expects_rollback(release)) else { return Ok(end) };
+        // The failure and its rollback are one log entry. Without a rollback, the message of the release has the reason.
+        end.rollback = history.into_iter().find(|one| is_automatic_rollback(one, failed));
+        let lines = match &mut end.rollback {
+            Some(rollback) => interruptible(Box::pin(self.follow_rollback(failed, rollback, start))).await,
+            None => Ok(vec!["ring has started no rollback".to_owned()]),
+        };
+        if let Some(CliError::WaitFailed { details, .. }) = &mut end.failure {
+            details.extend(lines.unwrap_or_else(|error| vec![format!("the end of the automatic rollback is unknown: {error}")]));
         }
+        Ok(end)
     }
 
-    /// Prints the output of a job as if it ran in this terminal. The caller handles Ctrl-C.
-    ///
-    /// # Errors
-    /// An error of the API.
-    pub(crate) async fn attach(&self, job: &WaitTarget, runtime: RuntimeKind) -> Result<AttachedJob, CliError> {
-        let (ended, failure) = self.run_to_end(vec![job.clone()], JobOutput::attach(self.client, job, runtime)).await?;
-        Ok(AttachedJob { has_all_output: ended.has_all_output, state: ended.into_states().pop(), failure })
+    /// Returns the lines about the end of the automatic rollback, and stores its last known state.
+    async fn follow_rollback(&self, failed: &Release, rollback: &mut Release, start: Instant) -> Result<Vec<String>, CliError> {
+        let target = rollback.rollback_to.unwrap_or_default();
+        print_note(&format!("{} failed, so release {} returns to release {target}", release_title(failed), rollback.number));
+        let (id, members) =
+            (ReleaseId::new(&failed.namespace, &failed.name, rollback.number), open_members(self.client, rollback));
+        let (end, history) = self.judge(members.await?, JobOutput::none(), Some(id), start).await?;
+        let mut lines = report::rollback_lines(rollback, end.failure.as_ref());
+        // A later release may need the added deployments.
+        if history.iter().all(|one| one.number <= rollback.number) {
+            lines.extend(report::kept_line(self.client, failed, rollback).await);
+            lines.extend(report::new_secrets_line(self.client, failed).await);
+        }
+        if let Some(last) = end.release {
+            *rollback = last;
+        }
+        Ok(lines)
     }
 
-    async fn run_to_end(&self, watched: Vec<WaitTarget>, output: JobOutput) -> Result<(WaitResult, Option<CliError>), CliError> {
-        let ended = self.run_until(watched, output, None, pending()).await?;
-        let failure = if ended.is_good() { None } else { Some(ended.failure(self).await) };
-        Ok((ended, failure))
-    }
-
-    /// Waits until the goal, the time limit or `stop`. After the last two, the result has open deployments.
-    ///
-    /// For the members of a release, `release_is_open` says whether the leader still has to end it. Its deadlines then replace the
-    /// default limit of the wait.
-    async fn run_until(
+    /// Runs the loop until the time limit that counts from `start`. Also returns the last known history of the release.
+    async fn judge(
         &self,
         watched: Vec<WaitTarget>,
         output: JobOutput,
-        release_is_open: Option<&AtomicBool>,
-        stop: impl Future<Output = Result<(), ClientError>>,
-    ) -> Result<WaitResult, CliError> {
+        release: Option<ReleaseId>,
+        start: Instant,
+    ) -> Result<(WaitEnd, Vec<Release>), CliError> {
         let mut state = WaitState::new(watched, output, self.until);
-        state.ended.causes = if release_is_open.is_some() { Causes::InError } else { Causes::InResultLines };
-        let following = timeout(self.timeout.unwrap_or(Duration::MAX), self.follow(&mut state, release_is_open));
-        let is_stopped = tokio::select! {
-            result = following => result.unwrap_or(Ok(())).map(|()| false)?,
-            result = stop => result.map(|()| true)?,
-        };
-        if !is_stopped {
-            return Ok(state.into_result());
+        let mut release = release.map(|id| ReleaseWatcher::start(self.client, id));
+        state.ended.causes = if release.is_some() { Causes::InError } else { Causes::InResultLines };
+        let limit = self.timeout.map_or(Duration::MAX, |limit| limit.saturating_sub(start.elapsed()));
+        let ended = timeout(limit, async {
+            self.follow(&mut state, release.as_mut()).await?;
+            // The leader has already made this check for a release.
+            if self.reopen_crashed(&mut state, release.is_none()).await { self.follow(&mut state, None).await } else { Ok(()) }
+        })
+        .await;
+        if let Some(release) = release.as_mut().filter(|_| ended.is_err()) {
+            // The leader can have decided since the last answer.
+            release.refresh(self.client);
+            release.next().await.transpose()?;
         }
-        timeout(STOP_OUTPUT_TIMEOUT, state.output.finish(&BTreeSet::new(), &state.display)).await.unwrap_or(Ok(()))?;
-        let followed = state.output.jobs().iter().copied().filter(|job| !state.output.expects_more(*job)).collect();
-        Ok(WaitResult { followed, ..state.into_result() })
+        ended.unwrap_or(Ok(()))?;
+        let result = state.into_result();
+        let failure = match &release {
+            Some(release) => self.release_failure(release, &result).await,
+            None if result.is_good() => None,
+            None => Some(result.failure(self).await),
+        };
+        let last = release.as_ref().and_then(ReleaseWatcher::release).cloned();
+        let has_all_output = result.has_all_output;
+        let end = WaitEnd { deployments: result.into_states(), release: last, rollback: None, failure, has_all_output };
+        Ok((end, release.and_then(|release| release.history).unwrap_or_default()))
     }
 
-    async fn follow(&self, state: &mut WaitState, release_is_open: Option<&AtomicBool>) -> Result<(), CliError> {
-        let mut watcher = DeploymentWatcher::start(self.client, &state.open, self.until == Until::Done);
-        let (mut canaries, mut last_answer) = (CanaryWatcher::default(), Instant::now());
+    async fn release_failure(&self, watcher: &ReleaseWatcher, members: &WaitResult) -> Option<CliError> {
+        let (ReleaseId { namespace, name, number }, history) = (&watcher.id, watcher.history.as_deref().unwrap_or_default());
+        match watcher.release() {
+            None => Some(report::forgotten(&format!("{namespace}/{name}"), *number)),
+            Some(release) if watcher.has_ended_badly() => Some(report::bad_end(self.client, release, history, members).await),
+            // A newer release can replace the members in the entry that records this success.
+            Some(release) if release.status == ReleaseStatus::Succeeded && history.iter().any(|one| one.number > *number) => None,
+            Some(release) if !members.is_good() => Some(report::with_next_step(members.failure(self).await, release)),
+            Some(release) => watcher.is_progressing().then(|| report::unfinished(release)),
+        }
+    }
+
+    async fn follow(&self, state: &mut WaitState, mut release: Option<&mut ReleaseWatcher>) -> Result<(), CliError> {
+        let watch = |open: &[WaitTarget]| DeploymentWatcher::start(self.client, open, self.until == Until::Done);
+        let (mut watcher, mut canaries) = (watch(&state.open), CanaryWatcher::default());
+        // `settled`: since when no member can advance without the leader or a user.
+        let (mut last_answer, mut settled) = (Instant::now(), None);
         loop {
-            let found = tokio::select! {
+            let is_settled = state.open.is_empty() || state.canaries.all_await_promotion(&state.last);
+            if is_settled != settled.is_some() {
+                settled = is_settled.then(Instant::now);
+                if let Some(release) = release.as_mut() {
+                    release.refresh(self.client);
+                }
+            }
+            if let Some(end) = self.end(state, release.as_deref(), settled) {
+                return end.finish(state).await;
+            }
+            let answer = tokio::select! {
                 Some(piece) = state.output.next() => {
                     state.output.print(&piece, &state.display)?;
                     state.print_due_results();
@@ -143,120 +186,84 @@ impl Wait<'_> {
                 }
                 Some(found) = canaries.next() => {
                     state.record_canaries(found);
-                    if state.canaries.all_await_promotion(&state.last) {
-                        return state.finish_output().await;
-                    }
                     continue;
                 }
-                found = watcher.next(&state.open) => found,
+                Some(Some(answer)) = OptionFuture::from(release.as_mut().map(|release| release.next())) => answer.map(|()| None),
+                found = watcher.next(&state.open), if !state.open.is_empty() => found.map(Some),
             };
-            match found {
-                Ok(found) => {
-                    last_answer = Instant::now();
+            match answer {
+                Ok(Some(found)) => {
                     let found = self.judged(found).await;
-                    state.stall.record(&found, last_answer);
+                    state.stall.record(&found, Instant::now());
                     state.canaries.record_dependents(&found);
                     state.old.clone_from(watcher.old_instances());
                     self.apply_update(found, state).await;
-                    state.check_old_instances(last_answer);
+                    state.check_old_instances(Instant::now());
                     if self.until == Until::Done {
                         canaries.start_if_needed(self.client, &state.last);
                     }
                 }
+                Ok(None) if release.as_ref().is_some_and(|one| state.follow_successors(one.members(), one.is_progressing())) => {
+                    watcher = watch(&state.open);
+                }
+                Ok(None) => {}
                 Err(error) if error.retryable() && last_answer.elapsed() < MAX_OUTAGE => {
                     state.display.show_problem(&error.to_string());
+                    continue;
                 }
                 Err(error) => return Err(error.into()),
             }
-            if state.open.is_empty() {
-                return state.finish_output().await;
-            }
-            if state.is_rejected() {
-                return Ok(());
-            }
-            if release_is_open.is_some_and(|is_open| is_open.load(Ordering::Relaxed)) {
-                state.stall.reset(Instant::now());
-            }
-            if self.timeout.is_none() && self.until == Until::Done && state.stall.has_stalled(Instant::now()) {
-                return Ok(());
-            }
+            last_answer = Instant::now();
         }
     }
 
-    /// Gives each deployment its verdict. A wait for the end shows only the replicas as ready that the verdict counts.
-    async fn judged(&self, found: Vec<ListedDeployment>) -> Vec<(Deployment, Verdict)> {
-        let mut judged = Vec::with_capacity(found.len());
-        for ListedDeployment { mut deployment, verdict, .. } in found {
-            let is_counting = |verdict: &Verdict| self.until == Until::Done && verdict.phase != Phase::Failed;
-            if let Some(verdict) = verdict.filter(|verdict| deployment.kind == Kind::Worker && is_counting(verdict)) {
-                deployment.ready_replicas = Some(verdict.proven);
-            }
-            let verdict = match verdict {
-                Some(verdict) => verdict,
-                None if self.until == Until::Done => released::complete_verdict(self.client, &deployment).await,
-                None => released::verdict(&deployment),
-            };
-            judged.push((deployment, verdict));
+    /// None while the wait continues.
+    fn end(&self, state: &mut WaitState, release: Option<&ReleaseWatcher>, settled: Option<Instant>) -> Option<End> {
+        let now = Instant::now();
+        let is_open = release.is_some_and(ReleaseWatcher::is_progressing);
+        // The deadlines of the leader replace the default limit.
+        if is_open && settled.is_none() {
+            state.stall.reset(now);
         }
-        judged
+        // The leader stores the status after the last change of a member, so the client can be ahead of it.
+        let awaits_status =
+            |since: Instant| is_open && state.open.is_empty() && (!state.has_failure() || now < since + REACTION_TIMEOUT);
+        if release.is_some_and(ReleaseWatcher::has_ended_badly) && settled.is_none() {
+            Some(End::Stopped)
+        } else if settled.is_some_and(|since| !awaits_status(since)) && release.is_none_or(|release| release.is_fresh) {
+            Some(End::Settled)
+        } else {
+            let has_stalled = self.timeout.is_none() && self.until == Until::Done && state.stall.has_stalled(now);
+            (state.is_rejected() || has_stalled).then_some(End::GivenUp)
+        }
     }
+}
 
-    /// Moves finished deployments from the open ones to the results.
-    async fn apply_update(&self, judged: Vec<(Deployment, Verdict)>, state: &mut WaitState) {
-        let found: Vec<_> = judged.iter().map(|(deployment, _)| deployment.clone()).collect();
-        state.print_steps(&found);
-        let accepts_deletion = matches!(self.until, Until::Started | Until::Status(DeploymentStatus::Deleted));
-        for (deployment, verdict) in &judged {
-            match check_goal(self.until, deployment, *verdict) {
-                GoalState::Failed if deployment.status == DeploymentStatus::Deleted => {
-                    let target = (deployment.id, deployment.full_name());
-                    let successor = self.successor(&target).await;
-                    state.ended.successors.extend(successor.map(|id| (target.1, id)));
-                    state.record_result(deployment, false, self.until);
-                }
-                GoalState::Failed => state.record_result(deployment, false, self.until),
-                GoalState::Reached if state.has_lost_its_replicas(deployment, *verdict, self.until) => {
-                    state.record_result(deployment, false, self.until);
-                }
-                GoalState::Reached if !state.old.contains_key(&deployment.id) => {
-                    state.record_result(deployment, true, self.until);
-                }
-                GoalState::Reached | GoalState::Pending => self.explain_crash_loop(deployment, *verdict, state).await,
+/// The way in which the loop has ended. It decides how long the output of jobs can still arrive.
+enum End {
+    Settled,
+    /// The release has ended without success, while members were open.
+    Stopped,
+    GivenUp,
+}
+
+impl End {
+    async fn finish(self, state: &mut WaitState) -> Result<(), CliError> {
+        match self {
+            Self::Settled => state.finish_output().await,
+            Self::Stopped => {
+                state.is_stopped = true;
+                timeout(STOP_OUTPUT_TIMEOUT, state.output.finish(&BTreeSet::new(), &state.display)).await.unwrap_or(Ok(()))
             }
+            Self::GivenUp => Ok(()),
         }
-        let removed: Vec<_> = state.open.iter().filter(|(id, _)| !found.iter().any(|one| one.id == *id)).cloned().collect();
-        for one in removed {
-            if !accepts_deletion && let Some(id) = self.successor(&one).await {
-                state.ended.successors.insert(one.1.clone(), id);
-            }
-            state.record_deletion(&one, accepts_deletion);
-        }
-        state.record_blocked_dependents(&judged, self.until);
-        state.print_due_results();
-        state.update_display(found);
     }
+}
 
-    /// The version that now has the name of a deleted one.
-    async fn successor(&self, (id, full_name): &WaitTarget) -> Option<DeploymentId> {
-        let (namespace, name) = full_name.split_once('/')?;
-        let query = DeploymentQuery { namespaces: vec![namespace.to_owned()], name: Some(name.to_owned()), ..Default::default() };
-        let versions = timeout(DETAIL_TIMEOUT, self.client.deployments(&query)).await.ok()?.ok()?;
-        versions.iter().find(|one| one.stands() && one.id != *id && one.name == name).map(|one| one.id)
-    }
-
-    /// ring restarts a crashed worker for minutes before the wait ends, so the user gets its output at the second crash.
-    /// A worker that fails for good at that point has its output in the error.
-    async fn explain_crash_loop(&self, worker: &Deployment, verdict: Verdict, state: &mut WaitState) {
-        let awaits_restart = worker.restart_count > 0 && worker.conditions.contains(&Condition::BackingOff);
-        let has_crashed = verdict.cause == Some(Cause::Crashing) && awaits_restart && goal::last_crash(worker).is_some();
-        if self.until == Until::Done && has_crashed && state.crashed.len() < MAX_SHOWN_CRASHES && state.crashed.insert(worker.id)
-        {
-            let lines = timeout(DETAIL_TIMEOUT, text::last_lines(self.client, worker, None)).await.unwrap_or_default();
-            let heading = (!lines.is_empty()).then(|| format!("{} has crashed, with this output:", worker.full_name()));
-            for line in heading.into_iter().chain(lines.iter().map(|line| format!("  {line}"))) {
-                state.display.suspend(|| print_note(&line));
-            }
-        }
+async fn interruptible<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
+    tokio::select! {
+        result = work => result,
+        _ = tokio::signal::ctrl_c() => Err(CliError::Interrupted),
     }
 }
 
@@ -269,6 +276,6 @@ pub(crate) async fn wait_for_jobs(
 ) -> Result<Reply, CliError> {
     let output = if logs { JobOutput::follow(client, &watched) } else { JobOutput::none() };
     let wait = Wait { client, until: Until::Done, timeout: timeout.map(Span::duration) };
-    let done = wait.run_with(watched, output).await?;
+    let done = wait.observe(watched, output, None).await?.into_result()?;
     Ok(done.iter().fold(Reply::default(), |reply, job| reply.note(format!("deployment {} {}", job.full_name(), summary(job)))))
 }

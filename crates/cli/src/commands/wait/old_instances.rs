@@ -17,25 +17,25 @@ use crate::text::first_names;
 const STOP_MARGIN: Duration = Duration::from_secs(20);
 
 /// The old instances of each current worker that has some.
-pub(super) type OldByWorker = BTreeMap<DeploymentId, OldInstances>;
+pub(crate) type OldByWorker = BTreeMap<DeploymentId, OldInstances>;
 
 /// The live instances of the replaced, cancelled and failed versions of one worker.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OldInstances {
+pub(crate) struct OldInstances {
     /// The instances of the version that the worker replaces. Only these are steps of its update.
-    pub(super) count: u32,
+    pub(crate) count: u32,
     /// The instances of failed, cancelled and superseded updates, such as an earlier canary.
-    pub(super) abandoned: u32,
-    pub(super) nodes: BTreeSet<String>,
+    pub(crate) abandoned: u32,
+    pub(crate) nodes: BTreeSet<String>,
     /// The longest `stop_grace` of their versions.
-    pub(super) stop_grace: Duration,
+    pub(crate) stop_grace: Duration,
     /// The last known condition. The planner does not update it for a deleted version.
-    pub(super) has_unreachable_node: bool,
+    pub(crate) has_unreachable_node: bool,
 }
 
 impl OldInstances {
     /// `waits for the stop of 2 old instances on host-1, host-2`
-    pub(super) fn wait_text(&self) -> String {
+    pub(crate) fn wait_text(&self) -> String {
         let noun = |count: u32| if count == 1 { "instance" } else { "instances" };
         let old = (self.count > 0).then(|| format!("{} old {}", self.count, noun(self.count)));
         let abandoned =
@@ -46,7 +46,7 @@ impl OldInstances {
 }
 
 /// Finds the old instances in a list that contains deleted deployments too.
-pub(super) fn find(all: &[impl Borrow<Deployment>]) -> OldByWorker {
+pub(crate) fn find(all: &[impl Borrow<Deployment>]) -> OldByWorker {
     let all = || all.iter().map(Borrow::<Deployment>::borrow);
     let mut by_name: BTreeMap<String, OldInstances> = BTreeMap::new();
     for version in all().filter(|one| !one.stands()) {
@@ -68,13 +68,13 @@ pub(super) fn find(all: &[impl Borrow<Deployment>]) -> OldByWorker {
 }
 
 /// The old instances of a worker that is ready, and so waits only for them.
-pub(super) fn awaited<'a>(worker: &Deployment, old: &'a OldByWorker) -> Option<&'a OldInstances> {
+pub(crate) fn awaited<'a>(worker: &Deployment, old: &'a OldByWorker) -> Option<&'a OldInstances> {
     old.get(&worker.id).filter(|_| is_worker_done(worker))
 }
 
 /// Detects old instances that do not stop. It measures the time, because the token of a pipeline may not read nodes.
 #[derive(Default)]
-pub(super) struct StopTimer {
+pub(crate) struct StopTimer {
     /// The time since which each worker waits only for its old instances.
     since: BTreeMap<DeploymentId, Instant>,
     /// Nodes that a warning has named. One node can delay many workers.
@@ -84,7 +84,7 @@ pub(super) struct StopTimer {
 
 impl StopTimer {
     /// Returns the new warnings.
-    pub(super) fn record(&mut self, open: &[Deployment], old: &OldByWorker, now: Instant) -> Vec<String> {
+    pub(crate) fn record(&mut self, open: &[Deployment], old: &OldByWorker, now: Instant) -> Vec<String> {
         let mut warnings = Vec::new();
         self.is_in_time = false;
         for worker in open {
@@ -106,7 +106,7 @@ impl StopTimer {
     }
 
     /// Whether an old instance still has time to stop. This counts as progress, because `stop_grace` can be hours.
-    pub(super) fn is_in_time(&self) -> bool {
+    pub(crate) fn is_in_time(&self) -> bool {
         self.is_in_time
     }
 }

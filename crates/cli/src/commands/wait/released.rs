@@ -2,12 +2,12 @@
 //! belongs in the planner.
 
 use ring_api::client::{Client, ClientError};
-use ring_api::model::{Cause, Deployment, Instance, Phase, Verdict};
+use ring_api::model::{Cause, Deployment, Instance, Phase, Release, ReleaseMember, Verdict};
 use ring_api::query::DeploymentQuery;
 use ring_types::{Condition, DependencyCondition, DeploymentStatus, Kind};
 
 /// The verdict, with the requests that a failed dependency needs.
-pub(super) async fn complete_verdict(client: &Client, deployment: &Deployment) -> Verdict {
+pub(crate) async fn complete_verdict(client: &Client, deployment: &Deployment) -> Verdict {
     if reports_failed_dependency(deployment) && has_failed_dependency(client, deployment).await.unwrap_or(false) {
         return Verdict::new(Phase::Failed, Some(Cause::DependencyFailed));
     }
@@ -15,7 +15,7 @@ pub(super) async fn complete_verdict(client: &Client, deployment: &Deployment) -
 }
 
 /// A deployment has failed if ring does not retry it without a new command.
-pub(super) fn verdict(deployment: &Deployment) -> Verdict {
+pub(crate) fn verdict(deployment: &Deployment) -> Verdict {
     let (phase, cause) = match (deployment.kind, deployment.reason.as_deref()) {
         _ if deployment.is_scheduled() => (Phase::Done, Some(Cause::Scheduled)),
         _ if deployment.options.schedule.is_some() => (Phase::Failed, Some(Cause::InvalidSchedule)),
@@ -55,12 +55,12 @@ pub(crate) fn needs_new_command(deployment: &Deployment) -> bool {
 }
 
 /// Only a worker with `replicas: all` has this reason.
-pub(super) fn has_no_matching_node(deployment: &Deployment) -> bool {
+pub(crate) fn has_no_matching_node(deployment: &Deployment) -> bool {
     deployment.reason.as_deref() == Some("no_matching_node")
 }
 
 /// Returns whether each slot is ready or has completed, and no update is in progress.
-pub(super) fn is_worker_done(worker: &Deployment) -> bool {
+pub(crate) fn is_worker_done(worker: &Deployment) -> bool {
     // `ready_replicas` includes completed slots, but `replicas` does not.
     let has_completed =
         |one: &&Instance| one.stop_cause.is_none() && one.exit_status.as_ref().is_some_and(|exit| exit.code == Some(0));
@@ -74,7 +74,7 @@ pub(super) fn is_worker_done(worker: &Deployment) -> bool {
 }
 
 /// Returns whether the deployment needs an action of the user, such as a free port, a node label or another deployment.
-pub(super) fn needs_user_action(deployment: &Deployment) -> bool {
+pub(crate) fn needs_user_action(deployment: &Deployment) -> bool {
     deployment.placement_blocked || matches!(deployment.reason.as_deref(), Some("dependency_failed" | "dependency_missing"))
 }
 
@@ -127,4 +127,12 @@ fn reports_failed_dependency(deployment: &Deployment) -> bool {
 /// Returns whether a node may return and report a different exit status.
 pub(crate) fn may_change_result(deployment: &Deployment) -> bool {
     deployment.kind == Kind::Job && matches!(deployment.reason.as_deref(), Some("node_lost" | "cluster_restored"))
+}
+
+/// Whether this member has caused the failure of its release. Below cluster version 6, only the message names it.
+pub(crate) fn is_named(member: &ReleaseMember, release: &Release) -> bool {
+    release
+        .failed_member
+        .as_ref()
+        .map_or_else(|| release.message.contains(&format!("'{}'", member.name)), |name| *name == member.name)
 }

@@ -11,12 +11,12 @@ use super::goal::is_active;
 
 /// Maximum time without a running job, a queued job, a first start, an update before its deadline,
 /// an observed canary, an ended index or a newly ready replica.
-pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(10);
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_mins(10);
 /// Additional time for workers. The default deadline of an update equals [`STALL_TIMEOUT`], and only its failure has the cause.
 const FAILURE_GRACE: Duration = Duration::from_mins(1);
 
 /// The last progress of the deployments.
-pub(super) struct StallDetector {
+pub(crate) struct StallDetector {
     last: Instant,
     /// The highest number of ready replicas or ended indexes of each deployment.
     ready: BTreeMap<DeploymentId, u32>,
@@ -25,12 +25,12 @@ pub(super) struct StallDetector {
 }
 
 impl StallDetector {
-    pub(super) fn start(now: Instant) -> Self {
+    pub(crate) fn start(now: Instant) -> Self {
         Self { last: now, ready: BTreeMap::new(), grace: Duration::ZERO }
     }
 
     /// Compares the open deployments with their previous state.
-    pub(super) fn record(&mut self, found: &[(Deployment, Verdict)], now: Instant) {
+    pub(crate) fn record(&mut self, found: &[(Deployment, Verdict)], now: Instant) {
         self.grace =
             found.iter().map(|(one, _)| one).filter(|one| one.kind == Kind::Worker).map(grace_of).max().unwrap_or_default();
         for (deployment, verdict) in found {
@@ -45,11 +45,11 @@ impl StallDetector {
     }
 
     /// Records progress that the deployments do not show.
-    pub(super) fn reset(&mut self, now: Instant) {
+    pub(crate) fn reset(&mut self, now: Instant) {
         self.last = now;
     }
 
-    pub(super) fn has_stalled(&self, now: Instant) -> bool {
+    pub(crate) fn has_stalled(&self, now: Instant) -> bool {
         now.duration_since(self.last) >= STALL_TIMEOUT + self.grace
     }
 }

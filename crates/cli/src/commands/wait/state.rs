@@ -9,13 +9,13 @@ use tokio::time::Instant;
 
 use super::canaries::Canaries;
 use super::goal::{Until, has_own_cause, has_start_problem, waits_for_problem};
-use super::job_output::JobOutput;
 use super::old_instances::{OldByWorker, StopTimer};
-use super::progress::ProgressLog;
-use super::report::{Causes, WaitResult};
 use super::request::WaitTarget;
+use super::result::{Causes, WaitResult};
 use super::stall::StallDetector;
-use super::text::{self, summary};
+use crate::commands::explain::deployment::{row, summary};
+use crate::commands::explain::progress::ProgressLog;
+use crate::commands::job_output::JobOutput;
 use crate::error::CliError;
 use crate::output::{ProgressDisplay, print_note, print_warning};
 use crate::resolve::Named;
@@ -35,24 +35,28 @@ struct ResultLine {
     is_success: bool,
 }
 
-pub(super) struct WaitState {
+pub(crate) struct WaitState {
     /// Total number of deployments.
     total: usize,
-    pub(super) open: Vec<WaitTarget>,
+    pub(crate) open: Vec<WaitTarget>,
+    /// All versions that were watched.
+    seen: BTreeSet<DeploymentId>,
     /// The last known state of the open deployments.
-    pub(super) last: Vec<Deployment>,
-    pub(super) old: OldByWorker,
+    pub(crate) last: Vec<Deployment>,
+    pub(crate) old: OldByWorker,
     stop_timer: StopTimer,
-    pub(super) canaries: Canaries,
-    pub(super) ended: WaitResult,
-    pub(super) display: ProgressDisplay,
-    pub(super) stall: StallDetector,
-    pub(super) output: JobOutput,
+    pub(crate) canaries: Canaries,
+    pub(crate) ended: WaitResult,
+    pub(crate) display: ProgressDisplay,
+    pub(crate) stall: StallDetector,
+    pub(crate) output: JobOutput,
     /// The status of a job can arrive before its last output. Later results wait too, so that a dependent follows its dependency.
     unprinted: VecDeque<ResultLine>,
     log: ProgressLog,
     /// Workers whose output after a crash is already shown.
-    pub(super) crashed: BTreeSet<DeploymentId>,
+    pub(crate) crashed: BTreeSet<DeploymentId>,
+    /// The wait has ended before the output of some jobs, so the error has to show it.
+    pub(crate) is_stopped: bool,
 }
 
 /// Ctrl-C cancels the future of a wait, so only a destructor can print the remaining results in every case.
@@ -65,10 +69,11 @@ impl Drop for WaitState {
 }
 
 impl WaitState {
-    pub(super) fn new(watched: Vec<WaitTarget>, output: JobOutput, until: Until) -> Self {
+    pub(crate) fn new(watched: Vec<WaitTarget>, output: JobOutput, until: Until) -> Self {
         Self {
             total: watched.len(),
             log: ProgressLog::new(watched.len(), until == Until::Done),
+            seen: watched.iter().map(|(id, _)| *id).collect(),
             open: watched,
             last: Vec::new(),
             old: OldByWorker::new(),
@@ -80,18 +85,19 @@ impl WaitState {
             output,
             unprinted: VecDeque::new(),
             crashed: BTreeSet::new(),
+            is_stopped: false,
         }
     }
 
     /// Prints the remaining output of the jobs that have ended or were deleted.
-    pub(super) async fn finish_output(&mut self) -> Result<(), CliError> {
+    pub(crate) async fn finish_output(&mut self) -> Result<(), CliError> {
         let waiting = self.ended.failed.iter().filter(|job| !has_ended(job)).map(|job| job.id);
         let ongoing = self.open.iter().map(|(id, _)| *id).chain(waiting).collect();
         self.output.finish(&ongoing, &self.display).await
     }
 
     /// Shows the canaries. An observation counts as progress, so the default time limit does not end it.
-    pub(super) fn record_canaries(&mut self, found: Vec<Canary>) {
+    pub(crate) fn record_canaries(&mut self, found: Vec<Canary>) {
         self.canaries.record(found);
         let now = Instant::now();
         if self.last.iter().any(|one| self.canaries.lets_time_pass(one, time::now())) {
@@ -107,7 +113,7 @@ impl WaitState {
     }
 
     /// Warns about old instances that do not stop.
-    pub(super) fn check_old_instances(&mut self, now: Instant) {
+    pub(crate) fn check_old_instances(&mut self, now: Instant) {
         for warning in self.stop_timer.record(&self.last, &self.old, now) {
             self.display.suspend(|| print_warning(&warning));
         }
@@ -116,13 +122,13 @@ impl WaitState {
         }
     }
 
-    pub(super) fn print_due_results(&mut self) {
+    pub(crate) fn print_due_results(&mut self) {
         let is_due = |line: &&ResultLine| line.after_output_of.is_none_or(|job| !self.output.expects_more(job));
         let due = self.unprinted.iter().take_while(is_due).count();
         self.unprinted.drain(..due).for_each(|line| self.display.print_result(&line.text, line.is_success));
     }
 
-    pub(super) fn into_result(mut self) -> WaitResult {
+    pub(crate) fn into_result(mut self) -> WaitResult {
         let ended = self.ended.reached.iter().chain(&self.ended.failed);
         for job in ended.filter(|job| has_ended(job) && self.output.expects_more(job.id)) {
             let warning = format!("the output may be incomplete; show all with: ring logs {}", job.full_name());
@@ -130,11 +136,13 @@ impl WaitState {
         }
         self.ended.has_all_output = self.output.is_complete();
         let (open, last, old) = (take(&mut self.open), take(&mut self.last), take(&mut self.old));
-        let (canaries, followed) = (take(&mut self.canaries), self.output.jobs().clone());
+        let followed =
+            self.output.jobs().iter().copied().filter(|job| !self.is_stopped || !self.output.expects_more(*job)).collect();
+        let canaries = take(&mut self.canaries);
         WaitResult { total: self.total, open, last, old, canaries, followed, ..take(&mut self.ended) }
     }
 
-    pub(super) fn record_result(&mut self, deployment: &Deployment, well: bool, until: Until) {
+    pub(crate) fn record_result(&mut self, deployment: &Deployment, well: bool, until: Until) {
         self.open.retain(|(id, _)| *id != deployment.id);
         // Without --wait, a start is reported on a terminal only; a failed start is always explained.
         let is_running = !has_start_problem(deployment) && !deployment.is_scheduled();
@@ -154,20 +162,25 @@ impl WaitState {
         list.push(deployment.clone());
     }
 
+    pub(crate) fn has_failure(&self) -> bool {
+        !self.ended.failed.is_empty() || !self.ended.deleted.is_empty()
+    }
+
     /// Whether another request has scaled a worker to zero during this wait. Nothing has then tested its version.
-    pub(super) fn has_lost_its_replicas(&self, worker: &Deployment, verdict: Verdict, until: Until) -> bool {
+    pub(crate) fn has_lost_its_replicas(&self, worker: &Deployment, verdict: Verdict, until: Until) -> bool {
         let had_replicas = self.last.iter().any(|before| before.id == worker.id && before.desired_replicas > 0);
         until == Until::Done && verdict.phase == Phase::Done && worker.desired_replicas == 0 && had_replicas
     }
 
     /// Ends the wait for dependents that cannot start. A wait for the end does so only after a failure, because another request
     /// can still add or repair a dependency.
-    pub(super) fn record_blocked_dependents(&mut self, found: &[(Deployment, Verdict)], until: Until) {
+    pub(crate) fn record_blocked_dependents(&mut self, found: &[(Deployment, Verdict)], until: Until) {
         let is_blocked = |state: &Self, (one, verdict): &(Deployment, Verdict)| {
-            let has_failure = !state.ended.failed.is_empty() || !state.ended.deleted.is_empty();
             let is_blocked = match until {
                 Until::Started => waits_for_problem(one, *verdict, &state.ended.reached),
-                Until::Done => has_failure && matches!(verdict.cause, Some(Cause::DependencyMissing | Cause::DependencyFailed)),
+                Until::Done => {
+                    state.has_failure() && matches!(verdict.cause, Some(Cause::DependencyMissing | Cause::DependencyFailed))
+                }
                 Until::Status(_) => false,
             };
             is_blocked && state.open.iter().any(|(id, _)| *id == one.id)
@@ -177,7 +190,7 @@ impl WaitState {
         }
     }
 
-    pub(super) fn record_deletion(&mut self, one: &WaitTarget, is_fine: bool) {
+    pub(crate) fn record_deletion(&mut self, one: &WaitTarget, is_fine: bool) {
         self.open.retain(|(id, _)| *id != one.0);
         if self.total > 1 {
             let text = format!("deployment {} {}", one.1, self.ended.superseded(&one.1).as_deref().unwrap_or("deleted"));
@@ -188,8 +201,33 @@ impl WaitState {
         }
     }
 
+    /// Replaces members that have failed or were deleted by their successors. Returns whether there were any. A release that has
+    /// ended can name a version that is older than the failed one.
+    pub(crate) fn follow_successors(&mut self, members: Vec<WaitTarget>, is_progressing: bool) -> bool {
+        let before = self.open.len();
+        for (id, name) in members {
+            let ended = &mut self.ended;
+            let is_replaceable = |one: &Deployment| is_progressing || one.status == DeploymentStatus::Deleted;
+            let is_lost =
+                ended.deleted.contains(&name) || ended.failed.iter().any(|one| one.full_name() == name && is_replaceable(one));
+            if is_lost && self.seen.insert(id) {
+                ended.deleted.retain(|other| *other != name);
+                ended.failed.retain(|one| one.full_name() != name);
+                ended.successors.remove(&name);
+                self.open.push((id, name));
+            }
+        }
+        self.open.len() > before
+    }
+
+    /// Prints the progress of pulls, unless a terminal shows it in the rows.
+    pub(crate) fn print_pulls(&mut self, found: &[(Deployment, Verdict)]) {
+        let pulling = found.iter().filter(|(_, verdict)| verdict.cause == Some(Cause::Pulling) && !self.display.is_visible());
+        pulling.filter_map(|(one, _)| self.log.pull_line(one)).for_each(|line| print_note(&line));
+    }
+
     /// Prints the steps of workers, unless a terminal shows their rows.
-    pub(super) fn print_steps(&mut self, found: &[Deployment]) {
+    pub(crate) fn print_steps(&mut self, found: &[Deployment]) {
         if !self.display.is_visible() {
             for line in self.log.instance_lines(found, &self.old) {
                 print_note(&line);
@@ -198,7 +236,7 @@ impl WaitState {
     }
 
     /// Shows the open deployments on a terminal. Elsewhere, prints the changes of their status.
-    pub(super) fn update_display(&mut self, found: Vec<Deployment>) {
+    pub(crate) fn update_display(&mut self, found: Vec<Deployment>) {
         self.last = found.into_iter().filter(|one| self.open.iter().any(|(id, _)| *id == one.id)).collect();
         self.redraw();
         if !self.display.is_visible() && !self.is_rejected() {
@@ -213,7 +251,7 @@ impl WaitState {
         for deployment in &self.last {
             if !self.output.is_attached() || deployment.status != DeploymentStatus::Running {
                 let old = self.old.get(&deployment.id).map_or(0, |left| left.count);
-                self.display.add_row(text::row(deployment, old, width));
+                self.display.add_row(row(deployment, old, width));
             }
             if let Some(canary) = self.canaries.of(deployment) {
                 for text in [format!("canary {}", canary_step(canary))].into_iter().chain(error_rates(canary)) {
@@ -225,7 +263,7 @@ impl WaitState {
     }
 
     /// Whether no node can run the job of `ring run`. Its user expects an immediate start.
-    pub(super) fn is_rejected(&self) -> bool {
+    pub(crate) fn is_rejected(&self) -> bool {
         self.output.is_attached() && self.last.iter().any(|job| job.placement_blocked)
     }
 }

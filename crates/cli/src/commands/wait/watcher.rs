@@ -35,7 +35,7 @@ enum ReadResult {
 type Answer = Result<ReadResult, ClientError>;
 
 /// The current state of the watched deployments.
-pub(super) struct DeploymentWatcher {
+pub(crate) struct DeploymentWatcher {
     /// The last known state. `None` if the deployment was deleted.
     known: BTreeMap<DeploymentId, Option<ListedDeployment>>,
     old: OldByWorker,
@@ -47,7 +47,7 @@ pub(super) struct DeploymentWatcher {
 
 impl DeploymentWatcher {
     /// With `with_old`, the watcher also reads the old versions of workers.
-    pub(super) fn start(client: &Client, open: &[WaitTarget], with_old: bool) -> Self {
+    pub(crate) fn start(client: &Client, open: &[WaitTarget], with_old: bool) -> Self {
         let (sender, answers) = mpsc::channel(QUEUE_SIZE);
         let (mut readers, mut single) = (JoinSet::new(), BTreeMap::new());
         if open.len() <= MAX_SINGLE_READERS {
@@ -63,13 +63,13 @@ impl DeploymentWatcher {
     }
 
     /// The old instances at the time of the last result of [`Self::next`].
-    pub(super) fn old_instances(&self) -> &OldByWorker {
+    pub(crate) fn old_instances(&self) -> &OldByWorker {
         &self.old
     }
 
     /// Waits for the next answer and returns the current state of the open deployments. The result omits deleted deployments. A
     /// cancelled call loses no change.
-    pub(super) async fn next(&mut self, open: &[WaitTarget]) -> Result<Vec<ListedDeployment>, ClientError> {
+    pub(crate) async fn next(&mut self, open: &[WaitTarget]) -> Result<Vec<ListedDeployment>, ClientError> {
         self.single.retain(|id, reader| {
             let is_open = open.iter().any(|(one, _)| one == id);
             if !is_open {

@@ -107,6 +107,9 @@ fn a_pruned_job_runs_to_its_end() {
         deployments: vec![web],
         force: true,
         rollout_deadline: None,
+        secrets: Vec::new(),
+        files: Vec::new(),
+        watch: Span::ZERO,
     };
     request(&mut world, ReleaseCommand::Apply(pruning));
     let (key, finished) = (super::numbered(&world, 3).key(), vec![current(&world, "web")]);

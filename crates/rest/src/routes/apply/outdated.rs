@@ -86,6 +86,7 @@ mod tests {
             deployments: manifest.deployments.iter().map(|entry| deployment(entry.spec.clone())).collect(),
             force: false,
             rollout_deadline: None,
+            secrets: Vec::new(),
         }
     }
 

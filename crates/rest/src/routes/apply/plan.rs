@@ -9,7 +9,7 @@ use ring_planner::{Preview, preview};
 use ring_state::{Command, Deployment, DeploymentChange, DeploymentOutcome, Entry, ReleasePreview, Reply, State, Strategy};
 use ring_types::{Name, Revision};
 
-use super::{apply_outcome, data_warnings, missing_references, namespaces};
+use super::{apply_outcome, data_warnings, missing_references, namespaces, removals};
 use crate::clock;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
@@ -101,7 +101,11 @@ fn deployment(
     let rolling = then.filter(|_| how == Some(Manner::Rolling));
     let about_pace = rolling.and_then(canary).into_iter().chain(rolling.and_then(pace)).collect();
     let discarded = then.and_then(|new| data_warnings::discarded(before, new));
-    let about_data = discarded.into_iter().chain(current.and_then(|_| data_warnings::ties(spec))).collect();
+    let about_data = discarded
+        .into_iter()
+        .chain(removals::warnings(before, spec))
+        .chain(current.and_then(|_| data_warnings::ties(spec)))
+        .collect();
     PlannedDeployment {
         label: entry.label.clone(),
         namespace: spec.namespace.to_string(),

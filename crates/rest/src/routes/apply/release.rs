@@ -2,11 +2,13 @@
 
 use ring_api::manifest::ParsedManifest;
 use ring_api::query::{self, QueryError};
-use ring_state::{ReleaseTarget, State};
-use ring_types::{OnReleaseFailure, ReleasePolicy};
+use ring_state::{ReleaseTarget, State, limits};
+use ring_types::{Feature, OnReleaseFailure, ReleasePolicy, Span};
 
 use crate::auth::{Caller, Resource, Verb};
 use crate::error::Result;
+
+const MAX_FILE_NAME: usize = 255;
 
 /// The release of a manifest, completed by the request.
 pub(super) struct ReleaseOptions {
@@ -15,6 +17,8 @@ pub(super) struct ReleaseOptions {
     pub(super) author: String,
     pub(super) note: String,
     pub(super) prune: bool,
+    files: Vec<String>,
+    watch: Option<Span>,
 }
 
 impl ReleaseOptions {
@@ -33,7 +37,26 @@ impl ReleaseOptions {
             return invalid("note", format!("the note has more than {} bytes: shorten it", ReleasePolicy::MAX_NOTE));
         }
         let target = ReleaseTarget { namespace: first.spec.namespace.clone(), name: policy.name.clone(), if_release };
-        Ok(Some(Self { target, on_failure: policy.on_failure, author: caller.author(), note, prune }))
+        let files = query::values(query, "file");
+        if files.len() > limits::FILES_PER_RELEASE || files.iter().any(|name| name.len() > MAX_FILE_NAME) {
+            let limit = limits::FILES_PER_RELEASE;
+            return invalid(
+                "file",
+                format!("a release stores {limit} names of {MAX_FILE_NAME} bytes at most: omit the parameter"),
+            );
+        }
+        Ok(Some(Self { target, on_failure: policy.on_failure, author: caller.author(), note, prune, files, watch: policy.watch }))
+    }
+
+    /// The names are optional, so an older cluster drops them.
+    pub(super) fn files(&self, state: &State) -> Vec<String> {
+        if state.has(Feature::WatchedReleases) { self.files.clone() } else { Vec::new() }
+    }
+
+    /// An older cluster has no default, and rejects a written time.
+    pub(super) fn watch(&self, state: &State) -> Span {
+        let has_default = self.on_failure == OnReleaseFailure::Rollback && state.has(Feature::WatchedReleases);
+        self.watch.or(has_default.then_some(ReleasePolicy::WATCH)).unwrap_or(Span::ZERO)
     }
 
     /// An automatic rollback writes the configs of the last successful release for the caller.

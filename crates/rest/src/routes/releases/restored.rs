@@ -1,13 +1,15 @@
 //! The changes of a rollback or an abort. They compare with the cluster, which can differ from the newest release.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ring_api::model::{FieldChange, ReleaseChange, ReleaseEffect, ReleaseObject};
-use ring_state::{DeploymentChange, DeploymentOutcome, Release, ReleaseMember, ReleasePreview, State};
+use ring_state::{DeploymentChange, DeploymentOutcome, Release, ReleaseMember, ReleasePreview, Secret, State};
+use ring_types::Name;
 
 use crate::auth::Caller;
-use crate::routes::data_warnings;
 use crate::routes::restart_rollback::unknown_digest;
+use crate::routes::{data_warnings, removals};
 use crate::view::differences::changed_files;
 use crate::view::release_changes::{Version, change, config_change, deployment_change, left_members};
 
@@ -27,9 +29,39 @@ pub(super) fn changes(before: &State, newest: &Release, preview: &ReleasePreview
         // A member that has left can also have a cancelled update, whose fields stay.
         deployments.entry(left.name.clone()).and_modify(|known| known.effect = left.effect).or_insert(left);
     }
+    for (name, warning) in restored.map(|release| not_restored(before, release)).unwrap_or_default() {
+        deployments.entry(name).and_modify(|known| known.warnings.push(warning));
+    }
     let configs = restored.into_iter().flat_map(|release| after.release_configs(release));
     let configs = configs.filter_map(|new| config_change(before.config_named(&new.namespace, &new.name), new, caller));
     deployments.into_values().chain(configs).collect()
+}
+
+/// The replicas and the values of secrets that a rollback leaves as they are, by the name of their deployment.
+fn not_restored(before: &State, restored: &Release) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    let target = restored.rollback_to.and_then(|number| before.release(&restored.namespace, &restored.name, number));
+    for member in restored.members.iter().filter(|member| !member.runs_once()) {
+        let (spec, name) = (&member.spec, member.spec.name.to_string());
+        let wanted = target.and_then(|target| target.member(&spec.name)).map_or(spec.replicas, |old| old.spec.replicas);
+        if wanted != spec.replicas {
+            let step = format!("ring scale {}/{name}={wanted}", spec.namespace);
+            found.push((
+                name.clone(),
+                format!("replicas stays {}, but that release had {wanted}; return with: {step}", spec.replicas),
+            ));
+        }
+        let secrets =
+            spec.secret_refs().into_iter().filter_map(|name| before.secret_named(&spec.namespace, &Name::new(name).ok()?));
+        let is_deleted =
+            |secret: &&Arc<Secret>| restored.secrets.get(secret.name.as_str()).is_some_and(|at| !secret.has_value(*at));
+        for secret in secrets.filter(is_deleted) {
+            let text =
+                format!("secret '{}' keeps its present value, because `ring secret` has deleted the earlier one", secret.name);
+            found.push((name.clone(), text));
+        }
+    }
+    found
 }
 
 fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<ReleaseChange> {
@@ -39,6 +71,7 @@ fn update(before: &State, after: &State, outcome: &DeploymentOutcome) -> Option<
     if let Some(old) = old {
         change.fields.extend(changed_files((before, old), (after, new)));
     }
+    change.warnings.extend(removals::warnings(before, &new.spec));
     if matches!(outcome.outcome, DeploymentChange::Restored(_)) {
         change.warnings.push("the running update is cancelled, and the version before it stays".to_owned());
         // The fields compare with the cancelled version, which hides a change of the one that stays.

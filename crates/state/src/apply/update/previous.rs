@@ -6,7 +6,7 @@ use ring_types::{DeploymentId, Feature, Kind};
 
 use crate::apply::Tx;
 use crate::apply::amend::{differs_only_in_place, equal_apart_from_policies};
-use crate::{ApplyDeployment, Deployment, Membership, PinnedConfigs, PreviousVersion, SkippedVersion};
+use crate::{ApplyDeployment, Deployment, Membership, PreviousVersion, SkippedVersion};
 
 impl Deployment {
     /// The version that ran before this record. After a restart without a report, it is the restarted one.
@@ -20,8 +20,8 @@ impl Deployment {
     fn with_digest(&self, image_digest: Option<String>) -> Arc<PreviousVersion> {
         let volume_origin = (!self.anonymous_volumes.is_empty()).then(|| self.volume_owner());
         let (registry_password, configs) = (self.registry_password.clone(), self.membership.configs.clone());
-        let (spec, untested) = (self.spec.clone(), self.untested);
-        Arc::new(PreviousVersion { spec, registry_password, volume_origin, image_digest, configs, untested })
+        let (spec, secrets, untested) = (self.spec.clone(), self.membership.secrets.clone(), self.untested);
+        Arc::new(PreviousVersion { spec, registry_password, volume_origin, image_digest, configs, secrets, untested })
     }
 
     /// The last version that has worked, if this one has not. It stays the target of a rollback, with its anonymous volumes.
@@ -44,11 +44,13 @@ impl Deployment {
         (!self.anonymous_volumes.is_empty()).then(own).or_else(|| self.skipped.clone())
     }
 
-    /// The membership of the next version. Only a restart keeps the files, because another specification can need newer ones.
+    /// The membership of the next version. Only a restart keeps files and secrets, because another specification can need newer ones.
     pub(in crate::apply) fn inherited_membership(&self, request: &ApplyDeployment) -> Membership {
-        let is_restart = !self.membership.configs.is_empty() && differs_only_in_place(self, request, true);
-        let configs = if is_restart { self.membership.configs.clone() } else { PinnedConfigs::new() };
-        Membership { release: self.membership.release.clone(), configs, ..Membership::default() }
+        let own = &self.membership;
+        let has_pins = !own.configs.is_empty() || !own.secrets.is_empty();
+        let is_restart = has_pins && differs_only_in_place(self, request, true);
+        let (configs, secrets) = if is_restart { (own.configs.clone(), own.secrets.clone()) } else { Default::default() };
+        Membership { release: own.release.clone(), configs, secrets, ..Membership::default() }
     }
 }
 

@@ -9,7 +9,7 @@ mod rollback;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Kind, Name, ReleaseStatus};
+use ring_types::{DeploymentId, Kind, Name, ReleaseStatus, Span};
 
 use self::members::WantedMember;
 use crate::apply::deployments::ApplyOptions;
@@ -48,29 +48,57 @@ impl Tx<'_> {
         let configs = request.configs.iter().map(Config::requested).map(store).collect();
         // The new members replace the versions that show this, so it comes first.
         let reached = newest.as_ref().filter(|newest| self.state.has_reached_goal(newest)).map(|newest| newest.key());
-        let wanted: Vec<_> =
-            request.deployments.iter().map(|one| self.member_of_manifest(name, one, reached.is_some())).collect();
+        let (mut values, deployments) = self.store_values(&request.secrets, &request.deployments)?;
+        // The values of the reached release must be current before newer ones wait for their turn.
+        if let Some(reached) = reached.as_ref().and_then(|key| self.progressing_release(key)) {
+            self.confirm_values_of_release(&reached);
+        }
+        let wanted: Vec<_> = deployments.iter().map(|one| self.member_of_manifest(name, one, reached.is_some())).collect();
         let mut release = Release {
             author: request.author.clone(),
             note: request.note.clone(),
             on_failure: request.on_failure,
             prune: request.prune,
             configs,
+            secrets: values.remove(namespace).unwrap_or_default(),
+            files: request.files.clone(),
+            watch: request.watch,
             ..self.next_release(namespace, name, options.deadline)
         };
+        for (other_namespace, values) in &values {
+            self.offer_values(other_namespace, values, &[], None);
+            self.delete_unused_values(other_namespace);
+        }
         let applied = self.apply_members(&mut release, &wanted, options)?;
         self.clear_reverted_updates(&request.deployments);
         if !options.force {
             self.start_canaries(&applied.outcomes)?;
         }
+        let newest = newest.and_then(|newest| self.state.release(namespace, name, newest.number).cloned());
         if let Some(newest) = newest.filter(|newest| !applied.has_changes() && self.repeats(&release, newest)) {
-            self.delete_unused_config_versions(namespace);
+            self.renew_release(&newest, release);
             return Ok(ReleaseOutcome { number: newest.number, created: false, deployments: applied.outcomes });
         }
         if let Some(reached) = reached.and_then(|key| self.progressing_release(&key)) {
             self.succeed_early(&reached, release.number);
         }
         Ok(self.add_release(release, applied.outcomes))
+    }
+
+    /// Stores the parts of an unchanged manifest that need no new number.
+    fn renew_release(&mut self, newest: &Release, Release { secrets, files, watch, .. }: Release) {
+        // After the success, the time of the watch is settled.
+        let watch = if newest.is_progressing() { watch } else { newest.watch };
+        let mut renewed = Release { files, watch, ..newest.clone() };
+        renewed.secrets.extend(secrets);
+        if renewed.status == ReleaseStatus::Succeeded {
+            self.confirm_values_of_release(&renewed);
+        }
+        if renewed != *newest {
+            self.put_release(renewed);
+        }
+        self.delete_unused_config_versions(&newest.namespace);
+        self.delete_unused_values(&newest.namespace);
     }
 
     /// `follows_success`: the newest release counts as succeeded, although its status does not show that yet.
@@ -125,7 +153,11 @@ impl Tx<'_> {
         for member in &mut release.members {
             member.finished |= member.deployment.is_some_and(|id| finished.contains(&id));
         }
-        if release.members.iter().all(|member| member.finished) {
+        if release.members.iter().all(|member| member.finished) && self.state.relapsed_member(&release).is_none() {
+            // A rollback would start a pruned worker without the data of its anonymous volumes.
+            if release.prune && self.state.left_members(&release).any(|left| !left.anonymous_volumes.is_empty()) {
+                release.watch = Span::ZERO;
+            }
             let message = self.prune_members(&release);
             self.end_release(&release, ReleaseStatus::Succeeded, message);
             return true;
@@ -158,7 +190,12 @@ impl Tx<'_> {
     }
 
     fn fail_release(&mut self, request: &EndRelease) -> bool {
-        let Some(release) = self.progressing_release(&request.release) else { return false };
+        let HistoryKey { namespace, name, number } = &request.release;
+        // A decision from before the success can also arrive here. Its member has failed all the same.
+        let is_watched = |one: &Release| one.watched_until().is_some() && request.id_seed.is_some() && request.member.is_some();
+        let newest = self.state.newest_release(namespace, name).filter(|one| one.number == *number);
+        let Some(release) = newest.filter(|one| one.is_progressing() || is_watched(one)) else { return false };
+        let release = Release { failed_member: request.member.clone(), ..Release::clone(release) };
         match (request.status, request.id_seed) {
             (ReleaseStatus::Failed, Some(seed)) => self.fail_with_policy(&release, &request.message, seed),
             (ReleaseStatus::Failed | ReleaseStatus::Superseded, _) => {

@@ -2,10 +2,10 @@
 
 use ring_types::{DeploymentId, Name, OnReleaseFailure, ReleaseStatus, Span};
 
-use crate::{ApplyConfig, ApplyDeployment, Command, DeploymentOutcome, HistoryKey};
+use crate::{ApplyConfig, ApplyDeployment, ApplySecret, Command, DeploymentOutcome, HistoryKey};
 
 /// A change of a release. Requests of users return [`crate::Reply::Release`]. Decisions of the leader return
-/// [`crate::Reply::Planned`], and are skipped unless their release is progressing.
+/// [`crate::Reply::Planned`], and are skipped unless their release is progressing or watched.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReleaseCommand {
     /// Applies a manifest, and adds it to the history unless nothing changes.
@@ -60,9 +60,13 @@ pub struct ApplyRelease {
     pub note: String,
     /// Deletes the deployments that have left the manifest, when the release has succeeded.
     pub prune: bool,
+    /// This field and the next one are those of [`crate::Release`].
+    pub files: Vec<String>,
+    pub watch: Span,
     /// This field and the following ones are those of [`crate::Command::Apply`].
     pub namespaces: Vec<Name>,
     pub configs: Vec<ApplyConfig>,
+    pub secrets: Vec<ApplySecret>,
     pub deployments: Vec<ApplyDeployment>,
     pub force: bool,
     pub rollout_deadline: Option<Span>,
@@ -102,6 +106,8 @@ pub struct EndRelease {
     pub message: String,
     /// The seed of [`RollbackRelease`], if the failure may start the rollback of `on_failure`.
     pub id_seed: Option<DeploymentId>,
+    /// See [`crate::Release::failed_member`].
+    pub member: Option<Name>,
 }
 
 /// The result of a request for a release.

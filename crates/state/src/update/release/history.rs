@@ -57,6 +57,12 @@ impl State {
         self.releases_named(namespace, name).rfind(|release| release.status == ReleaseStatus::Succeeded)
     }
 
+    /// The release to which the failure of this one returns.
+    pub fn success_before(&self, release: &Release) -> Option<&Arc<Release>> {
+        let mut all = self.releases_named(&release.namespace, &release.name);
+        all.rfind(|one| one.number < release.number && one.status == ReleaseStatus::Succeeded)
+    }
+
     /// The target of a rollback without a number: the newest release that succeeded before the newest one. It is never a release
     /// that a rollback has undone, so repeated rollbacks go further back, and an unfinished one is repeated.
     pub fn default_rollback_target(&self, namespace: &Name, name: &Name) -> Option<&Arc<Release>> {

@@ -4,12 +4,21 @@ use std::sync::Arc;
 
 use ring_types::{DeploymentStatus, Kind, Name, ReleaseStatus};
 
-use crate::{Deployment, Phase, Release, ReleaseMember, RolloutPhase, State};
+use crate::{Cause, Deployment, Phase, Release, ReleaseMember, RolloutPhase, State};
 
 impl State {
     /// The release lacks only the record of the leader, or the end of `keep_previous`.
     pub(crate) fn has_reached_goal(&self, release: &Release) -> bool {
         release.is_progressing() && release.members.iter().all(|member| self.is_member_done(release, member))
+    }
+
+    /// A finished worker that has crashed or become unhealthy since then. The release cannot succeed until it works again.
+    pub fn relapsed_member(&self, release: &Release) -> Option<&Arc<Deployment>> {
+        let finished = release.members.iter().filter(|member| member.finished && member.spec.kind == Kind::Worker);
+        finished.filter_map(|member| self.deployment(member.deployment?)).find(|worker| {
+            let cause = worker.verdict().filter(|verdict| verdict.phase == Phase::Progressing).and_then(|verdict| verdict.cause);
+            matches!(cause, Some(Cause::Crashing | Cause::Unhealthy)) && self.child_of(worker).is_none()
+        })
     }
 
     /// A new worker without an update needs the decision of the leader, because it can still exit after a few seconds.

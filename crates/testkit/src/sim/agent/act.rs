@@ -3,7 +3,7 @@
 use ring_agent::step::report_while_blocked;
 use ring_agent::{Assignment, Claim, Desired, Durability, InstanceFacts, Phase, Record, Step, next_step};
 use ring_runtime::{Observed, Prepared};
-use ring_types::{ExitOutcome, InstanceId, Kind, Span, StartFailure, Timestamp};
+use ring_types::{ExitOutcome, InstanceId, Kind, Obstacle, Span, StartFailure, Timestamp};
 
 use super::super::network::Grant;
 use super::super::run::{Event, Mutation, Sim};
@@ -189,19 +189,19 @@ impl Sim {
             return Ok(());
         }
         let failure = if agent.machine.is_full() {
-            Some((StartFailure::FileSystem, "no space left"))
+            Some((StartFailure::FileSystem, Obstacle::Other, "no space left"))
         } else if self.chaos && self.rng.chance(6) {
-            Some((StartFailure::ImagePull, "registry unavailable"))
+            Some((StartFailure::ImagePull, Obstacle::Other, "registry unavailable"))
         } else if let Err(MissingData) = self.create_container(node, &assignment, &grant) {
             self.check_missing_data(assignment.deployment, &assignment.spec, assignment.slot)?;
-            Some((StartFailure::FileSystem, "the data is missing: restore it, or start with --empty"))
+            Some((StartFailure::FileSystem, Obstacle::DataMissing, "the data is missing: restore it, or start with --empty"))
         } else {
             None
         };
         let volumes = self.agents[node].runtime.get(&instance).map(Container::anonymous_volumes);
         let run_state = &mut self.known(node, instance).volatile;
-        if let Some((cause, message)) = failure {
-            run_state.failure = Some((cause, message.to_owned()));
+        if let Some((cause, obstacle, message)) = failure {
+            (run_state.failure, run_state.obstacle) = (Some((cause, message.to_owned())), obstacle);
         } else {
             (run_state.prepared, run_state.volumes) = (Some(Prepared::default()), volumes);
         }

@@ -1,8 +1,8 @@
 //! Simulates the users of databases. They apply them with three kinds of storage, and accept empty starts.
 
-use ring_state::{Command, Instance};
+use ring_state::Command;
 use ring_types::{
-    DeploymentId, ExitOutcome, Kind, MountSpec, Name, Permission, RequestId, RestartPolicy, RuntimeKind, Span, Specification,
+    DeploymentId, Kind, MountSpec, Name, Obstacle, Permission, RequestId, RestartPolicy, RuntimeKind, Span, Specification,
     VolumeDriver, VolumeKind,
 };
 
@@ -55,11 +55,7 @@ impl Sim {
 
     /// Follows the advice of all starts that are blocked because of missing data.
     pub(crate) fn start_blocked_slots_empty(&mut self) {
-        let is_blocked = |instance: &Instance| {
-            let outcome = instance.exit.as_deref().map(|exit| &exit.outcome);
-            matches!(outcome, Some(ExitOutcome::NotStarted { message, .. }) if message.contains("--empty"))
-        };
-        let blocked = self.control.tip().instances().filter(|instance| is_blocked(instance));
+        let blocked = self.control.tip().instances().filter(|instance| instance.start_obstacle() == Some(Obstacle::DataMissing));
         let blocked: std::collections::BTreeSet<_> = blocked.map(|instance| (instance.deployment, instance.slot)).collect();
         for (id, slot) in blocked {
             self.start_empty(id, slot);

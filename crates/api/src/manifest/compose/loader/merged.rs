@@ -10,7 +10,7 @@ use super::references::Resolver;
 use super::{discover, document};
 use crate::MAX_BODY;
 use crate::manifest::compose::model::paths::clean;
-use crate::manifest::compose::model::{Item, Rank, Report, Text, mentions};
+use crate::manifest::compose::model::{Item, Report, Text, mentions};
 use crate::manifest::compose::project::{Options, Project, Source};
 use crate::manifest::defaults::Defaults;
 use crate::manifest::syntax::MAX_DEPLOYMENTS;
@@ -144,8 +144,7 @@ fn report_active(merged: &Merged, report: &Report) {
     let other_sections = merged.root.entries().filter(|(key, _)| *key != "services");
     for item in merged.active().chain(other_sections).flat_map(|(_, item)| item.scalars()) {
         for name in item.text().into_iter().flat_map(Text::unset) {
-            let reason = "variables without a value are empty, as in Compose: set {} in .env or in the environment";
-            report.warn_about(Rank::Value, item, name, reason);
+            report.unset_variable(item, name);
         }
     }
 }

@@ -176,7 +176,7 @@ impl Item {
 
     pub(crate) fn finding(&self, reason: impl Into<String>) -> Finding {
         let (file, line) = self.origin.as_ref().map(|origin| (origin.file.name.clone(), origin.line)).unwrap_or_default();
-        Finding { file, line, path: self.keys().join("."), reason: reason.into() }
+        Finding { file, line, path: self.keys().join("."), reason: reason.into(), has_unset_variable: false }
     }
 }
 

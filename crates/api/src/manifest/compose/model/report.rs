@@ -29,6 +29,7 @@ pub(crate) struct Report(RefCell<BTreeMap<(Rank, String), Group>>);
 struct Group {
     places: Vec<Item>,
     names: BTreeSet<String>,
+    has_unset_variable: bool,
 }
 
 impl Report {
@@ -46,6 +47,12 @@ impl Report {
         self.0.borrow_mut().entry((rank, reason.to_owned())).or_default().names.insert(truncate(name));
     }
 
+    pub(crate) fn unset_variable(&self, place: &Item, name: &str) {
+        let reason = "variables without a value are empty, as in Compose: set {} in .env or in the environment";
+        self.warn_about(Rank::Value, place, name, reason);
+        self.0.borrow_mut().entry((Rank::Value, reason.to_owned())).or_default().has_unset_variable = true;
+    }
+
     /// Warns about a variable of an env file. The unset name is omitted, because it is often a part of a password.
     pub(crate) fn incomplete_value(&self, place: &Item, name: &str) {
         let reason = "an env file uses a variable without a value in {}: set it, or keep the $ with single quotes";
@@ -54,7 +61,14 @@ impl Report {
 
     /// Takes the errors and the warnings.
     pub(crate) fn finish(&self) -> (Vec<Finding>, Vec<Finding>) {
-        let mut all: Vec<_> = self.0.take().into_iter().map(|((rank, reason), group)| (rank, group.finding(reason))).collect();
+        let mut all: Vec<_> = self
+            .0
+            .take()
+            .into_iter()
+            .map(|((rank, reason), group)| {
+                (rank, Finding { has_unset_variable: group.has_unset_variable, ..group.finding(reason) })
+            })
+            .collect();
         all.sort_by_cached_key(|(rank, finding)| (*rank, finding.file.clone(), finding.line));
         let warnings = all.split_off(all.partition_point(|(rank, _)| *rank == Rank::Error));
         let first = |all: Vec<(Rank, Finding)>| all.into_iter().take(MAX_MISTAKES).map(|(_, finding)| finding).collect();

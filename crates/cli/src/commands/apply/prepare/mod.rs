@@ -23,7 +23,7 @@ use super::loaded::{LoadedManifest, LocalSources};
 use super::release;
 use crate::commands::image_progress::until_interrupt;
 use crate::error::CliError;
-use crate::output::print_note;
+use crate::output::{print_note, print_warning};
 use crate::text::first_names;
 
 /// Other manifests need no further request, so they work with all servers and tokens.
@@ -76,7 +76,8 @@ pub(crate) async fn for_apply(
             requirements::check_prune(loaded, plan.release.as_ref())?;
             images.build_and_push(client, loaded, &deployed).await?;
             uploads.push(client).await?;
-            restarts::repeat_services(loaded, &deployed).await;
+            let repeated = restarts::exited_or_moved(loaded, &deployed).await;
+            restarts::repeat(loaded, &deployed, &repeated, plan.complete_apply);
             Ok(())
         };
         until_interrupt("nothing was applied", Box::pin(work)).await?;
@@ -84,14 +85,18 @@ pub(crate) async fn for_apply(
     modes::set(client, loaded, options).await
 }
 
-/// Stores the secrets. This is the last step before the request, because new instances get the values at once.
+/// Adds the secrets to the request. An older cluster needs them before it, and its new instances get the values at once.
 pub(super) async fn write_secrets(client: &Client, loaded: &mut LoadedManifest, options: &ApplyOptions) -> Result<(), CliError> {
     if loaded.local.secrets.is_empty() {
         return Ok(());
     }
     // The cluster can have changed during the builds.
-    release::plan(client, loaded, options).await?;
-    restarts::write_secrets(client, loaded).await
+    loaded.sends_secrets = release::plan(client, loaded, options).await?.complete_apply;
+    if loaded.sends_secrets && loaded.body().to_string().len() > ring_api::MAX_BODY {
+        print_warning("the secrets do not fit into the request, so they take effect at once, and no rollback restores them");
+        loaded.sends_secrets = false;
+    }
+    if loaded.sends_secrets { Ok(()) } else { restarts::write_secrets(client, loaded).await }
 }
 
 async fn inspect(
@@ -106,5 +111,10 @@ async fn inspect(
     let uploads = Uploads::scan(loaded, &deployed).await?;
     let images = Box::pin(Images::find(loaded, &deployed, builds)).await?;
     restarts::keep_labels(loaded, &deployed);
+    let failed = restarts::failed_jobs(loaded, &deployed);
+    if !failed.is_empty() {
+        let is_supported = release::plan(client, loaded, options).await?.complete_apply;
+        restarts::repeat(loaded, &deployed, &failed, is_supported);
+    }
     Ok((images, uploads, deployed))
 }

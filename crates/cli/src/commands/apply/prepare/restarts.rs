@@ -1,4 +1,4 @@
-//! Labels that make an otherwise unchanged deployment a new version. The release then starts it after its dependencies.
+//! Gives unchanged deployments new instances. A cluster with version 6 does that in the apply, and an older one needs a label.
 
 use ring_api::client::Client;
 use ring_api::model::{Deployment, PutSecret};
@@ -14,10 +14,10 @@ use crate::output::print_note;
 /// The last change of a used secret. A hash would let readers of the deployment guess the value, and a key rotation changes the
 /// version.
 const SECRETS_CHANGED: &str = "ring.secrets-changed";
-/// How often an apply has repeated a service of a Compose project. The cluster starts failed workers itself.
+/// How often an apply has repeated a service of a Compose project below cluster version 6.
 const REPEATS: &str = "ring.repeats";
 
-/// Takes over the deployed labels, and counts another start for each failed job of a Compose project.
+/// Takes over the deployed labels, because their absence would be a change.
 pub(super) fn keep_labels(loaded: &mut LoadedManifest, deployed: &Deployed) {
     let mut labels = Vec::new();
     for spec in loaded.specs() {
@@ -25,7 +25,7 @@ pub(super) fn keep_labels(loaded: &mut LoadedManifest, deployed: &Deployed) {
         let Some(current) = deployed.deployment(&name) else { continue };
         let changed = current.labels.get(SECRETS_CHANGED).filter(|_| loaded.secret_names().any(|secret| uses(spec, secret)));
         labels.extend(changed.map(|time| (name.clone(), SECRETS_CHANGED, time.clone())));
-        let repeats = repeats(current).saturating_add((loaded.project.is_some() && has_failed(current)).into());
+        let repeats = repeats(current);
         labels.extend((repeats > 0).then(|| (name, REPEATS, repeats.to_string())));
     }
     for (name, key, value) in labels {
@@ -37,8 +37,26 @@ fn repeats(deployment: &Deployment) -> u32 {
     deployment.labels.get(REPEATS).and_then(|count| count.parse().ok()).unwrap_or_default()
 }
 
-/// Repeats the services that `docker compose up` would start. A plan omits them, because their file has not changed.
-pub(super) async fn repeat_services(loaded: &mut LoadedManifest, deployed: &Deployed) {
+/// `is_supported`: the request can name these deployments.
+pub(super) fn repeat(loaded: &mut LoadedManifest, deployed: &Deployed, names: &[FullName], is_supported: bool) {
+    for name in names {
+        if is_supported {
+            let entry = loaded.manifest.deployments.iter().find(|entry| FullName::of(&entry.spec) == *name);
+            loaded.repeats.extend(entry.map(|entry| entry.label.clone()));
+        } else if let Some(current) = deployed.deployment(name) {
+            loaded.set_label(name, REPEATS, &repeats(current).saturating_add(1).to_string());
+        }
+    }
+}
+
+/// The failed jobs of a Compose project. The cluster starts failed workers itself.
+pub(super) fn failed_jobs(loaded: &LoadedManifest, deployed: &Deployed) -> Vec<FullName> {
+    let names = loaded.specs().filter(|_| loaded.project.is_some()).map(FullName::of);
+    names.filter(|name| deployed.deployment(name).is_some_and(has_failed)).collect()
+}
+
+/// The other services that `docker compose up` would start. A plan omits them, because their file has not changed.
+pub(super) async fn exited_or_moved(loaded: &LoadedManifest, deployed: &Deployed) -> Vec<FullName> {
     let mut repeated = Vec::new();
     for spec in loaded.specs().filter(|spec| loaded.project.is_some() && spec.schedule.is_none()) {
         let name = FullName::of(spec);
@@ -48,12 +66,10 @@ pub(super) async fn repeat_services(loaded: &mut LoadedManifest, deployed: &Depl
         let cause = if has_exited { Some("it has exited".to_owned()) } else { moved_tag(spec, current).await };
         if let Some(cause) = cause {
             print_note(&format!("{name} starts again, because {cause}"));
-            repeated.push((name, repeats(current).saturating_add(1)));
+            repeated.push(name);
         }
     }
-    for (name, count) in repeated {
-        loaded.set_label(&name, REPEATS, &count.to_string());
-    }
+    repeated
 }
 
 /// For `pull_policy: always`. Nodes resolve a tag only for a new version, so an unknown digest counts as another one.

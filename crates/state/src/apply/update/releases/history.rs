@@ -9,7 +9,7 @@ use crate::apply::webhook_events::WebhookEvent;
 use crate::apply::{EventSubject, Tx};
 use crate::{
     Config, Deployment, DeploymentChange, DeploymentOutcome, EventKind, EventLevel, HistoryKey, HookObject, PinnedConfigs,
-    Release, ReleaseOutcome, Row, RowKey, State, limits,
+    PinnedSecrets, Release, ReleaseOutcome, Row, RowKey, State, limits,
 };
 
 /// Assumed bytes of the small fields of a specification, and of each entry in one of its lists.
@@ -31,6 +31,10 @@ impl Tx<'_> {
             prune: false,
             members: Vec::new(),
             configs: PinnedConfigs::new(),
+            secrets: PinnedSecrets::new(),
+            files: Vec::new(),
+            watch: Span::ZERO,
+            failed_member: None,
             deadline,
             created_at: self.at,
             progress_at: self.at,
@@ -52,6 +56,7 @@ impl Tx<'_> {
         self.put_release(release);
         self.trim_history(&namespace, &name);
         self.delete_unused_config_versions(&namespace);
+        self.delete_unused_values(&namespace);
         ReleaseOutcome { number, created: true, deployments }
     }
 
@@ -60,9 +65,12 @@ impl Tx<'_> {
         let ended = Release { status, message, ended_at: Some(self.at), ..release.clone() };
         self.announce_release(&ended, release.members.iter().filter_map(|member| member.deployment), &text);
         self.put_release(ended);
+        if status == ReleaseStatus::Succeeded {
+            self.confirm_values_of_release(release);
+        }
     }
 
-    pub(super) fn put_release(&mut self, release: Release) {
+    pub(in crate::apply) fn put_release(&mut self, release: Release) {
         self.put(Row::Release(Arc::new(Release { version: self.revision, ..release })));
     }
 
@@ -80,8 +88,9 @@ impl Tx<'_> {
                 self.event(id, level, EventKind::StatusChanged, EventSubject::NONE, message.clone());
             }
         }
+        let before = self.state.release(&namespace, &name, number).map_or(ReleaseStatus::Progressing, |stored| stored.status);
         self.emit(WebhookEvent {
-            before: release.ended_at.map(|_| ReleaseStatus::Progressing.to_string()),
+            before: release.ended_at.map(|_| before.to_string()),
             after: Some(release.status.to_string()),
             reason: release.rollback_to.map(|_| "rollback".to_owned()).unwrap_or_default(),
             message,
@@ -98,7 +107,7 @@ impl Tx<'_> {
         }
     }
 
-    /// Deletes what only a forgotten deployment has kept: the history of its release, and versions of configs.
+    /// Deletes what only a forgotten deployment has kept: the history of its release, versions of configs, and values of secrets.
     pub(in crate::apply) fn forget_membership(&mut self, forgotten: &Deployment) {
         self.end_wait_for(forgotten);
         let namespace = &forgotten.spec.namespace;
@@ -107,6 +116,9 @@ impl Tx<'_> {
         }
         if forgotten.pinned_configs().any(|configs| !configs.is_empty()) {
             self.delete_unused_config_versions(namespace);
+        }
+        if forgotten.pinned_secrets().any(|values| !values.is_empty()) {
+            self.delete_unused_values(namespace);
         }
     }
 

@@ -33,12 +33,12 @@ impl WantedMember {
 
 pub(super) struct AppliedMembers {
     pub(super) outcomes: Vec<DeploymentOutcome>,
-    pub(super) changed_configs: bool,
+    pub(super) changed_contents: bool,
 }
 
 impl AppliedMembers {
     pub(super) fn has_changes(&self) -> bool {
-        self.changed_configs || self.outcomes.iter().any(|one| one.outcome != DeploymentChange::Unchanged)
+        self.changed_contents || self.outcomes.iter().any(|one| one.outcome != DeploymentChange::Unchanged)
     }
 }
 
@@ -59,7 +59,11 @@ impl Tx<'_> {
             let versions = self.state.deployments_named(&release.namespace, &one.request.spec.name);
             fitting.extend(versions.filter(|d| one.has_contents_of(self.state, d, &release.configs)).map(|d| d.id));
         }
-        let changed_configs = self.apply_release_configs(release, &requests);
+        let changed_contents = self.apply_release_configs(release, &requests);
+        let specs: Vec<_> = requests.iter().map(|one| &*one.spec).collect();
+        let had_values = self.has_current_values(release);
+        self.offer_values(&release.namespace, &release.secrets, &specs, Some(&release.name));
+        let changed_contents = changed_contents || had_values != self.has_current_values(release);
         let mut outcomes = Vec::with_capacity(wanted.len());
         let pruning = release.prune.then(|| release.name.clone());
         self.with_route_check(pruning.as_ref(), |tx| {
@@ -78,7 +82,13 @@ impl Tx<'_> {
         for owner in &former_owners {
             self.end_unused_history(&release.namespace, owner);
         }
-        Ok(AppliedMembers { outcomes, changed_configs })
+        Ok(AppliedMembers { outcomes, changed_contents })
+    }
+
+    /// Whether each value of a release is the current one of its secret.
+    fn has_current_values(&self, release: &Release) -> Vec<bool> {
+        let secret = |name: &str| self.state.secret_named(&release.namespace, &Name::new(name).ok()?);
+        release.secrets.iter().map(|(name, number)| secret(name).is_some_and(|one| one.history.number == *number)).collect()
     }
 
     /// The other releases from which this one takes deployments. Each must have succeeded without the deployment, because its
@@ -116,6 +126,7 @@ impl Tx<'_> {
             membership.configs = configs;
             membership.skipped_dependencies.clone_from(&wanted.skipped_dependencies);
         });
+        self.pin_values(id, &release.secrets);
         // The old version stays if the update fails, so it joins too.
         let versions = self.state.deployments_named(&release.namespace, &request.spec.name).filter(|d| !d.deleting);
         for version in versions.map(|d| d.id).collect::<Vec<_>>() {
@@ -168,12 +179,13 @@ impl Tx<'_> {
         Ok(reply)
     }
 
-    /// Runs the rollback of one deployment. The previous version returns with the files that a release gave it.
+    /// Runs the rollback of one deployment. The previous version returns with its files and its secrets.
     pub(in crate::apply) fn rollback_member(&mut self, request: &ReplaceDeployment) -> CommandResult {
         let previous = self.state.deployment(request.id).and_then(|current| current.rollback_target());
         let reply = self.with_route_check(None, |tx| tx.rollback_deployment(request))?;
         if let Some(previous) = previous {
             self.pin_new_version(request.successor, &previous.configs);
+            self.pin_values(request.successor, &previous.secrets);
         }
         Ok(reply)
     }

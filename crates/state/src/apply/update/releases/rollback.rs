@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Kind, Name, OnReleaseFailure, ReleaseStatus, Span, Specification};
+use ring_types::{DeploymentId, Feature, Kind, Name, OnReleaseFailure, ReleaseStatus, Span, Specification};
 
 use super::members::{AppliedMembers, WantedMember};
 use crate::apply::Tx;
@@ -13,8 +13,8 @@ use crate::apply::update::rollouts::with_replicas;
 use crate::refusal::{full_name, name_of, reason};
 use crate::state::uuid_from;
 use crate::{
-    AbortRelease, ApplyDeployment, Deployment, DeploymentOutcome, RefusalReason, Release, ReleaseMember, ReleaseOutcome,
-    RollbackRelease, Table,
+    AbortRelease, ApplyDeployment, Deployment, DeploymentChange, DeploymentOutcome, RefusalReason, Release, ReleaseMember,
+    ReleaseOutcome, RollbackRelease, Table,
 };
 
 impl Tx<'_> {
@@ -66,7 +66,7 @@ impl Tx<'_> {
         if release.on_failure == OnReleaseFailure::Keep || release.rollback_to.is_some() {
             return self.end_release(release, ReleaseStatus::Failed, message.to_owned());
         }
-        let Some(target) = self.state.last_succeeded_release(&release.namespace, &release.name).cloned() else {
+        let Some(target) = self.state.success_before(release).cloned() else {
             let message = format!("{message}; no rollback follows, because no earlier release has succeeded");
             return self.end_release(release, ReleaseStatus::Failed, message);
         };
@@ -110,13 +110,16 @@ impl Tx<'_> {
             on_failure: target.on_failure,
             rollback_to: Some(target.number),
             configs: target.configs.clone(),
+            secrets: target.secrets.clone(),
+            files: target.files.clone(),
             ..self.next_release(&target.namespace, &target.name, deadline)
         };
-        let mut wanted = Vec::new();
+        let (mut wanted, mut amended) = (Vec::new(), Vec::new());
         for (index, member) in (1..).zip(&target.members) {
             let one = self.wanted_member(target, member, derived_id(seed, index));
             // A worker that returns to the release has to run, because it can be the former name of a member.
             let stopped = self.stopped_version(target, &one).filter(|_| newest.member(&member.spec.name).is_some());
+            amended.extend(stopped.and_then(|id| self.restore_policies(id, &one.request.spec)));
             if member.runs_once() || stopped.is_some() {
                 release.members.push(ReleaseMember {
                     deployment: stopped,
@@ -134,7 +137,7 @@ impl Tx<'_> {
         created.try_for_each(|version| self.check_references(version, target.number))?;
         release.members.sort_by_cached_key(|member| target.members.iter().position(|one| one.spec.name == member.spec.name));
         let cancelled = self.cancel_updates(newest, &applied.outcomes);
-        applied.outcomes.extend(cancelled);
+        applied.outcomes.extend(cancelled.into_iter().chain(amended));
         Ok((release, applied))
     }
 
@@ -161,6 +164,12 @@ impl Tx<'_> {
             differs_only_in_place(current, &wanted.request, true) && wanted.has_contents_of(self.state, current, &target.configs)
         };
         (is_stopped && is_wanted()).then_some(current.id)
+    }
+
+    /// Gives a stopped worker the settings that change in place, such as its backups. None if it has them already.
+    fn restore_policies(&mut self, id: DeploymentId, spec: &Specification) -> Option<DeploymentOutcome> {
+        let stopped = self.state.deployment(id).filter(|_| self.state.has(Feature::WatchedReleases))?.clone();
+        self.set_policies(&stopped, spec).then_some(DeploymentOutcome { id, outcome: DeploymentChange::Scaled })
     }
 
     /// A rollback creates no volume, because the old version would start without its data.

@@ -8,13 +8,13 @@ use ring_types::IndexStatus;
 const MAX_RANGES: usize = 20;
 
 /// `37/100 indexes completed, 2 failed`
-pub(super) fn progress(counts: IndexCounts) -> String {
+pub(crate) fn progress(counts: IndexCounts) -> String {
     let failed = if counts.failed == 0 { String::new() } else { format!(", {} failed", counts.failed) };
     format!("{}/{} indexes completed{failed}", counts.completed, counts.total())
 }
 
 /// The failed indexes of a job. A failed request is ignored, because the result only adds details to another error.
-pub(super) async fn failed(client: &Client, job: &Deployment) -> Vec<u32> {
+pub(crate) async fn failed(client: &Client, job: &Deployment) -> Vec<u32> {
     if job.indexes.is_none_or(|counts| counts.failed == 0) {
         return Vec::new();
     }
@@ -23,7 +23,7 @@ pub(super) async fn failed(client: &Client, job: &Deployment) -> Vec<u32> {
 }
 
 /// Formats ascending indexes, such as `3, 7-9`.
-pub(super) fn ranges(indexes: &[u32]) -> String {
+pub(crate) fn ranges(indexes: &[u32]) -> String {
     let mut ranges = indexes.chunk_by(|a, b| a + 1 == *b);
     let text = |range: &[u32]| match range {
         [first, .., last] => format!("{first}-{last}"),

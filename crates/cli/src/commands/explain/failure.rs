@@ -1,16 +1,14 @@
-//! The results of a wait, and the error if it was not successful.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! The error for a wait that was not successful.
 
 use ring_api::model::Deployment;
-use ring_types::{DeploymentId, DeploymentStatus};
+use ring_types::DeploymentStatus;
 
-use super::canaries::Canaries;
-use super::goal::{Until, has_own_cause, is_crashing};
-use super::old_instances::{self, OldByWorker};
-use super::request::{Wait, WaitTarget};
-use super::stall::STALL_TIMEOUT;
-use super::text::{Explanation, explain, failed_probes, last_lines, state_summary};
+use super::deployment::{Explanation, explain, failed_probes, last_lines, state_summary};
+use crate::commands::wait::goal::{Until, has_own_cause, is_crashing};
+use crate::commands::wait::old_instances;
+use crate::commands::wait::request::Wait;
+use crate::commands::wait::result::{Causes, WaitResult};
+use crate::commands::wait::stall::STALL_TIMEOUT;
 use crate::error::{CliError, Exit};
 use crate::resolve::Named;
 use crate::rows::canary_summary;
@@ -19,71 +17,18 @@ use crate::time::format_duration;
 /// The result of a worker whose wait another request has made pointless.
 pub(crate) const SCALED_TO_ZERO: &str = "was scaled to zero by another request before its replicas were ready";
 
-/// The place where a wait for several deployments prints the causes of their failures.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Causes {
-    #[default]
-    InResultLines,
-    /// The message of a failed release contains the cause, so a result line would repeat it.
-    InError,
-}
-
-#[derive(Default)]
-pub(super) struct WaitResult {
-    pub(super) causes: Causes,
-    pub(super) total: usize,
-    pub(super) reached: Vec<Deployment>,
-    /// Deployments that need a new command.
-    pub(super) failed: Vec<Deployment>,
-    /// Names of the deployments that were deleted during the wait.
-    pub(super) deleted: Vec<String>,
-    /// The versions that have taken the place of deleted ones, by name.
-    pub(super) successors: BTreeMap<String, DeploymentId>,
-    /// Deployments that ring still works on.
-    pub(super) open: Vec<WaitTarget>,
-    /// The last known state of the open deployments.
-    pub(super) last: Vec<Deployment>,
-    pub(super) old: OldByWorker,
-    pub(super) canaries: Canaries,
-    /// Jobs whose output is already printed.
-    pub(super) followed: BTreeSet<DeploymentId>,
-    pub(super) has_all_output: bool,
-}
-
 impl WaitResult {
-    pub(super) fn is_good(&self) -> bool {
-        self.failed.is_empty() && self.deleted.is_empty() && self.open.is_empty()
-    }
-
-    /// The last known state of all deployments that still exist.
-    pub(super) fn into_states(self) -> Vec<Deployment> {
-        [self.reached, self.failed, self.last].concat()
-    }
-
-    /// The exit code of a wait that was not good. A failure has priority over a waiting canary and a timeout.
-    pub(super) fn exit(&self) -> Exit {
-        match (self.failed.is_empty() && self.deleted.is_empty(), self.is_paused()) {
-            (false, _) => Exit::General,
-            (true, true) => Exit::AwaitsPromotion,
-            (true, false) => Exit::TimedOut,
-        }
-    }
-
     /// Names the version that has taken the place of the watched one.
-    pub(super) fn superseded(&self, name: &str) -> Option<String> {
+    pub(crate) fn superseded(&self, name: &str) -> Option<String> {
         self.successors.get(name).map(|id| format!("was superseded: another request has made version {id} the current one"))
     }
 
     /// Describes a failure that only another request has caused.
-    pub(super) fn other_request(&self, failed: &Deployment) -> Option<String> {
+    pub(crate) fn other_request(&self, failed: &Deployment) -> Option<String> {
         if failed.status == DeploymentStatus::Running && failed.desired_replicas == 0 && !failed.is_stopped() {
             return Some(SCALED_TO_ZERO.to_owned());
         }
         self.superseded(&failed.full_name())
-    }
-
-    fn is_paused(&self) -> bool {
-        self.canaries.all_await_promotion(&self.last)
     }
 
     /// The error for canaries that wait for a user.
@@ -103,7 +48,7 @@ impl WaitResult {
     }
 
     /// Creates the error, with the last output of the failed deployments.
-    pub(super) async fn failure(&self, wait: &Wait<'_>) -> CliError {
+    pub(crate) async fn failure(&self, wait: &Wait<'_>) -> CliError {
         if self.exit() == Exit::AwaitsPromotion {
             return self.paused();
         }

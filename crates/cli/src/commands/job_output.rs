@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::request::WaitTarget;
+use crate::commands::wait::request::WaitTarget;
 use crate::error::CliError;
 use crate::output::{ProgressDisplay, print_remote_output, print_warning};
 use reader::{LabelledItem, OutputItem, Reader};
@@ -50,7 +50,7 @@ impl JobOutput {
     }
 
     /// Follows the output of a job as if it ran in this terminal.
-    pub(super) fn attach(client: &Client, job: &WaitTarget, runtime: RuntimeKind) -> Self {
+    pub(crate) fn attach(client: &Client, job: &WaitTarget, runtime: RuntimeKind) -> Self {
         Self::start(client, std::slice::from_ref(job), Some(runtime))
     }
 
@@ -81,16 +81,16 @@ impl JobOutput {
         }
     }
 
-    pub(super) fn is_attached(&self) -> bool {
+    pub(crate) fn is_attached(&self) -> bool {
         self.attached
     }
 
-    pub(super) fn jobs(&self) -> &BTreeSet<DeploymentId> {
+    pub(crate) fn jobs(&self) -> &BTreeSet<DeploymentId> {
         &self.jobs
     }
 
     /// The next item. `None` after the end of all output.
-    pub(super) async fn next(&mut self) -> Option<LabelledItem> {
+    pub(crate) async fn next(&mut self) -> Option<LabelledItem> {
         let item = self.pieces.recv().await?;
         match &item.1 {
             OutputItem::End(id) => {
@@ -103,17 +103,17 @@ impl JobOutput {
     }
 
     /// Whether further output of this job can arrive.
-    pub(super) fn expects_more(&self, job: DeploymentId) -> bool {
+    pub(crate) fn expects_more(&self, job: DeploymentId) -> bool {
         self.unfinished.contains(&job)
     }
 
     /// Whether all output of an attached job has arrived.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.unfinished.is_empty() && !self.has_lost_output
     }
 
     /// Prints the remaining output, except that of jobs that still wait or run. The last lines can arrive after the final status.
-    pub(super) async fn finish(&mut self, ongoing: &BTreeSet<DeploymentId>, display: &ProgressDisplay) -> Result<(), CliError> {
+    pub(crate) async fn finish(&mut self, ongoing: &BTreeSet<DeploymentId>, display: &ProgressDisplay) -> Result<(), CliError> {
         while !self.unfinished.is_subset(ongoing) {
             let Ok(Some(item)) = timeout(FINAL_OUTPUT_TIMEOUT, self.next()).await else { break };
             self.print(&item, display)?;
@@ -121,7 +121,7 @@ impl JobOutput {
         Ok(())
     }
 
-    pub(super) fn print(&mut self, (name, piece): &LabelledItem, display: &ProgressDisplay) -> Result<(), CliError> {
+    pub(crate) fn print(&mut self, (name, piece): &LabelledItem, display: &ProgressDisplay) -> Result<(), CliError> {
         let label = name.as_ref().map(|name| format!("{name} | ")).unwrap_or_default();
         let printed = display.suspend(|| match piece {
             OutputItem::Data(stream, bytes) => {

@@ -6,7 +6,7 @@ use ring_api::model::Deployment;
 use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind};
 
 use super::indexes;
-use super::old_instances::{self, OldByWorker};
+use crate::commands::wait::old_instances::{self, OldByWorker};
 use crate::resolve::Named;
 
 /// With more deployments than this, all workers share their lines.
@@ -83,7 +83,7 @@ enum Milestone {
 
 /// Remembers the printed lines, and returns the new ones.
 #[derive(Default)]
-pub(super) struct ProgressLog {
+pub(crate) struct ProgressLog {
     /// Without steps, the log only explains delays.
     has_steps: bool,
     is_detailed: bool,
@@ -93,6 +93,8 @@ pub(super) struct ProgressLog {
     steps: BTreeMap<Option<DeploymentId>, Steps>,
     /// The last printed reason of each waiting deployment.
     reasons: BTreeMap<DeploymentId, String>,
+    /// The last printed message of each deployment whose image is pulled.
+    pulls: BTreeMap<DeploymentId, String>,
     /// The last printed progress of each parallel job, in tenths.
     tenths: BTreeMap<DeploymentId, u32>,
     /// Deployments that wait for a dependency.
@@ -101,12 +103,12 @@ pub(super) struct ProgressLog {
 }
 
 impl ProgressLog {
-    pub(super) fn new(deployments: usize, has_steps: bool) -> Self {
+    pub(crate) fn new(deployments: usize, has_steps: bool) -> Self {
         Self { has_steps, is_detailed: deployments <= MAX_DETAILED, ..Self::default() }
     }
 
     /// The lines about instances that became ready or have stopped. The first state of a worker has none.
-    pub(super) fn instance_lines(&mut self, found: &[Deployment], old: &OldByWorker) -> Vec<String> {
+    pub(crate) fn instance_lines(&mut self, found: &[Deployment], old: &OldByWorker) -> Vec<String> {
         let mut lines = Vec::new();
         if !self.has_steps {
             return lines;
@@ -131,7 +133,7 @@ impl ProgressLog {
     }
 
     /// The lines about the dependencies, indexes and delays of the open deployments.
-    pub(super) fn status_lines(&mut self, open: &[Deployment], old: &OldByWorker) -> Vec<String> {
+    pub(crate) fn status_lines(&mut self, open: &[Deployment], old: &OldByWorker) -> Vec<String> {
         let mut lines = Vec::new();
         for deployment in open {
             if self.is_detailed && self.has_steps {
@@ -190,6 +192,13 @@ impl ProgressLog {
         })
     }
 
+    /// A line for each new state of a pull. Among many deployments, each has only one.
+    pub(crate) fn pull_line(&mut self, deployment: &Deployment) -> Option<String> {
+        let message = deployment.message.as_ref()?;
+        let is_new = self.pulls.insert(deployment.id, message.clone()).is_none_or(|last| self.is_detailed && last != *message);
+        is_new.then(|| format!("{}: {message}", deployment.full_name()))
+    }
+
     /// A line for each tenth, because a job can have thousands of indexes.
     fn index_line(&mut self, job: &Deployment) -> Option<String> {
         let counts = job.indexes.filter(|counts| counts.ended() > 0)?;
@@ -208,7 +217,7 @@ impl ProgressLog {
         } else {
             self.reasons.values().any(|known| known == reason)
         };
-        if serves || is_known {
+        if serves || is_known || self.pulls.get(&deployment.id).is_some_and(|pull| pull == message) {
             return None;
         }
         self.reasons.insert(deployment.id, reason.clone());

@@ -1,6 +1,7 @@
 //! Reads the output of one job, and detects each part of it that is missing.
 
 use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -124,6 +125,10 @@ impl Reader {
             let message = "the output may be damaged: it contains U+FFFD, which Docker's log driver json-file stores for bytes \
                            that are not UTF-8; pass binary data through base64, or write it to a volume";
             self.send(OutputItem::Warning(message.to_owned())).await?;
+            // A person reads a terminal, but a file or a pipe would keep the damage.
+            if self.runtime.is_some() && !std::io::stdout().is_terminal() {
+                self.send(OutputItem::Lost).await?;
+            }
         }
         Ok(())
     }

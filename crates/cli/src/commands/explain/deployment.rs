@@ -7,10 +7,10 @@ use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus};
 use ring_api::query::{HealthCheckQuery, LogQuery};
 use ring_types::{DeploymentStatus, InstanceId, Kind};
 
-use super::goal::{has_crashed, has_start_problem, is_successful, last_crash};
 use super::indexes;
-use super::released::{has_no_matching_node, needs_user_action};
 use crate::commands::scheduled::start_hint;
+use crate::commands::wait::goal::{has_crashed, has_start_problem, is_successful, last_crash};
+use crate::commands::wait::released::{has_no_matching_node, needs_user_action};
 use crate::error::CliError;
 use crate::resolve::Named;
 use crate::rows::status_word;
@@ -18,16 +18,16 @@ use crate::text::in_words;
 use crate::time::format_duration;
 
 /// Number of log lines that are shown for a failed deployment.
-pub(super) const LAST_LINES: u32 = 20;
+pub(crate) const LAST_LINES: u32 = 20;
 
 /// The reason for a problem, and the next step.
 pub(crate) struct Explanation {
-    pub(super) message: String,
+    pub(crate) message: String,
     /// The failed indexes of a parallel job, as ranges.
-    pub(super) failed_indexes: Option<String>,
+    pub(crate) failed_indexes: Option<String>,
     /// The last lines of output.
-    pub(super) lines: Vec<String>,
-    pub(super) hint: String,
+    pub(crate) lines: Vec<String>,
+    pub(crate) hint: String,
 }
 
 impl Explanation {
@@ -85,7 +85,7 @@ fn crash_summary(deployment: &Deployment, exit: &ExitStatus) -> String {
 }
 
 /// Missing logs are not an error: the deployment may not have started, or its node may be lost.
-pub(super) async fn last_lines(client: &Client, deployment: &Deployment, index: Option<u32>) -> Vec<String> {
+pub(crate) async fn last_lines(client: &Client, deployment: &Deployment, index: Option<u32>) -> Vec<String> {
     let query = LogQuery { tail: Some(LAST_LINES), index, ..LogQuery::default() };
     let (mut lines, _) = client.logs(deployment.id, &query).await.unwrap_or_default();
     let with_output: BTreeSet<_> = lines.iter().map(|line| line.instance).collect();
@@ -105,7 +105,7 @@ fn failed_instance(deployment: &Deployment, with_output: &BTreeSet<InstanceId>) 
 }
 
 /// The last probe of each failed health check. Equal results of several instances appear once.
-pub(super) async fn failed_probes(client: &Client, deployment: &Deployment) -> Vec<String> {
+pub(crate) async fn failed_probes(client: &Client, deployment: &Deployment) -> Vec<String> {
     if deployment.health_checks.is_empty() {
         return Vec::new();
     }
@@ -124,7 +124,7 @@ pub(super) async fn failed_probes(client: &Client, deployment: &Deployment) -> V
 }
 
 /// A row with the name, status, ready replicas, old instances, nodes and message of a deployment.
-pub(super) fn row(deployment: &Deployment, old: u32, width: usize) -> String {
+pub(crate) fn row(deployment: &Deployment, old: u32, width: usize) -> String {
     let replicas = match deployment.kind {
         Kind::Worker => format!("{}/{}", ready(deployment), deployment.desired_replicas),
         Kind::Job => deployment.indexes.map(indexes::progress).unwrap_or_default(),
@@ -142,7 +142,7 @@ fn ready(deployment: &Deployment) -> u32 {
 }
 
 /// The state of a deployment in a sentence: `running, 0 of 1 ready: health check 0 (http) failed`.
-pub(super) fn state_summary(deployment: &Deployment) -> String {
+pub(crate) fn state_summary(deployment: &Deployment) -> String {
     let replicas = match deployment.kind {
         Kind::Worker => format!(", {} of {} ready", ready(deployment), deployment.desired_replicas),
         Kind::Job => deployment.indexes.map(|counts| format!(", {}", indexes::progress(counts))).unwrap_or_default(),
@@ -156,6 +156,9 @@ pub(super) fn state_summary(deployment: &Deployment) -> String {
 pub(crate) fn summary(deployment: &Deployment) -> String {
     if deployment.is_scheduled() || deployment.is_stopped() {
         return format!("is {}", status_word(deployment));
+    }
+    if deployment.kind == Kind::Worker && deployment.status == DeploymentStatus::Running && deployment.desired_replicas == 0 {
+        return "has no replicas, so nothing has tested it".to_owned();
     }
     let facts = exit_summary(deployment);
     let cause = if is_successful(deployment.status) { None } else { further_cause(deployment, &facts) };

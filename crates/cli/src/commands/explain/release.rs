@@ -1,20 +1,22 @@
-//! The errors of a wait for a release.
+//! The results of a wait for a release.
 
 use std::time::Duration;
 
 use ring_api::client::Client;
 use ring_api::model::{Deployment, Release, ReleaseMember, RollbackRelease, RolloutPhase};
 use ring_api::query::LogSearchQuery;
-use ring_types::{DeploymentId, DeploymentStatus, Name, OnReleaseFailure, ReleaseStatus};
+use ring_types::{DeploymentId, DeploymentStatus, Kind, Name, OnReleaseFailure, ReleaseStatus};
 use tokio::time::timeout;
 
-use super::goal::has_own_cause;
-use super::released::needs_new_command;
-use super::report::WaitResult;
-use super::text::{LAST_LINES, explain, failed_probes, summary};
+use super::deployment::{LAST_LINES, explain, failed_probes, summary};
+use crate::commands::wait::goal::has_own_cause;
+use crate::commands::wait::release::deployments;
+use crate::commands::wait::released::{is_named, needs_new_command};
+use crate::commands::wait::result::WaitResult;
 use crate::error::{CliError, Exit};
 use crate::resolve::Named;
 use crate::rows::release_title;
+use crate::time::format_time;
 
 /// Maximum number of members whose output is shown.
 const MAX_CAUSES: usize = 3;
@@ -36,14 +38,21 @@ fn continue_hint(release: &Release) -> String {
     format!("the release continues; keep waiting with: ring release wait {} {}", release.full_name(), release.number)
 }
 
+/// The last line of a successful wait.
+pub(crate) fn succeeded(release: &Release) -> String {
+    let watched = release.watched_until.filter(|_| release.number > 1);
+    let watch = watched.map(|until| format!("; ring rolls it back if a changed worker fails before {}", format_time(until)));
+    format!("{} succeeded{}", release_title(release), watch.unwrap_or_default())
+}
+
 /// The error for a release whose history was deleted, or has grown too much.
-pub(super) fn forgotten(name: &str, number: u64) -> CliError {
+pub(crate) fn forgotten(name: &str, number: u64) -> CliError {
     let message = format!("the history of {name} no longer has release {number}, so its result is unknown");
     failure(message, Vec::new(), history_hint(name), Exit::General)
 }
 
 /// The error for a running release whose watched members are done.
-pub(super) fn unfinished(release: &Release) -> CliError {
+pub(crate) fn unfinished(release: &Release) -> CliError {
     let message = with_reason(format!("{} has not ended", release_title(release)), release);
     failure(message, Vec::new(), continue_hint(release), Exit::TimedOut)
 }
@@ -53,7 +62,7 @@ fn with_reason(text: String, release: &Release) -> String {
 }
 
 /// Replaces the commands for single deployments with those for the release.
-pub(super) fn with_next_step(mut error: CliError, release: &Release) -> CliError {
+pub(crate) fn with_next_step(mut error: CliError, release: &Release) -> CliError {
     let name = release.full_name();
     // The number prevents a later command from promoting a release that no user has tested.
     let selected = format!("{name} --if-release {}", release.number);
@@ -70,7 +79,7 @@ pub(super) fn with_next_step(mut error: CliError, release: &Release) -> CliError
 }
 
 /// The error for a failed, aborted or superseded release.
-pub(super) async fn bad_end(client: &Client, release: &Release, history: &[Release], members: &WaitResult) -> CliError {
+pub(crate) async fn bad_end(client: &Client, release: &Release, history: &[Release], members: &WaitResult) -> CliError {
     let (title, name) = (release_title(release), release.full_name());
     if release.status != ReleaseStatus::Failed {
         let newest = history.iter().filter(|one| one.number > release.number).max_by_key(|one| one.number);
@@ -108,10 +117,6 @@ async fn can_undo(client: &Client, release: &Release) -> bool {
 /// An automatic rollback can delete the failed version before the client has seen its failure. The message still names it.
 fn is_cause(member: &ReleaseMember, release: &Release, members: &WaitResult) -> bool {
     is_named(member, release) || members.failed.iter().any(|one| member.id == Some(one.id) && has_failed_itself(one))
-}
-
-fn is_named(member: &ReleaseMember, release: &Release) -> bool {
-    release.message.contains(&format!("'{}'", member.name))
 }
 
 /// One line for each failed member that is not explained yet, because its result line has no cause.
@@ -170,13 +175,8 @@ async fn archived_lines(client: &Client, namespace: &str, id: DeploymentId) -> V
     lines.into_iter().filter(|line| Some(line.instance) == last).map(|line| line.line).collect()
 }
 
-/// Whether the leader has created this release because of the failed one.
-pub(crate) fn is_automatic_rollback(release: &Release, failed: &Release) -> bool {
-    release.number == failed.number + 1 && release.rollback_to.is_some() && release.author.is_empty()
-}
-
 /// The end of an automatic rollback, as details of the error that has caused it.
-pub(super) fn rollback_lines(rollback: &Release, failure: Option<&CliError>) -> Vec<String> {
+pub(crate) fn rollback_lines(rollback: &Release, failure: Option<&CliError>) -> Vec<String> {
     let subject = format!("the automatic rollback to release {}", rollback.rollback_to.unwrap_or_default());
     let Some(error) = failure else { return vec![format!("{subject} succeeded as release {}", rollback.number)] };
     let end = if error.exit() == Exit::TimedOut { "continues" } else { "did not succeed" };
@@ -184,8 +184,29 @@ pub(super) fn rollback_lines(rollback: &Release, failure: Option<&CliError>) -> 
     [format!("{subject} {end}: {error}")].into_iter().chain(details).collect()
 }
 
-/// Names the deployments that an automatic rollback has left. `None` without any.
-pub(super) fn kept_line(failed: &Release, names: &[String]) -> Option<String> {
+/// Names the secrets that the failed release has created. They have no earlier value, and ring deletes no last copy.
+pub(crate) async fn new_secrets_line(client: &Client, failed: &Release) -> Option<String> {
+    let all = client.secrets(Some(&failed.namespace)).await.ok()?;
+    // The secrets and the release have the time of the same log entry.
+    let new = all.iter().filter(|secret| secret.created_at == Some(failed.created_at));
+    let commands: Vec<_> = new.map(|secret| format!("ring secret delete {}/{}", secret.namespace, secret.name)).collect();
+    let subject = format!("the rollback keeps the secrets that release {} has created", failed.number);
+    (!commands.is_empty()).then(|| format!("{subject}; remove with: {}", commands.join("; ")))
+}
+
+/// Names the workers and scheduled jobs that only the failed release has. A rollback deletes none of them.
+pub(crate) async fn kept_line(client: &Client, failed: &Release, rollback: &Release) -> Option<String> {
+    let added = failed.members.iter().filter(|member| rollback.members.iter().all(|other| other.name != member.name));
+    let added: Vec<_> = added.filter_map(|member| member.id).collect();
+    if added.is_empty() {
+        return None;
+    }
+    let all = match deployments(client, failed).await {
+        Ok(all) => all,
+        Err(error) => return Some(format!("deployments that release {} has added may still run: {error}", failed.number)),
+    };
+    let is_kept = |one: &&Deployment| added.contains(&one.id) && one.stands() && (one.kind == Kind::Worker || one.is_scheduled());
+    let names: Vec<_> = all.iter().filter(is_kept).map(Deployment::full_name).collect();
     let subject = format!("the rollback does not stop {}, which release {} has added", names.join(", "), failed.number);
     (!names.is_empty()).then(|| format!("{subject}; remove with: ring deployment delete {}", names.join(" ")))
 }

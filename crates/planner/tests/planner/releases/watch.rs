@@ -1,0 +1,90 @@
+//! Tests the time after the success of a release with a rollback.
+
+use super::*;
+
+fn watched(world: &mut World, image: &str) {
+    let manifest = manifest(world, &[gated("web", 1, image), gated("api", 1, "1")]);
+    request(world, ReleaseCommand::Apply(ApplyRelease { on_failure: Rollback, watch: Span::seconds(60), ..manifest }));
+    run(world, 20);
+}
+
+fn crash(world: &mut World, label: &str) {
+    world.end(world.live(current(world, label))[0].id, ExitOutcome::Code(1));
+    run(world, 30);
+}
+
+#[test]
+fn a_crash_during_the_watch_rolls_back() {
+    let mut world = cluster();
+    watched(&mut world, "1");
+    watched(&mut world, "2");
+    assert_eq!(statuses(&world), [Succeeded, Succeeded]);
+    crash(&mut world, "web");
+    assert_eq!((statuses(&world), serving(&world, "web")), (vec![Succeeded, Failed, Succeeded], vec!["1".to_owned()]));
+    assert_eq!(numbered(&world, 2).failed_member, Some(name("web")));
+    crash(&mut world, "web");
+    assert_eq!(statuses(&world).len(), 3, "a rollback has no watch");
+}
+
+#[test]
+fn a_first_release_an_unchanged_worker_and_a_later_crash_keep_the_success() {
+    let mut world = cluster();
+    watched(&mut world, "1");
+    crash(&mut world, "web");
+    watched(&mut world, "2");
+    crash(&mut world, "api");
+    run(&mut world, 30);
+    crash(&mut world, "web");
+    assert_eq!((statuses(&world), serving(&world, "web")), (vec![Succeeded, Succeeded], vec!["2".to_owned()]));
+}
+
+#[test]
+fn a_restart_does_not_end_the_watch() {
+    let mut world = cluster();
+    watched(&mut world, "1");
+    watched(&mut world, "2");
+    world.restart_or_rollback(current(&world, "web"), Command::RestartDeployment).unwrap();
+    run(&mut world, 20);
+    assert_eq!(statuses(&world), [Succeeded, Succeeded]);
+    crash(&mut world, "web");
+    assert_eq!(statuses(&world), [Succeeded, Failed, Succeeded]);
+}
+
+/// Lets `web` finish, and then crash while a job of its release still runs.
+fn crash_before_the_job_ends(watch: Span) -> World {
+    let mut world = cluster();
+    watched(&mut world, "1");
+    let manifest = manifest(&mut world, &[gated("web", 1, "2"), migrate("2")]);
+    request(&mut world, ReleaseCommand::Apply(ApplyRelease { on_failure: Rollback, watch, ..manifest }));
+    for id in [current(&world, "migrate"), current(&world, "web")] {
+        world.run_all(id);
+    }
+    world.pass_checks();
+    for _ in 0..20 {
+        let stopping = world.state.instances().filter(|one| one.goal != Goal::Run && one.state.is_live());
+        stopping.map(|one| one.id).collect::<Vec<_>>().into_iter().for_each(|id| world.end(id, ExitOutcome::Code(0)));
+        wait(&mut world, Span::seconds(1));
+    }
+    assert!(numbered(&world, 2).members[0].finished);
+    world.end(world.live(current(&world, "web"))[0].id, ExitOutcome::Code(1));
+    world.end(world.live(current(&world, "migrate"))[0].id, ExitOutcome::Code(0));
+    wait(&mut world, Span(100));
+    world
+}
+
+#[test]
+fn a_crash_before_the_success_rolls_back_too() {
+    let world = crash_before_the_job_ends(Span::seconds(60));
+    assert_eq!(statuses(&world), [Succeeded, Failed, Progressing]);
+}
+
+#[test]
+fn a_release_without_a_watch_succeeds_only_when_the_crashed_worker_works_again() {
+    let mut world = crash_before_the_job_ends(Span::ZERO);
+    assert_eq!(statuses(&world), [Succeeded, Progressing]);
+    run(&mut world, 20);
+    assert_eq!(statuses(&world), [Succeeded, Succeeded]);
+    let mut world = crash_before_the_job_ends(Span::ZERO);
+    wait(&mut world, Span(2 * DEADLINE.0));
+    assert_eq!(statuses(&world)[1], Failed);
+}
