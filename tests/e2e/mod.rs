@@ -20,6 +20,7 @@ mod job_guide;
 mod lab;
 mod lab_cluster;
 mod micro_vms;
+mod model;
 mod network;
 mod port_forward;
 mod registry;
