@@ -339,3 +339,18 @@ fn a_first_version_whose_migration_has_failed_never_starts() {
     }
     assert_eq!((statuses(&world), serving(&world, "web")), (vec![Failed, Succeeded], vec!["2".to_owned()]));
 }
+
+#[test]
+fn a_start_reaches_the_stopped_old_version_after_a_failed_migration() {
+    let mut world = cluster();
+    release(&mut world, Keep, &[migrate("1"), after_migration(gated("web", 2, "1"))]);
+    run(&mut world, 20);
+    world.apply(Command::StopDeployment { id: current(&world, "web") });
+    run(&mut world, 10);
+    release(&mut world, Keep, &[migrate(BAD), after_migration(gated("web", 2, "2"))]);
+    run(&mut world, 10);
+    assert!(serving(&world, "web").is_empty());
+    world.apply(Command::StartDeployment { id: current(&world, "web"), empty: false, slot: None });
+    run(&mut world, 20);
+    assert_eq!(serving(&world, "web"), ["1", "1"]);
+}

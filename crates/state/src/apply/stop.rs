@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_types::{DeploymentId, Goal, InstanceState, Kind, NodeId, Obstacle, StopCause};
+use ring_types::{DeploymentId, Feature, Goal, InstanceState, Kind, NodeId, Obstacle, StopCause};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{full_name, name_of, reason};
@@ -43,7 +43,14 @@ impl Tx<'_> {
         if empty || repeats {
             self.reopen_verdict(id);
         }
-        Ok(outcome(id, if empty || repeats { DeploymentChange::Scaled } else { started.outcome }))
+        let has_effect = empty || self.resume_parent(&current) || repeats;
+        Ok(outcome(id, if has_effect { DeploymentChange::Scaled } else { started.outcome }))
+    }
+
+    /// Starts the stopped old version of an update that still waits, for example after a failed migration.
+    fn resume_parent(&mut self, update: &Deployment) -> bool {
+        let waits = self.state.instances_of(update.id).next().is_none() && self.state.has(Feature::WatchedReleases);
+        self.state.parent_of(update).filter(|_| waits).map(|parent| parent.id).is_some_and(|parent| self.resume(parent))
     }
 
     fn current_version(&self, id: DeploymentId) -> Result<Arc<Deployment>, RefusalReason> {
