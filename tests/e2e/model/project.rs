@@ -113,6 +113,8 @@ impl Project<'_> {
             let mut records = bind(&self.folder, "rw");
             records["shared"] = true.into();
             one["volumes"] = system.chain([&*program]).map(|path| bind(path, "ro")).chain([records]).collect();
+            // As process 1, the program would ignore a SIGTERM that precedes its handler, and end without a record.
+            one["init"] = true.into();
             one["environment"]["LISTEN"] = "0.0.0.0".into();
         }
         one
