@@ -190,6 +190,10 @@ fn starting(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         return facts.record_exit(record.clone(), outcome, facts.now);
     }
     match (observed, facts.desired, &facts.run_state.failure) {
+        // Only the error of the start has the obstacle.
+        (Observed::Exited { outcome: ExitOutcome::NotStarted { .. }, .. }, _, Some((failure, message))) => {
+            facts.record_not_started(record, *failure, message)
+        }
         (Observed::Running { .. } | Observed::Exited { .. }, ..) => facts.record_observed(record, observed),
         (_, _, Some((failure, message))) => facts.record_not_started(record, *failure, message),
         (Observed::Absent, ..) => facts.record_vanished(record),

@@ -30,7 +30,10 @@ impl Machine {
         let refused = match ending {
             MachineEnd::NeverStarted(reason) => Some(self.start_error(StartFailure::Create, &reason)),
             MachineEnd::UnknownUser(reason) => {
-                Some(self.start_error(StartFailure::Create, &reason).with_obstacle(Obstacle::UnknownUser))
+                let refused = self.start_error(StartFailure::Create, &reason).with_obstacle(Obstacle::UnknownUser);
+                // The guest has got the workload, so the instance counts as running until it has an exit status.
+                self.record_exit(MachineEnd::UnknownUser(reason)).await;
+                Some(refused)
             }
             MachineEnd::Killed if self.starting.is_none() => {
                 Some(self.start_error(StartFailure::Cancelled, "stopped before the workload was sent to the guest"))
@@ -93,7 +96,9 @@ impl Machine {
     async fn record_exit(&mut self, ending: MachineEnd) {
         self.log_file.finish(Self::now()).await;
         let killed = self.was_killed().await;
-        let is_reported = matches!(ending, MachineEnd::Exited(_) | MachineEnd::StartFailed(..) | MachineEnd::CommandFailed(..));
+        let is_refused = matches!(ending, MachineEnd::UnknownUser(_));
+        let is_reported =
+            is_refused || matches!(ending, MachineEnd::Exited(_) | MachineEnd::StartFailed(..) | MachineEnd::CommandFailed(..));
         let (outcome, at, detail) = Self::outcome(ending, killed);
         if let Some(detail) = &detail {
             self.log_file.add_note(Self::now(), detail.clone()).await;
@@ -101,7 +106,10 @@ impl Machine {
         let started_at = self.started.as_ref().map(|started| started.at);
         let finished_at = at.map_or_else(ring_runtime::now, |at| self.clamp_time(at));
         self.persist(self.dir.exit(), ExitRecord { outcome, started_at, finished_at, detail }).await;
-        self.set_stage(Stage::Ended);
+        // This stage would confirm the start, whose caller needs the error with its obstacle.
+        if !is_refused {
+            self.set_stage(Stage::Ended);
+        }
         if is_reported {
             self.send(&ToGuest::ExitAck);
             // If the guest does not power off, the next step kills it.
@@ -128,6 +136,7 @@ impl Machine {
                 let detail = Some(format!("not started: {message}"));
                 (ExitOutcome::NotStarted { cause, message }, None, detail)
             }
+            MachineEnd::UnknownUser(message) => Self::outcome(MachineEnd::StartFailed(StartFailure::Create, message), killed),
             MachineEnd::CommandFailed(code, message) => {
                 let detail = Some(message.clone());
                 (ExitOutcome::CommandError { code, message }, None, detail)
@@ -135,7 +144,7 @@ impl Machine {
             MachineEnd::Killed => (killed_by_us, None, None),
             MachineEnd::PoweredOff | MachineEnd::Lost(_) if killed => (killed_by_us, None, None),
             MachineEnd::PoweredOff => (ExitOutcome::Code(0), None, None),
-            MachineEnd::Lost(reason) | MachineEnd::NeverStarted(reason) | MachineEnd::UnknownUser(reason) => {
+            MachineEnd::Lost(reason) | MachineEnd::NeverStarted(reason) => {
                 (lost, None, Some(format!("the micro-VM was lost: {reason}; the exit status of the workload is unknown")))
             }
         }
