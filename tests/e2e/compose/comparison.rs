@@ -106,7 +106,12 @@ fn containers(checkout: &Checkout<'_>) -> BTreeSet<(&'static str, String)> {
 /// Checks that `action` creates no release and replaces no container.
 fn assert_no_change(checkout: &Checkout<'_>, action: impl FnOnce()) {
     let name = checkout.namespace();
-    let releases = || checkout.laptop.ring.json(["release", "list", name, "-n", name, "-o", "json"]).unwrap();
+    let releases = || {
+        let mut all = checkout.laptop.ring.json(["release", "list", name, "-n", name, "-o", "json"]).unwrap();
+        // An unchanged apply stores the present names of the files.
+        all[0]["files"].take();
+        all
+    };
     let before = (containers(checkout), releases());
     assert!(before.0.len() >= checkout.project.services.len(), "{before:?}");
     action();
