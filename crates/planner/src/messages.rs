@@ -87,6 +87,14 @@ pub(crate) fn never_completes(name: &str) -> String {
     format!("dependency '{name}' is a worker and never completes: set condition to running, or give it restart.on: failure")
 }
 
+/// The dependency has to be ready, but has completed without that.
+pub(crate) fn ended_unready(name: &str) -> String {
+    format!(
+        "dependency '{name}' exited with code 0 before its readiness checks passed: correct it and apply it again, or set \
+         condition to completed (in Compose: service_completed_successfully)"
+    )
+}
+
 /// The dependency is a scheduled job.
 pub(crate) fn dependency_is_scheduled(name: &str) -> String {
     format!("dependency '{name}' has a schedule and never completes: remove it from depends_on")

@@ -134,6 +134,9 @@ fn check_dependency(state: &State, dependent: &Deployment, dependency: &Dependen
     if found.schedule.is_some() {
         return Some(UnmetDependency::Failed(messages::dependency_is_scheduled(name)));
     }
+    if dependency.condition == Prerequisite::Running && ended_unready(state, found) {
+        return Some(UnmetDependency::Failed(messages::ended_unready(name)));
+    }
     let too_large = found.status == DeploymentStatus::InsufficientResources;
     let cannot_start = found.verdict().and_then(|verdict| verdict.cause).is_some_and(Cause::is_permanent_start_failure);
     let is_finished = too_large || cannot_start || (found.status.is_final() && found.status != DeploymentStatus::Completed);
@@ -158,6 +161,13 @@ fn check_dependency(state: &State, dependent: &Deployment, dependency: &Dependen
     })
 }
 
+/// Returns true for a completed worker whose readiness checks did not pass before its exit.
+fn ended_unready(state: &State, found: &Deployment) -> bool {
+    let was_ready = |i: &Instance| i.completes_slot(&found.spec) && i.health.as_deref().is_some_and(|health| health.ready);
+    let is_completed = found.spec.kind == Kind::Worker && found.status == DeploymentStatus::Completed;
+    is_completed && found.spec.is_gated() && !state.instances_of(found.id).any(|i| was_ready(i))
+}
+
 fn is_met(state: &State, found: &Deployment, condition: Prerequisite) -> bool {
     let completed = found.status == DeploymentStatus::Completed;
     let mut records = state.deployments_named(&found.spec.namespace, &found.spec.name).filter(|d| !d.deleting);
@@ -180,7 +190,7 @@ fn is_met(state: &State, found: &Deployment, condition: Prerequisite) -> bool {
         Prerequisite::Running => {
             let stays = |d: &Deployment, i: &Instance| d.status == DeploymentStatus::Running || is_settled(i, state.clock());
             let ready = |d: &Deployment, i: &Instance| i.goal == Goal::Run && i.is_ready(&d.spec) && stays(d, i);
-            completed || records.any(|d| state.instances_of(d.id).any(|i| ready(d, i)))
+            (completed && !ended_unready(state, found)) || records.any(|d| state.instances_of(d.id).any(|i| ready(d, i)))
         }
     }
 }

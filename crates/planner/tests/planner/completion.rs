@@ -150,8 +150,19 @@ fn each_condition_waits_for_its_own_step() {
         world.run_all(db);
         assert_eq!(placed(&mut world), [1, 0, 0]);
         world.end(world.live(db)[0].id, Code(code));
-        assert_eq!(placed(&mut world), if code == 0 { [1, 1, 1] } else { [1, 0, 0] });
+        assert_eq!(placed(&mut world), if code == 0 { [1, 0, 1] } else { [1, 0, 0] });
+        assert_eq!(world.deployment(ids[1]).reason, "dependency_failed");
         assert_eq!(world.deployment(ids[2]).reason == "dependency_failed", code == 1);
+    }
+}
+
+#[test]
+fn a_completed_worker_counts_as_running_if_it_was_ready_or_has_no_readiness_check() {
+    for spec in [seed(Failure, 1), Specification { restart_on: Failure, ..worker("db", 1) }] {
+        let mut world = ended(spec, Code(0));
+        let web = world.create(after("db", Prerequisite::Running, worker("web", 1)));
+        world.settle();
+        assert_eq!(world.live(web).len(), 1);
     }
 }
 
