@@ -42,6 +42,7 @@ mod poll;
 mod rebalance;
 pub(crate) mod release;
 mod release_errors;
+mod released_verdict;
 pub(crate) mod resource;
 mod rotate_key;
 pub(crate) mod route;

@@ -6,7 +6,8 @@ use ring_types::{DeploymentStatus, Kind};
 
 use super::result::full_name;
 use crate::commands::explain::{exit_summary, summary};
-use crate::commands::wait::{WaitTarget, needs_new_command};
+use crate::commands::released_verdict::needs_new_command;
+use crate::commands::wait::WaitTarget;
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
 use crate::resolve::Named;

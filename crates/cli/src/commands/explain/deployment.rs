@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use ring_api::client::Client;
-use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus};
+use ring_api::model::{Deployment, ExitStatus, HealthCheckStatus, Instance};
 use ring_api::query::{HealthCheckQuery, LogQuery};
-use ring_types::{DeploymentStatus, InstanceId, Kind};
+use ring_types::{DeploymentStatus, InstanceId, Kind, StopCause};
 
 use super::indexes;
+use crate::commands::released_verdict::{has_no_matching_node, is_worker_done, needs_user_action};
 use crate::commands::scheduled::start_hint;
-use crate::commands::wait::goal::{has_crashed, has_start_problem, is_successful, last_crash};
-use crate::commands::wait::released::{has_no_matching_node, needs_user_action};
+use crate::commands::wait::goal::{has_start_problem, is_successful, last_crash};
 use crate::error::CliError;
 use crate::resolve::Named;
 use crate::rows::status_word;
@@ -265,6 +265,16 @@ fn hint(deployment: &Deployment) -> String {
         }
         _ => format!("show the events with: ring deployment events {version}"),
     }
+}
+
+/// Returns whether an instance of a worker has ended by itself or because of a health check.
+fn has_crashed(instance: &Instance) -> bool {
+    instance.exit_status.is_some() && matches!(instance.stop_cause, None | Some(StopCause::Unhealthy | StopCause::StoppedByCheck))
+}
+
+/// Returns whether a worker is not ready and has a crashed instance.
+pub(crate) fn is_crashing(deployment: &Deployment) -> bool {
+    deployment.kind == Kind::Worker && !is_worker_done(deployment) && deployment.instances.iter().any(has_crashed)
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use ring_api::model::Deployment;
 use ring_types::DeploymentStatus;
 
-use super::deployment::{Explanation, explain, failed_probes, last_lines, state_summary};
-use crate::commands::wait::goal::{Until, has_own_cause, is_crashing};
+use super::deployment::{Explanation, explain, failed_probes, is_crashing, last_lines, state_summary};
+use crate::commands::wait::goal::{Until, has_own_cause};
 use crate::commands::wait::old_instances;
 use crate::commands::wait::request::Wait;
 use crate::commands::wait::result::{Causes, WaitResult};

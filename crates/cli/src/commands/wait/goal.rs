@@ -1,9 +1,9 @@
 //! Compares a deployment and its verdict with the goal of a wait.
 
-use ring_api::model::{Cause, Deployment, ExitStatus, Instance, Phase, Verdict};
+use ring_api::model::{Cause, Deployment, ExitStatus, Phase, Verdict};
 use ring_types::{Condition, DeploymentStatus, Kind, StopCause};
 
-use super::released::{has_no_matching_node, is_worker_done, needs_new_command};
+use crate::commands::released_verdict::{has_no_matching_node, needs_new_command};
 
 /// The goal of a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,16 +82,6 @@ pub(crate) fn last_crash(deployment: &Deployment) -> Option<&ExitStatus> {
     exit.filter(|_| {
         deployment.kind == Kind::Worker && is_restarting && matches!(ended.stop_cause, None | Some(StopCause::Unhealthy))
     })
-}
-
-/// Returns whether an instance of a worker has ended by itself or because of a health check.
-pub(crate) fn has_crashed(instance: &Instance) -> bool {
-    instance.exit_status.is_some() && matches!(instance.stop_cause, None | Some(StopCause::Unhealthy | StopCause::StoppedByCheck))
-}
-
-/// Returns whether a worker is not ready and has a crashed instance.
-pub(crate) fn is_crashing(deployment: &Deployment) -> bool {
-    deployment.kind == Kind::Worker && !is_worker_done(deployment) && deployment.instances.iter().any(has_crashed)
 }
 
 /// Returns whether the start of a deployment needs a warning.

@@ -5,7 +5,6 @@ pub(super) mod canaries;
 pub(super) mod goal;
 pub(super) mod old_instances;
 pub(super) mod release;
-pub(super) mod released;
 pub(super) mod request;
 pub(super) mod result;
 pub(super) mod stall;
@@ -24,7 +23,6 @@ use tokio::time::{Instant, timeout};
 
 pub(crate) use goal::Until;
 pub(crate) use release::is_automatic_rollback;
-pub(crate) use released::{may_change_result, needs_new_command};
 pub(crate) use request::{ReleaseId, Wait, WaitEnd, WaitTarget};
 
 use canaries::CanaryWatcher;

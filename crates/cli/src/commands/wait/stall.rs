@@ -65,10 +65,10 @@ mod tests {
 
     use super::*;
     use crate::commands::fixtures::{job, worker};
-    use crate::commands::wait::released;
+    use crate::commands::released_verdict;
 
     fn judged(deployment: Deployment) -> [(Deployment, Verdict); 1] {
-        let verdict = released::verdict(&deployment);
+        let verdict = released_verdict::verdict(&deployment);
         [(deployment, verdict)]
     }
 

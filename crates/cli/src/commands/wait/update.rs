@@ -8,11 +8,11 @@ use ring_types::{Condition, DeploymentId, DeploymentStatus, Kind};
 use tokio::time::timeout;
 
 use super::goal::{self, GoalState, Until, check_goal};
-use super::released;
 use super::request::{Wait, WaitTarget};
 use super::state::WaitState;
 use super::watcher::DeploymentWatcher;
 use crate::commands::explain::deployment::last_lines;
+use crate::commands::released_verdict;
 use crate::output::{print_note, print_warning};
 use crate::resolve::Named;
 
@@ -32,8 +32,8 @@ impl Wait<'_> {
             }
             let verdict = match verdict {
                 Some(verdict) => verdict,
-                None if self.until == Until::Done => released::complete_verdict(self.client, &deployment).await,
-                None => released::verdict(&deployment),
+                None if self.until == Until::Done => released_verdict::complete_verdict(self.client, &deployment).await,
+                None => released_verdict::verdict(&deployment),
             };
             judged.push((deployment, verdict));
         }
