@@ -1,11 +1,11 @@
-//! Tests the warnings about files and tasks of a pipeline, and its secrets during a rotation of the data key.
+//! Tests what a pipeline reports about its files, tasks, jobs and secrets.
 
 use std::fs;
 use std::path::Path;
 
 use ring_testkit::cluster::Options;
 use ring_testkit::terminal::Terminal;
-use ring_testkit::work::{IN_TIME, Runtime, job, manifest, worker};
+use ring_testkit::work::{Gate, IN_TIME, Runtime, job, manifest, worker};
 use ring_testkit::{Cluster, RingCli, wait};
 use serde_json::{Value, json};
 
@@ -85,4 +85,37 @@ fn a_rollback_names_the_secret_that_the_failed_release_has_created() {
     all["secrets"] = json!({ "db": { "environment": "VALUE" } });
     let error = apply(all).error().unwrap();
     assert!(error.contains("remove with: ring secret delete test/db"), "{error}");
+}
+
+#[test]
+fn a_wait_ends_when_its_migration_is_deleted() {
+    let (cluster, dir, cli) = start();
+    let gate = Gate::new(&dir.path().join("gate")).unwrap();
+    let mut web = sleeper("web", "true");
+    web["depends_on"] = json!([{ "deployment": "migrate" }]);
+    fs::write(dir.path().join("app.json"), manifest([gate.job("migrate", Runtime::Process, 0), web]).to_string()).unwrap();
+    let pipeline = cli.spawn("pipeline", &dir.path().join("log"), ["apply", "app.json", "--wait"]).unwrap();
+    gate.wait_started("migrate").unwrap();
+    let id = cluster.get_any("/deployments?name=migrate").unwrap()[0]["id"].as_str().unwrap().to_owned();
+    cli.ok(["deployment", "delete", &id]).unwrap();
+    assert_eq!(pipeline.wait_exit(IN_TIME).unwrap().code(), Some(1), "{}", pipeline.tail());
+}
+
+#[test]
+fn an_apply_returns_if_its_job_fits_on_no_node() {
+    let (_cluster, dir, cli) = start();
+    let mut large = job("large", Runtime::Process, "true");
+    large["resources"] = json!({ "requests": { "memory": "1000Gi" } });
+    fs::write(dir.path().join("job.json"), manifest([large]).to_string()).unwrap();
+    let outcome = cli.deadline(IN_TIME).line("apply job.json").unwrap();
+    assert!(outcome.success() && outcome.stderr.contains("memory"), "{outcome:?}");
+}
+
+#[test]
+fn a_job_that_fails_again_after_a_rerun_is_not_described_as_unchanged() {
+    let (_cluster, dir, cli) = start();
+    write_release(dir.path(), "shop.json", manifest([job("migrate", Runtime::Process, "false")]));
+    cli.line("apply shop.json --wait").unwrap().error().unwrap();
+    let error = cli.line("apply shop.json --wait --rerun").unwrap().error().unwrap();
+    assert!(error.contains("'migrate' failed") && !error.contains("keeps its result"), "{error}");
 }

@@ -30,7 +30,12 @@ fn events(items: &[Value]) -> String {
 
 /// A control node with a job. Without a `code`, the job runs until it is stopped. `stored` is the last line on its node.
 fn control_node(code: Option<i32>, output: &[Value], stored: Option<Value>) -> Stub {
-    let (output, is_stopped) = (events(output) + END, AtomicBool::new(false));
+    let output = events(output) + END;
+    streaming_node(code, move || Answer::Events(output.clone(), Cut::Orderly), stored)
+}
+
+fn streaming_node(code: Option<i32>, stream: impl Fn() -> Answer + Send + Sync + 'static, stored: Option<Value>) -> Stub {
+    let is_stopped = AtomicBool::new(false);
     Stub::start(move |request| match (request.method.as_str(), request.path.as_str()) {
         ("POST", path) => {
             is_stopped.store(path.ends_with("/stop"), Ordering::SeqCst);
@@ -38,7 +43,7 @@ fn control_node(code: Option<i32>, output: &[Value], stored: Option<Value>) -> S
             Answer::Json(200, json!({ "deployments": [job], "revision": 7 }).to_string())
         }
         ("DELETE", _) => Answer::Json(200, r#"{"revision":9}"#.to_owned()),
-        (_, path) if path.contains("follow=true") => Answer::Events(output.clone(), Cut::Orderly),
+        (_, path) if path.contains("follow=true") => stream(),
         (_, path) if path.contains("/logs") => match &stored {
             Some(line) => Answer::Json(200, json!([line]).to_string()),
             None => Answer::Problem(404, r#"{"title":"x","status":404,"code":"object.not_found","detail":"x"}"#.to_owned()),
@@ -184,4 +189,20 @@ fn the_last_line_of_an_attempt_precedes_the_next_attempt() {
     home.file("dump.yaml", MANIFEST);
     let ran = home.run(&stub.address, &["apply", "dump.yaml", "--wait", "--logs"]);
     assert!(ran.out.ends_with("\nfirst\nsecond \u{fffd}\n") && ran.err.contains("the output may be damaged"), "{ran:?}");
+}
+
+#[test]
+fn output_continues_after_a_connection_has_become_silent() {
+    let is_first = AtomicBool::new(true);
+    let stream = move || {
+        if is_first.swap(false, Ordering::SeqCst) {
+            Answer::Events(format!("id: 1\n{}", events(&[line("first", &[])])), Cut::Silent)
+        } else {
+            Answer::Events(events(&[line("the error", &[])]) + END, Cut::Orderly)
+        }
+    };
+    let stub = streaming_node(Some(3), stream, None);
+    let ran = Home::new().run(&stub.address, &RUN);
+    assert!(stub.seen().iter().any(|request| request.headers.get("last-event-id").is_some_and(|id| id == "1")));
+    assert_eq!((ran.code, ran.out.as_str()), (3, "first\nthe error\n"), "{ran:?}");
 }

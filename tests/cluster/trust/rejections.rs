@@ -115,5 +115,7 @@ fn an_issuer_can_have_the_self_signed_certificate_of_its_rule() {
         let issuer = Issuer::with_certificate(&pem, if is_listed { own } else { authority.root() }).unwrap();
         issuer.create_rule(&scene.cluster, "ci", json!({ "replace": true })).unwrap();
         assert_eq!(scene.exchange(0, "ci", &issuer.token(&scene.audience, json!({})).unwrap()).status, status, "{host}");
+        let log = scene.cluster.control(0).tail();
+        assert!(status != 200 || !log.contains("ERROR"), "{log}");
     }
 }

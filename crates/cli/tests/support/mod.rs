@@ -38,6 +38,8 @@ pub(crate) enum Answer {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cut {
     Abrupt,
+    /// The connection stays open and carries nothing, as behind a firewall that has dropped it.
+    Silent,
     Orderly,
 }
 
@@ -80,7 +82,7 @@ fn serve(stream: TcpStream, answer: &dyn Fn(&Request) -> Answer, seen: &Mutex<Ve
                 let end = if cut == Cut::Orderly { "0\r\n\r\n" } else { "" };
                 let chunk = if text.is_empty() { String::new() } else { format!("{:x}\r\n{text}\r\n", text.len()) };
                 writer.write_all(format!("{head}{chunk}{end}").as_bytes()).unwrap();
-                cut == Cut::Orderly
+                cut != Cut::Abrupt
             }
             Answer::Lost => false,
             Answer::Socket(session) => {

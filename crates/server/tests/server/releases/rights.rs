@@ -79,3 +79,17 @@ async fn a_rollback_follows_the_present_security_level() {
     assert_eq!(history(&admin).await.len(), 2);
     control.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rejection_names_the_token_and_the_config_that_needs_the_permission() {
+    let control = TestControlNode::first().await;
+    let admin = control.admin().await;
+    deploy(&control, &admin, &shop("1")).await;
+    let problem =
+        token(&admin, "ns", &["deployments:write"]).await.post("/deployments", &shop("2")).await.expect(403).to_string();
+    assert!(problem.contains("token 'ns-1' of user 'admin' lacks the permission configs:write"), "{problem}");
+    assert!(problem.contains("the config 'settings'") && problem.contains("`upload`"), "{problem}");
+    let limited = token(&admin, "other", &["cluster:write"]).await;
+    assert_rejected(limited.post("/cluster/tokens", &json!({})).await, 403, "is limited to namespaces");
+    control.stop().await;
+}
