@@ -324,6 +324,18 @@ pub enum Command {
 }
 
 impl Command {
+    /// An apply of only these deployments, without options.
+    pub const fn apply_deployments(deployments: Vec<ApplyDeployment>) -> Self {
+        Self::Apply {
+            namespaces: Vec::new(),
+            configs: Vec::new(),
+            secrets: Vec::new(),
+            deployments,
+            force: false,
+            rollout_deadline: None,
+        }
+    }
+
     /// The inner command, without the data for the audit log.
     pub fn without_audit(&self) -> &Self {
         let mut command = self;

@@ -134,14 +134,7 @@ fn a_cycle_created_by_two_clients_is_rejected() {
     world.apply(2, on(job("b"), &["c", "d"]));
     let closing = on(job("c"), &["a"]);
     let deployments = vec![ApplyDeployment::new(deployment_id(3), std::sync::Arc::new(closing.clone()))];
-    let reply = world.run(Command::Apply {
-        namespaces: Vec::new(),
-        configs: Vec::new(),
-        deployments,
-        force: false,
-        rollout_deadline: None,
-        secrets: Vec::new(),
-    });
+    let reply = world.run(Command::apply_deployments(deployments));
     let Reply::Refused(refusal) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.code, RefusalCode::Conflict);
     assert_eq!(dependency_cycle(&world.state, [&closing].into_iter()), ["a", "b", "c"]);

@@ -26,14 +26,7 @@ fn by_alice(action: &str, command: Command) -> Command {
 }
 
 fn apply(deployments: Vec<ApplyDeployment>) -> Command {
-    Command::Apply {
-        namespaces: Vec::new(),
-        configs: Vec::new(),
-        deployments,
-        force: false,
-        rollout_deadline: None,
-        secrets: Vec::new(),
-    }
+    Command::apply_deployments(deployments)
 }
 
 fn lines(state: &State) -> Vec<&AuditEntry> {

@@ -87,14 +87,7 @@ fn labelled(namespace: &str, label: &str, path: &str) -> Specification {
 
 fn manifest(first: u128, specs: Vec<Specification>) -> Command {
     let deployments = (first..).zip(specs).map(|(n, spec)| ApplyDeployment::new(deployment_id(n), Arc::new(spec))).collect();
-    Command::Apply {
-        namespaces: Vec::new(),
-        configs: Vec::new(),
-        deployments,
-        force: false,
-        rollout_deadline: None,
-        secrets: Vec::new(),
-    }
+    Command::apply_deployments(deployments)
 }
 
 /// Runs instance `n` of deployment `n`.

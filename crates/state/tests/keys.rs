@@ -38,14 +38,7 @@ fn password(digest: u8, key: u64) -> RegistryPassword {
 fn apply(world: &mut World, n: u128, registry_password: RegistryPassword) -> Reply {
     let registry_password = Some(registry_password);
     let deployment = ApplyDeployment { registry_password, ..ApplyDeployment::new(deployment_id(n), Arc::new(worker("w", 1))) };
-    world.run(Command::Apply {
-        namespaces: Vec::new(),
-        configs: Vec::new(),
-        deployments: vec![deployment],
-        force: false,
-        rollout_deadline: None,
-        secrets: Vec::new(),
-    })
+    world.run(Command::apply_deployments(vec![deployment]))
 }
 
 fn code(reply: &Reply) -> Option<RefusalCode> {

@@ -62,14 +62,7 @@ fn version_2_commands() -> [(Command, &'static str); 5] {
     let mut spec = common::worker("w", 1);
     spec.stop_on_disconnect = Some(Span::seconds(30));
     let deployments = vec![ApplyDeployment::new(DeploymentId(Uuid::from_u128(1)), Arc::new(spec))];
-    let apply = Command::Apply {
-        namespaces: vec![],
-        configs: vec![],
-        deployments,
-        force: false,
-        rollout_deadline: None,
-        secrets: Vec::new(),
-    };
+    let apply = Command::apply_deployments(deployments);
     let node = NodeId(Uuid::from_u128(1));
     let info = NodeInfo { level: ClusterVersion(2), ..NodeInfo::default() };
     let (epoch, status, silent_since) = (Epoch(1), NodeStatus::Lost, Some(Timestamp(1)));
@@ -134,14 +127,7 @@ fn a_manifest_requires_the_highest_version_of_its_fields() {
     (new.reschedule_with_data, new.stop_on_disconnect) = (true, Some(Span::seconds(30)));
     for specs in [[old.clone(), new.clone()], [new, old]] {
         let deployments = specs.map(|spec| ApplyDeployment::new(DeploymentId(Uuid::nil()), Arc::new(spec))).to_vec();
-        let apply = Command::Apply {
-            namespaces: vec![],
-            configs: vec![],
-            deployments,
-            force: false,
-            rollout_deadline: None,
-            secrets: Vec::new(),
-        };
+        let apply = Command::apply_deployments(deployments);
         assert_eq!(apply.required_version(), ClusterVersion(5));
     }
 }

@@ -52,14 +52,7 @@ fn a_refused_command_changes_nothing_but_the_clock() {
     let timeless = |world: &World| world.state.rows().filter(|row| !matches!(row, Row::Clock(_))).collect::<Vec<_>>();
     let before = timeless(&world);
     let one = |n, label| ApplyDeployment::new(deployment_id(n), Arc::new(job(label)));
-    let twice = Command::Apply {
-        namespaces: Vec::new(),
-        configs: Vec::new(),
-        deployments: vec![one(5, "new"), one(6, "new")],
-        force: false,
-        rollout_deadline: None,
-        secrets: Vec::new(),
-    };
+    let twice = Command::apply_deployments(vec![one(5, "new"), one(6, "new")]);
     assert!(matches!(world.run(twice), Reply::Refused(r) if r.code == RefusalCode::Conflict));
     assert_eq!(before, timeless(&world));
     assert_eq!(world.last.as_ref().unwrap().rows.len(), 1);

@@ -83,14 +83,7 @@ impl World {
     pub(super) fn deploy(&self, spec: Specification) {
         let id = DeploymentId(Uuid::from_u128(self.state().revision().0.into()));
         let deployments = vec![ApplyDeployment::new(id, Arc::new(spec))];
-        self.apply(Command::Apply {
-            namespaces: Vec::new(),
-            configs: Vec::new(),
-            deployments,
-            force: false,
-            rollout_deadline: None,
-            secrets: Vec::new(),
-        });
+        self.apply(Command::apply_deployments(deployments));
     }
 
     pub(super) fn publish(&self, namespace: &str) {

@@ -222,31 +222,14 @@ impl FakeCluster {
 
     pub(crate) fn create(&self, spec: Specification) -> DeploymentId {
         let id = DeploymentId(Uuid::now_v7());
-        self.apply(Command::Apply {
-            namespaces: Vec::new(),
-            configs: Vec::new(),
-            deployments: vec![ApplyDeployment::new(id, Arc::new(spec))],
-            force: false,
-            rollout_deadline: None,
-            secrets: Vec::new(),
-        });
+        self.apply(Command::apply_deployments(vec![ApplyDeployment::new(id, Arc::new(spec))]));
         id
     }
 
     /// Creates a deployment without a notification.
     pub(crate) fn create_unnotified(&self, spec: Specification) -> DeploymentId {
         let id = DeploymentId(Uuid::now_v7());
-        self.write(
-            &mut lock(&self.0.state),
-            Command::Apply {
-                namespaces: Vec::new(),
-                configs: Vec::new(),
-                deployments: vec![ApplyDeployment::new(id, Arc::new(spec))],
-                force: false,
-                rollout_deadline: None,
-                secrets: Vec::new(),
-            },
-        );
+        self.write(&mut lock(&self.0.state), Command::apply_deployments(vec![ApplyDeployment::new(id, Arc::new(spec))]));
         id
     }
 

@@ -90,17 +90,7 @@ fn a_certificate_does_not_follow_its_host_to_another_namespace() {
     let spec = ring_types::Specification { namespace: name("other"), ..(*state.deployment(DEPLOYMENT).unwrap().spec).clone() };
     run(&mut state, Command::DeleteDeployments { ids: vec![DEPLOYMENT] });
     let deployments = vec![ring_state::ApplyDeployment::new(ring_types::DeploymentId(Uuid::from_u128(77)), spec.into())];
-    run(
-        &mut state,
-        Command::Apply {
-            namespaces: Vec::new(),
-            configs: Vec::new(),
-            deployments,
-            force: false,
-            rollout_deadline: None,
-            secrets: Vec::new(),
-        },
-    );
+    run(&mut state, Command::apply_deployments(deployments));
     let update = sent.advance(&SecretKey::generate(), &state, true, |_| Ok(None)).unwrap();
     assert!(
         update.removed.contains(&IngressKey::Certificate(route("one").host)) && update.entries.contains(&certificate("one", ""))

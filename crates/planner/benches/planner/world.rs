@@ -74,14 +74,7 @@ pub(crate) fn worker(namespace: &str, label: &str, replicas: u32) -> Specificati
 
 /// Returns a manifest that contains only deployments.
 pub(crate) fn apply(deployments: Vec<ApplyDeployment>) -> Command {
-    Command::Apply {
-        namespaces: Vec::new(),
-        configs: Vec::new(),
-        deployments,
-        force: false,
-        rollout_deadline: None,
-        secrets: Vec::new(),
-    }
+    Command::apply_deployments(deployments)
 }
 
 impl World {

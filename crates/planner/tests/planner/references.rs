@@ -92,14 +92,7 @@ impl World {
         let names: Vec<_> = spec.named_volumes().map(|(_, name)| name.to_string()).collect();
         let volumes = names.into_iter().map(|name| (name, VolumeId(self.new_uuid()))).collect();
         let one = ApplyDeployment { volumes, ..ApplyDeployment::new(id, Arc::new(spec)) };
-        self.apply(Command::Apply {
-            namespaces: Vec::new(),
-            configs: Vec::new(),
-            deployments: vec![one],
-            force: false,
-            rollout_deadline: None,
-            secrets: Vec::new(),
-        });
+        self.apply(Command::apply_deployments(vec![one]));
         id
     }
 

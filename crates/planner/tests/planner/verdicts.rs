@@ -187,14 +187,7 @@ fn a_rerun_keeps_the_order_of_the_jobs() {
     let mut again =
         |spec| ApplyDeployment { rerun: true, ..ApplyDeployment::new(DeploymentId(world.new_uuid()), Arc::new(spec)) };
     let deployments = specs.map(&mut again).to_vec();
-    let apply = Command::Apply {
-        namespaces: Vec::new(),
-        configs: Vec::new(),
-        deployments,
-        force: false,
-        rollout_deadline: None,
-        secrets: Vec::new(),
-    };
+    let apply = Command::apply_deployments(deployments);
     let Reply::Deployments(outcomes) = world.apply(apply) else { panic!("the apply was rejected") };
     assert!(outcomes.iter().all(|one| matches!(one.outcome, DeploymentChange::Replaced(_))), "{outcomes:?}");
     world.settle();

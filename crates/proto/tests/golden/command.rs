@@ -220,14 +220,7 @@ fn bootstrap(change: impl Fn(Bootstrap) -> Bootstrap) -> Command {
 pub(crate) fn cut_off() -> [(&'static str, Command); 5] {
     let spec = Arc::new(Specification { stop_on_disconnect: Some(Span(30_000)), ..crate::spec::plain() });
     let deployments = vec![ApplyDeployment::new(DEPLOYMENT, spec)];
-    let apply = Command::Apply {
-        namespaces: vec![],
-        configs: vec![],
-        deployments,
-        force: false,
-        rollout_deadline: None,
-        secrets: Vec::new(),
-    };
+    let apply = Command::apply_deployments(deployments);
     let (node, epoch, status) = (NODE, Epoch(5), NodeStatus::Lost);
     let change = NodeChange { node, epoch, status, held: false, silent_since: Some(AT) };
     let info = NodeInfo { level: ClusterVersion(2), ..crate::object::info() };

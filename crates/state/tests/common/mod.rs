@@ -122,14 +122,7 @@ impl World {
     }
 
     pub fn send(&mut self, one: ApplyDeployment) -> (DeploymentId, DeploymentChange) {
-        match self.run(Command::Apply {
-            namespaces: Vec::new(),
-            configs: Vec::new(),
-            deployments: vec![one],
-            force: false,
-            rollout_deadline: None,
-            secrets: Vec::new(),
-        }) {
+        match self.run(Command::apply_deployments(vec![one])) {
             Reply::Deployments(outcomes) => (outcomes[0].id, outcomes[0].outcome),
             other => panic!("{other:?}"),
         }

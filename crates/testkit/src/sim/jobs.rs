@@ -163,14 +163,7 @@ impl Sim {
 
     fn apply_job(&mut self, spec: Specification) -> Checked {
         let deployments = vec![ApplyDeployment::new(DeploymentId(self.rng.uuid()), Arc::new(spec))];
-        self.submit(Command::Apply {
-            namespaces: Vec::new(),
-            configs: Vec::new(),
-            deployments,
-            force: false,
-            rollout_deadline: None,
-            secrets: Vec::new(),
-        })
+        self.submit(Command::apply_deployments(deployments))
     }
 
     fn scheduled_jobs(&self) -> Vec<(DeploymentId, Arc<Specification>)> {
