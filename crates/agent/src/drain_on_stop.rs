@@ -46,7 +46,7 @@ impl DrainOnStop {
 
     /// The request to send.
     pub(crate) fn request(&self) -> Option<LeaveRequest> {
-        self.drain_timeout.borrow().map(|within| LeaveRequest { within_ms: within.as_millis() as u64 })
+        self.drain_timeout.borrow().map(|within| LeaveRequest { within_ms: within.as_millis() as u64, shutdown: false })
     }
 
     /// Processes the answer of a control node.
@@ -132,7 +132,7 @@ mod tests {
                 () = &mut waiting => return Some(count),
                 () = leave.requested() => {}
             }
-            assert_eq!(leave.request(), Some(LeaveRequest { within_ms: within.as_millis() as u64 }));
+            assert_eq!(leave.request(), Some(LeaveRequest { within_ms: within.as_millis() as u64, shutdown: false }));
             leave.handle_reply(reply.clone());
         }
         tokio::select! {

@@ -24,6 +24,7 @@ pub(crate) async fn gather(config: &AgentConfig, reports: &mut watch::Receiver<V
         gpus: config.rules.gpus.ids().to_vec(),
         network: describe_network(config, &runtimes).await,
         disk_pressure: false,
+        max_instances: None,
     }
 }
 

@@ -123,6 +123,7 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
         process_ended,
         obstacle,
         pull: _,
+        interruption,
     } = earlier;
     report.state = report.state.max(state);
     report.address = report.address.take().or(address);
@@ -130,6 +131,7 @@ fn merge_earlier(report: &mut InstanceReport, earlier: InstanceReport) {
     report.started_at = report.started_at.or(started_at);
     report.exit = report.exit.take().or(exit);
     report.obstacle = report.obstacle.or(obstacle);
+    report.interruption = report.interruption.or(interruption);
     report.health = report.health.take().or(health);
     report.process_ended |= process_ended && report.state == InstanceState::Running;
     if report.volumes.is_empty() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ring_planner::{PendingDeployments, Plan, affected};
+use ring_planner::{Plan, affected};
 use ring_state::{RowKey, State};
 use ring_store::Update;
 use ring_types::{DeploymentId, Span, Timestamp};
@@ -27,7 +27,6 @@ pub(crate) struct WorkQueue {
     dirty: BTreeSet<DeploymentId>,
     /// Deployments of a sweep that are not checked yet. Changed deployments come first.
     sweep: BTreeSet<DeploymentId>,
-    waiting: PendingDeployments,
     /// End of the pause for large deployments.
     paused_until: Timestamp,
     timers: Timers,
@@ -36,15 +35,8 @@ pub(crate) struct WorkQueue {
 impl WorkQueue {
     /// Creates a queue that contains all deployments.
     pub(crate) fn new(view: State) -> Self {
-        let waiting = PendingDeployments::from_state(&view);
-        let mut queue = Self {
-            view,
-            dirty: BTreeSet::new(),
-            sweep: BTreeSet::new(),
-            waiting,
-            paused_until: Timestamp(0),
-            timers: Timers::default(),
-        };
+        let mut queue =
+            Self { view, dirty: BTreeSet::new(), sweep: BTreeSet::new(), paused_until: Timestamp(0), timers: Timers::default() };
         queue.sweep();
         queue
     }
@@ -58,7 +50,7 @@ impl WorkQueue {
     pub(crate) fn apply_update(&mut self, update: Update) {
         match update {
             Update::Change(change) => {
-                let found = affected(&self.view, &change.keys, &change.state, &mut self.waiting);
+                let found = affected(&self.view, &change.keys, &change.state);
                 self.view = change.state;
                 let has_node = change.keys.iter().any(|key| matches!(key, RowKey::Node(_)));
                 for id in found {

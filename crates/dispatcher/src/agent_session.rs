@@ -388,7 +388,15 @@ fn downgrade_node_info(version: ClusterVersion, info: NodeInfo) -> NodeInfo {
     let gpus = if version.has(Feature::NodeGpus) { info.gpus } else { Vec::new() };
     let network = info.network.filter(|_| version.has(Feature::Network));
     let network = network.map(|all| if version.has(Feature::NetworkFaults) { all } else { Box::new(all.without_faults()) });
-    NodeInfo { level, gpus, network, disk_pressure: info.disk_pressure && version.has(Feature::DiskPressure), ..info }
+    let max_instances = info.max_instances.filter(|_| version.has(Feature::NodeInstanceLimit));
+    NodeInfo {
+        level,
+        gpus,
+        network,
+        max_instances,
+        disk_pressure: info.disk_pressure && version.has(Feature::DiskPressure),
+        ..info
+    }
 }
 
 fn message(content: Message) -> ControlMessage {

@@ -89,6 +89,9 @@ fn downgrade_report(level: ClusterVersion, report: &mut InstanceReport) {
     if let Some(health) = report.health.as_mut().filter(|_| !level.has(Feature::Evidence)) {
         health.unproven = None;
     }
+    if !level.has(Feature::Interruptions) {
+        report.drop_interruption();
+    }
     let Some(exit) = report.exit.as_mut() else { return };
     match exit.outcome {
         ExitOutcome::Unknown(UnknownExit::VmLost) if !level.has(Feature::VmLost) => {

@@ -1,7 +1,7 @@
 //! Drains a node whose agent is about to stop.
 
 use ring_proto::agent::v1::{LeaveReply, LeaveRequest};
-use ring_state::{AuditContext, AuditedCommand, Command, NodeUpdate, Reply, State};
+use ring_state::{AuditContext, AuditedCommand, Command, Drain, Instance, NodeUpdate, Reply, State};
 use ring_types::{NodeId, RequestId, Span};
 
 use super::claims::wait_applied;
@@ -9,24 +9,36 @@ use super::service::SessionContext;
 
 /// Starts the drain unless the node is already draining. Returns the number of live instances.
 pub(super) async fn handle(context: &SessionContext, node: NodeId, request: &LeaveRequest) -> LeaveReply {
-    match start_drain(context, node, Span(request.within_ms)).await {
+    match start_drain(context, node, request).await {
         Ok(state) => {
-            let left = state.instances_on(node).filter(|instance| instance.state.is_live()).count();
-            LeaveReply { left: u32::try_from(left).unwrap_or(u32::MAX), ..LeaveReply::default() }
+            let live = || state.instances_on(node).filter(|instance| instance.state.is_live());
+            let moving = live().filter(|instance| is_moving(&state, instance)).count();
+            LeaveReply { left: live().count() as u32, moving: moving as u32, ..LeaveReply::default() }
         }
         Err(reply) => reply,
     }
 }
 
-async fn start_drain(context: &SessionContext, node: NodeId, within: Span) -> Result<State, LeaveReply> {
+/// Whether the instance serves, and a replacement on another node can take over before it stops.
+fn is_moving(state: &State, instance: &Instance) -> bool {
+    state.deployment(instance.deployment).is_some_and(|worker| {
+        let can_move = worker.spec.kind == ring_types::Kind::Worker && !worker.spec.every_node && state.may_surge(worker);
+        can_move && worker.placement_failure.is_none() && instance.serves(&worker.spec)
+    })
+}
+
+async fn start_drain(context: &SessionContext, node: NodeId, request: &LeaveRequest) -> Result<State, LeaveReply> {
     let undecided = |error: String| LeaveReply { error, ..LeaveReply::default() };
-    let state = context.store.local_state();
-    if state.node(node).is_some_and(|known| known.drain.is_some()) {
+    let (state, within) = (context.store.local_state(), Span(request.within_ms));
+    // The clock of the state stands still without log entries, so only a request without any time shortens a drain.
+    let stays = |drain: Drain| !request.shutdown || within > Span::ZERO || drain.deadline <= state.clock();
+    if state.node(node).and_then(|known| known.drain).is_some_and(stays) {
         return Ok(state);
     }
     let served_by = state.member(context.store.status().id).map(|member| member.name.to_string()).unwrap_or_default();
-    let update = NodeUpdate { drain: Some(within), until_return: true, ..NodeUpdate::new(node) };
-    let note = AuditContext::for_system("node.update", "server.agent.drain_on_stop", served_by);
+    let update = NodeUpdate { drain: Some(within), until_return: true, shutdown: request.shutdown, ..NodeUpdate::new(node) };
+    let by = if request.shutdown { "shutdown of the host" } else { "server.agent.drain_on_stop" };
+    let note = AuditContext::for_system("node.update", by, served_by);
     let command = Command::Audited(Box::new(AuditedCommand { note, command: Box::new(Command::UpdateNode(update)) }));
     let done = context.store.propose(RequestId::NONE, command).await.map_err(|e| undecided(e.to_string()))?;
     if let Reply::Refused(refusal) = done.reply {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ring_state::{Deployment, Instance, Node, RowKey, State, may_run};
+use ring_state::{Deployment, Instance, Node, RejectionReason, RowKey, State, may_run};
 use ring_types::ingress::RouteDefinition;
 use ring_types::{DeploymentId, Name, TransferId};
 
@@ -12,31 +12,12 @@ use crate::job::queue;
 /// The highest number of pending deployments to plan when capacity becomes free. The next full reconciliation finds the others.
 const MAX_WOKEN: usize = 256;
 
-/// Deployments that wait for a node with capacity, oldest first. This index avoids a search of the complete state.
-#[derive(Clone, Debug, Default)]
-pub struct PendingDeployments(BTreeSet<DeploymentId>);
-
-impl PendingDeployments {
-    /// Creates the index from the complete state.
-    pub fn from_state(state: &State) -> Self {
-        Self(state.deployments().filter(|d| is_pending(d)).map(|d| d.id).collect())
-    }
-
-    fn update(&mut self, id: DeploymentId, state: &State) {
-        if state.deployment(id).is_some_and(|d| is_pending(d)) {
-            self.0.insert(id);
-        } else {
-            self.0.remove(&id);
-        }
-    }
-}
-
 fn is_pending(deployment: &Deployment) -> bool {
     deployment.placement_failure.is_some() && !deployment.deleting
 }
 
-/// Returns the deployments that changes of `keys` between `before` and `state` can affect. Updates `pending`.
-pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut PendingDeployments) -> BTreeSet<DeploymentId> {
+/// Returns the deployments that changes of `keys` between `before` and `state` can affect.
+pub fn affected(before: &State, keys: &[RowKey], state: &State) -> BTreeSet<DeploymentId> {
     let mut found = BTreeSet::new();
     // A node with a broken cluster network accepts the instances that no longer need it.
     let (mut capacity_changed, mut moves) = (before.network_enabled() && !state.network_enabled(), false);
@@ -44,7 +25,6 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
     for key in keys {
         match key {
             RowKey::Deployment(id) => {
-                pending.update(*id, state);
                 capacity_changed |= frees_ingress_port(before, state, *id);
                 found.insert(*id);
                 changed.insert(*id);
@@ -89,19 +69,33 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State, pending: &mut Pe
     add_node_workers(state, keys, &mut found);
     add_groups(before, state, keys, &mut found);
     add_waiting_jobs(state, changed.iter().filter_map(|id| state.deployment(*id).or_else(|| before.deployment(*id))), &mut found);
+    // Any change of a deployment can end what it keeps, or pass the turn to another namespace.
+    let kept_changed = !changed.is_empty();
     for id in changed {
         add_same_name(before, state, id, &mut found);
         add_dependents(before, state, id, &mut found);
         add_route_rivals(before, state, id, &mut found);
     }
-    if capacity_changed {
+    if capacity_changed || kept_changed {
         // Includes the other versions, because one of them may have to stop an instance first.
-        pending.0.iter().take(MAX_WOKEN).for_each(|id| add_same_name(before, state, *id, &mut found));
+        let woken = pending(state).filter(|one| capacity_changed || waits_for_kept(one));
+        woken.for_each(|one| add_same_name(before, state, one.id, &mut found));
     }
     if capacity_changed || moves {
         found.extend(next_migrations(state));
     }
     found
+}
+
+/// The first deployments without a node. Each namespace has the same share of the jobs, so that a long queue hides no other.
+fn pending(state: &State) -> impl Iterator<Item = &Arc<Deployment>> {
+    let share = (MAX_WOKEN / state.namespaces_with_unplaced_jobs().count().max(1)).max(1);
+    let jobs = state.namespaces_with_unplaced_jobs().flat_map(move |namespace| state.unplaced_jobs(namespace).take(share));
+    state.unplaced_workers().take(MAX_WOKEN).chain(jobs)
+}
+
+fn waits_for_kept(deployment: &Deployment) -> bool {
+    deployment.placement_failure.iter().flat_map(|failure| &failure.reasons).any(|one| one.reason == RejectionReason::Kept)
 }
 
 fn add_transfer_users(before: &State, state: &State, id: TransferId, found: &mut BTreeSet<DeploymentId>) {

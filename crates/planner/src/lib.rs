@@ -40,10 +40,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use ring_state::{Action, State};
 use ring_types::{DeploymentId, InstanceId, Span, Timestamp};
 
-pub use affected::{PendingDeployments, affected};
+pub use affected::affected;
 pub use autoscale::{AutoscaleOptions, Load, autoscale};
 pub use leases::{Heartbeat, LeaseCheck, LeaseOptions, LossSuppression, check_leases};
-use placement::Placer;
+use placement::{Placer, Turn};
 use plan_builder::PlanBuilder;
 pub use preview::{Preview, PreviewInstance, preview};
 pub use rebalance::{PlannedMove, rebalance};
@@ -114,15 +114,14 @@ pub fn plan(state: &State, dirty: &BTreeSet<DeploymentId>, when: PlanTime, ids: 
     let mut placer = Placer::new(state);
     let mut wakes = BTreeMap::new();
     let mut remaining = BTreeSet::new();
-    // Workers with `replicas: all` have no other node, so they get the capacity of a new one first.
-    let (first, others): (Vec<&DeploymentId>, _) =
-        dirty.iter().partition(|id| state.deployment(**id).is_some_and(|d| d.spec.every_node));
-    for id in first.into_iter().chain(others) {
+    let mut ordered: Vec<_> = dirty.iter().filter_map(|id| state.deployment(*id)).collect();
+    ordered.sort_by_cached_key(|deployment| Turn::of(state, deployment));
+    for deployment in ordered {
+        let id = &deployment.id;
         if out.is_full() {
             remaining.insert(*id);
             continue;
         }
-        let Some(deployment) = state.deployment(*id) else { continue };
         out.start_deployment();
         deployment::reconcile(state, deployment, when, &mut placer, ids, &mut out);
         if let Some(at) = out.wake() {

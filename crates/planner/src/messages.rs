@@ -6,8 +6,8 @@ pub(crate) mod canary;
 
 use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason};
 use ring_types::{
-    Cpu, DeploymentId, ExitOutcome, Memory, Name, Obstacle, Prerequisite, Probe, PullProgress, RestartPolicy, RuntimeKind, Span,
-    Specification, StartFailure, UnknownExit,
+    Cpu, DeploymentId, ExitOutcome, Interruption, Memory, Name, Obstacle, Prerequisite, Probe, PullProgress, RestartPolicy,
+    RuntimeKind, Span, Specification, StartFailure, UnknownExit,
 };
 
 use crate::placement::Improvement;
@@ -40,6 +40,19 @@ pub(crate) fn describe_exit(outcome: &ExitOutcome) -> String {
         ExitOutcome::Signal { signal, oom_killed: false } => format!("killed by signal {signal}"),
         ExitOutcome::NotStarted { message, .. } => format!("not started: {message}"),
         ExitOutcome::Unknown(reason) => unknown_exit(*reason).to_owned(),
+    }
+}
+
+/// Describes the end of an instance with the part that its host had in it.
+pub(crate) fn describe_interrupted(outcome: &ExitOutcome, interruption: Option<Interruption>) -> String {
+    match interruption {
+        None => describe_exit(outcome),
+        Some(cause @ Interruption::HostMemory) => format!(
+            "killed by signal 9: {}, and no limit of its own was exceeded; set resources.requests.memory to protect it, and \
+             resources.limits.memory for the other workloads there",
+            cause.describe()
+        ),
+        Some(cause) => format!("{}: {}", cause.describe(), describe_exit(outcome)),
     }
 }
 
@@ -132,7 +145,10 @@ pub(crate) fn unknown_exit(reason: UnknownExit) -> &'static str {
             "its node is lost, so the exit status is unknown until the node returns and its agent reports the result"
         }
         UnknownExit::NodeRemoved => "its node was removed from the cluster before it reported the result",
-        UnknownExit::LedgerLost => "its agent lost the data directory; check the data of the application for the result",
+        UnknownExit::LedgerLost => {
+            "its agent has no reliable record of it, as after a power failure or the loss of the data directory; check the data of \
+             the application for the result"
+        }
         UnknownExit::InstanceVanished => {
             "the runtime lost the instance, so the result is unknown: it was removed by hand, or the runtime was killed"
         }
@@ -191,8 +207,8 @@ pub(crate) fn some_slots_stopped(stopped: u32, of: u32, crash: &str, restarts: u
 }
 
 /// An instance has failed with `restart.on: never`.
-pub(crate) fn not_restarted(outcome: &ExitOutcome) -> String {
-    format!("{}, and restart.on is never: check the logs, then apply the deployment again", describe_exit(outcome))
+pub(crate) fn not_restarted(end: &str) -> String {
+    format!("{end}, and restart.on is never: check the logs, then apply the deployment again")
 }
 
 /// No node meets the rules of a worker with `replicas: all`.
@@ -370,6 +386,8 @@ fn describe_rejection(one: &RejectedNodes) -> String {
         RejectionReason::Data { slot, node: Some(node) } => format!("slot {slot} has its data on {node}"),
         RejectionReason::Data { slot, node: None } => format!("slot {slot} has its data on a node that was removed"),
         RejectionReason::Writer => format!("an earlier instance still uses the data {on}"),
+        RejectionReason::Kept => format!("free capacity is kept for a restart or for an earlier request {on}"),
+        RejectionReason::NodeLimit => format!("server.agent.max_instances reached {on}"),
         RejectionReason::Disk => format!("disk almost full {on}"),
         RejectionReason::Network => format!("cluster network broken {on} (see `ring network status`)"),
     }

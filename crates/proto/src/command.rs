@@ -25,7 +25,7 @@ message! {
     TokenRotation => TokenRotation { id, hash }
     TokenUse => TokenUse { token, at }
     NodeChange => NodeChange { node, epoch, status, held, silent_since }
-    NodeUpdate => NodeUpdate { node, labels, schedulable, drain, lost, until_return }
+    NodeUpdate => NodeUpdate { node, labels, schedulable, drain, lost, until_return, shutdown }
     LostRuntime => LostRuntime { node, runtime, since }
     PlacementNote => PlacementNote { deployment, failure }
     Rebalance => Rebalance { moves, within }

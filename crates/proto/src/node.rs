@@ -2,17 +2,19 @@
 
 use ring_state::InstanceReport;
 use ring_types::{
-    ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceState, NodeCapacity, NodeInfo, NodeStatus, Obstacle,
-    PullProgress, RuntimeReport, StartFailure, StopCause, UnknownExit,
+    ExitOutcome, ExitStatus, FailingCheck, Goal, Health, InstanceState, Interruption, NodeCapacity, NodeInfo, NodeStatus,
+    Obstacle, PullProgress, RuntimeReport, StartFailure, StopCause, UnknownExit,
 };
 
 message! {
-    NodeInfo => NodeInfo { capacity, runtimes, labels, agent_version, platform, hostname, address, level, gpus, network, disk_pressure }
+    NodeInfo => NodeInfo {
+        capacity, runtimes, labels, agent_version, platform, hostname, address, level, gpus, network, disk_pressure, max_instances,
+    }
     NodeCapacity => NodeCapacity { cpu, memory }
     RuntimeReport => RuntimeReport { kind, version, problem }
     InstanceReport => InstanceReport {
         instance, state, address, image_digest, started_at, exit, health, cut_off, prepared, volumes, process_ended, obstacle,
-        pull,
+        pull, interruption,
     }
     PullProgress => PullProgress { bytes, total }
     Health => Health { ready, failing, unproven }
@@ -30,6 +32,7 @@ oneof! {
 
 enumeration! {
     Obstacle => Obstacle { DataMissing, UnknownUser, UploadConflict, Other }
+    Interruption => Interruption { HostShutdown, EngineRestart, Signal, HostMemory }
     NodeStatus => NodeStatus { Joining, Ready, Unreachable, Lost }
     Goal => Goal { Run, Stop, Remove }
     InstanceState => InstanceState { Assigned, Claimed, Preparing, Starting, Running, Lost, Exited, Removed }

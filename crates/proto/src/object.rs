@@ -41,7 +41,7 @@ message! {
     Instance => Instance {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
         stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
-        network_address, volumes, process_ended, stop_requested_at, obstacle, pull,
+        network_address, volumes, process_ended, stop_requested_at, obstacle, pull, interruption,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {
@@ -50,7 +50,7 @@ message! {
     }
     RuntimeOutage => RuntimeOutage { runtime, since, lost }
     FailedStarts => FailedStarts { count, message, at }
-    Drain => Drain { since, deadline, until_return }
+    Drain => Drain { since, deadline, until_return, shutdown, keeps_cordon }
     Secret => Secret { id, namespace, name, sealed, key, created_at, updated_at, version; history }
     SecretHistory => SecretHistory { number, digest, is_rotated, others, pending, readers, revoked }
     SecretValue => SecretValue { number, sealed, key, digest }
@@ -91,7 +91,7 @@ oneof! {
         values { RuntimeMissing, Constraint, Cpu, Memory, Port, Gpus }
         records {
             NoNodes {}, NotReady {}, Cordoned {}, Full {}, Volume { volume, node }, AgentTooOld {}, Data { slot, node }, Writer {},
-            Disk {}, Network {},
+            Disk {}, Network {}, Kept {}, NodeLimit {},
         }
         tuples {}
     }

@@ -7,7 +7,7 @@ use crate::Instance;
 /// The outcome of an attempt that may have run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AttemptOutcome {
-    /// The process exited with code 0, and ring did not interrupt it.
+    /// The process exited with code 0, and nothing interrupted it.
     Completed,
     /// The process ended in another way.
     Failed,
@@ -54,9 +54,17 @@ impl Instance {
         }
     }
 
-    /// ring has requested a stop, and the process may still have run at that time. Many programs exit with 0 on SIGTERM, so the
-    /// exit code then says nothing about their work.
+    /// The host has asked the process to stop.
+    pub fn was_stopped_by_host(&self) -> bool {
+        self.interruption.is_some_and(ring_types::Interruption::is_stop)
+    }
+
+    /// ring or the host has requested a stop, and the process may still have run at that time. Many programs exit with 0 on
+    /// SIGTERM, so the exit code then says nothing about their work.
     pub fn was_interrupted(&self) -> bool {
+        if self.was_stopped_by_host() {
+            return true;
+        }
         let Some(requested_at) = self.stop_requested_at.filter(|_| self.stop_cause != Some(StopCause::TimedOut)) else {
             return false;
         };
@@ -126,6 +134,7 @@ mod tests {
             stop_requested_at: None,
             obstacle: None,
             pull: None,
+            interruption: None,
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ring_types::{ClusterVersion, Epoch, EventFilter, ExitOutcome, Feature, HookKind, NodeInfo, UnknownExit};
 
-use crate::RejectionReason::{Data, Disk, Network, Writer};
+use crate::RejectionReason::{Data, Disk, Kept, Network, NodeLimit, Writer};
 use crate::{
     Action, ApplyConfig, ApplyDeployment, ApplySecret, Command, InstanceReport, JoinToken, NodeChange, NodeUpdate, Refusal,
     RefusalCode, Rekey, SealedValue, State, UserUpdate,
@@ -74,6 +74,7 @@ pub(crate) fn of_join_token(token: &JoinToken) -> Option<Feature> {
 
 pub(crate) fn of_agent(info: &NodeInfo) -> Option<Feature> {
     Feature::newest(Feature::used([
+        (info.max_instances.is_some(), Feature::NodeInstanceLimit),
         (info.disk_pressure, Feature::DiskPressure),
         (info.network.as_ref().is_some_and(|network| network.has_faults()), Feature::NetworkFaults),
         (info.network.is_some(), Feature::Network),
@@ -88,7 +89,7 @@ pub(crate) fn of_node_status(changes: &[NodeChange]) -> Option<Feature> {
 }
 
 pub(crate) fn of_node_update(update: &NodeUpdate) -> Option<Feature> {
-    update.until_return.then_some(Feature::DrainUntilReturn)
+    Feature::newest(Feature::used([(update.shutdown, Feature::ShutdownDrain), (update.until_return, Feature::DrainUntilReturn)]))
 }
 
 pub(crate) fn of_report(epoch: Option<Epoch>, reports: &[InstanceReport]) -> Option<Feature> {
@@ -96,6 +97,7 @@ pub(crate) fn of_report(epoch: Option<Epoch>, reports: &[InstanceReport]) -> Opt
         Feature::used([
             (report.health.as_ref().is_some_and(|health| health.unproven.is_some()), Feature::Evidence),
             (report.obstacle.is_some() || report.pull.is_some(), Feature::TypedCauses),
+            (report.interruption.is_some(), Feature::Interruptions),
             (report.process_ended || !report.volumes.is_empty(), Feature::DataReport),
             (report.prepared, Feature::PreparedReport),
             (matches!(report.outcome(), Some(ExitOutcome::CommandError { .. })), Feature::CommandError),
@@ -125,6 +127,8 @@ impl Action {
                 Feature::newest(reasons.filter_map(|reason| match reason {
                     Data { .. } | Writer | Disk => Some(Feature::DataPlacement),
                     Network => Some(Feature::NetworkPlacement),
+                    Kept => Some(Feature::KeptCapacity),
+                    NodeLimit => Some(Feature::NodeInstanceLimit),
                     _ => None,
                 }))
             }

@@ -7,9 +7,10 @@ use crate::{Deployment, Instance, State};
 
 impl Instance {
     /// The program of a worker has ended by itself, and no instance follows. Many programs exit with 0 on SIGTERM, so an exit
-    /// after a stop never counts. Agents report the ends that a host or its engine has caused as unknown.
+    /// after a stop never counts.
     pub fn finishes_slot(&self, spec: &Specification) -> bool {
-        let is_own = self.state >= InstanceState::Exited && self.goal == Goal::Run && self.stop_cause.is_none();
+        let was_stopped = self.goal > Goal::Run || self.stop_cause.is_some() || self.was_stopped_by_host();
+        let is_own = self.state >= InstanceState::Exited && !was_stopped;
         match self.exit.as_deref().filter(|_| is_own && spec.kind == Kind::Worker).map(|exit| &exit.outcome) {
             None | Some(ExitOutcome::NotStarted { .. } | ExitOutcome::Unknown(_)) => false,
             Some(ExitOutcome::Code(0)) => spec.restart_on != RestartOn::Always,

@@ -83,6 +83,7 @@ impl State {
         self.index_service(new);
         self.index_routes(new);
         self.index_canary(new);
+        self.index_unplaced(new, true);
         self.runs.extend(new.run_key());
         self.rollback_dependents.extend(new.rollback_dependency_keys());
         self.queues.extend(new.queue_key());
@@ -116,6 +117,7 @@ impl State {
     }
 
     fn remove_changing_keys(&mut self, old: &Deployment) {
+        self.index_unplaced(old, false);
         for key in old.rollback_dependency_keys() {
             self.rollback_dependents.remove(&key);
         }
@@ -139,6 +141,7 @@ impl State {
             self.node_instances.insert((new.node, new.id));
         }
         self.count_instance(old, Some(new));
+        self.index_capacity(old, Some(new));
         self.index_endpoint(old, Some(new));
         self.index_fallback(old, Some(new));
         self.index_target(new.deployment, new.id);
@@ -161,6 +164,7 @@ impl State {
 
     pub(crate) fn unindex_instance(&mut self, old: &Instance) {
         self.count_instance(Some(old), None);
+        self.index_capacity(Some(old), None);
         self.index_endpoint(Some(old), None);
         self.index_fallback(Some(old), None);
         self.index_target(old.deployment, old.id);
@@ -255,7 +259,11 @@ impl State {
 }
 
 /// Changes a value that an index derives from several rows. The index contains no default values.
-fn edit_value<K: Ord + Clone, V: Copy + Default + PartialEq>(index: &mut OrdMap<K, V>, key: K, edit: impl FnOnce(&mut V)) {
+pub(crate) fn edit_value<K: Ord + Clone, V: Copy + Default + PartialEq>(
+    index: &mut OrdMap<K, V>,
+    key: K,
+    edit: impl FnOnce(&mut V),
+) {
     let mut value = index.get(&key).copied().unwrap_or_default();
     edit(&mut value);
     if value == V::default() {

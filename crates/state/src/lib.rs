@@ -13,6 +13,7 @@ mod attempt_outcome;
 mod audit;
 mod authority;
 mod backup;
+mod capacity;
 mod cluster_version;
 mod command;
 mod command_properties;

@@ -32,11 +32,13 @@ pub struct NodeUpdate {
     pub lost: bool,
     /// The drain ends when the agent starts again. Requires cluster version 2.
     pub until_return: bool,
+    /// The drain is for a shutdown of the host. Requires cluster version 6.
+    pub shutdown: bool,
 }
 
 impl NodeUpdate {
     /// An update that changes nothing.
     pub fn new(node: NodeId) -> Self {
-        Self { node, labels: None, schedulable: None, drain: None, lost: false, until_return: false }
+        Self { node, labels: None, schedulable: None, drain: None, lost: false, until_return: false, shutdown: false }
     }
 }

@@ -8,8 +8,8 @@ use ring_types::ingress::{DnsZone, IngressSettings};
 use ring_types::network::{AddressPlan, Ipv4Net};
 use ring_types::{
     ClusterId, ClusterIncarnation, Condition, DeploymentId, DeploymentStatus, Epoch, ExitStatus, Generation, Goal, Health,
-    InstanceId, InstanceState, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, Obstacle, PullProgress, RequestId,
-    Revision, SecurityLevel, Span, Specification, StopCause, Timestamp,
+    InstanceId, InstanceState, Interruption, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, Obstacle, PullProgress,
+    RequestId, Revision, SecurityLevel, Span, Specification, StopCause, Timestamp,
 };
 
 use crate::ingress::routed_ports;
@@ -215,6 +215,8 @@ pub struct Instance {
     pub obstacle: Option<Obstacle>,
     /// See [`crate::InstanceReport::pull`].
     pub pull: Option<Box<PullProgress>>,
+    /// See [`crate::InstanceReport::interruption`].
+    pub interruption: Option<Interruption>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }
@@ -261,6 +263,10 @@ pub struct Drain {
     pub deadline: Timestamp,
     /// The agent requested the drain because it stops. The drain ends when the agent starts again. Requires cluster version 2.
     pub until_return: bool,
+    /// The host shuts down, and probably returns soon. Requires cluster version 6.
+    pub shutdown: bool,
+    /// An operator had cordoned the node, which outlasts a shutdown. Requires cluster version 6.
+    pub keeps_cordon: bool,
 }
 
 /// A host that runs instances.

@@ -97,12 +97,22 @@ pub enum RejectionReason {
     Disk,
     /// The instance needs a cluster address, and the cluster network of the node is broken. Requires cluster version 5.
     Network,
+    /// The free capacity is kept for a slot that restarts, or for a deployment whose turn comes first. Requires cluster version 6.
+    Kept,
+    /// The node has reached its own limit of instances. Requires cluster version 6.
+    NodeLimit,
 }
 
 impl PlacementFailure {
     /// Whether every node is excluded for a permanent reason.
     pub fn needs_user(&self) -> bool {
         all_permanent(&self.reasons)
+    }
+
+    /// Whether the end of other instances could make a node suitable.
+    pub fn lacks_capacity(&self) -> bool {
+        use RejectionReason::{Cpu, Gpus, Kept, Memory, NodeLimit};
+        self.reasons.iter().any(|one| matches!(one.reason, Cpu(_) | Memory(_) | Gpus(_) | Kept | NodeLimit))
     }
 }
 
@@ -129,6 +139,8 @@ const fn is_permanent(reason: &RejectionReason) -> bool {
         | RejectionReason::Writer
         | RejectionReason::Disk
         | RejectionReason::Network
+        | RejectionReason::Kept
+        | RejectionReason::NodeLimit
         | RejectionReason::Volume { node: Some(_), .. } => false,
     }
 }

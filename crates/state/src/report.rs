@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Obstacle, PullProgress, Timestamp};
+use ring_types::{
+    ExitOutcome, ExitStatus, Health, InstanceId, InstanceState, Interruption, Obstacle, PullProgress, Timestamp, UnknownExit,
+};
 
 /// The observed state of one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +32,8 @@ pub struct InstanceReport {
     pub obstacle: Option<Obstacle>,
     /// The node downloads the image at present. Requires cluster version 6.
     pub pull: Option<PullProgress>,
+    /// How the host has caused the exit. Requires cluster version 6.
+    pub interruption: Option<Interruption>,
 }
 
 impl InstanceReport {
@@ -50,6 +54,20 @@ impl InstanceReport {
             process_ended: false,
             obstacle: None,
             pull: None,
+            interruption: None,
+        }
+    }
+
+    /// Removes the interruption for a cluster that cannot store it. The exit code of a stopped process would then pass for its
+    /// result, so the outcome becomes unknown.
+    pub fn drop_interruption(&mut self) {
+        let reason = match self.interruption.take() {
+            None | Some(Interruption::HostMemory) => return,
+            Some(Interruption::HostShutdown) => UnknownExit::HostRestarted,
+            Some(Interruption::EngineRestart | Interruption::Signal) => UnknownExit::InstanceVanished,
+        };
+        if let Some(exit) = &mut self.exit {
+            exit.outcome = ExitOutcome::Unknown(reason);
         }
     }
 

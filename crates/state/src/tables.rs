@@ -104,6 +104,7 @@ tables! {
         instance_counts: [usize; InstanceState::ALL.len()],
         node_instances: OrdSet<(NodeId, InstanceId)>,
         usage: OrdMap<NodeId, Usage>,
+        capacity: crate::capacity::CapacityIndex,
         migrating: OrdSet<InstanceId>,
         open_canaries: OrdSet<DeploymentId>,
         every_node: OrdSet<DeploymentId>,

@@ -244,8 +244,15 @@ fn unreachability_does_not_start_before_the_last_contact() {
 fn only_a_node_out_of_contact_is_declared_lost() {
     let mut world = World::new();
     let node = world.node(1);
-    let lost =
-        Command::UpdateNode(NodeUpdate { node, labels: None, schedulable: None, drain: None, lost: true, until_return: false });
+    let lost = Command::UpdateNode(NodeUpdate {
+        node,
+        labels: None,
+        schedulable: None,
+        drain: None,
+        lost: true,
+        until_return: false,
+        shutdown: false,
+    });
     let Reply::Refused(refused) = world.run(lost.clone()) else { panic!("a reachable node was declared lost") };
     assert_eq!(refused.code, RefusalCode::Conflict, "{refused}");
     let silent = NodeChange { node, epoch: Epoch(1), status: NodeStatus::Unreachable, held: true, silent_since: None };

@@ -31,7 +31,7 @@ pub enum ExitOutcome {
     Signal {
         /// Signal number.
         signal: i32,
-        /// The kernel ended the process because it exceeded its memory limit.
+        /// The kernel ended the process for lack of memory.
         oom_killed: bool,
     },
     /// The process certainly never started.

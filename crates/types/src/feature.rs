@@ -169,6 +169,11 @@ features! {
         WatchedReleases = "watching a release after its success";
         /// Reports have the obstacle of a start and the progress of a pull, and transfers say whether they have found damage.
         TypedCauses = "the typed cause of a failure";
+        /// Before, agents reported the end of an interrupted process as unknown.
+        Interruptions = "an interruption by the host";
+        ShutdownDrain = "a drain for the shutdown of a host";
+        KeptCapacity = "capacity that is kept for another deployment";
+        NodeInstanceLimit = "a node with a limit of instances";
     }
 }
 

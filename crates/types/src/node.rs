@@ -77,4 +77,7 @@ pub struct NodeInfo {
     /// A disk of the node is almost full. Requires cluster version 5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_pressure: bool,
+    /// The highest number of instances on the node. Requires cluster version 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_instances: Option<u32>,
 }

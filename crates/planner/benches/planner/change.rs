@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ring_planner::{PendingDeployments, affected};
+use ring_planner::affected;
 use ring_state::{Action, ApplyDeployment, Command, Deployment, DeploymentChange, DeploymentOutcome, Reply, RowKey};
 use ring_types::DeploymentId;
 
@@ -32,13 +32,12 @@ pub(crate) fn measure(worlds: &mut [World], times: usize) -> Table {
         Table::new(&["one change", "deployments", "apply", "affected", "plan", "apply the plan", "total", "relative"]);
     for (what, random) in [("of a random deployment", true), ("of the same deployment", false)] {
         let mut measured: Vec<Vec<Parts>> = vec![Vec::new(); worlds.len()];
-        let mut contexts: Vec<_> =
-            worlds.iter().map(|world| (ids(world), PendingDeployments::from_state(&world.state))).collect();
+        let all_ids: Vec<_> = worlds.iter().map(ids).collect();
         for turn in 0..times {
             for (n, world) in worlds.iter_mut().enumerate() {
-                let (ids, waiting) = &mut contexts[n];
+                let ids = &all_ids[n];
                 let place = if random { pseudorandom(turn as u64) as usize % ids.len() } else { 0 };
-                measured[n].push(change(world, ids[place], waiting));
+                measured[n].push(change(world, ids[place]));
             }
         }
         let median = |n: usize, part: fn(&Parts) -> Duration| Times::new(measured[n].iter().map(part).collect()).median();
@@ -71,7 +70,7 @@ pub(crate) fn us(time: Duration) -> String {
 
 /// Measures a change from its log entry until its plan is applied. A copy keeps the previous state, as on the leader. The cluster
 /// does not change.
-fn change(base: &World, id: DeploymentId, waiting: &mut PendingDeployments) -> Parts {
+fn change(base: &World, id: DeploymentId) -> Parts {
     let mut world = base.clone();
     let entry = scaled(&mut world, id);
     let mut parts = Parts::default();
@@ -83,7 +82,7 @@ fn change(base: &World, id: DeploymentId, waiting: &mut PendingDeployments) -> P
     assert_eq!(applied.reply, Reply::Deployments(vec![scaled]));
     let keys: Vec<RowKey> = applied.rows;
     let begin = Instant::now();
-    let found = affected(&before, &keys, &world.state, waiting);
+    let found = affected(&before, &keys, &world.state);
     parts.found = begin.elapsed();
     let begin = Instant::now();
     let plan = world.plan(&found);

@@ -8,7 +8,7 @@ pub(crate) mod references;
 pub(crate) mod renames;
 pub(crate) mod view;
 
-use ring_state::{Action, Deployment, Instance, PlacementFailure, PlacementNote, State, Strategy};
+use ring_state::{Action, Deployment, Instance, PlacementFailure, PlacementNote, State, Strategy, Usage};
 use ring_types::{DeploymentStatus, Goal, InstanceState, Kind, NodeId, OnNodeLoss, StopCause, Timestamp};
 
 use crate::placement::{InstanceCounts, NoFeasibleNode, Placer, same_reason};
@@ -143,6 +143,12 @@ impl DeploymentPlanner<'_, '_> {
                 continue;
             }
             view::set_goal(view, Goal::Remove, cause, self.out);
+        }
+        // The records of ended instances keep their capacity for the next version, which starts after the last one.
+        let keeps_capacity = followed && self.deployment.spec.kind == Kind::Worker && Usage::of(&self.deployment.spec).reserves();
+        let is_stopping = |view: &InstanceView<'_>| view.is_live() && view.goal > Goal::Run && view.is_reachable(self.state);
+        if keeps_capacity && self.views.iter().any(is_stopping) {
+            return;
         }
         view::forget(self.state, &mut self.views, true, self.out);
         // Later versions find instances of earlier versions only through this record.

@@ -2,8 +2,8 @@
 
 use ring_state::{Action, Deployment, Instance, Migration, State};
 use ring_types::{
-    ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, NodeId, Obstacle, Specification, StartFailure, StopCause,
-    Timestamp, UnknownExit,
+    ExitOutcome, ExitStatus, Goal, InstanceId, InstanceState, Interruption, NodeId, Obstacle, Specification, StartFailure,
+    StopCause, Timestamp, UnknownExit,
 };
 
 use crate::plan_builder::PlanBuilder;
@@ -74,6 +74,10 @@ impl<'a> InstanceView<'a> {
 
     pub(crate) fn exit(&self) -> Option<&'a ExitStatus> {
         self.record.and_then(|record| record.exit.as_deref())
+    }
+
+    pub(crate) fn interruption(&self) -> Option<Interruption> {
+        self.record.and_then(|record| record.interruption)
     }
 
     /// Returns why the instance never started, if this is certain.

@@ -4,7 +4,7 @@
 //! wait for the last attempt.
 
 use ring_state::{AttemptOutcome, Cause, PlacementFailure};
-use ring_types::{Condition, DeploymentStatus, InstanceState, StopCause};
+use ring_types::{Condition, DeploymentStatus, InstanceState, Interruption, StopCause};
 
 use super::{NotCreated, attempt_outcome, completed_attempt, deciding_attempt, never_ran, next_attempt, parallel};
 use crate::deployment::view::InstanceView;
@@ -147,6 +147,9 @@ pub(super) fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceV
         (Some(exit), Some(AttemptOutcome::TimedOut)) => {
             ("timeout", spec.timeout.map(|timeout| messages::timed_out(timeout, &exit.outcome)).unwrap_or_default())
         }
+        (Some(exit), Some(AttemptOutcome::Failed)) if let Some(cause) = stop_by_host(view) => {
+            (cause.as_str(), messages::describe_interrupted(&exit.outcome, Some(cause)))
+        }
         (Some(exit), Some(AttemptOutcome::Failed)) if view.stop_cause == Some(StopCause::Drained) => (
             StopCause::Drained.as_str(),
             format!("its node was drained before the job ended: {}", messages::describe_exit(&exit.outcome)),
@@ -157,9 +160,16 @@ pub(super) fn describe_end(planner: &DeploymentPlanner<'_, '_>, view: &InstanceV
         (Some(exit), Some(AttemptOutcome::Failed)) if exit.success() => {
             ("interrupted", format!("ring stopped it before it had ended: {}", messages::describe_exit(&exit.outcome)))
         }
-        (Some(exit), _) => (status::exit_reason(&exit.outcome), messages::describe_exit(&exit.outcome)),
+        (Some(exit), _) => {
+            (status::exit_reason(&exit.outcome), messages::describe_interrupted(&exit.outcome, view.interruption()))
+        }
     };
     let description =
         if spec.retries == 0 { description } else { format!("{}: {description}", messages::attempt(view.attempt, spec)) };
     (reason, description)
+}
+
+/// A restarted agent can take its own stop signal for a foreign one, so a stop by ring has priority over that cause.
+fn stop_by_host(view: &InstanceView<'_>) -> Option<Interruption> {
+    view.interruption().filter(|cause| cause.is_stop() && (*cause != Interruption::Signal || view.stop_cause.is_none()))
 }

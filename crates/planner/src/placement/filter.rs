@@ -37,6 +37,23 @@ impl Placer<'_> {
             .or_else(|| insufficient_capacity(node, usage, spec))
             .or_else(|| self.limit_reached(node.id, deployment, counts))
             .or_else(|| self.port_taken(node.id, spec))
+            .or_else(|| self.node_limit(node, usage, deployment))
+            .or_else(|| self.kept_for_others(node, usage, deployment))
+    }
+
+    /// Other versions of the deployment do not count, so that a full node can be updated.
+    fn node_limit(&self, node: &Node, usage: Usage, deployment: &Deployment) -> Option<RejectionReason> {
+        let limit = node.info.max_instances.filter(|limit| usage.instances >= *limit)?;
+        let count = usage.instances.saturating_sub(self.other_versions_on(node.id, deployment));
+        (count >= limit).then_some(RejectionReason::NodeLimit)
+    }
+
+    /// An older cluster cannot store the reason, so it keeps nothing.
+    fn kept_for_others(&self, node: &Node, usage: Usage, deployment: &Deployment) -> Option<RejectionReason> {
+        let usage =
+            Some(self.with_kept(node, usage, deployment)).filter(|all| *all != usage && self.state.has(Feature::KeptCapacity))?;
+        let lack = insufficient_capacity(node, usage, &deployment.spec).or_else(|| self.node_limit(node, usage, deployment));
+        lack.map(|_| RejectionReason::Kept)
     }
 
     fn other_platform(&self, node: &Node, deployment: &Deployment) -> Option<RejectionReason> {
@@ -53,7 +70,8 @@ impl Placer<'_> {
     fn limit_reached(&self, node: NodeId, deployment: &Deployment, counts: &InstanceCounts) -> Option<RejectionReason> {
         // The slots of `replicas: all` already allow only one instance on a node.
         let limit = instance_limit(&deployment.spec).filter(|_| !deployment.spec.every_node)?;
-        let count = counts.on_node(node) + self.other_versions_on(node, deployment);
+        let others = if self.ignore_other_versions { 0 } else { self.other_versions_on(node, deployment) };
+        let count = counts.on_node(node) + others;
         (count >= limit).then_some(RejectionReason::Full)
     }
 

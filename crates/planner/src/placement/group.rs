@@ -5,7 +5,7 @@ use ring_state::{Deployment, Instance, Node, RejectedNodes, RejectionReason, Sta
 use ring_types::{Kind, NodeId};
 
 use super::rejections::RejectionCounts;
-use super::{InstanceCounts, NoFeasibleNode, Placer, add_usage, score};
+use super::{InstanceCounts, NoFeasibleNode, Placer, score};
 use crate::messages;
 
 /// The versions that have to run on one node.
@@ -124,8 +124,8 @@ impl Placer<'_> {
             if member.spec.kind == Kind::Job && jobs == Jobs::Alone {
                 return check(before);
             }
-            let without_last = (1..member.desired_replicas()).fold(usage, |usage, _| add_usage(usage, member));
-            usage = add_usage(without_last, member);
+            let without_last = (1..member.desired_replicas()).fold(usage, |usage, _| usage.with(&member.spec));
+            usage = without_last.with(&member.spec);
             check(without_last)
         })
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use ring_state::{Deployment, Instance, RejectedNodes, RejectionReason};
-use ring_types::NodeId;
+use ring_types::{NodeId, NodeStatus};
 
 use super::rejections::RejectionCounts;
 use super::{Group, InstanceCounts, NoFeasibleNode, Placer, score};
@@ -86,6 +86,10 @@ impl<'a> Placer<'a> {
         let node = state.address_node(deployment)?;
         if score::recent_failures(state, deployment).any(|failed| failed.node == node && failed.count >= FAILURES_BEFORE_MOVE) {
             return None;
+        }
+        // A rebooting host returns with its address, so the replica waits until the node is lost.
+        if state.node(node).is_some_and(|on| on.drain.is_some_and(|drain| drain.shutdown) && on.status != NodeStatus::Lost) {
+            return Some(node);
         }
         let versions = state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
         let own: Vec<&Instance> = versions.flat_map(|version| state.instances_of(version.id)).map(AsRef::as_ref).collect();

@@ -5,7 +5,7 @@ use ring_types::{InstanceId, NodeId, Spread};
 
 use super::rejections::RejectionCounts;
 use super::score::{self, Score};
-use super::{InstanceCounts, NoFeasibleNode, Placer, remove_usage};
+use super::{InstanceCounts, NoFeasibleNode, Placer};
 
 /// The lowest difference between two nodes for a migration that improves only the load, in thousandths of the scarcer resource.
 const MIN_LOAD_DIFFERENCE: u64 = 200;
@@ -92,7 +92,7 @@ impl<'a> Placer<'a> {
     ) -> Option<Improvement> {
         let spec = &*deployment.spec;
         let rest = counts.without_one(from, spec);
-        let stay = score::score(from, remove_usage(self.usage(from.id), deployment), spec, &rest);
+        let stay = score::score(from, self.usage(from.id).without(ring_state::Usage::of(&deployment.spec)), spec, &rest);
         let target_score = score::score(to, self.usage(to.id), spec, &rest);
         if stay.group != target_score.group {
             let Spread::Label(key) = &spec.placement.spread else { return None };
@@ -137,7 +137,7 @@ impl<'a> Placer<'a> {
             self.release(existing);
         } else {
             // An earlier simulated migration moved the instance to this node.
-            self.used.insert(from.id, remove_usage(self.usage(from.id), deployment));
+            self.used.insert(from.id, self.usage(from.id).without(ring_state::Usage::of(&deployment.spec)));
             if let Some(planned) = self.ports.get_mut(&from.id)
                 && let Some(index) = planned.iter().position(|spec| std::ptr::eq(*spec, &raw const *deployment.spec))
             {

@@ -9,6 +9,7 @@ mod group;
 mod home;
 mod improvement;
 mod instance_counts;
+mod kept;
 mod rejections;
 mod score;
 mod volume_groups;
@@ -16,7 +17,7 @@ mod volume_groups;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_state::{Deployment, Instance, Node, State, Usage, may_run};
+use ring_state::{Deployment, Instance, Node, RejectedNodes, RejectionReason, State, Usage, may_run};
 use ring_types::{
     ClusterVersion, Constraint, Cpu, DeploymentId, InstanceId, Memory, NetworkMode, NodeId, RuntimeKind, Specification, VolumeId,
 };
@@ -24,6 +25,7 @@ use ring_types::{
 pub(crate) use group::Group;
 pub(crate) use improvement::Improvement;
 pub(crate) use instance_counts::InstanceCounts;
+pub(crate) use kept::Turn;
 use rejections::RejectionCounts;
 pub(crate) use rejections::{NoFeasibleNode, same_reason};
 
@@ -72,6 +74,7 @@ pub(crate) struct Placer<'a> {
     /// The data is about to follow the instance, so its current node does not count.
     pub(crate) moves_data: bool,
     volume_groups: volume_groups::VolumeGroups,
+    kept: kept::Kept<'a>,
 }
 
 impl<'a> Placer<'a> {
@@ -91,6 +94,7 @@ impl<'a> Placer<'a> {
             slot: u32::MAX,
             moves_data: false,
             volume_groups: volume_groups::VolumeGroups::default(),
+            kept: kept::Kept::default(),
         }
     }
 
@@ -98,7 +102,7 @@ impl<'a> Placer<'a> {
     pub(crate) fn release(&mut self, instance: &Instance) {
         let deployment = self.state.deployment(instance.deployment).filter(|_| instance.uses_resources());
         let Some(deployment) = deployment.filter(|_| self.released.insert(instance.id)) else { return };
-        self.used.insert(instance.node, remove_usage(self.usage(instance.node), deployment));
+        self.used.insert(instance.node, self.usage(instance.node).without(Usage::of(&deployment.spec)));
         self.failures.clear();
     }
 
@@ -115,7 +119,7 @@ impl<'a> Placer<'a> {
             if self.released.remove(&other.id)
                 && let Some(other_deployment) = self.state.deployment(other.deployment)
             {
-                self.used.insert(other.node, add_usage(self.usage(other.node), other_deployment));
+                self.used.insert(other.node, self.usage(other.node).with(&other_deployment.spec));
             }
         }
         answer
@@ -150,7 +154,7 @@ impl<'a> Placer<'a> {
             .state
             .deployment(stopping.deployment)
             .filter(|_| stopping.uses_resources() && !self.released.contains(&stopping.id));
-        let usage = other_deployment.map_or(usage, |other_deployment| remove_usage(usage, other_deployment));
+        let usage = other_deployment.map_or(usage, |other_deployment| usage.without(Usage::of(&other_deployment.spec)));
         // The instance can already count as ended in this plan, and must then stay so after the query.
         let first = self.released.insert(stopping.id);
         let fits = self.rejection(node, usage, deployment, counts).is_none();
@@ -163,6 +167,11 @@ impl<'a> Placer<'a> {
     /// Returns true if this plan has created an instance of the deployment.
     pub(crate) fn has_created(&self, deployment: DeploymentId) -> bool {
         self.created_on(deployment).is_some()
+    }
+
+    fn created_count(&self, deployment: DeploymentId) -> u32 {
+        let key = |node| (deployment, NodeId(node));
+        self.created.range(key(uuid::Uuid::nil())..=key(uuid::Uuid::max())).map(|(_, count)| count).sum()
     }
 
     /// Returns a node on which this plan has created an instance of the deployment.
@@ -200,7 +209,9 @@ impl<'a> Placer<'a> {
                 Ok(node.id)
             }
             Err(refused) => {
-                if let Some(class) = class {
+                // These reasons depend on the name and the turn of the deployment.
+                let is_own = |one: &RejectedNodes| matches!(one.reason, RejectionReason::Kept | RejectionReason::NodeLimit);
+                if let Some(class) = class.filter(|_| !refused.reasons.iter().any(is_own)) {
                     self.failures.insert(class, refused.clone());
                 }
                 Err(refused)
@@ -265,7 +276,7 @@ impl<'a> Placer<'a> {
     }
 
     fn reserve(&mut self, node: &Node, deployment: &'a Deployment, counts: &mut InstanceCounts) {
-        self.used.insert(node.id, add_usage(self.usage(node.id), deployment));
+        self.used.insert(node.id, self.usage(node.id).with(&deployment.spec));
         if !deployment.spec.ports.is_empty() {
             self.ports.entry(node.id).or_default().push(&deployment.spec);
         }
@@ -278,9 +289,6 @@ impl<'a> Placer<'a> {
 
     /// Returns the number of live instances of other versions on a node.
     fn other_versions_on(&self, node: NodeId, deployment: &Deployment) -> u32 {
-        if self.ignore_other_versions {
-            return 0;
-        }
         let named = self.state.deployments_named(&deployment.spec.namespace, &deployment.spec.name);
         let others = named.filter(|other| other.id != deployment.id).map(|other| {
             let is_on_node = |i: &&Arc<Instance>| i.node == node && may_run(i) && !self.released.contains(&i.id);
@@ -289,26 +297,6 @@ impl<'a> Placer<'a> {
         });
         others.sum()
     }
-}
-
-/// Adds an instance of a deployment to the usage of a node.
-fn add_usage(mut usage: Usage, deployment: &Deployment) -> Usage {
-    let (cpu, memory) = deployment.spec.resources.reserved();
-    usage.cpu.0 = usage.cpu.0.saturating_add(cpu.0);
-    usage.memory.0 = usage.memory.0.saturating_add(memory.0);
-    usage.gpus = usage.gpus.saturating_add(deployment.spec.gpus());
-    usage.instances += 1;
-    usage
-}
-
-/// Removes an instance of a deployment from the usage of a node.
-fn remove_usage(mut usage: Usage, deployment: &Deployment) -> Usage {
-    let (cpu, memory) = deployment.spec.resources.reserved();
-    usage.cpu.0 = usage.cpu.0.saturating_sub(cpu.0);
-    usage.memory.0 = usage.memory.0.saturating_sub(memory.0);
-    usage.gpus = usage.gpus.saturating_sub(deployment.spec.gpus());
-    usage.instances = usage.instances.saturating_sub(1);
-    usage
 }
 
 /// Mixes the bits of a number, so that similar numbers give very different results. This is the finalizer of SplitMix64 (Steele,

@@ -137,7 +137,9 @@ fn finished(planner: &DeploymentPlanner<'_, '_>, findings: &Findings, slots: &[S
             .then(|| DerivedStatus { exit: Some(last.clone()), ..DerivedStatus::without_reason(DeploymentStatus::Completed) });
     };
     let status = if is_over { DeploymentStatus::Failed } else { current_status(planner, findings, slots) };
-    let derived = DerivedStatus::with_reason(status, status::exit_reason(&exit.outcome), messages::not_restarted(&exit.outcome))
+    let interruption = planner.views.iter().find(|view| view.exit() == Some(exit)).and_then(InstanceView::interruption);
+    let message = messages::not_restarted(&messages::describe_interrupted(&exit.outcome, interruption));
+    let derived = DerivedStatus::with_reason(status, status::exit_reason(&exit.outcome), message)
         .with_finding(Finding::failed(Cause::Exited));
     Some(DerivedStatus { exit: is_over.then(|| exit.clone()), ..derived })
 }

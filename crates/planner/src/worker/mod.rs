@@ -286,7 +286,8 @@ fn create(planner: &mut DeploymentPlanner<'_, '_>, instance: NewInstance) -> Res
         Ok(created) => return Ok(created),
     };
     let has_reason = |is: fn(&RejectionReason) -> bool| refused.reasons.iter().any(|one| is(&one.reason));
-    let is_taken = has_reason(|reason| matches!(reason, RejectionReason::Port(_) | RejectionReason::Full));
+    let is_taken =
+        has_reason(|reason| matches!(reason, RejectionReason::Port(_) | RejectionReason::Full | RejectionReason::Kept));
     let is_short =
         has_reason(|reason| matches!(reason, RejectionReason::Cpu(_) | RejectionReason::Memory(_) | RejectionReason::Writer));
     // These resources can become free when an old instance stops. That cannot help if no node is large enough.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ring_state::Action;
-use ring_types::{ExitOutcome, Span, StopCause, Timestamp, UnknownExit};
+use ring_types::{ExitOutcome, Interruption, Span, StopCause, Timestamp, UnknownExit};
 
 use super::slots::{self, Slot, SlotState};
 use super::{Findings, health};
@@ -21,6 +21,7 @@ const IMMEDIATE_EXIT: Span = Span::seconds(10);
 #[derive(Clone)]
 pub(super) struct Crash {
     outcome: ExitOutcome,
+    interruption: Option<Interruption>,
     /// The message of the health check that stopped the instance.
     check: Option<String>,
 }
@@ -31,7 +32,7 @@ impl Crash {
     }
 
     pub(super) fn text(&self) -> String {
-        self.check.clone().unwrap_or_else(|| messages::describe_exit(&self.outcome))
+        self.check.clone().unwrap_or_else(|| messages::describe_interrupted(&self.outcome, self.interruption))
     }
 
     /// Returns the message for a command that can never succeed.
@@ -68,7 +69,8 @@ pub(super) fn crash(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>
         Some(ExitOutcome::NotStarted { .. }) | None => None,
         // The host caused these ends, not the program.
         Some(ExitOutcome::Unknown(reason)) if !matches!(reason, UnknownExit::InstanceVanished | UnknownExit::VmLost) => None,
-        Some(outcome) => Some(Crash { outcome: outcome.clone(), check }),
+        Some(_) if view.interruption() == Some(Interruption::HostShutdown) => None,
+        Some(outcome) => Some(Crash { outcome: outcome.clone(), interruption: view.interruption(), check }),
     }
 }
 

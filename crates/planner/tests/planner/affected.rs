@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ring_planner::{PendingDeployments, affected};
+use ring_planner::affected;
 use ring_state::{Command, Entry, RowKey, State};
 use ring_types::{DeploymentId, EnvValue, ExitOutcome, KeyId, NodeStatus, RequestId, SecretId, Specification};
 
@@ -11,10 +11,9 @@ use crate::world::{World, job, name, needs, worker};
 /// Runs `change` and returns the affected deployments. They must include each deployment that the next plan changes.
 pub(crate) fn changed(world: &mut World, change: impl FnOnce(&mut World)) -> BTreeSet<DeploymentId> {
     let before = world.state.clone();
-    let mut waiting = PendingDeployments::from_state(&before);
     change(world);
     let keys = diff(&before, &world.state);
-    let found = affected(&before, &keys, &world.state, &mut waiting);
+    let found = affected(&before, &keys, &world.state);
     for action in world.plan_all().actions {
         let id = match &action {
             ring_state::Action::CreateInstance { deployment, .. } | ring_state::Action::SetStatus { deployment, .. } => {
@@ -98,5 +97,5 @@ fn unrelated_rows_affect_no_deployments() {
     let command = Command::CreateNamespace { name: name("ns") };
     let entry = Entry { at: ring_types::Timestamp(1), request: RequestId::NONE, command };
     let keys: Vec<_> = state.apply(ring_types::Revision(1), &entry).rows;
-    assert!(affected(&before, &keys, &state, &mut PendingDeployments::default()).is_empty());
+    assert!(affected(&before, &keys, &state).is_empty());
 }

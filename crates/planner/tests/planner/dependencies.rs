@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ring_planner::{PendingDeployments, affected};
+use ring_planner::affected;
 use ring_state::{RowKey, State};
 use ring_types::{
     CheckSpec, Condition, DependencySpec, DeploymentId, DeploymentStatus, ExitOutcome, Prerequisite, Span, Specification,
@@ -42,7 +42,7 @@ fn woken(world: &mut World, change: impl FnOnce(&mut World)) -> BTreeSet<Deploym
     let (old, new) = (rows(&before), rows(&world.state));
     let all: BTreeSet<&RowKey> = old.keys().chain(new.keys()).collect();
     let keys: Vec<RowKey> = all.into_iter().filter(|key| old.get(key) != new.get(key)).cloned().collect();
-    affected(&before, &keys, &world.state, &mut PendingDeployments::from_state(&before))
+    affected(&before, &keys, &world.state)
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests placement on ingress nodes, and the stop of instances with routes.
 
-use ring_planner::{PendingDeployments, affected};
+use ring_planner::affected;
 use ring_state::{Command, IngressCommand, RowKey, SUPPORTED_VERSION};
 use ring_types::ingress::{RouteDefinition, RouteProtocol, RouteTls};
 use ring_types::{Goal, Port, Protocol, Span, Specification};
@@ -36,7 +36,7 @@ fn published_ports_of_the_ingress_avoid_its_nodes() {
     for (command, key, id) in [(delete, RowKey::Deployment(db), tcp), (disable, RowKey::Node(node), http)] {
         let before = world.state.clone();
         world.apply(command);
-        assert!(affected(&before, &[key], &world.state, &mut PendingDeployments::from_state(&before)).contains(&id));
+        assert!(affected(&before, &[key], &world.state).contains(&id));
         world.settle();
         assert_eq!(world.live(id).len(), 1);
     }

@@ -46,6 +46,7 @@ fn cordon(world: &mut World, node: NodeId, schedulable: bool) {
         drain: None,
         lost: false,
         until_return: false,
+        shutdown: false,
     }));
 }
 
@@ -273,8 +274,15 @@ fn a_migration_ends_at_its_deadline() {
 fn a_drain_has_priority_over_a_migration() {
     let (mut world, id, new, _) = moving(2, 4);
     let drained = world.state.nodes().map(|n| n.id).find(|node| *node != new).unwrap();
-    let update =
-        NodeUpdate { node: drained, labels: None, schedulable: None, drain: Some(HOUR), lost: false, until_return: false };
+    let update = NodeUpdate {
+        node: drained,
+        labels: None,
+        schedulable: None,
+        drain: Some(HOUR),
+        lost: false,
+        until_return: false,
+        shutdown: false,
+    };
     world.apply(Command::UpdateNode(update));
     finish_migrations(&mut world);
     assert!(world.live(id).iter().all(|i| i.node != drained && i.goal == Goal::Run));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ring_planner::{PendingDeployments, affected};
+use ring_planner::affected;
 use ring_state::{ApplyDeployment, Command, CreateVolume, RejectionReason, RowKey};
 use ring_types::{
     Condition, ConfigId, DeploymentId, DeploymentStatus, Goal, KeyId, MountSpec, NodeId, NodeStatus, Permission, SecretId,
@@ -172,7 +172,7 @@ fn a_change_of_a_referenced_object_wakes_a_deployment() {
             new.iter().filter(|key| !old.contains(key)).chain(old.iter().filter(|key| !new.contains(key))).collect();
         let keys: Vec<_> = keys.into_iter().cloned().collect();
         assert_eq!(keys.len(), 1);
-        let found = affected(&before, &keys, &world.state, &mut PendingDeployments::default());
+        let found = affected(&before, &keys, &world.state);
         found.contains(&id) && !found.contains(&other)
     };
     assert!(wakes(&mut world, |world| world.put_secret("tls")));

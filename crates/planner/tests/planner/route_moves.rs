@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_planner::{PendingDeployments, affected};
+use ring_planner::affected;
 use ring_state::{ApplyDeployment, Command, IngressCommand, Reply, RowKey};
 use ring_types::ingress::{IngressView, RouteDefinition};
 use ring_types::{DependencySpec, DeploymentId, Port, Prerequisite, Protocol, Span, Specification};
@@ -114,7 +114,7 @@ fn the_deletion_of_the_recipient_keeps_the_route_and_wakes_the_update() {
     run(&mut world, 10);
     let before = world.state.clone();
     world.delete(ids[1]);
-    let woken = affected(&before, &[RowKey::Deployment(ids[1])], &world.state, &mut PendingDeployments::default());
+    let woken = affected(&before, &[RowKey::Deployment(ids[1])], &world.state);
     assert!(woken.contains(&ids[0]));
     assert_eq!(watch(&mut world, 10, 1), ["old"]);
     assert_eq!(world.deployment(ids[0]).reason, "route_not_moved");

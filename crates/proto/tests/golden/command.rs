@@ -342,6 +342,7 @@ fn nodes() -> Vec<Command> {
             drain: Some(Span(1500)),
             lost: true,
             until_return: false,
+            shutdown: false,
         }),
         Command::RemoveNode { node: NODE },
         Command::Rebalance(Rebalance { moves: vec![MigrationRequest { instance: INSTANCE, to: NODE }], within: Span(60_000) }),

@@ -20,6 +20,7 @@ mod plain;
 mod refusal;
 mod release;
 mod reply;
+mod servers;
 mod spec;
 mod transfer;
 mod trust;
@@ -194,11 +195,11 @@ fn releases_keep_their_bytes() {
 }
 
 #[test]
-fn data_of_pipelines_keeps_its_bytes() {
-    for (example, command) in pipelines::commands() {
+fn data_of_pipelines_and_servers_keeps_its_bytes() {
+    for (example, command) in pipelines::commands().into_iter().chain(servers::commands()) {
         check_wire(example, &command);
     }
-    for (example, row) in pipelines::rows() {
+    for (example, row) in pipelines::rows().into_iter().chain(servers::rows()) {
         check(example, &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
     }
 }
@@ -426,6 +427,8 @@ fn examples_cover_all_kinds_and_files() {
     .chain(data::rows().map(|(example, _)| example))
     .chain(pipelines::commands().map(|(example, _)| example))
     .chain(pipelines::rows().map(|(example, _)| example))
+    .chain(servers::commands().map(|(example, _)| example))
+    .chain(servers::rows().map(|(example, _)| example))
     .chain(network::rows().map(|(example, _)| example))
     .chain(ingress::rows().map(|(example, _)| example))
     .chain(host::rows().map(|(example, _)| example))

@@ -71,4 +71,5 @@ enums! {
     CanaryStep CaPhase CheckAction Condition DependencyCondition DeploymentStatus EventKind EventLevel Goal HookKind InstanceState JoinRole Kind MemberState
     NetworkMode NodeStatus OnNodeLoss Permission Protocol PullPolicy RefusalCode Role RolloutPhase RuntimeKind SecurityLevel StartFailure StopCause UnknownExit
     VolumeDriver VolumeKind Overlap RouteProtocol ReleaseStatus OnReleaseFailure BackupMode TransferPhase UploadChanges Phase Cause Obstacle
+    Interruption
 }

@@ -334,6 +334,7 @@ pub(crate) fn instance() -> Instance {
         stop_requested_at: None,
         obstacle: None,
         pull: None,
+        interruption: None,
     }
 }
 
@@ -355,7 +356,7 @@ pub(crate) fn node() -> Node {
         status: NodeStatus::Unreachable,
         held: true,
         schedulable: true,
-        drain: Some(Drain { since: AT, deadline: LATER, until_return: false }),
+        drain: Some(Drain { since: AT, deadline: LATER, until_return: false, shutdown: false, keeps_cordon: false }),
         epoch: Epoch(5),
         boot: REQUEST,
         member: Some(MemberId(3)),
@@ -421,7 +422,10 @@ pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
 
 /// A node that is drained because its agent stops.
 pub(crate) fn drained_until_return() -> Row {
-    Row::Node(Arc::new(Node { drain: Some(Drain { since: AT, deadline: LATER, until_return: true }), ..node() }))
+    Row::Node(Arc::new(Node {
+        drain: Some(Drain { since: AT, deadline: LATER, until_return: true, shutdown: false, keeps_cordon: false }),
+        ..node()
+    }))
 }
 
 pub(crate) fn info() -> NodeInfo {
@@ -440,6 +444,7 @@ pub(crate) fn info() -> NodeInfo {
         gpus: Vec::new(),
         network: None,
         disk_pressure: false,
+        max_instances: None,
     }
 }
 

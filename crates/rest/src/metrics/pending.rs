@@ -18,6 +18,7 @@ pub(super) const REASONS: &[&str] = &[
     "disk",
     "network",
     "agent_too_old",
+    "kept",
     "waiting",
 ];
 
@@ -41,7 +42,8 @@ const fn label(reason: &RejectionReason) -> &'static str {
         RejectionReason::Memory(_) => "memory",
         RejectionReason::Gpus(_) => "gpus",
         RejectionReason::Port(_) => "port",
-        RejectionReason::Full => "full",
+        RejectionReason::Full | RejectionReason::NodeLimit => "full",
+        RejectionReason::Kept => "kept",
         RejectionReason::NoNodes => "no_nodes",
         RejectionReason::NotReady => "not_ready",
         RejectionReason::Cordoned => "cordoned",

@@ -27,7 +27,7 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use self::release::ReleaseOptions;
-use super::{data_warnings, dependencies, feasibility, missing_references, removals, route_secrets};
+use super::{crowding, data_warnings, dependencies, feasibility, missing_references, removals, route_secrets};
 use crate::App;
 use crate::auth::{self, Caller, Resource, Verb};
 use crate::body::{Json, Raw};
@@ -292,6 +292,7 @@ fn reply(manifest: &ParsedManifest, outcomes: &[DeploymentOutcome], state: &Stat
             entry.warnings.clone(),
             missing_references::missing(entry, manifest, state),
             removals::warnings(state, &entry.spec),
+            crowding::warning(state, &entry.spec).into_iter().collect(),
         ]
         .concat(),
     });

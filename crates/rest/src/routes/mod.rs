@@ -7,6 +7,7 @@ mod canaries;
 mod certificates;
 mod cluster;
 mod configs;
+mod crowding;
 mod data_warnings;
 mod dependencies;
 mod deployments;

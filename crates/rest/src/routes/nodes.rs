@@ -81,6 +81,7 @@ async fn update_node(
         drain,
         lost: patch.lost,
         until_return: false,
+        shutdown: false,
     });
     let (done, state) = app.commit_and_read(&request, command).await?;
     let node = state.node(node).ok_or_else(|| ApiError::not_found(ErrorCode::NodeNotFound, node))?;

@@ -88,7 +88,7 @@ fn contact_message(node: &Node) -> Option<String> {
     Some(message)
 }
 
-fn drain_of(state: &State, node: &Node, Drain { since, deadline, until_return }: Drain) -> model::Drain {
+fn drain_of(state: &State, node: &Node, Drain { since, deadline, until_return, .. }: Drain) -> model::Drain {
     // The agent cannot report the end of a lost instance, so the drain does not wait for it.
     let left = state
         .instances_on(node.id)

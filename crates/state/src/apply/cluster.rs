@@ -217,8 +217,8 @@ impl Tx<'_> {
         let outages = self.outages_after(&node, &info);
         self.deliver_stops(&node);
         let mut changed = Node { info, outages, boot, epoch, held: false, silent_since: unreachable_since, ..Node::clone(&node) };
-        if changed.drain.is_some_and(|drain| drain.until_return) && node.boot != boot {
-            (changed.drain, changed.schedulable) = (None, true);
+        if let Some(drain) = changed.drain.filter(|drain| drain.until_return && node.boot != boot) {
+            (changed.drain, changed.schedulable) = (None, !drain.keeps_cordon);
         }
         self.put_node(changed, NodeStatus::Ready);
         self.admit_to_network(&*self.node(id)?)?;
@@ -274,12 +274,17 @@ impl Tx<'_> {
         if let Some(within) = update.drain {
             let since = node.drain.map_or(self.at, |drain| drain.since);
             // A drain by an operator stays after the agent restarts.
-            let by_agent = node.drain.map_or(node.schedulable, |drain| drain.until_return);
+            let by_agent = node.drain.map_or(node.schedulable || update.shutdown, |drain| drain.until_return);
+            let was_cordoned = node.drain.map_or(!node.schedulable, |drain| drain.keeps_cordon);
             node.schedulable = false;
             let until_return = update.until_return && by_agent;
-            node.drain = Some(Drain { since, deadline: self.at + within, until_return });
+            let shutdown = update.shutdown && until_return;
+            node.drain =
+                Some(Drain { since, deadline: self.at + within, until_return, shutdown, keeps_cordon: shutdown && was_cordoned });
         } else if node.schedulable {
             node.drain = None;
+        } else if let Some(drain) = node.drain.as_mut().filter(|drain| drain.shutdown) {
+            drain.keeps_cordon |= update.schedulable == Some(false);
         }
         let mut status = node.status;
         if update.lost && status == NodeStatus::Ready && !node.outages.is_empty() {

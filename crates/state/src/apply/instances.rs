@@ -80,7 +80,7 @@ impl Tx<'_> {
         if let Some(exit) = report.exit.as_ref().filter(|_| may_set_exit(before)) {
             let outcome = self.credible_outcome(before, &exit.outcome);
             after.exit = Some(Box::new(ExitStatus { node: before.node, outcome, ..exit.clone() }));
-            after.obstacle = report.obstacle;
+            (after.obstacle, after.interruption) = (report.obstacle, report.interruption);
             if report.cut_off {
                 after.stop_cause = after.stop_cause.or(Some(StopCause::Disconnected));
                 // The agent reports this only for a process that it has stopped.
@@ -183,11 +183,12 @@ impl Tx<'_> {
             self.event(after.deployment, EventLevel::Info, EventKind::InstanceStarted, place(), message);
         }
         if let Some(exit) = after.exit.as_deref().filter(|_| before.exit != after.exit) {
-            let level = if exit.success() { EventLevel::Info } else { EventLevel::Warning };
+            let level = if exit.success() && after.interruption.is_none() { EventLevel::Info } else { EventLevel::Warning };
             let kind = if corrected { EventKind::ExitCorrected } else { EventKind::InstanceExited };
             let disconnected = after.stop_cause == Some(StopCause::Disconnected);
             let reason = if disconnected { "stopped by its agent, which was cut off: " } else { "" };
-            let message = format!("{reason}{} on {node}", describe(&exit.outcome));
+            let cause = after.interruption.map(|cause| format!("; {}", cause.describe())).unwrap_or_default();
+            let message = format!("{reason}{} on {node}{cause}", describe(&exit.outcome));
             self.event(after.deployment, level, kind, place(), message);
         }
     }

@@ -120,6 +120,7 @@ impl Tx<'_> {
             obstacle: None,
             pull: None,
             version: self.revision,
+            interruption: None,
         };
         let message = format!("assigned to {}", node.name);
         let place = EventSubject::instance(&instance);

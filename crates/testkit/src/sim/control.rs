@@ -5,7 +5,7 @@ mod leader;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_planner::{Heartbeat, IdSource, LossSuppression, PendingDeployments, PlanTime};
+use ring_planner::{Heartbeat, IdSource, LossSuppression, PlanTime};
 use ring_state::{Command, EnrolNode, Entry, Instance, Reply, RowKey, SUPPORTED_VERSION, State};
 use ring_types::{DeploymentId, Epoch, InstanceId, Name, NodeId, NodeStatus, RequestId, Revision, Timestamp};
 
@@ -56,7 +56,6 @@ pub(crate) struct Session {
 struct LeaderState {
     seen: usize,
     dirty: BTreeSet<DeploymentId>,
-    waiting: PendingDeployments,
     timers: BTreeMap<DeploymentId, Timestamp>,
     in_flight: bool,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ring_planner::{LeaseOptions, LossSuppression, PendingDeployments, PlanTime, affected, check_leases, plan};
+use ring_planner::{LeaseOptions, LossSuppression, PlanTime, affected, check_leases, plan};
 use ring_state::Command;
 use ring_types::{RequestId, Span, Timestamp};
 
@@ -29,8 +29,8 @@ impl Sim {
         control.heartbeats.clear();
         let view = control.tip();
         let dirty = view.deployments().map(|deployment| deployment.id).collect();
-        let (waiting, timers, seen) = (PendingDeployments::from_state(view), BTreeMap::new(), control.states.len() - 1);
-        control.driver = Some(LeaderState { seen, dirty, waiting, timers, in_flight: false });
+        let (timers, seen) = (BTreeMap::new(), control.states.len() - 1);
+        control.driver = Some(LeaderState { seen, dirty, timers, in_flight: false });
         let (term, tip) = (control.term, seen);
         self.summary.elections += 1;
         self.record_event(|| format!("member {leader} is the leader of term {term}"));
@@ -51,7 +51,7 @@ impl Sim {
         let tip = control.states.len() - 1;
         for revision in driver.seen + 1..=tip {
             let (before, after) = (&control.states[revision - 1], &control.states[revision]);
-            driver.dirty.extend(affected(before, &control.changes[revision], after, &mut driver.waiting));
+            driver.dirty.extend(affected(before, &control.changes[revision], after));
         }
         driver.seen = tip;
         let view = mutate::faulty_state(self.options.mutation, &control.states[tip]);
