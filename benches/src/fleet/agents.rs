@@ -119,6 +119,8 @@ impl Fleet {
             rules: HostRules::default(),
             // The time until a process counts as running does not depend on the number of agents.
             timing: AgentTiming { min_uptime: Duration::ZERO, ..AgentTiming::default() },
+            host: ring_agent::HostProcess::default(),
+            max_instances: None,
         };
         self.runtimes.push(runtime);
         let agent = self.spawn(config, thread);

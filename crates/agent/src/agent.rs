@@ -36,6 +36,7 @@ use crate::runtimes::RuntimeReports;
 use crate::search::Searches;
 use crate::session::{Connection, Sessions};
 use crate::stats::Sampler;
+use crate::stop_marks::StopMarks;
 use crate::uploads::{self, Uploads};
 use crate::usage::{self, UsageBuffer};
 use crate::volumes::Volumes;
@@ -49,12 +50,13 @@ pub struct Agent {
     config: AgentConfig,
     connection: watch::Sender<Connection>,
     collector: Option<Arc<dyn Collector>>,
+    started: CancellationToken,
 }
 
 impl Agent {
     /// Creates an agent. It does nothing until [`Agent::run`].
     pub fn new(config: AgentConfig) -> Self {
-        Self { config, connection: watch::Sender::default(), collector: None }
+        Self { config, connection: watch::Sender::default(), collector: None, started: CancellationToken::new() }
     }
 
     /// Makes the agent send the output of its instances to a collector.
@@ -62,22 +64,29 @@ impl Agent {
         self.collector = Some(collector);
     }
 
+    /// Resolves when the agent has opened its ledger.
+    pub fn started(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.started.clone().cancelled_owned()
+    }
+
     /// The current connection to the control plane.
     pub fn connection(&self) -> watch::Receiver<Connection> {
         self.connection.subscribe()
     }
 
-    /// Runs until `shutdown` resolves. With [`AgentConfig::drain_on_stop`], the agent then drains the node first.
+    /// Runs until `shutdown` resolves. With [`AgentConfig::drain_on_stop`], the agent then drains the node first. At a
+    /// shutdown of the host, it stops all instances.
     ///
     /// # Errors
     /// [`AgentError`] when the ledger cannot be opened, when the node was removed from the cluster, or when a task failed. After
     /// a failed task, start the agent again: it continues from the ledger.
     pub async fn run(self, shutdown: impl Future<Output = ()> + Send) -> Result<(), AgentError> {
-        let Self { config, connection, collector } = self;
+        let Self { config, connection, collector, started } = self;
         let (ledger, records) = Ledger::open(&config.data_dir, config.node)?;
         let stop = CancellationToken::new();
         let context = Arc::new(open_context(&config, ledger, connection.subscribe(), collector, stop.clone()));
         tracing::info!(node = %config.node, instances = records.len(), "agent starting");
+        started.cancel();
         let _stop_all = stop.clone().drop_guard();
         let (panics, mut panicked) = mpsc::unbounded_channel();
         let instances = Instances::new(Arc::clone(&context), records, stop, panics);
@@ -109,7 +118,9 @@ impl Agent {
         parts.spawn(async move { run_sessions(config, context, all, (connection, reports)).await });
         let stop_requested = async {
             shutdown.await;
-            if let Some(within) = drain {
+            if drain_context.host_shutdown.is_cancelled() {
+                crate::host_shutdown::run(&drain_context, &instances, drain).await;
+            } else if let Some(within) = drain {
                 drain_context.drain_on_stop.drain(within).await;
             }
         };
@@ -127,7 +138,7 @@ impl Agent {
         if let Some(export) = export {
             export.save().await;
         }
-        tracing::info!(instances = instances.count(), "agent stopped; its instances keep running");
+        tracing::info!(running = instances.running().len(), "agent stopped");
         result
     }
 }
@@ -141,7 +152,7 @@ pub(crate) fn open_context(
 ) -> Context {
     let runtimes: BTreeMap<_, _> = config.runtimes.iter().map(|runtime| (runtime.kind(), Arc::clone(runtime))).collect();
     let host_boot = boot_id();
-    let disks = Disks::open(&config.data_dir, config.disk, config.runtimes.clone());
+    let disks = Disks::open(&config.data_dir, config.disk, config.runtimes.clone()).shown_at(config.public_dir());
     let export =
         collector.map(|collector| Export::open(&config.data_dir, collector, Arc::clone(&disks.archive), runtimes.clone()));
     Context {
@@ -158,6 +169,8 @@ pub(crate) fn open_context(
         searches: Searches::default(),
         usage: UsageBuffer::default(),
         drain_on_stop: DrainOnStop::default(),
+        host_shutdown: config.host.shutdown.clone(),
+        stop_marks: StopMarks::open(&config.data_dir),
         runtimes,
         network: config.network.clone(),
         ingress: HostIngress::new(config.ingress.clone()),
@@ -167,7 +180,7 @@ pub(crate) fn open_context(
         folders: Folders::open(&config.data_dir),
         volumes: Volumes::default(),
         blobs: Blobs::new(config, connection.clone()),
-        uploads: Uploads::new(&config.data_dir),
+        uploads: Uploads::new(config.public_dir()),
         freezer: Freezer::open(&config.data_dir, config.timing, stop),
         connection,
         timing: config.timing,

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use ring_runtime::{ClusterNetwork, Ingress, Runtime};
 use ring_state::HostFingerprint;
 use ring_types::{NodeCapacity, NodeId};
+use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
 use crate::disk::DiskRules;
@@ -27,6 +28,11 @@ pub trait ControlConnector: Send + Sync + 'static {
         None
     }
 
+    /// The address of this host for other hosts, if it can change while the agent runs.
+    fn current_address(&self) -> Option<String> {
+        None
+    }
+
     /// Receives the fingerprints of the trusted certificate authorities. The first one signs certificates. With `confirm`, the
     /// cluster waits until this node confirms the change. The call must return quickly.
     fn update_authorities(&self, fingerprints: &[String], confirm: bool) {
@@ -39,6 +45,8 @@ pub trait ControlConnector: Send + Sync + 'static {
 pub struct AgentConfig {
     /// Directory of the ledger. Only the agent writes there.
     pub data_dir: PathBuf,
+    /// The properties of the process that runs the agent.
+    pub host: HostProcess,
     pub node: NodeId,
     /// Cluster ports of the first control nodes. Control nodes send the addresses of the others.
     pub control_addresses: Vec<String>,
@@ -56,6 +64,8 @@ pub struct AgentConfig {
     pub address: String,
     /// Capacity of this node. None: the capacity of the host.
     pub capacity: Option<NodeCapacity>,
+    /// The highest number of instances on this node.
+    pub max_instances: Option<u32>,
     /// On shutdown, the agent drains the node and stops the remaining instances after this time. None: instances keep running.
     pub drain_on_stop: Option<Duration>,
     /// Rules for the access of instances to this host.
@@ -64,6 +74,22 @@ pub struct AgentConfig {
     pub disk: DiskRules,
     /// Intervals and timeouts.
     pub timing: AgentTiming,
+}
+
+/// What the process of the agent knows about its host.
+#[derive(Clone, Debug, Default)]
+pub struct HostProcess {
+    /// The path of the data directory for other processes, if [`AgentConfig::data_dir`] is valid only in this one.
+    pub public_dir: Option<PathBuf>,
+    /// Cancelled before the stop of the agent if the host shuts down. The agent then stops all instances.
+    pub shutdown: CancellationToken,
+}
+
+impl AgentConfig {
+    /// The path of the data directory for engines and users.
+    pub(crate) fn public_dir(&self) -> &std::path::Path {
+        self.host.public_dir.as_deref().unwrap_or(&self.data_dir)
+    }
 }
 
 impl fmt::Debug for AgentConfig {

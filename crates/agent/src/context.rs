@@ -10,6 +10,7 @@ use rand::RngExt as _;
 use ring_runtime::{ClusterAttachment, ClusterNetwork, Runtime, RuntimeError, RuntimeErrorKind};
 use ring_types::{ClusterVersion, Feature, InstanceId, NodeId, RuntimeKind, StartFailure};
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use crate::blobs::Blobs;
 use crate::config::AgentTiming;
@@ -29,6 +30,7 @@ use crate::path_resolver::PathResolver;
 use crate::search::Searches;
 use crate::session::Connection;
 use crate::stats::Sampler;
+use crate::stop_marks::StopMarks;
 use crate::uploads::Uploads;
 use crate::usage::UsageBuffer;
 use crate::volumes::Volumes;
@@ -50,6 +52,9 @@ pub(crate) struct Context {
     pub(crate) export: Option<Arc<Export>>,
     pub(crate) usage: UsageBuffer,
     pub(crate) drain_on_stop: DrainOnStop,
+    /// Cancelled when the host begins to shut down.
+    pub(crate) host_shutdown: CancellationToken,
+    pub(crate) stop_marks: StopMarks,
     pub(crate) last_heartbeat: LastHeartbeat,
     pub(crate) runtimes: BTreeMap<RuntimeKind, Arc<dyn Runtime>>,
     pub(crate) network: Option<Arc<dyn ClusterNetwork>>,

@@ -1,7 +1,7 @@
 //! Protects the data of instances on this host: anonymous volumes that slots keep, and host folders.
 
 pub(crate) mod file;
-mod folders;
+pub(crate) mod folders;
 mod new_folders;
 pub(crate) mod storage;
 

@@ -80,6 +80,11 @@ impl Disks {
         }
     }
 
+    /// Sets the path under which the free space of the data directory is measured and shown.
+    pub(crate) fn shown_at(self, path: &Path) -> Self {
+        Self { data_dir: path.to_owned(), ..self }
+    }
+
     /// The latest measurement of each file system.
     pub(crate) fn to_wire(&self) -> Vec<wire::Disk> {
         lock(&self.measurements).to_wire()

@@ -1,4 +1,4 @@
-//! Drains the node before the agent stops, if the configuration requests it.
+//! Drains the node before the agent stops, if the configuration requests it or the host shuts down.
 
 use std::time::Duration;
 
@@ -19,7 +19,10 @@ enum DrainReply {
     #[default]
     Pending,
     Rejected(String),
-    Remaining(u32),
+    Remaining {
+        left: u32,
+        moving: u32,
+    },
 }
 
 /// Connects the shutdown of the agent with its session, which sends the drain requests.
@@ -27,26 +30,42 @@ enum DrainReply {
 pub(crate) struct DrainOnStop {
     /// [`REPLY_TIMEOUT`] and [`STOP_GRACE`]. Tests shorten them.
     timeouts: (Duration, Duration),
-    drain_timeout: watch::Sender<Option<Duration>>,
+    request: watch::Sender<Option<LeaveRequest>>,
     reply: watch::Sender<(DrainReply, u64)>,
 }
 
 impl Default for DrainOnStop {
     fn default() -> Self {
-        Self { timeouts: (REPLY_TIMEOUT, STOP_GRACE), drain_timeout: watch::Sender::default(), reply: watch::Sender::default() }
+        Self { timeouts: (REPLY_TIMEOUT, STOP_GRACE), request: watch::Sender::default(), reply: watch::Sender::default() }
     }
 }
 
 impl DrainOnStop {
-    /// Resolves when a drain is requested.
-    pub(crate) async fn requested(&self) {
-        // This struct owns the sender, so the wait cannot fail.
-        let _ = self.drain_timeout.subscribe().wait_for(Option::is_some).await;
+    /// The request to send. The receiver sees it as changed, so that a new session repeats it.
+    pub(crate) fn requests(&self) -> watch::Receiver<Option<LeaveRequest>> {
+        let mut requests = self.request.subscribe();
+        requests.mark_changed();
+        requests
     }
 
-    /// The request to send.
-    pub(crate) fn request(&self) -> Option<LeaveRequest> {
-        self.drain_timeout.borrow().map(|within| LeaveRequest { within_ms: within.as_millis() as u64, shutdown: false })
+    /// Requests a drain whose remaining instances have to stop after `within`.
+    pub(crate) fn request_for_shutdown(&self, within: Duration) {
+        self.request.send_replace(Some(LeaveRequest { within_ms: within.as_millis() as u64, shutdown: true }));
+    }
+
+    /// Waits for at most `within` until no worker moves and `is_busy` is false. Returns false if the cluster does not drain.
+    pub(crate) async fn wait_moved(&self, within: Duration, is_busy: impl Fn() -> bool) -> bool {
+        let (deadline, mut replies) = (Instant::now() + within, self.reply.subscribe());
+        loop {
+            if !matches!(tokio::time::timeout(self.timeouts.0 / 2, replies.changed()).await, Ok(Ok(()))) {
+                tracing::warn!("no control node answers; the instances stop without a drain");
+                return false;
+            }
+            let DrainReply::Remaining { moving, .. } = replies.borrow_and_update().0 else { return false };
+            if (moving == 0 && !is_busy()) || Instant::now() >= deadline {
+                return true;
+            }
+        }
     }
 
     /// Processes the answer of a control node.
@@ -55,8 +74,11 @@ impl DrainOnStop {
             tracing::warn!(error = reply.error, "drain request not confirmed, retrying");
             return;
         }
-        let drain_reply =
-            if reply.refused.is_empty() { DrainReply::Remaining(reply.left) } else { DrainReply::Rejected(reply.refused) };
+        let drain_reply = if reply.refused.is_empty() {
+            DrainReply::Remaining { left: reply.left, moving: reply.moving }
+        } else {
+            DrainReply::Rejected(reply.refused)
+        };
         self.reply.send_modify(|(now, count)| (*now, *count) = (drain_reply, *count + 1));
     }
 
@@ -64,7 +86,7 @@ impl DrainOnStop {
     pub(crate) async fn drain(&self, within: Duration) {
         let (reply_timeout, grace) = self.timeouts;
         let deadline = Instant::now() + within + grace;
-        self.drain_timeout.send_replace(Some(within));
+        self.request.send_replace(Some(LeaveRequest { within_ms: within.as_millis() as u64, shutdown: false }));
         let mut replies = self.reply.subscribe();
         let mut last_logged = None;
         loop {
@@ -83,7 +105,7 @@ impl DrainOnStop {
             }
             let now = replies.borrow_and_update().0.clone();
             match now {
-                DrainReply::Remaining(0) => {
+                DrainReply::Remaining { left: 0, .. } => {
                     tracing::info!("node drained");
                     return;
                 }
@@ -91,11 +113,11 @@ impl DrainOnStop {
                     tracing::warn!(why = reason, "drain rejected; instances keep running");
                     return;
                 }
-                DrainReply::Remaining(left) if last_logged != Some(left) => {
+                DrainReply::Remaining { left, .. } if last_logged != Some(left) => {
                     tracing::info!(left, "draining the node");
                     last_logged = Some(left);
                 }
-                DrainReply::Remaining(_) | DrainReply::Pending => {}
+                DrainReply::Remaining { .. } | DrainReply::Pending => {}
             }
         }
     }
@@ -130,9 +152,9 @@ mod tests {
             tokio::select! {
                 biased;
                 () = &mut waiting => return Some(count),
-                () = leave.requested() => {}
+                () = std::future::ready(()) => {}
             }
-            assert_eq!(leave.request(), Some(LeaveRequest { within_ms: within.as_millis() as u64, shutdown: false }));
+            assert_eq!(*leave.requests().borrow(), Some(LeaveRequest { within_ms: within.as_millis() as u64, shutdown: false }));
             leave.handle_reply(reply.clone());
         }
         tokio::select! {

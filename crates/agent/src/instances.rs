@@ -1,6 +1,7 @@
 //! All instances of this node, each with its own task. Forwards messages of control nodes and runtimes to these tasks.
 
 mod mounts;
+mod shutdown;
 mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use futures::FutureExt as _;
 use ring_runtime::{FoundInstance, Hint, Runtime};
-use ring_types::{Epoch, Generation, Goal, InstanceId, InstanceState, Revision, RuntimeKind};
+use ring_types::{Epoch, Generation, Goal, InstanceId, InstanceState, Revision, RuntimeKind, Span};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -21,6 +22,7 @@ use crate::health::History;
 use crate::mailbox::{ClaimAnswer, Mailbox, Presence, short_id};
 use crate::record::Record;
 use crate::task::InstanceTask;
+pub(crate) use shutdown::Running;
 
 /// The content of an assignment message.
 #[derive(Debug)]
@@ -65,6 +67,8 @@ struct InstanceEntry {
     desired: Desired,
     /// Generation in the ledger when this run started.
     recorded: Option<Generation>,
+    /// Grace period in the ledger when this run started.
+    recorded_grace: Span,
     /// First revision that assigned the instance to this node.
     revision: Option<Revision>,
     /// The instance has to stop when this node loses contact.
@@ -284,6 +288,7 @@ impl Instances {
             history: Arc::clone(&history),
             desired: Desired::Unknown,
             recorded: record.as_ref().map(|record| record.generation),
+            recorded_grace: record.as_ref().map_or(Span::ZERO, |record| record.stop_grace),
             revision: record.as_ref().map(|record| record.revision),
             needs_contact: record.as_ref().is_some_and(|record| record.stop_on_disconnect.is_some()),
         };

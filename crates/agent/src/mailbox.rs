@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 use crate::blobs::StoredImages;
 use crate::desired::Desired;
 use crate::freezer::FreezeState;
+use crate::step::Shutdown;
 
 /// Data of a granted claim. It contains secrets, so it must not be written to disk or logs.
 #[derive(Clone, Default)]
@@ -55,6 +56,8 @@ pub(crate) struct InstanceUpdate {
     pub(crate) health: Option<Health>,
     /// The process has certainly ended.
     pub(crate) process_ended: bool,
+    /// The progress of a shutdown of the host.
+    pub(crate) shutdown: Shutdown,
     /// The runtime may have a new state for the instance.
     pub(crate) inspect: bool,
     /// The runtime is available again, so failed operations can be retried.

@@ -24,11 +24,11 @@ pub(crate) async fn gather(config: &AgentConfig, reports: &mut watch::Receiver<V
         gpus: config.rules.gpus.ids().to_vec(),
         network: describe_network(config, &runtimes).await,
         disk_pressure: false,
-        max_instances: None,
+        max_instances: config.max_instances,
     }
 }
 
-/// Publishes each change of the runtimes, and checks the network periodically.
+/// Publishes each change of the runtimes, and checks the network and the address periodically.
 pub(crate) async fn refresh_periodically(
     config: AgentConfig,
     mut reports: watch::Receiver<Vec<RuntimeReport>>,
@@ -41,8 +41,15 @@ pub(crate) async fn refresh_periodically(
         }
         let runtimes = reports.borrow_and_update().clone();
         let network = describe_network(&config, &runtimes).await;
+        let connector = std::sync::Arc::clone(&config.connector);
+        let address = tokio::task::spawn_blocking(move || connector.current_address()).await.ok().flatten();
         info.send_if_modified(|info| {
-            let changed = info.runtimes != runtimes || info.network != network;
+            let address = address.filter(|address| *address != info.address);
+            let changed = info.runtimes != runtimes || info.network != network || address.is_some();
+            if let Some(address) = address {
+                tracing::info!(before = info.address, now = address, "the address of this host has changed");
+                info.address = address;
+            }
             info.network = network;
             for report in runtimes.iter().filter(|report| !info.runtimes.contains(report)) {
                 tracing::info!(runtime = %report.kind, version = report.version, problem = report.problem, "runtime changed");

@@ -96,6 +96,11 @@ impl Outbox {
         batch.reports.iter().map(|report| (report.instance, report.state)).collect()
     }
 
+    /// Whether all reports are committed.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.pending().reports.is_empty()
+    }
+
     /// Waits until something is added.
     pub(crate) async fn changed(&self) {
         self.changed.notified().await;

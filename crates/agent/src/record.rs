@@ -1,7 +1,9 @@
 //! Record of one instance in the ledger. It contains no specification and no environment, and therefore no secrets.
 
 use ring_runtime::AnonymousVolumes;
-use ring_types::{DeploymentId, ExitStatus, Generation, Health, InstanceState, Obstacle, Revision, RuntimeKind, Span, Timestamp};
+use ring_types::{
+    DeploymentId, ExitStatus, Generation, Health, InstanceState, Interruption, Obstacle, Revision, RuntimeKind, Span, Timestamp,
+};
 use serde::{Deserialize, Serialize};
 
 /// Progress of an instance on this node. It only moves forward.
@@ -54,6 +56,9 @@ pub struct Record {
     /// Why the instance could not start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Obstacle>,
+    /// How the host has caused the exit. For a shutdown, it is on disk before the stop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interruption: Option<Interruption>,
     /// Newest state that the cluster has committed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported: Option<InstanceState>,

@@ -21,7 +21,7 @@ use crate::desired::{Assignment, Desired};
 use crate::record::{Phase, Record};
 
 pub(crate) use facts::is_probed;
-pub use facts::{Claim, InstanceFacts, RunState};
+pub use facts::{Claim, InstanceFacts, RunState, Shutdown};
 
 /// Stop grace period for foreign instances without a record.
 const ORPHAN_GRACE: Span = Span::seconds(10);
@@ -168,6 +168,7 @@ fn check_start(facts: &InstanceFacts<'_>, record: &Record, assignment: &Assignme
         return Some(facts.record_not_started(record, *failure, message));
     }
     match &facts.run_state.claim {
+        _ if facts.run_state.shutdown > Shutdown::None => Some(Step::Wait),
         // During a loss of contact, an instance that may not run without contact does not start.
         Claim::Granted if facts.time_until_disconnect_stop(record) == Some(Span::ZERO) => Some(Step::Wait),
         Claim::Granted => None,
@@ -220,7 +221,7 @@ fn started(facts: &InstanceFacts<'_>, record: &Record) -> Step {
         Observed::Running { .. } => {
             let report_step =
                 facts.wait_until_stable(record).or_else(|| facts.report(record)).or_else(|| facts.running_report(record));
-            report_step.unwrap_or(match facts.goal() {
+            report_step.or_else(|| facts.shutdown_step(record)).unwrap_or(match facts.goal() {
                 Goal::Run => facts.check_contact(record),
                 Goal::Stop | Goal::Remove => facts.stop_after_delay(record.stop_grace),
             })

@@ -2,6 +2,7 @@
 
 mod clearing;
 mod data;
+mod interruption;
 mod prepare;
 mod watch;
 
@@ -21,7 +22,7 @@ use crate::last_heartbeat::since_boot;
 use crate::ledger::LedgerError;
 use crate::mailbox::{ClaimAnswer, Grant, InstanceUpdate, Mailbox, short_id};
 use crate::record::{Phase, Record};
-use crate::step::{Claim, Durability, InstanceFacts, RunState, Step, next_step};
+use crate::step::{Claim, Durability, InstanceFacts, RunState, Shutdown, Step, next_step};
 
 pub(crate) struct InstanceTask {
     context: Arc<Context>,
@@ -134,6 +135,9 @@ impl InstanceTask {
     fn decide<T>(&mut self, decision: impl FnOnce(&InstanceFacts<'_>) -> T) -> T {
         let since_boot = since_boot();
         self.run_state.pins_images = self.context.cluster_version().has(Feature::PinnedImages);
+        if self.context.host_shutdown.is_cancelled() {
+            self.run_state.shutdown = self.run_state.shutdown.max(Shutdown::Begun);
+        }
         self.run_state.set_stores_data(self.context.stores_data());
         decision(&InstanceFacts {
             node: self.context.node,
@@ -177,6 +181,7 @@ impl InstanceTask {
         self.run_state.committed_state = self.run_state.committed_state.max(update.acknowledged);
         self.run_state.health = update.health.or(self.run_state.health.take());
         self.run_state.process_ended |= update.process_ended;
+        self.run_state.shutdown = self.run_state.shutdown.max(update.shutdown);
         if update.inspect {
             self.run_state.has_changed = !self.is_job();
             self.observed = None;

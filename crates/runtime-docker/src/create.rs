@@ -7,6 +7,7 @@ use bollard::models::{
     RestartPolicyNameEnum,
 };
 use ring_runtime::Workload;
+use ring_runtime::priority::Priority;
 use ring_types::{ContainerOptions, NetworkMode, NodeId, Obstacle, Port, RuntimeKind, Specification, StartFailure, UserConfig};
 
 use crate::labels;
@@ -66,6 +67,17 @@ fn host_config(spec: &Specification, mounts: Vec<Mount>) -> HostConfig {
         // Only ring restarts instances, never the engine.
         restart_policy: Some(RestartPolicy { name: Some(RestartPolicyNameEnum::NO), maximum_retry_count: None }),
         ..spec.container.as_deref().map(container_options).unwrap_or_default()
+    }
+}
+
+/// Passes the requests to the engine. One without root may lack the controllers, and cannot give a lower score than its own.
+pub(crate) fn set_priority(host: &mut HostConfig, priority: Priority, is_rootless: bool) {
+    host.oom_score_adj = Some(priority.oom_score.into()).filter(|score| !is_rootless || *score == 1000);
+    if !is_rootless {
+        host.cpu_shares = priority.cpu_shares().and_then(|shares| i64::try_from(shares).ok());
+        // Docker rejects a reservation below its smallest limit.
+        let reservation = priority.protected_memory.filter(|bytes| *bytes >= 6 << 20).and_then(|bytes| i64::try_from(bytes).ok());
+        host.memory_reservation = reservation.map(|bytes| host.memory.map_or(bytes, |limit| bytes.min(limit)));
     }
 }
 

@@ -21,9 +21,10 @@ use crate::config::DockerConfig;
 use crate::containers::{Containers, absent};
 use crate::prepare::{fetch_image, prepare};
 use crate::start::Starts;
-use crate::state::{observed, time};
+use crate::state::observed;
 use crate::{
-    anonymous, events, exec, folders, freeze, health, labels, logs, network, other_nodes, ports, process, stats, volumes,
+    anonymous, events, exec, folders, freeze, health, interruptions, labels, logs, network, other_nodes, ports, process, stats,
+    volumes,
 };
 
 /// Maximum number of concurrent container inspections.
@@ -157,20 +158,21 @@ impl Runtime for DockerRuntime {
 
     async fn has_stopped_since(&self, finished_at: Timestamp) -> bool {
         // The containers of Podman do not depend on its service.
+        self.kind() == RuntimeKind::Docker && interruptions::has_stopped_since(&self.containers, finished_at).await
+    }
+
+    async fn was_signalled(&self, instance: InstanceId) -> Option<bool> {
+        // The events of Podman have no signal.
         if self.kind() != RuntimeKind::Docker {
-            return false;
+            return None;
         }
-        let client = &self.containers.client;
-        // Docker accepts no new connection while it stops its containers, but it still answers on the open ones.
-        if client.connect().await.is_err() {
-            return true;
-        }
-        // Docker creates this network at each start, so its time also shows a restart that this run of the agent has not seen.
-        let bridge = client.request(|docker| async move { docker.inspect_network("bridge", None).await }).await;
-        match bridge.ok().and_then(|found| time(found.ok()?.created.as_deref())) {
-            Some(started_at) => started_at >= finished_at,
-            None => self.containers.outages.snapshot().cover(finished_at),
-        }
+        let container = self.containers.inspect(instance).await.ok()??;
+        interruptions::was_signalled(&self.containers, &container).await.then_some(true)
+    }
+
+    async fn lacked_host_memory(&self, instance: InstanceId) -> bool {
+        let Ok(Some(container)) = self.containers.inspect(instance).await else { return false };
+        interruptions::lacked_host_memory(&self.containers, container).await
     }
 
     async fn health(&self, instance: InstanceId) -> Result<Option<NativeHealth>, RuntimeError> {

@@ -41,6 +41,7 @@ mod freeze;
 mod health;
 mod http;
 mod image;
+mod interruptions;
 mod labels;
 mod logs;
 mod mounts;

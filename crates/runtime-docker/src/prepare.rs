@@ -3,6 +3,7 @@
 use bollard::errors::Error;
 use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::CreateContainerOptions;
+use ring_runtime::priority::Priority;
 use ring_runtime::registry::{explain_missing_image, login};
 use ring_runtime::{Prepared, RuntimeError, RuntimeErrorKind, Workload, file_mode};
 use ring_types::StartFailure;
@@ -65,6 +66,8 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     if config.engine == Engine::Podman {
         mounts::allow_execution(body.host_config.get_or_insert_default(), spec);
     }
+    let is_rootless = containers.probe_cache.is_rootless() || crate::probe::is_user_socket(&config.address());
+    create::set_priority(body.host_config.get_or_insert_default(), Priority::of(&spec.resources), is_rootless);
     network::cluster::attach(&mut body, workload);
     devices::attach(body.host_config.get_or_insert_default(), workload, containers).await?;
     if let Some(digest) = prepared.image_digest.clone() {

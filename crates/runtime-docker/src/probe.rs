@@ -9,6 +9,7 @@ use std::time::Duration;
 use bollard::Docker;
 use bollard::models::{SystemInfo, SystemInfoCgroupVersionEnum};
 use ring_runtime::RuntimeError;
+use ring_types::Timestamp;
 use tokio::time::timeout;
 
 use crate::client::Client;
@@ -58,6 +59,8 @@ pub(crate) struct ProbeCache {
     facts: Mutex<Option<EngineFacts>>,
     rootless: AtomicBool,
     probes: AtomicU32,
+    /// Since when the engine is known to have the option `live-restore`.
+    live_restore: Mutex<Option<Timestamp>>,
 }
 
 impl ProbeCache {
@@ -88,6 +91,8 @@ impl ProbeCache {
                     info.security_options.get_or_insert_default().push(ROOTLESS.to_owned());
                 }
                 self.rootless.store(is_rootless(&info), Ordering::Relaxed);
+                let mut since = self.live_restore.lock().unwrap_or_else(PoisonError::into_inner);
+                *since = (info.live_restore_enabled == Some(true)).then(|| since.unwrap_or_else(ring_runtime::now));
                 EngineFacts::of(version.clone(), &info)
             }
             _ => EngineFacts { version: version.clone(), ..EngineFacts::default() },
@@ -121,6 +126,10 @@ impl ProbeCache {
     /// Whether the engine ran without root when it last described itself.
     pub(crate) fn is_rootless(&self) -> bool {
         self.rootless.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn live_restore_since(&self) -> Option<Timestamp> {
+        *self.live_restore.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The number of processors of the engine, if it has described itself.

@@ -1,13 +1,14 @@
 //! Control groups (v1 or v2), which enforce the limits of instances if the host has writable hierarchies.
 //!
-//! The groups are created below `ring/` at the top of each hierarchy, as container engines do. Only instances with limits get
-//! one. An instance in the cluster network always has a leaf group of cgroup v2 below the group of its address. A process has
+//! The groups are created below `ring/` at the top of each hierarchy, as container engines do. Only instances with limits or
+//! requests get one. An instance in the cluster network always has a leaf group of cgroup v2 below the group of its address. A process has
 //! only one group in each hierarchy, so the leaf also holds the limits of cgroup v2.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ring_runtime::priority::{DEFAULT_CPU_WEIGHT, Priority, host_memory};
 use ring_types::InstanceId;
 
 use crate::layout::InstanceDir;
@@ -86,7 +87,7 @@ impl Cgroups {
     pub(crate) fn of(&self, instance: InstanceId, record: &Record) -> Cgroup {
         let name = instance.to_string();
         let leaf = record.network.as_ref().map(|network| network.cgroup.join(&name));
-        let limited = self.0.iter().filter(|_| record.limits.any()).map(|(control, dir)| match (control, &leaf) {
+        let limited = self.0.iter().filter(|_| record.is_controlled()).map(|(control, dir)| match (control, &leaf) {
             (Controller::Unified, Some(leaf)) => (*control, leaf.clone()),
             _ => (*control, dir.join(&name)),
         });
@@ -102,7 +103,7 @@ impl Cgroups {
 impl Cgroup {
     /// The groups for a shim. None if the instance needs none.
     pub(crate) fn detect(dir: &InstanceDir, record: &Record) -> Option<Self> {
-        let instance = dir.instance().filter(|_| record.limits.any() || record.network.is_some())?;
+        let instance = dir.instance().filter(|_| record.is_controlled() || record.network.is_some())?;
         Some(Cgroups::detect().of(instance, record))
     }
 
@@ -138,6 +139,22 @@ impl Cgroup {
         })
     }
 
+    /// Applies the requests. Not every kernel has these files, and the instance also runs without them.
+    pub(crate) fn set_priority(&self, priority: Priority) {
+        for (control, dir) in self.limited.iter().filter(|(_, dir)| self.leaf.as_ref() != Some(dir)) {
+            set_priority(*control, dir, priority);
+        }
+        // Weights count among siblings, which are the groups of the addresses. The next instance there overwrites the values.
+        for dir in self.leaf.iter().flat_map(|leaf| leaf.ancestors().take(2)) {
+            set_priority(Controller::Unified, dir, priority);
+        }
+        // A group has no more protection than its parents.
+        let parents = self.dirs().flat_map(|dir| dir.ancestors().skip(if self.leaf.as_ref() == Some(dir) { 2 } else { 1 }));
+        for parent in parents.filter(|parent| priority.protected_memory.is_some() && parent.iter().any(|part| part == TOP)) {
+            write_existing(&parent.join("memory.low"), host_memory() / 2);
+        }
+    }
+
     /// Moves the calling process into the groups. Its new child processes start there.
     pub(crate) fn enter(&self) -> io::Result<()> {
         self.limited.iter().try_for_each(|(_, dir)| fs::write(dir.join("cgroup.procs"), "0"))
@@ -160,6 +177,12 @@ impl Cgroup {
             Controller::Unified => counter(&dir.join("memory.events"), "oom_kill") > 0,
             Controller::Cpu => false,
         })
+    }
+
+    /// Whether the group of cgroup v2 counts a kill, but has never reached its own limit.
+    pub(crate) fn lacked_host_memory(&self) -> bool {
+        let mut events = self.dirs().map(|dir| dir.join("memory.events"));
+        events.any(|file| counter(&file, "oom_kill") > 0 && counter(&file, "oom") == 0)
     }
 
     pub(crate) fn usage(&self) -> Usage {
@@ -273,6 +296,24 @@ fn set_limits(control: Controller, dir: &Path, limits: Limits) -> io::Result<()>
     Ok(())
 }
 
+fn set_priority(control: Controller, dir: &Path, priority: Priority) {
+    let set = |file: &str, value: u64| write_existing(&dir.join(file), value);
+    match control {
+        Controller::Unified => {
+            set("cpu.weight", priority.cpu_weight.unwrap_or(DEFAULT_CPU_WEIGHT));
+            set("memory.low", priority.protected_memory.unwrap_or(0));
+        }
+        Controller::Cpu => priority.cpu_shares().into_iter().for_each(|shares| set("cpu.shares", shares)),
+        Controller::Memory => priority.protected_memory.into_iter().for_each(|bytes| set("memory.soft_limit_in_bytes", bytes)),
+    }
+}
+
+fn write_existing(file: &Path, value: u64) {
+    if file.exists() {
+        let _ = fs::write(file, value.to_string());
+    }
+}
+
 fn usage(control: Controller, dir: &Path) -> Usage {
     let file = |name: &str| fs::read_to_string(dir.join(name)).ok()?.trim().parse::<u64>().ok();
     let field = |name: &str, field: &str| dir.join(name).exists().then(|| counter(&dir.join(name), field));
@@ -320,6 +361,7 @@ mod tests {
             limits: Limits { cpu_milli: None, memory: Some(64 << 20) },
             mounts: Vec::new(),
             network: Some(record::Network { cgroup: address.clone(), dns: [10, 160, 0, 1].into(), search: Vec::new() }),
+            priority: ring_runtime::priority::Priority::default(),
         };
         Cgroups(vec![(Controller::Unified, top.clone())]).of(id.parse().unwrap(), &record).make(record.limits).unwrap();
         assert_eq!(fs::read_to_string(address.join(id).join("memory.max")).unwrap(), "67108864");

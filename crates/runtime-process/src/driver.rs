@@ -10,9 +10,10 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
+use ring_runtime::priority::killed_for_host;
 use ring_runtime::{
-    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, LogLine, LogRequest, Observed, Prepared,
-    Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload, remove_all,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, KnownDir, LogLine, LogRequest, Observed,
+    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload, remove_all,
 };
 use ring_runtime_host::hints::Hints;
 use ring_runtime_host::locks::Locks;
@@ -25,7 +26,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::cgroup::Cgroups;
 use crate::layout::{InstanceDir, REMOVING};
 use crate::observe::{State, observe};
-use crate::record::{self, Record};
+use crate::record::{self, Exit, Record, Started};
 use crate::secret_files::{self, SecretContents, SecretFiles};
 use crate::{mounts, prepare};
 
@@ -59,6 +60,8 @@ pub struct ProcessRuntime {
 /// State that the operations and the watching tasks share.
 pub(crate) struct Shared {
     pub(crate) config: ProcessConfig,
+    /// The root directory at the start. Shims need its real path, so the path cannot be pinned.
+    root: KnownDir,
     pub(crate) cgroups: Cgroups,
     pub(crate) ended: CancellationToken,
     pub(crate) secret_files: SecretFiles,
@@ -78,7 +81,10 @@ impl ProcessRuntime {
     /// Opens the runtime: creates its directory, completes interrupted removals, and watches the running instances.
     pub async fn open(config: ProcessConfig) -> Result<Self, RuntimeError> {
         let ended = CancellationToken::new();
+        let root = config.root.clone();
+        let root = tokio::task::spawn_blocking(move || clean_up(&root).and_then(|()| KnownDir::at(&root))).await;
         let shared = Arc::new(Shared {
+            root: root.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(failure)?,
             config,
             cgroups: Cgroups::detect(),
             ended: ended.clone(),
@@ -88,8 +94,6 @@ impl ProcessRuntime {
             changes: watch::Sender::new(0),
             hints: Hints::default(),
         });
-        let root = shared.config.root.clone();
-        shared.blocking(move |_| clean_up(&root)).await?;
         let runtime = Self { shared, _watching: ended.drop_guard() };
         for found in runtime.list().await? {
             runtime.shared.watch(found.instance);
@@ -147,6 +151,21 @@ impl Runtime for ProcessRuntime {
 
     async fn inspect(&self, instance: InstanceId) -> Result<Observed, RuntimeError> {
         self.shared.observe(instance).await.map(State::observed)
+    }
+
+    async fn was_signalled(&self, instance: InstanceId) -> Option<bool> {
+        let Ok(State::Exited(exit)) = self.shared.observe(instance).await else { return None };
+        exit.signalled
+    }
+
+    async fn lacked_host_memory(&self, instance: InstanceId) -> bool {
+        let dir = self.shared.dir(instance);
+        let found = self.shared.blocking(move |_| {
+            let counted = record::read::<Exit>(&dir.exit())?.is_some_and(|exit| exit.host_memory);
+            let pid = record::read::<Started>(&dir.started())?.map(|started| started.process.pid);
+            Ok(counted || killed_for_host(&instance.to_string(), pid) == Some(true))
+        });
+        found.await.unwrap_or(false)
     }
 
     async fn list(&self) -> Result<Vec<FoundInstance>, RuntimeError> {
@@ -283,15 +302,14 @@ impl Shared {
         self.changes.subscribe()
     }
 
-    /// Runs file operations on a blocking thread.
+    /// Runs file operations on a blocking thread, unless another directory has taken the place of the root.
     pub(crate) async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
     ) -> Result<T, RuntimeError> {
         let shared = Arc::clone(self);
-        let done = tokio::task::spawn_blocking(move || work(&shared)).await;
-        done.unwrap_or_else(|error| Err(io::Error::other(error)))
-            .map_err(|error| RuntimeError::new(RuntimeErrorKind::Other, format!("process runtime: {error}")))
+        let done = tokio::task::spawn_blocking(move || shared.root.check().and_then(|()| work(&shared))).await;
+        done.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(failure)
     }
 
     /// Renames the directory first, so that an interrupted removal leaves no incomplete instance.
@@ -347,6 +365,10 @@ fn tempfile_in(root: &std::path::Path) -> io::Result<()> {
     let path = root.join(".probe");
     fs::write(&path, b"ring")?;
     fs::remove_file(&path)
+}
+
+fn failure(error: io::Error) -> RuntimeError {
+    RuntimeError::new(RuntimeErrorKind::Other, format!("process runtime: {error}"))
 }
 
 pub(crate) fn not_found(instance: InstanceId) -> RuntimeError {

@@ -32,7 +32,7 @@ impl State {
             Self::Running(starting, started) => {
                 Observed::Running { started_at: started.map_or(starting.at, |started| started.at), address: None }
             }
-            Self::Exited(Exit { outcome, started_at, finished_at }) => Observed::Exited { outcome, started_at, finished_at },
+            Self::Exited(Exit { outcome, started_at, finished_at, .. }) => Observed::Exited { outcome, started_at, finished_at },
         }
     }
 }
@@ -64,11 +64,7 @@ pub(crate) fn observe(dir: &InstanceDir) -> io::Result<State> {
 /// Records an unknown exit, unless the exit was recorded in the meantime.
 fn record_unknown_exit(dir: &InstanceDir, reason: UnknownExit) -> io::Result<State> {
     let started = record::read::<Started>(&dir.started())?;
-    let exit = Exit {
-        outcome: ExitOutcome::Unknown(reason),
-        started_at: started.map(|started| started.at),
-        finished_at: ring_runtime::now(),
-    };
+    let exit = Exit::new(ExitOutcome::Unknown(reason), started.map(|started| started.at), ring_runtime::now());
     record::write_new(&dir.exit(), &exit)?;
     let recorded = record::read(&dir.exit())?;
     Ok(State::Exited(recorded.unwrap_or(exit)))

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt, chown};
 use std::path::Path;
 
+use ring_runtime::priority::Priority;
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, file_mode};
 use ring_types::StartFailure;
 use rustix::process::Signal;
@@ -54,6 +55,7 @@ pub(crate) fn record(workload: &Workload, mounts: Vec<Mount>) -> Result<Record, 
         stop_signal: spec.process.stop_signal.as_deref().map(stop_signal).transpose()?,
         file_modes: workload.files.iter().map(|file| file_mode(spec, &file.destination)).collect(),
         limits: Limits::new(spec.resources.limits.cpu, spec.resources.limits.memory),
+        priority: Priority::of(&spec.resources),
         mounts,
         network: workload.network.as_ref().and_then(|attachment| {
             Some(Network { cgroup: attachment.cgroup.clone()?, dns: attachment.dns, search: attachment.search(&spec.namespace) })

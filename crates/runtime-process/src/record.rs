@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
+use ring_runtime::priority::Priority;
 use ring_runtime_host::proc::ProcessId;
 pub(crate) use ring_runtime_host::record::{read, sync_dir, write, write_new};
 use ring_types::{Cpu, DeploymentId, ExitOutcome, Generation, Memory, Timestamp};
@@ -24,6 +25,8 @@ pub(crate) struct Record {
     #[serde(default)]
     pub(crate) file_modes: Vec<u32>,
     pub(crate) limits: Limits,
+    #[serde(default)]
+    pub(crate) priority: Priority,
     /// Mounts of the instance.
     #[serde(default)]
     pub(crate) mounts: Vec<Mount>,
@@ -33,6 +36,11 @@ pub(crate) struct Record {
 }
 
 impl Record {
+    /// Whether the instance has control groups for limits or requests.
+    pub(crate) fn is_controlled(&self) -> bool {
+        self.limits.any() || self.priority.cpu_weight.is_some() || self.priority.protected_memory.is_some()
+    }
+
     pub(crate) fn has_mount_namespace(&self) -> bool {
         !self.mounts.is_empty() || self.network.is_some()
     }
@@ -104,6 +112,19 @@ pub(crate) struct Exit {
     pub(crate) outcome: ExitOutcome,
     pub(crate) started_at: Option<Timestamp>,
     pub(crate) finished_at: Timestamp,
+    /// The shim received SIGTERM shortly before the exit, so the sender has probably signalled the instance too. None if no
+    /// shim of this release has seen the exit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) signalled: Option<bool>,
+    /// The kernel has killed a process of the instance for lack of memory, and its own limit was never reached.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) host_memory: bool,
+}
+
+impl Exit {
+    pub(crate) const fn new(outcome: ExitOutcome, started_at: Option<Timestamp>, finished_at: Timestamp) -> Self {
+        Self { outcome, started_at, finished_at, signalled: None, host_memory: false }
+    }
 }
 
 #[cfg(test)]

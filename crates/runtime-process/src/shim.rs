@@ -13,7 +13,7 @@ use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ring_types::{ExitOutcome, UnknownExit};
 use rustix::process::{Pid, WaitOptions, WaitStatus};
@@ -32,6 +32,9 @@ use ring_runtime_host::proc::{self, ProcessId};
 
 /// Delay before the exit status is written again after a disk error.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// A SIGTERM to the shim counts as the cause of an exit within this time. systemd kills the processes after 90 seconds.
+const SIGNAL_EFFECT: Duration = Duration::from_mins(2);
 
 /// Runs the shim of an instance, or the shim of a command in an instance. `ring` must call this function first in `main` for its
 /// hidden subcommand, with the arguments after that subcommand. No other thread may exist yet.
@@ -77,6 +80,7 @@ fn lead_session() -> io::Result<()> {
 
 async fn supervise(dir: &InstanceDir, order: StartOrder) -> io::Result<()> {
     let _ignored = ignore_signals()?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let mut children = signal(SignalKind::child())?;
     let mut logs = LogWriter::open(&dir.logs())?;
     execute::enter_working_dir(&order.record, &dir.work())?;
@@ -86,14 +90,14 @@ async fn supervise(dir: &InstanceDir, order: StartOrder) -> io::Result<()> {
         return Ok(());
     }
     match execute(&order, &dir.work(), cgroup.as_ref()) {
-        ExecuteResult::Running(child) => run(dir, *child, &mut children, logs, cgroup).await,
+        ExecuteResult::Running(child) => run(dir, *child, (&mut children, &mut terminate), logs, cgroup).await,
         ExecuteResult::Failed { outcome, message } => {
             if let Some(cgroup) = &cgroup {
                 cgroup.remove();
             }
             let at = ring_runtime::now();
             logs.write(at, &log_copy::note(at, &message));
-            write_exit(dir, &Exit { outcome, started_at: None, finished_at: at }).await;
+            write_exit(dir, &Exit::new(outcome, None, at)).await;
             answer(&ShimAnswer::Done);
         }
     }
@@ -101,7 +105,13 @@ async fn supervise(dir: &InstanceDir, order: StartOrder) -> io::Result<()> {
 }
 
 /// Supervises a started instance.
-async fn run(dir: &InstanceDir, mut child: std::process::Child, children: &mut Signal, logs: LogWriter, cgroup: Option<Cgroup>) {
+async fn run(
+    dir: &InstanceDir,
+    mut child: std::process::Child,
+    (children, terminate): (&mut Signal, &mut Signal),
+    logs: LogWriter,
+    cgroup: Option<Cgroup>,
+) {
     let started_at = ring_runtime::now();
     let pid = i32::try_from(child.id()).unwrap_or_default();
     // The process is still in /proc, even if it has exited, because it was not reaped yet.
@@ -110,16 +120,27 @@ async fn run(dir: &InstanceDir, mut child: std::process::Child, children: &mut S
     let _ = record::write(&dir.started(), &Started { process, at: started_at });
     answer(&ShimAnswer::Done);
     let pumps = LogCopier::start(&mut child, logs);
-    let status = wait_for(Pid::from_child(&child), children).await;
+    let mut signalled_at = None;
+    let status = loop {
+        tokio::select! {
+            status = wait_for(Pid::from_child(&child), children) => break status,
+            Some(()) = terminate.recv() => signalled_at = Some(Instant::now()),
+        }
+    };
     let finished_at = ring_runtime::now();
     orphans::kill_all(Pid::from_child(&child), cgroup.as_ref(), children).await;
     pumps.finish().await;
     let oom = cgroup.as_ref().is_some_and(Cgroup::oom_killed);
+    let host_memory = cgroup.as_ref().is_some_and(Cgroup::lacked_host_memory);
+    // Both signals can arrive together, and the runtime learns of them only when this task yields.
+    tokio::task::yield_now().await;
+    let is_pending = futures::FutureExt::now_or_never(terminate.recv()).is_some();
+    let signalled = Some(is_pending || signalled_at.is_some_and(|at| at.elapsed() < SIGNAL_EFFECT));
     // A remaining leaf would prevent the removal of the group of the address.
     if let Some(cgroup) = &cgroup {
         cgroup.remove();
     }
-    write_exit(dir, &Exit { outcome: outcome(status, oom), started_at: Some(started_at), finished_at }).await;
+    write_exit(dir, &Exit { signalled, host_memory, ..Exit::new(outcome(status, oom), Some(started_at), finished_at) }).await;
 }
 
 /// Reaps all adopted processes until `main` exits, and returns its status. None when the kernel does not report it.
@@ -169,16 +190,12 @@ fn make_cgroup(dir: &InstanceDir, order: &StartOrder, logs: &mut LogWriter) -> i
         let at = ring_runtime::now();
         logs.write(at, &log_copy::note(at, &format!("cannot enforce the limits: {error}")));
     }
+    cgroup.set_priority(order.record.priority);
     Ok(Some(cgroup))
 }
 
-fn ignore_signals() -> io::Result<[Signal; 4]> {
-    Ok([
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::hangup())?,
-        signal(SignalKind::quit())?,
-    ])
+fn ignore_signals() -> io::Result<[Signal; 3]> {
+    Ok([signal(SignalKind::interrupt())?, signal(SignalKind::hangup())?, signal(SignalKind::quit())?])
 }
 
 /// Sends the answer to the agent. The agent may have stopped, so errors are ignored. The records are authoritative.

@@ -164,6 +164,11 @@ impl Runtime for VmRuntime {
         self.starter.start(instance, state).await
     }
 
+    /// A signal to the VMM ends the machine without an exit status, and never reaches the program.
+    async fn was_signalled(&self, _: InstanceId) -> Option<bool> {
+        Some(false)
+    }
+
     async fn inspect(&self, instance: InstanceId) -> Result<Observed, RuntimeError> {
         self.adopter.observe(instance).await.map(InstanceState::observed)
     }

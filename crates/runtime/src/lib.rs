@@ -15,8 +15,10 @@ mod gpu;
 mod health;
 mod images;
 mod ingress;
+mod known_dir;
 mod logs;
 mod network;
+pub mod priority;
 mod private;
 pub mod registry;
 mod removal;
@@ -40,6 +42,7 @@ pub use gpu::GpuKind;
 pub use health::{ImageCheck, NativeHealth, NativeProbe, NativeVerdict};
 pub use images::{ImageStore, StoredImage};
 pub use ingress::Ingress;
+pub use known_dir::KnownDir;
 pub use logs::{LineCounter, LineSkipper, LogLine, LogRequest, LogSource};
 pub use network::{ClusterAttachment, ClusterNetwork};
 pub use private::private_tmpfs;
@@ -114,6 +117,18 @@ pub trait Runtime: Send + Sync + 'static {
     /// the engine's stop signal, although it has an ordinary code.
     async fn has_stopped_since(&self, finished_at: Timestamp) -> bool {
         let _ = finished_at;
+        false
+    }
+
+    /// Whether another program has sent a stop signal to an instance that has exited. None if the runtime cannot know.
+    async fn was_signalled(&self, instance: InstanceId) -> Option<bool> {
+        let _ = instance;
+        None
+    }
+
+    /// Whether the kernel has killed an instance for lack of memory although no limit of its own was exceeded.
+    async fn lacked_host_memory(&self, instance: InstanceId) -> bool {
+        let _ = instance;
         false
     }
 

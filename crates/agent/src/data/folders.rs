@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use ring_runtime::{RuntimeError, RuntimeErrorKind, Workload, now};
-use ring_types::{Kind, MountSpec, Specification, StartFailure, Timestamp};
+use ring_types::{Kind, MountSpec, Permission, Specification, StartFailure, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::file::SavedValue;
@@ -22,7 +22,8 @@ const MAX_FOLDERS: usize = 4096;
 
 /// The data folders of instances on this host.
 pub(crate) struct Folders {
-    /// By slot and path. The first start of another slot must not accept a missing disk for this one.
+    /// A data folder by slot and path, because the first start of another slot must not accept a missing disk for this one. A
+    /// read-only or shared folder by its path alone.
     known: SavedValue<BTreeMap<String, KnownFolder>>,
     reader: PathResolver<Folder>,
 }
@@ -31,6 +32,8 @@ pub(crate) struct Folders {
 struct KnownFolder {
     identity: Identity,
     used_at: Timestamp,
+    #[serde(default)]
+    had_content: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -69,11 +72,20 @@ impl Folders {
                         workload.missing_data(&describe(volume), "its disk is not mounted, because the folder is empty and new")
                     );
                 }
-                Ok(folder) => found.push((key, folder.identity)),
+                Ok(folder) => found.push((key, folder)),
                 Err(error) if expected.is_some() => return Err(unreadable(workload, volume, &error)),
                 // An engine on another host, or outside of the agent's container, can have the folder. Its driver decides.
                 Err(_) => {}
             }
+        }
+        for volume in workload.spec.volumes.iter().filter(|volume| is_input(volume)) {
+            // The runtime reports a missing folder.
+            let Ok(folder) = self.reader.resolve(Path::new(&volume.source)).await else { continue };
+            let known = self.known.lock().get(&volume.source).copied();
+            if known.is_some_and(|known| lacks_disk(known, folder)) {
+                return Err(replaced_input(workload, volume));
+            }
+            found.push((volume.source.clone(), folder));
         }
         self.remember(found).await;
         Ok(())
@@ -82,11 +94,11 @@ impl Folders {
     /// Remembers the unknown folders of an instance that runs already.
     pub(crate) async fn adopt(&self, spec: &Specification, slot: u32) {
         let mut found = Vec::new();
-        for volume in spec.volumes.iter().filter(|volume| volume.is_data_folder()) {
-            let key = key(spec, slot, volume);
+        for volume in spec.volumes.iter().filter(|volume| is_watched(volume)) {
+            let key = if is_input(volume) { volume.source.clone() } else { key(spec, slot, volume) };
             let is_known = self.known.lock().contains_key(&key);
             if !is_known && let Ok(folder) = self.reader.resolve(Path::new(&volume.source)).await {
-                found.push((key, folder.identity));
+                found.push((key, folder));
             }
         }
         self.remember(found).await;
@@ -100,13 +112,13 @@ impl Folders {
         named.map_or(error, |volume| missing(workload, volume))
     }
 
-    async fn remember(&self, found: Vec<(String, Identity)>) {
+    async fn remember(&self, found: Vec<(String, Folder)>) {
         if found.is_empty() {
             return;
         }
-        for (key, identity) in found {
+        for (key, Folder { identity, is_empty }) in found {
             let mut known = self.known.lock();
-            known.insert(key, KnownFolder { identity, used_at: now() });
+            known.insert(key, KnownFolder { identity, used_at: now(), had_content: !is_empty });
             if known.len() > MAX_FOLDERS
                 && let Some(oldest) = known.iter().min_by_key(|(_, folder)| folder.used_at).map(|(key, _)| key.clone())
             {
@@ -115,6 +127,33 @@ impl Folders {
         }
         self.known.save().await;
     }
+}
+
+/// Whether the agent checks the disk of a mount.
+pub(crate) fn is_watched(volume: &MountSpec) -> bool {
+    volume.is_data_folder()
+        || volume.upload.is_none()
+            && MountSpec { permission: Permission::ReadWrite, shared: false, ..volume.clone() }.is_data_folder()
+}
+
+/// A read-only or shared folder. It belongs to no slot, but the program still needs its content.
+fn is_input(volume: &MountSpec) -> bool {
+    is_watched(volume) && !volume.is_data_folder()
+}
+
+/// A folder that was empty too can simply have been created again, unless it is on another file system now.
+fn lacks_disk(known: KnownFolder, now: Folder) -> bool {
+    let has_moved = known.identity.file_system != now.identity.file_system;
+    now.is_empty && known.identity != now.identity && (known.had_content || has_moved)
+}
+
+fn replaced_input(workload: &Workload, volume: &MountSpec) -> RuntimeError {
+    let message = format!(
+        "{} is empty and new on node '{}': probably its disk is not mounted; mount it, or create a file in the folder to accept it",
+        describe(volume),
+        workload.data.node
+    );
+    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
 }
 
 fn key(spec: &Specification, slot: u32, volume: &MountSpec) -> String {

@@ -137,7 +137,7 @@ impl SessionLoop {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let context = Arc::clone(&self.context);
         let mut info = self.info.clone();
-        let mut leaving = None;
+        let (mut leaving, mut leave) = (None, context.drain_on_stop.requests());
         if let Err(end) = self.repeat_info() {
             return end;
         }
@@ -151,13 +151,13 @@ impl SessionLoop {
                     tokio::task::yield_now().await;
                     Ok(())
                 }
-                () = context.drain_on_stop.requested(), if leaving.is_none() => {
-                    leaving = Some(Instant::now());
+                Ok(()) = leave.changed() => {
+                    leaving = leave.borrow_and_update().map(|_| Instant::now());
                     Ok(())
                 }
                 () = drain_on_stop::sleep_until_poll(leaving) => {
                     leaving = Some(Instant::now() + drain_on_stop::POLL_INTERVAL);
-                    context.drain_on_stop.request().map_or(Ok(()), |request| self.send(Ours::Leave(request)))
+                    leave.borrow().map_or(Ok(()), |request| self.send(Ours::Leave(request)))
                 }
                 Ok(()) = info.changed() => {
                     let info = Some(info.borrow_and_update().to_wire());
@@ -175,11 +175,11 @@ impl SessionLoop {
         sent.map_err(|_| SessionEnd::Disconnected("the control node does not read its messages".into()))
     }
 
-    /// Repeats the description of a host with GPUs, a tunnel or disk pressure after a welcome message. Control nodes drop them
+    /// Repeats the description of a host with GPUs, a tunnel, disk pressure or a limit after a welcome message. Control nodes drop them
     /// at older cluster versions, and the version can also grow between the registration and the first welcome message.
     fn repeat_info(&self) -> Result<(), SessionEnd> {
         let info = self.info.borrow();
-        if (info.gpus.is_empty() && info.network.is_none() && !info.disk_pressure)
+        if (info.gpus.is_empty() && info.network.is_none() && !info.disk_pressure && info.max_instances.is_none())
             || !self.context.cluster_version().has(Feature::Network)
         {
             return Ok(());

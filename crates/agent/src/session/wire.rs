@@ -111,6 +111,9 @@ pub(super) fn report(report: &InstanceReport, level: ClusterVersion) -> ring_pro
     if !level.has(Feature::TypedCauses) {
         (report.obstacle, report.pull) = (None, None);
     }
+    if !level.has(Feature::Interruptions) {
+        report.drop_interruption();
+    }
     report.to_wire()
 }
 

@@ -67,6 +67,7 @@ pub(crate) fn record(phase: Phase) -> Record {
         volumes: ring_runtime::AnonymousVolumes::new(),
         process: None,
         obstacle: None,
+        interruption: None,
     }
 }
 
@@ -423,12 +424,16 @@ fn a_process_runs_when_it_has_stayed_alive_or_is_ready() {
 }
 
 #[test]
-fn the_shutdown_of_the_host_is_not_the_own_end_of_a_worker() {
-    for (boot, expected) in [(BOOT, "write Exited code 7"), ("boot-b", "write Exited unknown: host_restarted")] {
-        let (record, run_state) = (Some(Record { may_end: true, job: false, ..record(Phase::Started) }), RunState::default());
-        Case { desired: Desired::Unknown, record, observed: Some(ended()), run_state, boot, heartbeat_age: Span::ZERO }
-            .is(expected);
-    }
+fn a_shutdown_of_the_host_is_on_disk_before_the_stop() {
+    let case = |shutdown, interruption, goal| {
+        let record = Some(Record { interruption, reported: Some(InstanceState::Running), ..record(Phase::Started) });
+        let (desired, run_state) =
+            (Desired::Assigned(assignment(InstanceState::Running, goal)), RunState { shutdown, ..RunState::default() });
+        Case { desired, record, observed: Some(running()), run_state, boot: BOOT, heartbeat_age: Span::ZERO }
+    };
+    case(super::Shutdown::Waiting, None, Goal::Stop).is("wait");
+    case(super::Shutdown::Due, None, Goal::Run).is("write Started");
+    case(super::Shutdown::Due, Some(ring_types::Interruption::HostShutdown), Goal::Run).is("stop 10s");
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use ring_runtime::{AnonymousVolumes, Observed, Prepared};
 use ring_state::{InstanceReport, routed_ports};
 use ring_types::{
-    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Kind, NodeId, Obstacle, RestartOn, Span, Specification,
-    StartFailure, Timestamp, UnknownExit,
+    ExitOutcome, ExitStatus, Goal, Health, InstanceId, InstanceState, Interruption, Kind, NodeId, Obstacle, RestartOn, Span,
+    Specification, StartFailure, Timestamp, UnknownExit,
 };
 
 use super::{Durability, Step};
@@ -54,6 +54,10 @@ pub struct RunState {
     pub revived: bool,
     /// An instance that the cluster has given up may still write to the data of this instance.
     pub other_writer: bool,
+    /// How the host has caused the observed exit.
+    pub interruption: Option<Interruption>,
+    /// The progress of a shutdown of the host.
+    pub shutdown: Shutdown,
     /// The cluster stores the volumes and the end of the process. See [`RunState::set_stores_data`].
     pub stores_data: bool,
     /// A queued report contains the volumes.
@@ -86,6 +90,20 @@ impl RunState {
 /// Whether the agent probes the instances of this specification: their health checks, or the ports of their routes.
 pub(crate) fn is_probed(spec: &Specification) -> bool {
     !spec.health_checks.is_empty() || !routed_ports(spec).is_empty()
+}
+
+/// What a shutdown of the host allows an instance to do. It only moves forward.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Shutdown {
+    /// The host keeps running.
+    #[default]
+    None,
+    /// The instance does not start.
+    Begun,
+    /// The instance does not stop either, because its dependents come first.
+    Waiting,
+    /// The instance has to stop.
+    Due,
 }
 
 /// State of the claim.
@@ -194,6 +212,20 @@ impl InstanceFacts<'_> {
         }
     }
 
+    /// The step of a running instance during a shutdown of the host. None: the usual rules apply.
+    pub(super) fn shutdown_step(&self, record: &Record) -> Option<Step> {
+        match self.run_state.shutdown {
+            Shutdown::None | Shutdown::Begun => None,
+            Shutdown::Waiting => Some(Step::Wait),
+            // A power failure after the stop must not turn the exit code into a result. Other workers need no disk to stop.
+            Shutdown::Due if record.interruption.is_none() && (record.may_end || self.is_job(record)) => {
+                let record = Record { interruption: Some(Interruption::HostShutdown), ..record.clone() };
+                Some(Step::Write(Box::new(record), Durability::Fsync))
+            }
+            Shutdown::Due => Some(self.stop_after_delay(record.stop_grace)),
+        }
+    }
+
     /// Stops the instance after the shutdown delay, so that clients can leave first.
     pub(super) fn stop_after_delay(&self, grace: Span) -> Step {
         let delay = match self.desired {
@@ -230,6 +262,7 @@ impl InstanceFacts<'_> {
             job: assignment.spec.kind == Kind::Job,
             volumes: AnonymousVolumes::new(),
             process: None,
+            interruption: None,
         }
     }
 
@@ -273,10 +306,8 @@ impl InstanceFacts<'_> {
             }
             Observed::Exited { outcome, started_at, finished_at } => {
                 record.started_at = started_at.or(record.started_at);
-                // Servers exit with 0 at the shutdown of their host, and this must not count as their own end.
-                let is_shutdown = record.may_end && !self.is_same_boot(&record);
-                let outcome = if is_shutdown { ExitOutcome::Unknown(UnknownExit::HostRestarted) } else { outcome.clone() };
-                self.record_exit(record, outcome, *finished_at)
+                record.interruption = record.interruption.or(self.run_state.interruption);
+                self.record_exit(record, outcome.clone(), *finished_at)
             }
             Observed::Absent | Observed::Created => Step::Inspect,
         }
@@ -378,6 +409,7 @@ impl InstanceFacts<'_> {
             started_at: record.started_at,
             exit: record.exit.clone(),
             obstacle: record.obstacle,
+            interruption: record.interruption.filter(|_| record.exit.is_some()),
             health: self.health(record).filter(|_| runs),
             cut_off: record.cut_off && state >= InstanceState::Exited,
             volumes: if self.is_job(record) { AnonymousVolumes::new() } else { record.volumes.clone() },

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ring_runtime::{AnonymousVolumes, ExistingData, Prepared, Runtime, RuntimeError, RuntimeErrorKind, Workload};
-use ring_types::{EnvValue, Kind, MountSpec, Specification, VolumeDriver};
+use ring_types::{EnvValue, Kind, Specification, VolumeDriver};
 
 use super::InstanceTask;
 use crate::blobs::StoredImages;
@@ -99,7 +99,8 @@ impl InstanceTask {
     /// Remembers the folders of a worker that an earlier release has started, or that has changed its slot.
     pub(super) fn adopt_folders(&mut self) {
         let Desired::Assigned(assignment) = &self.desired else { return };
-        let has_folders = assignment.spec.kind == Kind::Worker && assignment.spec.volumes.iter().any(MountSpec::is_data_folder);
+        let has_folders =
+            assignment.spec.kind == Kind::Worker && assignment.spec.volumes.iter().any(crate::data::folders::is_watched);
         if has_folders && self.folders_slot.replace(assignment.slot) != Some(assignment.slot) {
             let (context, spec, slot) = (Arc::clone(&self.context), Arc::clone(&assignment.spec), assignment.slot);
             // Each path has a timeout, so this task ends by itself.

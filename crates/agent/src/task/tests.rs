@@ -34,6 +34,8 @@ fn context(dir: &std::path::Path, runtime: &FakeRuntime, path_resolver: PathReso
         rules: HostRules { paths: Some(HostPaths::new(vec!["/mnt".to_owned()]).unwrap()), ..HostRules::default() },
         disk: DiskRules::default(),
         timing: AgentTiming::default(),
+        host: crate::HostProcess::default(),
+        max_instances: None,
     };
     let (ledger, connection) = (Ledger::open(dir, node).unwrap().0, tokio::sync::watch::Sender::default().subscribe());
     Context { path_resolver, ..crate::agent::open_context(&config, ledger, connection, None, Default::default()) }

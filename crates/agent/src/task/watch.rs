@@ -29,15 +29,7 @@ impl InstanceTask {
             other => other?,
         };
         self.detect_revival(&mut observed);
-        // Servers exit with 0 at the shutdown of their engine, and this must not count as their own end.
-        if let Observed::Exited { outcome: outcome @ (ExitOutcome::Code(_) | ExitOutcome::Signal { .. }), finished_at, .. } =
-            &mut observed
-            && self.record.as_ref().is_some_and(|record| record.may_end && record.phase < Phase::Exited)
-            && self.run_state.stop_requested_at.is_none()
-            && self.while_reporting(runtime.has_stopped_since(*finished_at)).await
-        {
-            *outcome = ExitOutcome::Unknown(UnknownExit::InstanceVanished);
-        }
+        self.detect_interruption(&*runtime, &mut observed).await;
         let record = self.record.as_ref();
         // An instance with a reported exit may have a successor, whose volumes count for the slot.
         let is_current = record.is_none_or(|record| record.phase < Phase::Exited) && self.desired != Desired::Unassigned;

@@ -119,6 +119,8 @@ impl Host {
             },
             network: None,
             ingress: self.ingress.clone(),
+            host: ring_agent::HostProcess::default(),
+            max_instances: None,
         };
         let (stop, mut stopped) = oneshot::channel::<()>();
         let task = tokio::spawn(async move {

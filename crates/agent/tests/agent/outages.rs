@@ -161,10 +161,13 @@ async fn an_engine_that_starts_after_the_agent_is_found_and_its_instances_are_ad
 }
 
 #[tokio::test]
-async fn the_shutdown_of_the_engine_is_not_the_own_end_of_a_worker() {
-    for (engine_stopped, expected) in [(false, ExitOutcome::Code(0)), (true, ExitOutcome::Unknown(UnknownExit::InstanceVanished))]
+async fn an_older_cluster_gets_an_unknown_exit_after_a_stop_of_the_engine() {
+    let worker = Specification { kind: Kind::Worker, restart_on: RestartOn::Never, ..job() };
+    let unknown = ExitOutcome::Unknown(UnknownExit::InstanceVanished);
+    for (spec, engine_stopped, expected) in
+        [(worker.clone(), false, ExitOutcome::Code(0)), (worker, true, unknown.clone()), (job(), true, unknown)]
     {
-        let mut host = Host::of(Specification { kind: Kind::Worker, restart_on: RestartOn::Never, ..job() }).await;
+        let mut host = Host::of(spec).await;
         host.runtime.script_default(FakeScript { engine_stopped, ..FakeScript::default() });
         host.start();
         let instance = host.plane.assign(1);

@@ -30,7 +30,9 @@ pub(crate) fn process_cgroup(node: NodeId, address: Ipv4Addr) -> Option<PathBuf>
 /// Whether ring can create cgroups, and both `nft` and the kernel can match them and track their flows in zones.
 pub(crate) async fn supports_processes() -> bool {
     let Some(mount) = mount().filter(|mount| rustix::fs::access(mount.as_path(), Access::WRITE_OK).is_ok()) else { return false };
-    let rule = format!("socket wildcard 1 {} ct original zone set 1 accept", expression(&mount));
+    // One rejected rule fails the whole table, so this has each statement of the real rules. A user namespace can forbid some.
+    let statements = "ct original zone set 1 ct mark set 0x1 ip saddr set 127.0.0.1 accept";
+    let rule = format!("socket wildcard 1 {} {statements}", expression(&mount));
     let script = format!("table ip ring_check {{\nchain output {{\ntype filter hook output priority 0;\n{rule}\n}}\n}}\n");
     nft::accepts(&script).await
 }

@@ -131,6 +131,8 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
             rules: rules.clone(),
             disk: disk_rules(settings),
             timing: AgentTiming::default(),
+            host: ring_agent::HostProcess::default(),
+            max_instances: None,
         };
         let mut agent = Agent::new(config);
         if let Some(output) = Telemetry::current().and_then(Telemetry::output) {

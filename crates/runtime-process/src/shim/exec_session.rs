@@ -81,7 +81,7 @@ fn start(dir: &InstanceDir, order: &ExecOrder, terminal: Option<&OwnedFd>) -> io
         command.stdin(if order.stdin { Stdio::piped() } else { Stdio::null() }).process_group(0);
     }
     let cgroup = Cgroup::detect(dir, &order.record);
-    spawn_inside(&mut command, cgroup.as_ref())
+    spawn_inside(&mut command, cgroup.as_ref(), order.record.priority)
 }
 
 async fn watch(mut child: Child, terminal: Option<Terminal>, frames: Receiver, children: &mut Signal) -> io::Result<u8> {

@@ -6,6 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use ring_runtime::priority::{Priority, set_oom_score};
 use ring_types::{ExitOutcome, StartFailure, without_error_number};
 use rustix::io::Errno;
 
@@ -42,7 +43,7 @@ pub(super) fn execute(order: &StartOrder, work: &Path, cgroup: Option<&Cgroup>) 
     };
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
     let program = order.record.command[0].as_str();
-    match spawn_inside(&mut command, cgroup) {
+    match spawn_inside(&mut command, cgroup, order.record.priority) {
         Ok(child) => ExecuteResult::Running(Box::new(child)),
         Err(error) => execute_error(program, &error),
     }
@@ -63,11 +64,15 @@ pub(super) fn command(words: &[String], environment: &BTreeMap<String, String>, 
 }
 
 /// Starts a child in the control group. A child starts in the group of its parent, so this process enters the group for a moment.
-pub(super) fn spawn_inside(command: &mut Command, cgroup: Option<&Cgroup>) -> io::Result<Child> {
+pub(super) fn spawn_inside(command: &mut Command, cgroup: Option<&Cgroup>, priority: Priority) -> io::Result<Child> {
     // A process outside its leaf would have the network access of the host.
     cgroup.map_or(Ok(()), Cgroup::enter_leaf)?;
     let entered = cgroup.map(Cgroup::enter);
+    // The child also inherits the score, and must not get the protection of ring.
+    let own_score = std::fs::read_to_string("/proc/self/oom_score_adj").ok().and_then(|text| text.trim().parse().ok());
+    set_oom_score(None, priority.oom_score);
     let child = command.spawn();
+    set_oom_score(None, own_score.unwrap_or_default());
     if entered.is_some() {
         // After a failure, this process stays in the group. Only the memory limit then affects it.
         let _ = cgroup.map(Cgroup::move_to_shims);

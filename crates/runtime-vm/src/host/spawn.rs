@@ -4,12 +4,14 @@ use std::io;
 use std::process::Stdio;
 
 use process_wrap::tokio::{CommandWrap, ProcessSession, ResetSigmask};
+use ring_runtime::priority::{leave_unit, set_oom_score};
 use tokio::process::Command;
 
 use ring_runtime_host::proc::ProcessId;
 
 /// Starts a program in a new session, with empty standard input and environment. It continues when the agent stops. If it ends
-/// earlier, the agent reaps it. The caller sets its outputs.
+/// earlier, the agent reaps it. It does not inherit the protection of the agent against a lack of memory.
+/// The caller sets its outputs.
 pub(crate) fn detached(mut command: Command) -> io::Result<ProcessId> {
     command.env_clear().current_dir("/").stdin(Stdio::null());
     let child = CommandWrap::from(command).wrap(ProcessSession).wrap(ResetSigmask).spawn()?;
@@ -18,6 +20,8 @@ pub(crate) fn detached(mut command: Command) -> io::Result<ProcessId> {
     let pid = child.id().and_then(|pid| i32::try_from(pid).ok()).unwrap_or_default();
     // The process still exists in /proc even if it has exited, because it was not reaped.
     let id = ProcessId::from_pid(pid).ok_or_else(|| io::Error::other(format!("process {pid} is missing in /proc")));
+    leave_unit(Some(pid), "machines");
+    set_oom_score(Some(pid), 0);
     tokio::spawn(async move { child.wait().await });
     id
 }

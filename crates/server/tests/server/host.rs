@@ -64,6 +64,8 @@ impl Host {
             drain_on_stop: None,
             rules: ring_agent::HostRules::default(),
             timing: AgentTiming::default(),
+            host: ring_agent::HostProcess::default(),
+            max_instances: None,
         };
         tokio::spawn(Agent::new(config).run(self.stop.clone().cancelled_owned()));
     }

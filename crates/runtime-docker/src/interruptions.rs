@@ -1,0 +1,69 @@
+//! Finds out whether the engine, a user or the kernel has caused the exit of a container.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use bollard::models::ContainerInspectResponse;
+use bollard::query_parameters::EventsOptions;
+use futures::TryStreamExt as _;
+use ring_runtime::now;
+use ring_runtime::priority::killed_for_host;
+use ring_types::Timestamp;
+
+use crate::containers::Containers;
+use crate::state::time;
+
+/// SIGINT, SIGQUIT and SIGTERM. Other signals often ask for a reload.
+const STOP_SIGNALS: [i32; 3] = [2, 3, 15];
+
+/// See [`ring_runtime::Runtime::has_stopped_since`].
+pub(crate) async fn has_stopped_since(containers: &Containers, finished_at: Timestamp) -> bool {
+    let client = &containers.client;
+    // Docker accepts no new connection while it stops its containers, but it still answers on the open ones.
+    if client.connect().await.is_err() {
+        return true;
+    }
+    // Docker creates this network at each start, so its time also shows a restart that this run of the agent has not seen.
+    let bridge = client.request(|docker| async move { docker.inspect_network("bridge", None).await }).await;
+    let has_restarted = match bridge.ok().and_then(|found| time(found.ok()?.created.as_deref())) {
+        Some(started_at) => started_at >= finished_at,
+        None => containers.outages.snapshot().cover(finished_at),
+    };
+    has_restarted && !kept_containers(containers, finished_at).await
+}
+
+/// With `live-restore`, a stop of the engine ends no container. The option must be known from before and after the exit, because a
+/// restart is also the way to change it.
+async fn kept_containers(containers: &Containers, finished_at: Timestamp) -> bool {
+    if containers.probe_cache.live_restore_since().is_none_or(|since| since > finished_at) {
+        return false;
+    }
+    let info = containers.client.request(|docker| async move { docker.info().await }).await;
+    matches!(info, Ok(Ok(info)) if info.live_restore_enabled == Some(true))
+}
+
+/// Searches the recent events of the engine for `docker stop` and `docker kill`. The engine keeps few events, and none across a
+/// restart, so only a found one is certain.
+pub(crate) async fn was_signalled(containers: &Containers, container: &ContainerInspectResponse) -> bool {
+    let own = container.config.as_ref().and_then(|config| config.stop_signal.as_deref());
+    let own = own.and_then(|name| name.parse().ok().or_else(|| Some(ring_types::signal(name)?.0)));
+    let filters = [("container", container.id.clone().unwrap_or_default()), ("event", "kill".to_owned())];
+    let filters: HashMap<_, _> = filters.into_iter().map(|(name, value)| (name.to_owned(), vec![value])).collect();
+    let until = Duration::from_millis(now().0.unsigned_abs());
+    let until = Some(format!("{}.{:09}", until.as_secs(), until.subsec_nanos()));
+    let options = EventsOptions { since: Some("1".to_owned()), until, filters: Some(filters) };
+    let events =
+        containers.client.request(|docker| async move { docker.events(Some(options)).try_collect::<Vec<_>>().await }).await;
+    let events = events.into_iter().flatten().flatten();
+    let mut signals = events.filter_map(|event| event.actor?.attributes?.get("signal")?.parse::<i32>().ok());
+    signals.any(|signal| STOP_SIGNALS.contains(&signal) || Some(signal) == own)
+}
+
+/// See [`ring_runtime::Runtime::lacked_host_memory`].
+pub(crate) async fn lacked_host_memory(containers: &Containers, container: ContainerInspectResponse) -> bool {
+    let was_killed = container.state.and_then(|state| state.oom_killed) == Some(true);
+    let has_limit = container.host_config.and_then(|host| host.memory).is_some_and(|limit| limit > 0);
+    let id = container.id.filter(|_| containers.is_local());
+    let logged = tokio::task::spawn_blocking(move || killed_for_host(&id?, None)).await;
+    logged.ok().flatten().unwrap_or(was_killed && !has_limit)
+}
