@@ -54,6 +54,7 @@ check_host() {
         aarch64 | arm64) machine=aarch64 debian=arm64 ;;
         *) die "there is no release for the processor type $machine" ;;
     esac
+    check_processor
     # macOS has LibreSSL, and its runners at GitHub have OpenSSL 1.1 first in PATH. sudo can remove `brew` from PATH.
     for folder in /usr/local/opt/openssl@3/bin /opt/homebrew/opt/openssl@3/bin; do
         if [ "$system" != Linux ] && [ -x "$folder/openssl" ]; then PATH=$folder:$PATH; fi
@@ -72,6 +73,16 @@ check_host() {
         'glibc '*) ;;
         *) die "ring needs glibc, which this host does not have. The static client of the release also runs here: use --client DIR" ;;
     esac
+}
+
+# The default processor of QEMU is older than the program needs.
+check_processor() {
+    if [ "$machine" != x86_64 ] || ! grep -qs '^flags' /proc/cpuinfo; then return 0; fi
+    model=$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -n 1)
+    for flag in cx16 lahf_lm popcnt sse4_1 sse4_2 ssse3; do
+        grep -qw "$flag" /proc/cpuinfo ||
+            die "ring needs a processor of the level x86-64-v2, and '$model' lacks $flag: in a virtual machine, select the processor model 'host', or 'Nehalem' or newer. Nothing was installed"
+    done
 }
 
 is_local_url() { [ "${url#file://}" != "$url" ]; }
@@ -164,6 +175,8 @@ install_tarball() {
     if [ -d "${needrestart_file%/*}" ] && [ ! -e "$needrestart_file" ]; then
         cp "$prefix/share/doc/ring/needrestart.conf" "$needrestart_file"
     fi
+    # Records an existing node, as the package does.
+    env -u RING_DATA_DIR -u RING_CONFIG_DIR "$ring" __remember >/dev/null 2>&1 || true
     if runs_systemd; then systemctl daemon-reload; fi
 }
 

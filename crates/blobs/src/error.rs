@@ -30,7 +30,7 @@ pub enum Error {
 
 impl Error {
     pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> Self {
-        move |error| Self::File { path: path.to_owned(), cause: error.to_string() }
+        move |error| Self::File { path: for_users(path), cause: error.to_string() }
     }
 
     pub(crate) fn unavailable(cause: impl ToString) -> Self {
@@ -55,4 +55,11 @@ impl From<tonic::Status> for Error {
         let message = status.message().to_owned();
         if status.code() == tonic::Code::OutOfRange { Self::NoSpace(message) } else { Self::Unavailable(message) }
     }
+}
+
+/// A node reaches its data directory through a file descriptor, whose path means nothing to users.
+fn for_users(path: &Path) -> PathBuf {
+    let link = path.ancestors().find(|part| part.parent() == Some(Path::new("/proc/self/fd")));
+    let resolved = link.and_then(|link| Some(link.read_link().ok()?.join(path.strip_prefix(link).ok()?)));
+    resolved.unwrap_or_else(|| path.to_owned())
 }

@@ -11,6 +11,7 @@ fn main() -> ExitCode {
     match ring_cli::parse(std::env::args_os()) {
         Invocation::Client(command) => command.run(None),
         Invocation::Node(_, command) => ring_cli::client_only(&command),
+        Invocation::BrokenConfig(error) => ring_cli::output::print_error(&error),
         Invocation::Done(code) => code,
     }
 }

@@ -57,6 +57,8 @@ pub enum Invocation {
     Client(ClientCommand),
     /// A node command, which the caller executes.
     Node(NodeSettings, NodeCommand),
+    /// A node command whose configuration is not readable. The caller prints the error.
+    BrokenConfig(CliError),
     /// Nothing to execute: help, the version or an error was printed.
     Done(ExitCode),
 }
@@ -85,7 +87,7 @@ pub fn parse(line: impl IntoIterator<Item = OsString>) -> Invocation {
         CommandKind::Client(command) => Invocation::Client(ClientCommand { globals: cli.globals, command }),
         CommandKind::Node(data_dir, command) => match NodeSettings::load(&cli.globals, data_dir) {
             Ok(settings) => Invocation::Node(settings, command),
-            Err(error) => Invocation::Done(output::print_error(&error)),
+            Err(error) => Invocation::BrokenConfig(error),
         },
     }
 }

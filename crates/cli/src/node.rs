@@ -65,9 +65,21 @@ pub struct NodeSettings {
 
 impl NodeSettings {
     pub(crate) fn load(globals: &Globals, data_dir: Option<PathBuf>) -> Result<Self, CliError> {
-        let paths = Paths::resolve(globals.config.clone(), data_dir)?;
+        let paths = Paths::resolve_node(globals.config.clone(), data_dir)?;
         let config = ConfigFile::load(&paths.config_file)?;
         Ok(Self { paths, config })
+    }
+
+    /// Describes settings for the node in root's own file, if the service does not read that file.
+    pub fn ignored_by_service() -> Option<String> {
+        let (own, service) =
+            (Paths::resolve(None, None).ok()?.config_file, std::path::Path::new(ring_config::SERVICE_CONFIG_FILE));
+        let settings = |path| ConfigFile::load(path).ok().map(|file| file.server);
+        let has_settings =
+            settings(&own).is_some_and(|own| own != ring_config::ServerSection::default() && Some(own) != settings(service));
+        (ring_config::has_service() && has_settings).then(|| {
+            format!("the service does not read the section [server] in {}: move it to {}", own.display(), service.display())
+        })
     }
 }
 

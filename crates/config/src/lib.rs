@@ -9,6 +9,7 @@ mod error;
 mod file;
 mod key;
 mod key_location;
+mod known_node;
 mod local_api;
 mod paths;
 mod private;
@@ -16,6 +17,7 @@ mod reference;
 mod secret_key;
 mod section;
 mod sections;
+mod service;
 mod values;
 
 pub use check::InvalidValue;
@@ -23,6 +25,7 @@ pub use engine_sockets::{docker_host_from_env, engine_sockets, find_engine_socke
 pub use error::ConfigError;
 pub use file::ConfigFile;
 pub use key_location::KeyLocation;
+pub use known_node::KnownNode;
 pub use paths::Paths;
 pub use private::write_private;
 pub use reference::configuration_reference;
@@ -42,3 +45,4 @@ pub use sections::runtime::{DockerSection, ProcessSection, RuntimeSection};
 pub use sections::security::SecuritySection;
 pub use sections::server::ServerSection;
 pub use sections::telemetry::TelemetrySection;
+pub use service::{SERVICE_CONFIG_FILE, has_service, node_variable};

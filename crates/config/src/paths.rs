@@ -4,6 +4,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 
 use crate::error::ConfigError;
+use crate::service;
 
 /// Configuration file of the single-host program kemeter/ring, below the home directory.
 const SINGLE_HOST_FILE: &str = ".config/kemeter/ring/config.toml";
@@ -30,6 +31,23 @@ impl Paths {
         Self::from_env(config_file, data_dir, root, |name| env::var_os(name).filter(|v| !v.is_empty()).map(PathBuf::from))
     }
 
+    /// As [`Self::resolve`], for a command that runs or checks a node. Root gets the settings of the service.
+    pub fn resolve_node(config_file: Option<PathBuf>, data_dir: Option<PathBuf>) -> Result<Self, ConfigError> {
+        let variable = |name: &str| {
+            let own = env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+            own.or_else(|| service::node_variable(name).map(PathBuf::from))
+        };
+        let is_default = service::applies() && variable("RING_CONFIG_DIR").is_none() && variable("RING_CONFIG_FILE").is_none();
+        let of_service = Some(PathBuf::from(service::SERVICE_CONFIG_FILE)).filter(|file| is_default && file.exists());
+        Self::from_env(config_file.or(of_service), data_dir, rustix::process::geteuid().is_root(), variable)
+    }
+
+    /// The directory for the records of [`crate::KnownNode`].
+    pub(crate) fn nodes_dir(&self) -> PathBuf {
+        let is_default = service::applies() && service::node_variable("RING_CONFIG_DIR").is_none();
+        if is_default { Path::new(service::DIR) } else { &self.config_dir }.join("nodes")
+    }
+
     fn from_env(
         config_file: Option<PathBuf>,
         data_dir: Option<PathBuf>,
@@ -41,7 +59,7 @@ impl Paths {
             Some(dir) => dir,
             None => match user_dir(&var, "XDG_CONFIG_HOME", ".config") {
                 Some(dir) => dir,
-                None if root => PathBuf::from("/etc/ring"),
+                None if root => PathBuf::from(service::DIR),
                 None => return Err(ConfigError::NoHome("RING_CONFIG_DIR")),
             },
         };

@@ -56,6 +56,19 @@ fn is_running(dir: &Directory) -> io::Result<bool> {
     dir.lock()?.map_or(Ok(true), |file| file.unlock().map(|()| false))
 }
 
+/// Ends the network process, so that the disk of its directory can be unmounted. It keeps its view. No client may be active.
+pub async fn stop(config: &NetworkConfig) -> io::Result<()> {
+    let Ok(connection) = crate::protocol::open(&config.dir).await else { return Ok(()) };
+    connection.signal(Signal::TERM)?;
+    let dir = Directory::open(&config.dir)?;
+    let ended = async {
+        while is_running(&dir).unwrap_or(false) {
+            sleep(POLL).await;
+        }
+    };
+    Ok(timeout(REMOVE_TIMEOUT, ended).await?)
+}
+
 /// Kills the process that has the lock. It may hang before it opens its socket.
 pub(crate) fn kill(config: &NetworkConfig) -> io::Result<()> {
     let dir = Directory::open(&config.dir)?;

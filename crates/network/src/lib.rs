@@ -24,7 +24,7 @@ mod unavailable;
 mod unreachable;
 
 pub use client::NetworkClient;
-pub use launch::remove;
+pub use launch::{remove, stop};
 pub use process::process_main;
 pub use protocol::{check_paths, test_tunnels};
 pub use settings::{Device, NetworkConfig, Settings};

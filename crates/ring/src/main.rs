@@ -36,6 +36,10 @@ fn main() -> ExitCode {
         Invocation::Node(settings, command) => node::run(&settings, command),
         #[cfg(not(feature = "node"))]
         Invocation::Node(_, command) => ring_cli::client_only(&command),
+        #[cfg(feature = "node")]
+        Invocation::BrokenConfig(error) => node::report_broken_config(&error),
+        #[cfg(not(feature = "node"))]
+        Invocation::BrokenConfig(error) => ring_cli::output::print_error(&error),
         Invocation::Done(code) => code,
     }
 }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::{
-    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest, Observed,
-    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, KnownDir, LogLine, LogRequest,
+    Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -36,6 +36,8 @@ use crate::machine::Machines;
 /// The micro-VM runtime of a host. Only one instance may use a data directory at a time.
 pub struct VmRuntime {
     config: Arc<VmConfig>,
+    /// The directory that contains the volumes and the files of this runtime.
+    home: KnownDir,
     probe: Arc<HostProbe>,
     instances: Arc<Instances>,
     resources: Arc<VmResources>,
@@ -54,6 +56,12 @@ impl fmt::Debug for VmRuntime {
 }
 
 impl VmRuntime {
+    /// Nothing may be written or deleted in a directory that has taken the place of the own one.
+    async fn check_home(&self) -> Result<(), RuntimeError> {
+        let home = self.home.clone();
+        blocking(move || home.check()).await
+    }
+
     /// Opens the runtime. Writes the built-in initramfs unless another one is configured, creates its directories, completes
     /// interrupted operations and supervises running instances. Deletes root file systems that were unused for a week.
     ///
@@ -92,6 +100,10 @@ impl VmRuntime {
     }
 
     fn build(config: VmConfig, rootfs: Arc<dyn RootfsProvider>) -> Result<Self, RuntimeError> {
+        let home = config.shares.volumes.parent().unwrap_or(&config.shares.volumes);
+        let home = std::fs::create_dir_all(home)
+            .and_then(|()| KnownDir::at(home))
+            .map_err(|error| RuntimeError::other(format!("micro-VM runtime: cannot use {}: {error}", home.display())))?;
         let (config, shutdown) = (Arc::new(config), CancellationToken::new());
         let probe = Arc::new(HostProbe::new(Arc::clone(&config)));
         let instances = Arc::new(Instances::new(&config));
@@ -115,7 +127,7 @@ impl VmRuntime {
         });
         let adopter = Arc::new(Adopter::new(Arc::clone(&starter), shutdown.clone()));
         let shutdown = shutdown.drop_guard();
-        Ok(Self { config, probe, instances, resources, machines, preparer, starter, adopter, shutdown })
+        Ok(Self { config, home, probe, instances, resources, machines, preparer, starter, adopter, shutdown })
     }
 }
 
@@ -147,6 +159,7 @@ impl Runtime for VmRuntime {
     }
 
     async fn prepare(&self, workload: &Workload) -> Result<Prepared, RuntimeError> {
+        self.check_home().await?;
         let lock = self.instances.lock(workload.instance);
         let _held = lock.lock().await;
         let state = self.adopter.observe(workload.instance).await?;
@@ -201,11 +214,13 @@ impl Runtime for VmRuntime {
     }
 
     async fn delete_storage(&self, name: &str) -> Result<(), RuntimeError> {
+        self.check_home().await?;
         let (storage, name) = (self.instances.storage(), name.to_owned());
         blocking(move || storage.delete(&name)).await
     }
 
     async fn remove_keeping_volumes(&self, instance: InstanceId) -> Result<(), RuntimeError> {
+        self.check_home().await?;
         let lock = self.instances.lock(instance);
         let _held = lock.lock().await;
         let state = self.adopter.observe(instance).await?;
@@ -218,6 +233,7 @@ impl Runtime for VmRuntime {
     }
 
     async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
+        self.check_home().await?;
         let (volume, config) = (volume.clone(), Arc::clone(&self.config));
         blocking(move || volume.create_dir(&config.shares.volumes)).await
     }
@@ -283,6 +299,7 @@ impl Runtime for VmRuntime {
     }
 
     async fn delete_volume(&self, volume: &StoredVolume) -> Result<(), RuntimeError> {
+        self.check_home().await?;
         let (volume, config) = (volume.clone(), Arc::clone(&self.config));
         blocking(move || volume.delete_dir(&config.shares.volumes)).await
     }

@@ -99,6 +99,14 @@ fn parse_kill(entry: &str, id: &str, pid: Option<i32>) -> Option<bool> {
     is_victim.then(|| !field("oom_memcg=").is_some_and(|full| full.contains(id)))
 }
 
+/// Gives the network and ingress processes a larger share of the processors than most instances, because all of those need them.
+pub fn prefer_group(group: &str) {
+    let weight = Path::new("/sys/fs/cgroup/ring").join(group).join("cpu.weight");
+    if weight.exists() {
+        let _ = fs::write(weight, "2000");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use ring_types::{Cpu, Memory};

@@ -4,12 +4,13 @@ mod check;
 mod cluster;
 mod engines;
 mod network;
+mod service;
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use clap::Args;
-use ring_config::{KeyLocation, RuntimeSection, read_secret_key};
+use ring_config::{ConfigFile, KeyLocation, Paths, RuntimeSection, read_secret_key};
 use ring_types::RuntimeKind;
 
 use self::check::{Check, CheckResult};
@@ -32,11 +33,20 @@ pub(crate) struct DoctorArgs {
 }
 
 pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: &DoctorArgs) -> Result<Reply, CliError> {
-    let mut checks = local_checks(context, host, args, Platform::CURRENT).await;
+    // The connection to the cluster is that of the user. All other checks use the settings of the node.
+    let paths = Paths::resolve_node(context.globals.config.clone(), None)?;
+    let (file, broken) =
+        ConfigFile::load(&paths.config_file).map_or_else(|error| (ConfigFile::default(), Some(error)), |file| (file, None));
+    let node = Context { paths, file, globals: context.globals.clone(), used_api: false.into() };
+    let mut checks = local_checks(&node, host, args, Platform::CURRENT).await;
+    if let Some((first, error)) = checks.first_mut().zip(broken) {
+        *first = Check::failed("configuration", error.to_string());
+    }
+    checks.extend(service::checks(&node.paths));
     let cluster = cluster::check_cluster(context).await;
     let logged_in = cluster.first().is_some_and(|check| check.result == CheckResult::Ok);
     let client = if logged_in { context.client().ok() } else { None };
-    let (network, firewall) = network::check_network(client, host, &context.paths.data_dir).await;
+    let (network, firewall) = network::check_network(client, host, &node.paths.data_dir).await;
     checks.extend(cluster.into_iter().chain(network));
     let failed = checks.iter().filter(|check| check.result == CheckResult::Failed).count();
     let reply = Reply::view(ListView(checks), args.output.format);
@@ -81,7 +91,7 @@ async fn host_checks(context: &Context, host: Option<&dyn HostChecks>) -> Vec<Ch
     vec![
         configuration(context, host),
         secret_key(&KeyLocation::find(&context.paths)),
-        data_dir(&context.paths.data_dir),
+        service::missing_disk(&context.paths).unwrap_or_else(|| data_dir(&context.paths.data_dir)),
         disk(&context.paths.data_dir),
         clock(),
         cluster::api_port(port).await,
@@ -104,6 +114,12 @@ pub(super) async fn problems(context: &Context, host: Option<&dyn HostChecks>) -
 
 fn configuration(context: &Context, host: Option<&dyn HostChecks>) -> Check {
     let path = context.paths.config_file.display();
+    if let Some(problem) = crate::NodeSettings::ignored_by_service() {
+        return Check::warning("configuration", problem);
+    }
+    if !context.paths.config_file.exists() && ring_config::has_service() {
+        return Check::ok("configuration", format!("the defaults; the service reads {}", ring_config::SERVICE_CONFIG_FILE));
+    }
     if !context.paths.config_file.exists() {
         return Check::missing("configuration", false, format!("{path} does not exist; to create it: ring init"));
     }
@@ -150,7 +166,9 @@ fn data_dir(dir: &Path) -> Check {
     match tried {
         Ok(()) => Check::ok("data directory", dir.to_string()),
         Err(error) => {
-            let detail = format!("cannot write in {dir}: {}; set RING_DATA_DIR to another directory", io_message(&error));
+            let is_read_only = error.kind() == std::io::ErrorKind::ReadOnlyFilesystem;
+            let next = if is_read_only { "mount its disk with write access" } else { "set RING_DATA_DIR to another directory" };
+            let detail = format!("cannot write in {dir}: {}; {next}", io_message(&error));
             Check::failed("data directory", detail)
         }
     }
@@ -205,8 +223,12 @@ async fn micro_vms(host: Option<&dyn HostChecks>, runtime: &RuntimeSection, data
 
 fn process(cgroups: &Path) -> Check {
     let has = |file: &str| cgroups.join(file).exists();
-    let detail = if has("cgroup.controllers") {
+    let controllers = std::fs::read_to_string(cgroups.join("cgroup.controllers")).ok();
+    let has_both = |text: &str| ["cpu", "memory"].iter().all(|name| text.split_whitespace().any(|one| one == *name));
+    let detail = if controllers.as_deref().is_some_and(has_both) {
         "built in, with resource limits (cgroup v2)"
+    } else if controllers.is_some() {
+        "built in, without resource limits (cgroup v2 lacks the controllers cpu and memory)"
     } else if has("memory/tasks") || has("cpu/tasks") {
         "built in, with resource limits (cgroup v1)"
     } else {
@@ -236,8 +258,10 @@ mod tests {
         {
             let dir = tempfile::tempdir().unwrap();
             std::fs::create_dir(dir.path().join("memory")).unwrap();
-            std::fs::write(dir.path().join(file), "").unwrap();
+            std::fs::write(dir.path().join(file), "cpu io memory").unwrap();
             assert!(process(dir.path()).detail.ends_with(expected), "{file}");
+            std::fs::write(dir.path().join("cgroup.controllers"), "cpuset").unwrap();
+            assert!(process(dir.path()).detail.contains("without resource limits"));
         }
     }
 

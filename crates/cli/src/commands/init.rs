@@ -59,6 +59,10 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
     if previous != path {
         reply = reply.note(format!("{} is not used any more; copy the contexts that you need", previous.display()));
     }
+    if ring_config::has_service() && path.as_os_str() != ring_config::SERVICE_CONFIG_FILE {
+        let service = ring_config::SERVICE_CONFIG_FILE;
+        reply = reply.warn([format!("the services ring-server and ring-agent read {service}: write the section [server] there")]);
+    }
     let fresh = Context::load(context.globals.clone())?;
     let reply = reply.note(doctor::container_summary(&fresh.file.server.runtime)).warn(doctor::problems(&fresh, host).await);
     Ok(reply.note("next: ring server start").wrapped(stdout_info()))

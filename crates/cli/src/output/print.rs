@@ -90,7 +90,7 @@ fn print_stderr(line: &str) {
 }
 
 /// Prints an error and returns its exit code.
-pub(crate) fn print_error(error: &CliError) -> ExitCode {
+pub fn print_error(error: &CliError) -> ExitCode {
     if !matches!(error, CliError::OutputClosed) {
         print_report(&error.report());
     }

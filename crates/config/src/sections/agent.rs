@@ -11,7 +11,7 @@ section! {
     pub struct AgentSection {
         #[serde(deserialize_with = "span")]
         drain_on_stop: Option<Span> =>
-            key("drain this node when its agent stops; instances that remain after this time are stopped", r#""10m""#)
+            key("drain this node when its agent stops or its host shuts down; instances that remain after this time are stopped", r#""10m""#)
                 .default("never");
         gpus: Option<Vec<String>> =>
             key(
@@ -19,6 +19,8 @@ section! {
                 r#"["/dev/dri/renderD128"]"#,
             )
             .kind("list of NVIDIA UUIDs or indexes, CDI names and device paths");
+        max_instances: Option<u32> =>
+            key("highest number of instances on this node; further ones wait for another node", "110").default("no limit");
         min_free_disk: Option<Memory> =>
             key(
                 "free space below which the node reports [disk pressure](../how-to/disk-space.md#disk-pressure); `\"0\"`: \

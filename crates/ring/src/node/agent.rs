@@ -1,25 +1,26 @@
 //! Runs the agent of a host, alone or with a control node in the same process.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures::future::BoxFuture;
-use ring_agent::{Agent, AgentConfig, AgentError, AgentTiming, Collector, DiskRules, Gpus, HostRules};
+use ring_agent::{Agent, AgentConfig, AgentError, AgentTiming, Collector, DiskRules, Gpus, HostProcess, HostRules};
 use ring_cli::output::print_note;
 use ring_cli::{AgentStart, ClusterJoin, NodeSettings};
 use ring_server::JoinRole;
-use ring_server::node::{AgentHost, JoinOptions, NodeError, has_joined, host_name, join as join_cluster};
+use ring_server::node::{AgentHost, JoinOptions, NodeError, host_name, join as join_cluster};
 use ring_server::pki::HostRecord;
 use ring_telemetry::{OutputSender, Telemetry};
 use ring_types::output::OutputBatch;
 use ring_types::{RuntimeKind, Span};
-use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::network::HostNetwork;
 use super::options::host_paths;
-use super::{ingress, leftovers, runtimes, signals};
+use super::signals::Stop;
+use super::{identity, ingress, leftovers, runtimes, signals, systemd};
 
 /// Pause before a restart after an internal error. The agent then continues from its ledger.
 const RESTART: Duration = Duration::from_secs(1);
@@ -33,15 +34,32 @@ impl Collector for OtlpCollector {
     }
 }
 
-/// `ring agent start`. `joined` means that the host has just joined.
-pub(super) async fn start(settings: &NodeSettings, args: &AgentStart, joined: bool) -> anyhow::Result<()> {
-    let stop = signals::shutdown_token()?;
+/// `ring agent start`
+pub(super) async fn start(settings: &NodeSettings, args: &AgentStart) -> anyhow::Result<()> {
+    let stop = signals::listen(settings)?;
+    let dir = identity::open(&settings.paths, &stop.requested).await?;
+    let dir = dir.ok_or_else(|| NodeError::NotJoined(settings.paths.data_dir.clone()))?;
     let control_nodes: Vec<String> = args.control_nodes.iter().map(ToString::to_string).collect();
-    let host = AgentHost::load(&settings.paths.data_dir, &control_nodes, stop.clone())?;
+    load_and_run(settings, (&dir, &control_nodes), false, stop).await
+}
+
+/// `joined` means that the host has just joined.
+async fn load_and_run(
+    settings: &NodeSettings,
+    (dir, control_nodes): (&Path, &[String]),
+    joined: bool,
+    stop: Stop,
+) -> anyhow::Result<()> {
+    let host = AgentHost::load(dir, control_nodes, stop.requested.clone())?;
     if let Some(telemetry) = Telemetry::current() {
         telemetry.set_identity(host.cluster, &host.name);
     }
     run(settings, host, joined, stop).await
+}
+
+/// The host with the real path of its directory, for processes that outlive this one.
+pub(super) fn public(settings: &NodeSettings, host: &AgentHost) -> AgentHost {
+    AgentHost { data_dir: settings.paths.data_dir.join(AgentHost::DIR), ..host.clone() }
 }
 
 /// `ring cluster join --role agent`
@@ -49,20 +67,22 @@ pub(super) async fn join(settings: &NodeSettings, args: ClusterJoin) -> anyhow::
     if args.no_agent || args.plain_http || args.api_listen.is_some() {
         bail!("--no-agent, --api-listen and --plain-http need --role control");
     }
-    enrol(settings, args, JoinRole::Agent).await?;
-    start(settings, &AgentStart::default(), true).await
+    let dir = enrol(settings, args, JoinRole::Agent).await?;
+    load_and_run(settings, (&dir, &[]), true, signals::listen(settings)?).await
 }
 
-/// Joins the cluster, and reports what a former node has left on this host.
-pub(super) async fn enrol(settings: &NodeSettings, args: ClusterJoin, role: JoinRole) -> anyhow::Result<()> {
+/// Joins the cluster, and reports what a former node has left on this host. Returns the held data directory.
+pub(super) async fn enrol(settings: &NodeSettings, args: ClusterJoin, role: JoinRole) -> anyhow::Result<PathBuf> {
     let options = options(settings, args, role)?;
     if let Some(problem) = leftovers::unsupervised_processes(&options.data_dir).filter(|_| options.replace.is_some()) {
         bail!(problem);
     }
+    let options = JoinOptions { data_dir: identity::create(&settings.paths)?, ..options };
     let joined = join_cluster(&options).await?;
+    identity::remember_current(&settings.paths);
     print_joined(&options, &joined.record);
     leftovers::report(settings, &joined.former_nodes).await;
-    Ok(())
+    Ok(options.data_dir)
 }
 
 /// Prints the name of a host that has joined. It differs from the requested name if another host has that name.
@@ -109,35 +129,48 @@ fn join_token(path: &Path) -> anyhow::Result<String> {
 }
 
 /// Runs the agent until `stop`. After an internal error, it restarts. If the cluster has removed the node, it returns an error.
-pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, stop: CancellationToken) -> anyhow::Result<()> {
+pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, stop: Stop) -> anyhow::Result<()> {
     std::fs::create_dir_all(&host.data_dir)?;
+    let (held_dir, host) = (host.data_dir.clone(), public(settings, &host));
+    let process = HostProcess { public_dir: Some(host.data_dir.clone()), shutdown: stop.host.clone() };
+    let (is_shutdown, stop) = (stop.host, stop.requested);
+    let uses_system_docker =
+        settings.config.server.runtime.docker.host.as_deref().is_none_or(|host| host.ends_with("/run/docker.sock"));
+    let units =
+        stop.clone().run_until_cancelled_owned(systemd::keep_units(std::path::absolute(&host.data_dir)?, uses_system_docker));
+    let _units = AbortOnDropHandle::new(tokio::spawn(units));
     let rules = rules(settings)?;
     let runtimes = runtimes::all(settings, &host).await?;
     let network = HostNetwork::start(&settings.config, &host, joined);
     let ingress = ingress::client(&settings.config, &host);
+    let config = AgentConfig {
+        data_dir: held_dir,
+        node: host.node,
+        control_addresses: host.control_addresses.clone(),
+        connector: host.connector.clone(),
+        runtimes,
+        labels: host.labels.clone(),
+        address: host.address.clone(),
+        network: Some(network.network.clone()),
+        ingress: Some(ingress.clone()),
+        capacity: None,
+        drain_on_stop: settings.config.server.agent.drain_on_stop.map(Span::duration),
+        rules,
+        disk: disk_rules(settings),
+        timing: AgentTiming::default(),
+        host: process,
+        max_instances: settings.config.server.agent.max_instances,
+    };
     loop {
-        let config = AgentConfig {
-            data_dir: host.data_dir.clone(),
-            node: host.node,
-            control_addresses: host.control_addresses.clone(),
-            connector: host.connector.clone(),
-            runtimes: runtimes.clone(),
-            labels: host.labels.clone(),
-            address: host.address.clone(),
-            network: Some(network.network.clone()),
-            ingress: Some(ingress.clone()),
-            capacity: None,
-            drain_on_stop: settings.config.server.agent.drain_on_stop.map(Span::duration),
-            rules: rules.clone(),
-            disk: disk_rules(settings),
-            timing: AgentTiming::default(),
-            host: ring_agent::HostProcess::default(),
-            max_instances: None,
-        };
-        let mut agent = Agent::new(config);
+        let mut agent = Agent::new(config.clone());
         if let Some(output) = Telemetry::current().and_then(Telemetry::output) {
             agent.export_to(Arc::new(OtlpCollector(output)));
         }
+        let started = agent.started();
+        let _ready = AbortOnDropHandle::new(tokio::spawn(async move {
+            started.await;
+            systemd::set_ready();
+        }));
         let ended = tokio::select! {
             ended = agent.run(stop.clone().cancelled_owned()) => ended,
             () = signals::second_signal(&stop) => {
@@ -146,6 +179,12 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
             }
         };
         match ended {
+            Ok(()) if is_shutdown.is_cancelled() => {
+                ingress.disconnect().await;
+                ingress::stop(&host).await;
+                network.stop().await;
+                return Ok(());
+            }
             Ok(()) => return Ok(()),
             Err(AgentError::Internal(what)) => tracing::error!("{what} failed because of an internal error; the agent restarts"),
             Err(error @ AgentError::NodeRemoved(_)) => {
@@ -198,19 +237,14 @@ pub(super) async fn run_with_control_node(
     settings: &NodeSettings,
     host: AgentHost,
     joined: bool,
-    stop: CancellationToken,
+    stop: Stop,
 ) -> anyhow::Result<()> {
     match run(settings, host, joined, stop.clone()).await {
         Err(error) if matches!(error.downcast_ref(), Some(AgentError::NodeRemoved(_))) => {
             tracing::warn!("{error}; this host continues only as a control node");
-            stop.cancelled().await;
+            stop.requested.cancelled().await;
             Ok(())
         }
         ended => ended,
     }
-}
-
-/// Returns whether this host belongs to a cluster.
-pub(super) fn is_joined(settings: &NodeSettings) -> Result<bool, NodeError> {
-    has_joined(&settings.paths.data_dir)
 }

@@ -7,13 +7,17 @@ use anyhow::{Context, bail};
 use ring_cli::output::print_note;
 use ring_cli::{ClusterInit, ClusterJoin, NodeSettings, ServerStart};
 use ring_server::JoinRole;
-use ring_server::node::{AgentHost, ApiNotice, ControlNode, InitOptions, StartOptions, init as init_cluster};
+use ring_server::node::{
+    AgentHost, ApiNotice, ControlNode, InitOptions, Settings, StartOptions, init as init_cluster, release_leadership,
+};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::first_start::FirstStart;
 use super::options::{admin_password, prepared_key, settings as node_settings, with_plain_http};
-use super::{agent, ingress, network, signals};
+use super::signals::Stop;
+use super::{agent, identity, ingress, network, signals, systemd};
 
 /// The cluster address of a one-node cluster. Other hosts do not need it.
 const SINGLE_HOST: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), ring_server::CLUSTER_PORT);
@@ -27,15 +31,15 @@ enum Start {
 
 /// `ring server start`
 pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow::Result<()> {
-    let stop = signals::shutdown_token()?;
-    if agent::is_joined(settings)? {
+    let stop = signals::listen(settings)?;
+    if let Some(data_dir) = identity::open(&settings.paths, &stop.requested).await? {
         let options = StartOptions {
-            data_dir: settings.paths.data_dir.clone(),
+            data_dir,
             advertise: args.advertise,
             control_nodes: args.control_nodes.iter().map(ToString::to_string).collect(),
             api_listen: args.api_listen,
             moved: args.moved,
-            settings: with_plain_http(node_settings(settings)?, args.plain_http)?,
+            settings: control_settings(settings, args.plain_http)?,
         };
         let node = ControlNode::start(options).await?;
         print_login_hint(settings, &node);
@@ -44,6 +48,14 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
     if !args.control_nodes.is_empty() {
         bail!(
             "--control-nodes needs a host that belongs to a cluster; to join a cluster, use: ring cluster join ADDRESS --token TOKEN"
+        );
+    }
+    // A password shows that someone expects a new cluster. Otherwise the service has started before the join or without its disk.
+    if systemd::supervises() && admin_password(args.admin_password_file.as_deref())?.is_none() {
+        bail!(
+            "{} belongs to no cluster, and the service creates none: mount its disk, or first run `ring cluster init --advertise IP` or \
+             `ring cluster join`",
+            settings.paths.data_dir.display()
         );
     }
     let advertise = args.advertise.unwrap_or(SINGLE_HOST);
@@ -55,6 +67,7 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
     let configured = settings.config.api_port().map(|port| SocketAddr::new(listen, port));
     options.api_listen = args.api_listen.or(configured);
     options.with_agent = !args.no_agent;
+    options.data_dir = identity::create(&settings.paths)?;
     let (node, info) = init_cluster(options).await?;
     let first = FirstStart { info, login: login_command(settings, &node), is_single_host: advertise.ip().is_loopback() };
     serve(settings, node, true, Start::First(first), stop).await
@@ -62,7 +75,7 @@ pub(super) async fn start(settings: &NodeSettings, args: &ServerStart) -> anyhow
 
 /// `ring cluster init`
 pub(super) async fn init(settings: &NodeSettings, args: ClusterInit) -> anyhow::Result<()> {
-    let stop = signals::shutdown_token()?;
+    let stop = signals::listen(settings)?;
     let mut options = init_options(settings, args.advertise, args.admin_password_file.as_deref(), args.plain_http)?;
     options.api_listen = args.api_listen;
     if let Some(plan) = args.network_range
@@ -74,6 +87,7 @@ pub(super) async fn init(settings: &NodeSettings, args: ClusterInit) -> anyhow::
     options.name = args.name;
     options.labels = args.labels.into_iter().collect();
     options.with_agent = !args.no_agent;
+    options.data_dir = identity::create(&settings.paths)?;
     let (node, info) = init_cluster(options).await?;
     let first = FirstStart { info, login: login_command(settings, &node), is_single_host: false };
     serve(settings, node, true, Start::First(first), stop).await
@@ -81,11 +95,10 @@ pub(super) async fn init(settings: &NodeSettings, args: ClusterInit) -> anyhow::
 
 /// `ring cluster join --role control`
 pub(super) async fn join(settings: &NodeSettings, args: ClusterJoin) -> anyhow::Result<()> {
-    let stop = signals::shutdown_token()?;
-    let node_settings = with_plain_http(node_settings(settings)?, args.plain_http)?;
-    agent::enrol(settings, args, JoinRole::Control).await?;
+    let stop = signals::listen(settings)?;
+    let node_settings = control_settings(settings, args.plain_http)?;
     let options = StartOptions {
-        data_dir: settings.paths.data_dir.clone(),
+        data_dir: agent::enrol(settings, args, JoinRole::Control).await?,
         advertise: None,
         control_nodes: Vec::new(),
         api_listen: None,
@@ -113,8 +126,17 @@ fn init_options(
         address_plan: None,
         admin_password: admin_password(password)?,
         prepared_key: prepared_key(settings).context("cannot read the secret key")?,
-        settings: with_plain_http(node_settings(settings)?, plain_http)?,
+        settings: control_settings(settings, plain_http)?,
     })
+}
+
+/// An image store on its own disk is held like the data directory.
+fn control_settings(settings: &NodeSettings, plain_http: bool) -> anyhow::Result<Settings> {
+    let mut found = with_plain_http(node_settings(settings)?, plain_http)?;
+    if found.blobs.directory.is_absolute() {
+        found.blobs.directory = identity::hold(&found.blobs.directory).context("server.image_store.directory")?;
+    }
+    Ok(found)
 }
 
 fn print_login_hint(settings: &NodeSettings, node: &ControlNode) {
@@ -140,15 +162,18 @@ pub(super) fn warn_exposed(notice: &ApiNotice) {
 
 /// Runs the control node and its agent. If one of them fails, the other one stops too. The agent stops first, because it may
 /// drain this host, which needs a control node.
-async fn serve(
-    settings: &NodeSettings,
-    node: ControlNode,
-    with_agent: bool,
-    start: Start,
-    stop: CancellationToken,
-) -> anyhow::Result<()> {
+async fn serve(settings: &NodeSettings, node: ControlNode, with_agent: bool, start: Start, stops: Stop) -> anyhow::Result<()> {
+    let stop = stops.requested.clone();
+    identity::remember_current(&settings.paths);
+    let _address = AbortOnDropHandle::new(tokio::spawn(identity::watch_address(settings.paths.clone())));
+    let (store, host_shutdown) = (node.store().clone(), stops.host.clone());
+    // The drain of this host needs a leader that stays.
+    let _leadership = AbortOnDropHandle::new(tokio::spawn(async move {
+        host_shutdown.cancelled().await;
+        release_leadership(&store).await;
+    }));
     let host = node.agent_host().filter(|_| with_agent).cloned();
-    let cleanup = node.agent_host().filter(|_| !with_agent).cloned().map(|unused| {
+    let cleanup = node.agent_host().filter(|_| !with_agent).map(|host| agent::public(settings, host)).map(|unused| {
         // Without an agent, these processes would use an outdated view for ever.
         tokio::spawn(async move { remove_daemons(&unused).await })
     });
@@ -160,8 +185,10 @@ async fn serve(
     let control_stop = control.clone();
     tasks.spawn(async move { Ok(node.run(control_stop.cancelled()).await?) });
     if let Some(host) = host.clone() {
-        let (settings, agent_stop) = (settings.clone(), stop.clone());
+        let (settings, agent_stop) = (settings.clone(), stops);
         tasks.spawn(async move { agent::run_with_control_node(&settings, host, joined, agent_stop).await });
+    } else {
+        systemd::set_ready();
     }
     let mut result = Ok(());
     while let Some(ended) = tasks.join_next().await {
@@ -170,7 +197,7 @@ async fn serve(
         control.cancel();
         result = result.and(ended);
     }
-    match &host {
+    match &host.map(|host| agent::public(settings, &host)) {
         Some(host) if result.as_ref().is_err_and(super::was_removed) => remove_daemons(host).await,
         Some(host) if ingress::is_dev_node() => ingress::stop(host).await,
         _ => {}

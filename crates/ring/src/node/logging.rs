@@ -1,6 +1,6 @@
 //! Logging of a node to standard error: text, or JSON with `RING_LOG_FORMAT=json`. `RUST_LOG` selects the messages.
 
-use std::io::stderr;
+use std::io::{self, Write, stderr};
 
 use ring_cli::output::stderr_has_colour;
 use ring_cli::{JoinAs, NodeCommand, NodeSettings};
@@ -8,10 +8,12 @@ use ring_telemetry::{ExportGuard, Sources, Telemetry};
 use tracing::{Level, Metadata};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::options::variable;
+use super::{data_dir, systemd};
 
 /// The verifier of certificates also logs an error for one that ring then accepts. Its callers report the real failures.
 const DEFAULT_FILTER: &str = "info,openraft=error,h2=warn,hyper=warn,rustls=warn,rustls_platform_verifier=off,tonic=warn";
@@ -40,10 +42,57 @@ pub(super) fn start() {
     let directives = std::env::var(EnvFilter::DEFAULT_ENV).ok().filter(|filter| !filter.is_empty());
     let filter = directives.and_then(|filter| EnvFilter::try_new(with_server_parts(&filter)).ok());
     let filter = filter.unwrap_or_else(|| EnvFilter::new(DEFAULT_FILTER));
-    let lines = tracing_subscriber::fmt::layer().with_writer(stderr).with_ansi(stderr_has_colour());
+    let lines = tracing_subscriber::fmt::layer()
+        .with_writer(Lines { has_priority: systemd::logs_to_journal() })
+        .with_ansi(stderr_has_colour());
     let subscriber = tracing_subscriber::registry().with(filter).with(filter_fn(|line| !has_connection_content(line)));
     let subscriber = subscriber.with(Telemetry::current().map(Telemetry::log_layer));
     if is_json() { subscriber.with(lines.json()).init() } else { subscriber.with(lines).init() }
+}
+
+/// Writes log lines to standard error, for the journal with their priority.
+struct Lines {
+    has_priority: bool,
+}
+
+/// One log line, with its prefix.
+struct Line(&'static str);
+
+impl MakeWriter<'_> for Lines {
+    type Writer = Line;
+
+    fn make_writer(&self) -> Line {
+        Line("")
+    }
+
+    fn make_writer_for(&self, line: &Metadata<'_>) -> Line {
+        Line(match *line.level() {
+            _ if !self.has_priority => "",
+            Level::ERROR => "<3>",
+            Level::WARN => "<4>",
+            Level::INFO => "<6>",
+            _ => "<7>",
+        })
+    }
+}
+
+impl Write for Line {
+    /// The formatter passes each line in one call.
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let line = [self.0, &data_dir::with_real_paths(&String::from_utf8_lossy(bytes))].concat();
+        stderr().write_all(line.as_bytes()).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Gives the next line on standard error the priority of an error, if it goes to the journal.
+pub(super) fn begin_error() {
+    if systemd::logs_to_journal() {
+        let _ = stderr().write_all(b"<3>");
+    }
 }
 
 /// Repeats each directive for `ring_server` for the other parts of a control node. Own directives of a part have priority.

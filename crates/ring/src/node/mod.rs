@@ -2,12 +2,15 @@
 
 mod agent;
 mod control;
+mod data_dir;
 mod first_start;
 mod given;
+mod identity;
 mod ingress;
 mod leftovers;
 mod logging;
 mod micro_vms;
+mod mounts;
 mod network;
 mod options;
 mod recovery;
@@ -15,15 +18,18 @@ mod reset;
 mod runtimes;
 mod signals;
 mod stored_snapshot;
+mod systemd;
 
-use std::ffi::OsStr;
+use std::ffi::{CStr, OsStr};
 use std::process::ExitCode;
 use std::thread::available_parallelism;
 
 use anyhow::Context;
 use ring_agent::AgentError;
-use ring_cli::output::print_error_message;
-use ring_cli::{Exit, JoinAs, NodeCommand, NodeSettings};
+use ring_cli::output::{print_error, print_error_message};
+use ring_cli::{CliError, Exit, JoinAs, NodeCommand, NodeSettings};
+use ring_config::Paths;
+use ring_runtime::priority;
 use ring_server::node::NodeError;
 
 pub(super) use micro_vms::Drivers;
@@ -45,6 +51,10 @@ const NETWORK: &str = "__network";
 /// Hidden subcommand that starts the ingress process.
 const INGRESS: &str = "__ingress";
 
+/// Hidden subcommand with which an installation records the identity of an existing node.
+const REMEMBER: &str = "__remember";
+/// The control group of the network and ingress processes.
+const DAEMONS: &str = "daemons";
 /// Maximum number of worker threads.
 const MAX_WORKERS: usize = 8;
 
@@ -52,19 +62,45 @@ const MAX_WORKERS: usize = 8;
 pub(super) fn run_helper() -> Option<ExitCode> {
     let mut args = std::env::args_os().skip(1);
     let first = args.next()?;
+    if first == OsStr::new(REMEMBER) {
+        Paths::resolve_node(None, None).iter().for_each(identity::remember_current);
+        return Some(ExitCode::SUCCESS);
+    }
     if first == OsStr::new(SHIM) {
+        become_helper(c"ring-shim", "supervisors");
         return Some(ring_runtime_process::shim_main(args));
     }
     if first == OsStr::new(NETWORK) {
+        become_helper(c"ring-network", DAEMONS);
         logging::start();
         return Some(ring_network::process_main(args));
     }
     if first == OsStr::new(INGRESS) {
+        become_helper(c"ring-ingress", DAEMONS);
         logging::start();
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         return Some(ring_ingress::process_main(args));
     }
-    (first == OsStr::new(VM_LOG_TRIMMER)).then(|| ring_runtime_vm::log_trimmer_main(args))
+    (first == OsStr::new(VM_LOG_TRIMMER)).then(|| {
+        become_helper(c"ring-vm-logs", "machines");
+        ring_runtime_vm::log_trimmer_main(args)
+    })
+}
+
+/// A process that starts through `/proc/self/exe` would have the name `exe` in `ps` and in the log of the kernel.
+fn become_helper(name: &CStr, group: &str) {
+    let _ = rustix::thread::set_name(name);
+    priority::leave_unit(None, group);
+    if group == DAEMONS {
+        priority::prefer_group(group);
+    }
+}
+
+/// Prints the error of a configuration file. A service gets an exit code after which systemd does not start it again.
+pub(super) fn report_broken_config(error: &CliError) -> ExitCode {
+    logging::begin_error();
+    let code = print_error(error);
+    if systemd::supervises() { ExitCode::from(systemd::BROKEN_CONFIG) } else { code }
 }
 
 /// Runs a node command until it ends, fails or is stopped by a signal.
@@ -76,6 +112,7 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
         NodeCommand::ClusterRecover(args) => return recovery::recover(settings, args),
         _ => {}
     }
+    priority::set_oom_score(None, priority::OWN_OOM_SCORE);
     let _export = logging::start_with_telemetry(settings, &command);
     #[cfg(feature = "jemalloc")]
     release_free_memory();
@@ -86,9 +123,13 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
             // Without JSON logs, the message below is sufficient.
             if logging::is_json() {
                 tracing::error!("{error:#}");
+            } else {
+                logging::begin_error();
             }
+            let message = data_dir::with_real_paths(&settings.config.locate(&format!("{error:#}")));
+            systemd::set_status(&message);
             let (hint, exit) = if was_removed(&error) { (Some(REJOIN_HINT), Exit::Removed) } else { (None, Exit::General) };
-            print_error_message(&settings.config.locate(&format!("{error:#}")), hint, exit)
+            print_error_message(&message, hint, exit)
         }
     }
 }
@@ -125,6 +166,9 @@ async fn dispatch(settings: &NodeSettings, command: NodeCommand) -> anyhow::Resu
     for warning in settings.config.warnings("server.") {
         tracing::warn!("{warning}");
     }
+    if let Some(warning) = NodeSettings::ignored_by_service() {
+        tracing::warn!("{warning}");
+    }
     match command {
         // `run` has already handled these commands.
         NodeCommand::ResetPassword(_)
@@ -133,7 +177,7 @@ async fn dispatch(settings: &NodeSettings, command: NodeCommand) -> anyhow::Resu
         | NodeCommand::ClusterRecover(_) => Ok(()),
         NodeCommand::ServerStart(args) => control::start(settings, &args).await,
         NodeCommand::ClusterInit(args) => control::init(settings, args).await,
-        NodeCommand::AgentStart(args) => agent::start(settings, &args, false).await,
+        NodeCommand::AgentStart(args) => agent::start(settings, &args).await,
         NodeCommand::ClusterJoin(args) => match args.role {
             JoinAs::Control => control::join(settings, args).await,
             JoinAs::Agent => agent::join(settings, args).await,

@@ -66,6 +66,17 @@ impl HostNetwork {
         Self { network, client: client.ok(), config, tasks }
     }
 
+    /// Ends the network process for a shutdown of the host.
+    pub(super) async fn stop(mut self) {
+        self.tasks.shutdown().await;
+        if let Some(client) = &self.client {
+            client.disconnect().await;
+            if let Err(error) = ring_network::stop(&self.config).await {
+                tracing::warn!("cannot stop the network process: {error}");
+            }
+        }
+    }
+
     /// Removes the network from this host.
     pub(super) async fn remove(mut self) {
         self.tasks.shutdown().await;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ring_cli::{NodeSettings, password_file};
+pub(super) use ring_config::node_variable as variable;
 use ring_config::{
     DashboardSection, ImageStoreSection, SecuritySection, ServerSection, TlsMode, WebhooksSection, read_secret_key,
 };
@@ -17,11 +18,6 @@ use ring_server::node::{
 use ring_server::pki::SecretKey;
 use ring_types::{HostPaths, Span};
 use zeroize::Zeroizing;
-
-/// Reads a non-empty environment variable.
-pub(super) fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
-}
 
 /// The initial password of `admin`, from a file or the environment.
 pub(super) fn admin_password(file: Option<&Path>) -> anyhow::Result<Option<Zeroizing<String>>> {

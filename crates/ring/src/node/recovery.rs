@@ -121,6 +121,7 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<R
         options.file = downloaded.insert(found).file.path().into();
     }
     let restored = restore_cluster(&options).map_err(|error| failure(&error))?;
+    super::identity::remember_current(&settings.paths);
     if restored.images > 0 {
         let failed = |error| (format!("the cluster is restored, but not all its images: {error:#}"), Some(RETRY_IMAGES));
         match downloaded {

@@ -53,6 +53,8 @@ struct AgentDialer {
     files: HostFiles,
     /// Passes announced certificate authorities to the rotation task. A host with a control node has no such task.
     announced: watch::Sender<AnnouncedAuthorities>,
+    /// The control node whose route gives the address of this host. A control node has a fixed address.
+    towards: Option<String>,
 }
 
 #[async_trait]
@@ -70,6 +72,10 @@ impl ControlConnector for AgentDialer {
             .fingerprint()
             .inspect_err(|error| tracing::warn!("cannot determine the fingerprint of this host: {error}"))
             .ok()
+    }
+
+    fn current_address(&self) -> Option<String> {
+        Some(route_address(self.towards.as_ref()?).ok()?.to_string())
     }
 
     fn update_authorities(&self, fingerprints: &[String], confirm: bool) {
@@ -117,7 +123,12 @@ impl AgentHost {
             control_addresses,
             labels: record.labels.clone(),
             address: own_address(record),
-            connector: Arc::new(AgentDialer { dialer, files: files.clone(), announced }),
+            connector: Arc::new(AgentDialer {
+                dialer,
+                files: files.clone(),
+                announced,
+                towards: record.control_addresses.first().filter(|_| record.member.is_none()).cloned(),
+            }),
         })
     }
 }

@@ -30,6 +30,7 @@ use tonic::transport::Server;
 use super::address_file::store_addresses;
 use super::heartbeat_sink::ControllerHeartbeats;
 use super::host::Settings;
+use super::leadership::release_leadership;
 use super::raft_connector::RaftConnector;
 use super::rekeyer::KeyringRekeyer;
 use super::removal_watch::RemovalWatch;
@@ -41,8 +42,6 @@ use crate::services::{ClusterApi, EnrolError, HostEnroller, JoinApi};
 
 /// Longest wait for open requests when the control node stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest wait for a leadership transfer when the control node stops.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// All agents of a failed control node connect at once. With a full queue, the kernel ignores handshakes, as a failed host does.
 const BACKLOG: u32 = 16_384;
 /// Interval and timeout of keepalive messages, which detect dead connections.
@@ -469,25 +468,10 @@ impl ControlNode {
     }
 
     async fn shutdown(mut self) {
-        self.transfer_leadership().await;
+        release_leadership(&self.store).await;
         self.stop.cancel();
         self.controllers.shutdown().await;
         let _ = tokio::time::timeout(DRAIN_TIMEOUT * 2, async { while self.tasks.join_next().await.is_some() {} }).await;
         self.store.shutdown().await;
-    }
-
-    /// Transfers the leadership before the control node stops, so that the cluster needs no election.
-    async fn transfer_leadership(&self) {
-        let status = self.store.status();
-        if status.leader != Some(status.id) {
-            return;
-        }
-        if let Some(to) = status.successor().filter(|peer| peer.last_ack.is_some()).map(|peer| peer.id) {
-            if let Ok(Ok(())) = tokio::time::timeout(TRANSFER_TIMEOUT, self.store.transfer_leader(to)).await {
-                tracing::info!("transferred the leadership to control node {to}");
-            } else {
-                tracing::info!("control node {to} did not accept the leadership in time");
-            }
-        }
     }
 }

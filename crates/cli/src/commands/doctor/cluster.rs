@@ -27,6 +27,10 @@ pub(super) async fn check_cluster(context: &Context) -> Vec<Check> {
     };
     if let Err(error) = check_health(&target).await {
         let detail = match error {
+            CliError::Api(ClientError::Problem(problem)) if problem.is(ErrorCode::RequestHttps) => {
+                let next = "to log in, run the `ring login` command that the control node prints at its start";
+                return vec![Check::ok(NAME, format!("{} answers with HTTPS; {next}", target.hosts))];
+            }
             CliError::Api(ClientError::Unreachable(_)) => format!("{error}; {}", next_step(&KeyLocation::find(&context.paths))),
             _ => with_hint(&error),
         };

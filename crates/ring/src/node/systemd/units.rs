@@ -1,0 +1,119 @@
+//! Transient units that prepare a shutdown. They outlive the service, and end with the boot.
+//!
+//! - Two units write the marks of [`Watched`], which tell an interrupted job from one that ended while no agent ran.
+//! - One unit for each disk keeps it mounted until the service has stopped the instances. systemd would otherwise unmount a disk
+//!   with `nofail` at the same time.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use ring_agent::Watched;
+use tokio::process::Command;
+
+use crate::node::mounts;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+const MAX_DISKS: usize = 64;
+const DISK_TYPES: [&str; 14] =
+    ["ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs", "nfs", "nfs4", "cifs", "ceph", "virtiofs", "fuseblk"];
+/// Mounts of the system and of engines, which no instance uses as its disk.
+const OTHER_MOUNTS: [&str; 8] =
+    ["/boot", "/dev", "/etc", "/proc", "/run", "/sys", "/var/lib/containers/storage", "/var/lib/kubelet"];
+const START_MARK: &str = "mktemp start.XXXXXX >/dev/null";
+/// Without its stop mark, no start mark proves anything.
+const STOP_MARK: &str = "mktemp stop.XXXXXX >/dev/null || rm -f start.*";
+
+struct Unit {
+    name: String,
+    properties: Vec<String>,
+    script: &'static str,
+}
+
+/// Starts the units, and starts them again after a stop of their engine or disk. Never returns.
+pub(in crate::node) async fn keep_units(agent_dir: PathBuf, uses_system_docker: bool) {
+    let Some(service) = own_unit() else { return std::future::pending().await };
+    let mut failed = BTreeSet::new();
+    loop {
+        let has_docker = uses_system_docker && Path::new("/run/systemd/units/invocation:docker.service").is_symlink();
+        let marks = [Some(Watched::Host), has_docker.then_some(Watched::Engine)].into_iter().flatten();
+        for unit in marks.filter_map(|watched| mark_unit(watched, &agent_dir)).chain(disk_units(&service)) {
+            let exists = Path::new("/run/systemd/transient").join(&unit.name).exists();
+            if !exists
+                && let Err(cause) = start(&unit).await
+                && failed.insert(unit.name.clone())
+            {
+                tracing::warn!("cannot start {}: {cause}", unit.name);
+            }
+        }
+        tokio::time::sleep(INTERVAL * if failed.is_empty() { 1 } else { 15 }).await;
+    }
+}
+
+/// The name of the system service whose main process this is.
+fn own_unit() -> Option<String> {
+    let groups = std::fs::read_to_string("/proc/self/cgroup").ok().filter(|_| super::is_main_process())?;
+    let mut names = groups.lines().filter(|line| !line.contains("/user.slice/")).filter_map(|line| line.rsplit('/').next());
+    names.find(|name| name.ends_with(".service")).filter(|_| rustix::process::geteuid().is_root()).map(str::to_owned)
+}
+
+fn mark_unit(watched: Watched, agent_dir: &Path) -> Option<Unit> {
+    let dir = watched.dir(agent_dir);
+    dir.try_exists().is_ok_and(|exists| exists || std::fs::create_dir_all(&dir).is_ok()).then_some(())?;
+    let (subject, stop, extra): (_, _, &[&str]) = match watched {
+        Watched::Host => ("host", STOP_MARK.to_owned(), &[]),
+        // Docker is no longer active if a signal has ended it. It has then stopped its containers before this mark.
+        Watched::Engine => (
+            "engine",
+            format!("systemctl --quiet is-active docker.service && {STOP_MARK}"),
+            &["Requisite=docker.service", "PartOf=docker.service"],
+        ),
+    };
+    let own = [
+        format!("Description=ring: record when the {subject} stops"),
+        format!("WorkingDirectory={}", dir.to_str()?),
+        format!("ExecStop=/bin/sh -c \"{stop}\""),
+        "After=docker.service network.target".to_owned(),
+    ];
+    let properties = own.into_iter().chain(extra.iter().map(|property| (*property).to_owned())).collect();
+    Some(Unit { name: unit_name(subject, &dir), properties, script: START_MARK })
+}
+
+fn disk_units(service: &str) -> Vec<Unit> {
+    let table = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
+    let is_disk = |mount: &mounts::Mount| {
+        let is_other = mount.path.parent().is_none() || OTHER_MOUNTS.iter().any(|other| mount.path.starts_with(other));
+        // Engines mount the layers and volumes of containers below their own directory.
+        let is_in_engine = mount.path.parent().is_some_and(|parent| parent.starts_with("/var/lib/docker"));
+        !is_other && !is_in_engine && (DISK_TYPES.contains(&mount.file_system.as_str()) || mount.file_system.starts_with("fuse."))
+    };
+    let unit = |mount: mounts::Mount| {
+        let path = mount.path.to_str().filter(|path| !path.contains(['"', '\\', '%', '\n']))?;
+        let properties = vec![
+            format!("Description=ring: keep {path} mounted"),
+            format!("RequiresMountsFor=\"{path}\""),
+            format!("Before={service}"),
+        ];
+        Some(Unit { name: unit_name("disk", &mount.path.join(service)), properties, script: "true" })
+    };
+    mounts::parse(&table).filter(is_disk).filter_map(unit).take(MAX_DISKS).collect()
+}
+
+/// If another release computes another hash, its units only exist beside the earlier ones.
+fn unit_name(kind: &str, path: &Path) -> String {
+    let mut hasher = DefaultHasher::new();
+    path.hash(&mut hasher);
+    format!("ring-{kind}-{:08x}.service", hasher.finish() as u32)
+}
+
+async fn start(unit: &Unit) -> Result<(), String> {
+    let mut command = Command::new("systemd-run");
+    command.args(["--quiet", "--collect", "--remain-after-exit", "--service-type=oneshot", "--unit", &unit.name]);
+    command.args(unit.properties.iter().map(|property| format!("--property={property}"))).args(["/bin/sh", "-c", unit.script]);
+    match super::run(&mut command).await {
+        Some(output) if output.status.success() => Ok(()),
+        Some(output) => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+        None => Err("systemd-run does not answer".to_owned()),
+    }
+}
