@@ -210,8 +210,8 @@ runs_systemd() { [ -d /run/systemd/system ] && has systemctl; }
 # An upgrade does not restart ring, because only one control node may be down at a time.
 describe_services() {
     if [ "$1" = "$2" ] || ! runs_systemd; then return; fi
-    for unit in ring-server ring-agent; do
-        if systemctl --quiet is-active "$unit" 2>/dev/null; then say "$unit still runs $1. To change this, run: systemctl restart $unit"; fi
+    for service in ring-server ring-agent; do
+        if systemctl --quiet is-active "$service" 2>/dev/null; then say "$service still runs $1. To change this, run: systemctl restart $service"; fi
     done
 }
 
