@@ -27,6 +27,7 @@ mod registry;
 mod replaced_hosts;
 mod revived_containers;
 mod run;
+mod servers;
 mod stored_images;
 mod uninterrupted_update;
 mod volumes;

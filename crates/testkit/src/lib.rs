@@ -3,7 +3,7 @@
 //! * [`process`], [`command`], [`wait`], [`http`]: basic tools.
 //! * [`history`], [`linear`]: checks for the operations of several clients.
 //! * [`guide`]: the example manifests of the guide "Run a job".
-//! * [`lab`]: hosts as network namespaces, with faults and Docker daemons. Needs root.
+//! * [`lab`]: hosts as network namespaces, with faults and Docker daemons, and whole servers with systemd. Needs root.
 //! * [`model`]: a sequential model of the deployment API, to check concurrent requests.
 //! * [`network`]: a lab cluster with the cluster network.
 //! * [`ingress`], [`authority`]: ingress nodes in such a cluster, and certificates for them.

@@ -43,6 +43,16 @@ pub fn load_image(lab: &Lab) -> Result<()> {
 
 /// Creates [`IMAGE`] in these Docker daemons.
 pub fn import_image<'a>(daemons: impl IntoIterator<Item = &'a Docker>) -> Result<()> {
+    let archive = image_archive()?;
+    let import = |docker: &Docker| docker.ok(["load", "--input", &archive]).map(drop);
+    thread::scope(|scope| {
+        let imports: Vec<_> = daemons.into_iter().map(|docker| scope.spawn(move || import(docker))).collect();
+        imports.into_iter().try_for_each(|one| one.join().map_err(|_| anyhow!("the import of the image panicked"))?)
+    })
+}
+
+/// The path of the image as an archive for `docker load`.
+pub fn image_archive() -> Result<String> {
     let programs = programs().context("PostgreSQL is not installed")?;
     let mut script = command("bash", ["-euc", include_str!("postgres/image.sh"), "image"]);
     script.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/test-image")).arg(&programs);
@@ -51,12 +61,7 @@ pub fn import_image<'a>(daemons: impl IntoIterator<Item = &'a Docker>) -> Result
         "Volumes": { DATA: {} }, "Entrypoint": ["entry"], "Cmd": ["postgres"],
     });
     script.arg(IMAGE).arg(config.to_string());
-    let archive = run(script)?.ok().context("cannot create the files of the PostgreSQL image")?;
-    let import = |docker: &Docker| docker.ok(["load", "--input", &archive]).map(drop);
-    thread::scope(|scope| {
-        let imports: Vec<_> = daemons.into_iter().map(|docker| scope.spawn(move || import(docker))).collect();
-        imports.into_iter().try_for_each(|one| one.join().map_err(|_| anyhow!("the import of the image panicked"))?)
-    })
+    run(script)?.ok().context("cannot create the files of the PostgreSQL image")
 }
 
 /// Returns a worker with one server and a readiness check. It mounts nothing, so its data is in the volume of the image.

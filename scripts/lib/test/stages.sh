@@ -7,7 +7,7 @@ stages=()
 declare -A contents=()
 stage() { stages+=("$1"); contents[$1]=$2; }
 stage default "format, lints, unit tests, the simulation and clusters of processes"
-stage lab "hosts with real networks, Docker, Podman and faults (root)"
+stage lab "hosts with real networks, Docker, Podman, systemd and faults (root)"
 stage upgrades "clusters with nodes of the previous release"
 stage dashboard "the dashboard in a browser"
 stage api "ring-api against its release"
@@ -20,6 +20,7 @@ stage pipelines "the GitHub Action and the GitLab template"
 stage installation "the packages and install.sh in a new Debian system (root)"
 stage kvm "micro-VMs with Cloud Hypervisor, virtiofsd and /dev/kvm (root)"
 stage emulated "complete guests of micro-VMs in an emulated machine"
+stage machines "power cuts and memory pressure on an emulated server (root)"
 
 # Each of these stages uses about one core, so two run together. The second pair compiles, and the first pair does not.
 declare -A partners=([dashboard]=fuzz [api]=dependencies)
@@ -27,17 +28,18 @@ declare -A partners=([dashboard]=fuzz [api]=dependencies)
 # Filters of nextest. The default stage has each test that no other stage has.
 emulated='binary(=runtime_vm) & test(/^vm::stock::/)'
 kvm='package(ring-runtime-vm) & test(/^(tiny|vm::real)::|with_the_real_vmm|the_real_virtiofsd/) | test(/^e2e::micro_vms::/)'
+machines='package(ring-tests) & test(/^e2e::servers::machine::/)'
 old_upgrades='package(ring-tests) & test(/^(cluster::upgrades|e2e)::.*older_release/)'
-upgrades="test(/^cluster::upgrades::/) - ($old_upgrades)"
+upgrades="test(/^(cluster::upgrades|e2e::servers::upgrade)::/) - ($old_upgrades)"
 lab='package(ring-tests) & test(/^(e2e|faults|cluster::memory)::/) | binary(/^(runtime_docker|runtime_vm|guest|devices)$/)'
 lab+=' | binary(=image) & test(/^engines::/) | package(ring-benches) & test(/^etcd::/)'
-lab="($lab) - ($emulated | $kvm | $old_upgrades)"
-default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated)"
+lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades)"
+default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines)"
 long='test(random_histories) | package(ring-tests) & test(/^cluster::/) - test(/^cluster::(api|ci|jobs|joining|rollouts|single_host)::/)'
 
 prepare_machine() {
     local packages=--checks name
-    for name in lab old-upgrades current-docker installation kvm emulated; do
+    for name in lab old-upgrades current-docker installation kvm emulated machines; do
         if [ -n "${selected[$name]-}" ]; then packages=--tests; fi
     done
     # Some tests of the default stage use programs of the lab, and must not be skipped.
@@ -56,6 +58,8 @@ prepare_stage() {
             step format check_format || [ $? -eq 77 ] || return
             step "Python lints" scripts/lib/check-python || [ $? -eq 77 ] || return
             ;;
+        # A missing image only skips the tests of servers.
+        lab | machines) step "image of servers" scripts/lib/install-server || [ $? -eq 77 ] ;;
         upgrades) step "previous release" scripts/previous ;;
         old-upgrades) step "older release" scripts/previous "$(cat tests/older-release)" ;;
         dashboard) step "tools of the dashboard" scripts/test-dashboard --setup ;;
@@ -106,6 +110,7 @@ run_stage() {
             step "smoke test" scripts/lib/smoke-test --node "$ring" --client "$ring"
             step installation scripts/lib/test-install
             ;;
+        machines) run_tests machines "$machines" ;;
         kvm) run_tests kvm "$kvm" ;;
         emulated) step "emulated guests" scripts/test-micro-vms; step "emulated network" scripts/test-micro-vms --network ;;
     esac

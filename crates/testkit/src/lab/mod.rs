@@ -18,6 +18,7 @@ mod firewall;
 mod host;
 mod network;
 mod podman;
+mod server;
 mod slot;
 mod slow;
 mod support;
@@ -34,6 +35,7 @@ pub use docker::{Docker, DockerOptions, IMAGE};
 pub use faulty_disk::{FaultyDisk, PowerLoss};
 pub use firewall::Firewalls;
 pub use host::Host;
+pub use server::{SERVER_TIME, Server, ServerKind, server_image};
 pub use slow::SlowConnection;
 pub use support::{has_programs, unsupported};
 

@@ -11,7 +11,7 @@ use super::slot::Slot;
 use crate::command::{command, run};
 
 /// The namespace with the bridge.
-const SWITCH: &str = "switch";
+pub(super) const SWITCH: &str = "switch";
 
 /// Creates the network of a lab. Removes everything after an error.
 pub(super) fn build(slot: &Slot, names: &[String]) -> Result<Vec<Host>> {

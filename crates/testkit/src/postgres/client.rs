@@ -56,7 +56,7 @@ impl Client {
         Self::spawn(Database { name: name.to_owned(), daemons, ..Database::default() })
     }
 
-    pub(super) fn at(name: &str, addresses: &[SocketAddr]) -> Self {
+    pub fn at(name: &str, addresses: &[SocketAddr]) -> Self {
         Self::spawn(Database { name: name.to_owned(), addresses: addresses.to_vec(), ..Database::default() })
     }
 

@@ -1,0 +1,92 @@
+//! Data disks that are mounted late, never, or read-only.
+
+use ring_testkit::eventually;
+use ring_testkit::lab::{Server, ServerKind};
+use ring_testkit::work::{self, Runtime};
+use serde_json::json;
+
+use super::{SOON, Servers, apply, found, install, join, wait_for, wait_ready, wait_status};
+
+const MOUNT: &str = "mount --bind /disk /var/lib/ring";
+
+fn checksums(server: &Server) -> String {
+    server.ok("find /disk -type f -exec sha256sum {} + | sort").unwrap()
+}
+
+fn wait_journal(server: &Server, unit: &str, text: &str) {
+    let search = format!("journalctl --boot --priority warning --unit {unit} | grep '{text}'");
+    eventually(SOON, &format!("'{text}' in the journal"), || server.ok(&search).map(Some)).unwrap();
+}
+
+/// Reboots without the disk, then mounts it read-only, and then with write access.
+fn withhold_disk(server: &Server, unit: &str) {
+    server.reboot().unwrap();
+    let before = checksums(server);
+    wait_journal(server, unit, "waiting for the disk: /var/lib/ring lacks the data");
+    assert!(server.ok(&format!("systemctl status {unit}; true")).unwrap().contains("waiting for the disk"));
+    let doctor = server.run("ring doctor").unwrap();
+    assert!(!doctor.success() && doctor.stdout.contains("mount its disk"), "{}", doctor.stdout);
+    let by_hand = server.run("ring server start").unwrap();
+    assert!(!by_hand.success() && by_hand.stderr.contains("mount its disk"), "{}", by_hand.stderr);
+    assert_eq!(server.ok("ls -A /var/lib/ring").unwrap(), "");
+
+    // The first attempt ends without the disk, and systemd repeats it.
+    wait_journal(server, unit, "Failed with result");
+    server.ok("mount --bind -o ro /disk /mnt && mount --bind /mnt /var/lib/ring").unwrap();
+    server.ok(&format!("systemctl restart --no-block {unit}")).unwrap();
+    wait_journal(server, unit, "is read-only");
+    assert_eq!(checksums(server), before);
+    server.ok("mount -o remount,bind,rw /var/lib/ring").unwrap();
+}
+
+#[test]
+fn a_node_waits_for_its_disk_and_keeps_every_byte() {
+    let Some(Servers { all, .. }) = &Servers::start("disks", ServerKind::Container, 2, None) else { return };
+    let (control, agent) = (&all[0], &all[1]);
+    for server in all {
+        server.ok(&format!("mkdir /disk /var/lib/ring /input /srv/input && {MOUNT}")).unwrap();
+    }
+    install(control);
+    assert!(!control.run("systemctl start ring-server").unwrap().success(), "the service must create no cluster");
+    assert_eq!(control.ok("systemctl stop ring-server; ls -A /var/lib/ring").unwrap(), "");
+    found(control);
+    join(agent, control, "agent");
+    agent.ok("echo content >/input/file && mount --bind /input /srv/input").unwrap();
+    let mut reader = work::on(work::worker("reader", Runtime::Docker, "exec sleep 9999"), agent.name());
+    reader["volumes"] = json!([{ "type": "bind", "source": "/srv/input", "destination": "/input", "permission": "ro" }]);
+    reader["stop_grace"] = "1s".into();
+    let keeper = |server: &Server| {
+        let script = "echo start >>/srv/kept/starts; exec sleep 9999";
+        let mut keeper = work::on(work::worker(server.name(), Runtime::Process, script), server.name());
+        keeper["volumes"] = json!([{ "type": "volume", "source": server.name(), "destination": "/srv/kept" }]);
+        keeper
+    };
+    apply(control, [reader, keeper(control), keeper(agent)]);
+    for name in ["reader", control.name(), agent.name()] {
+        wait_status(control, name, "running");
+    }
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| withhold_disk(agent, "ring-agent"));
+        withhold_disk(control, "ring-server");
+    });
+    for server in all {
+        wait_ready(control, server);
+        let starts = || Ok((server.ok("cat $(find /disk/agent/volumes -name starts)")? == "start\nstart").then_some(()));
+        eventually(SOON, "a second start with the same volume", starts).unwrap();
+    }
+    wait_for(control, "reader", "a wait for its folder", |reader| {
+        reader["message"].as_str().is_some_and(|text| text.contains("not mounted"))
+    });
+    agent.ok("mount --bind /input /srv/input").unwrap();
+    wait_status(control, "reader", "running");
+
+    // Another disk hides the directory of the running node. It has files with the names of RocksDB.
+    control
+        .ok("mkdir -p /other/store/db && echo table >/other/store/db/000001.sst && mount --bind /other /var/lib/ring")
+        .unwrap();
+    wait_journal(control, "ring-server", "was replaced or removed");
+    assert_eq!(control.ok("find /other -type f; umount /var/lib/ring").unwrap(), "/other/store/db/000001.sst");
+    wait_ready(control, control);
+    wait_status(control, control.name(), "running");
+}

@@ -1,0 +1,150 @@
+//! Reboots of servers, and restarts of their engines.
+
+use ring_testkit::eventually;
+use ring_testkit::lab::{Server, ServerKind};
+use ring_testkit::work::{self, NAMESPACE, Runtime};
+use serde_json::{Value, json};
+
+use super::{
+    SOON, Servers, apply, database, database_client, deploy_shop, found, install, join, polite_job, result, ring, under_requests,
+    wait_ready, wait_shop, wait_status,
+};
+
+#[test]
+fn each_of_three_servers_reboots_under_load() {
+    let Some(Servers { all, .. }) = &Servers::start("reboots", ServerKind::Container, 3, None) else { return };
+    install(&all[0]);
+    found(&all[0]);
+    all[1..].iter().for_each(|server| join(server, &all[0], "control"));
+    deploy_shop(all);
+    let mut dependent = work::job("after", Runtime::Docker, "true");
+    dependent["depends_on"] = json!([{ "deployment": "migrate", "condition": "completed" }]);
+    apply(&all[0], [database(&all[1]), work::on(polite_job("migrate", Runtime::Docker), all[0].name()), dependent]);
+    wait_status(&all[0], "migrate", "running");
+    let client = database_client(&all[1]);
+
+    for (number, server) in all.iter().enumerate() {
+        let other = &all[(number + 1) % all.len()];
+        eventually(SOON, "the leadership", || {
+            let status = ring(other, "cluster status")?;
+            let member = status["members"].as_array().into_iter().flatten().find(|member| member["name"] == server.name());
+            let member = member.cloned().unwrap_or_default();
+            if member["leader"] != true {
+                other.ok(&format!("ring cluster transfer-leader --to {}", server.name()))?;
+            }
+            Ok((member["leader"] == true).then_some(()))
+        })
+        .unwrap();
+        under_requests(other, || {
+            server.reboot().unwrap();
+            wait_ready(other, server);
+            wait_shop(other);
+        });
+        let journal =
+            server.ok("journalctl --boot -1 --output cat --unit ring-server | sed -n '/the host shuts down/,$p'").unwrap();
+        assert!(journal.contains("transferred the leadership") && journal.contains("Deactivated successfully"), "{journal}");
+    }
+
+    client.check().unwrap();
+    let log = all[0].ok(&format!("ring logs {NAMESPACE}/db 2>&1")).unwrap();
+    assert!(log.contains("database system was shut down at") && !log.contains("recovery"), "{log}");
+    assert_eq!(result(&all[0], "migrate"), json!(["failed", "host_shutdown", 0]));
+    assert_eq!(ring(&all[0], &format!("deployment inspect {NAMESPACE}/after")).unwrap()["instances"], json!([]));
+}
+
+fn start_jobs(server: &Server, jobs: &[(&str, Runtime)]) {
+    apply(server, jobs.iter().map(|(name, runtime)| polite_job(name, *runtime)));
+    for (name, _) in jobs {
+        wait_status(server, name, "running");
+    }
+}
+
+/// Lets a job end by itself, and waits for its exit.
+fn finish(server: &Server, name: &str) {
+    let pattern = format!("'^sh -c : {name};'");
+    server.ok(&format!("pkill -USR1 -of {pattern}; while pgrep -f {pattern} >/dev/null; do sleep 0.1; done")).unwrap();
+    // The engine records the exit a little later.
+    server.ok(&format!("for id in $(docker ps -q --filter name={name}); do docker wait $id; done")).unwrap();
+}
+
+/// A worker that appends its stop signal to `/srv/disk/stops`, with the state of the network and the disk.
+fn recorder(name: &str, runtime: Runtime, signal: &str, needs: Option<&str>) -> Value {
+    let record = format!(
+        "sleep 1; grep -q host0 /proc/net/route || grep -q eth0 /proc/net/route && echo {name} {signal} >>/srv/disk/stops"
+    );
+    let mut worker =
+        work::worker(name, runtime, &format!("trap '{record}; exit 0' {signal}; while :; do sleep 1 & wait $!; done"));
+    worker["stop_signal"] = format!("SIG{signal}").into();
+    worker["depends_on"] = needs.iter().map(|other| json!({ "deployment": other, "condition": "running" })).collect();
+    if runtime == Runtime::Docker {
+        worker["volumes"] = json!([{ "type": "bind", "source": "/srv/disk", "destination": "/srv/disk", "shared": true }]);
+    }
+    worker
+}
+
+#[test]
+fn an_interrupted_job_is_never_completed() {
+    let Some(Servers { all, .. }) = &Servers::start("interruptions", ServerKind::Container, 1, None) else { return };
+    let server = &all[0];
+    install(server);
+    found(server);
+    wait_ready(server, server);
+    let completed = json!(["completed", null, 0]);
+
+    start_jobs(server, &[("stopped", Runtime::Docker), ("engine", Runtime::Docker)]);
+    server.ok("docker stop $(docker ps -q --filter name=stopped)").unwrap();
+    assert_eq!(result(server, "stopped"), json!(["failed", "interrupted", 0]));
+    server.ok("systemctl restart docker").unwrap();
+    assert_eq!(result(server, "engine"), json!(["failed", "engine_restarted", 0]));
+
+    // The agent sees none of the following ends.
+    start_jobs(server, &[("early", Runtime::Docker), ("late", Runtime::Docker)]);
+    server.ok("systemctl stop ring-server").unwrap();
+    finish(server, "early");
+    server.ok("systemctl restart docker && systemctl start ring-server").unwrap();
+    assert_eq!([result(server, "early"), result(server, "late")], [completed.clone(), json!(["failed", "engine_restarted", 0])]);
+
+    let jobs = [("own-a", Runtime::Docker), ("own-b", Runtime::Process), ("cut-a", Runtime::Docker), ("cut-b", Runtime::Process)];
+    start_jobs(server, &jobs);
+    server.ok("systemctl stop ring-server").unwrap();
+    finish(server, "own-a");
+    finish(server, "own-b");
+    server.reboot().unwrap();
+    let interrupted = json!(["failed", "host_shutdown", 0]);
+    assert_eq!(jobs.map(|(name, _)| result(server, name)), [completed.clone(), completed, interrupted.clone(), interrupted]);
+}
+
+#[test]
+fn a_shutdown_stops_dependents_first_with_their_signals() {
+    let Some(Servers { all, .. }) = &Servers::start("shutdown", ServerKind::Container, 1, None) else { return };
+    let server = &all[0];
+    server.write("/etc/docker/daemon.json", r#"{"live-restore": true}"#).unwrap();
+    server.write("/etc/fstab", "/disk /srv/disk none bind,nofail").unwrap();
+    server.ok("mkdir /disk /srv/disk && systemctl daemon-reload && mount /srv/disk && systemctl restart docker").unwrap();
+    install(server);
+    found(server);
+    let mut stubborn = work::worker("stubborn", Runtime::Process, "trap '' TERM; while :; do sleep 1; done");
+    stubborn["stop_grace"] = "2s".into();
+    let chain = [
+        recorder("store", Runtime::Process, "INT", None),
+        recorder("api", Runtime::Docker, "QUIT", Some("store")),
+        recorder("web", Runtime::Process, "TERM", Some("api")),
+    ];
+    apply(server, chain.into_iter().chain([stubborn]));
+    wait_status(server, "web", "running");
+    start_jobs(server, &[("survivor", Runtime::Docker), ("backup", Runtime::Process)]);
+
+    server.ok("systemctl restart ring-server && systemctl restart docker && test ! -e /srv/disk/stops").unwrap();
+    finish(server, "survivor");
+    assert_eq!(result(server, "survivor"), json!(["completed", null, 0]));
+    wait_ready(server, server);
+
+    server.reboot().unwrap();
+    assert_eq!(server.ok("cat /disk/stops").unwrap(), "web TERM\napi QUIT\nstore INT");
+    let problems = "Failed unmounting srv|timed out|ring-server.*(left-over|remains running)";
+    assert_eq!(server.ok(&format!("journalctl --boot -1 | grep -E '{problems}'; true")).unwrap(), "");
+    assert_eq!(result(server, "backup"), json!(["failed", "host_shutdown", 0]));
+    for name in ["store", "api", "web", "stubborn"] {
+        assert_eq!(wait_status(server, name, "running")["restart_count"], 0);
+    }
+}
