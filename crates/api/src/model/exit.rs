@@ -11,7 +11,7 @@ pub struct ExitStatus {
     pub code: Option<i32>,
     /// Number of the signal that ended the process.
     pub signal: Option<i32>,
-    /// The kernel ended the process because it exceeded its memory limit.
+    /// The kernel ended the process because it exceeded its memory limit, or its host ran out of memory.
     pub oom_killed: bool,
     /// Time when the process started.
     pub started_at: Option<Timestamp>,
