@@ -25,7 +25,7 @@ fn write_configs(server: &Server, (token, authority): (&str, &std::path::Path), 
     let names = (0..).map(|number| format!("c{round}-{number}")).take_while(|_| !stop.load(Ordering::Relaxed));
     let is_acknowledged = |name: &String| {
         let request = Request::new("POST", format!("https://{}:3030/configs", server.ip())).bearer(token).authority(authority);
-        let request = request.json(&json!({ "namespace": NAMESPACE, "name": name, "data": r#"{"key":"value"}"# }));
+        let request = request.json(&json!({ "namespace": NAMESPACE, "name": name, "data": { "key": "value" } }));
         request.timeout(std::time::Duration::from_secs(20)).send().is_ok_and(|response| response.status < 300)
     };
     names.filter(is_acknowledged).collect()
@@ -39,7 +39,7 @@ fn power_cuts_lose_nothing_that_was_acknowledged() {
     let client = database_client(server);
     let token = server.ok("ring token create writer --scope configs:write").unwrap();
     let authority = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(authority.path(), server.ok("cat /var/lib/ring/identity/ca.pem; sync").unwrap()).unwrap();
+    std::fs::write(authority.path(), server.ok("cat /var/lib/ring/identity/ca.crt").unwrap()).unwrap();
     let mut acknowledged = BTreeSet::new();
     let cuts = std::env::var("RING_POWER_CUTS").map_or(10, |count| count.parse().unwrap());
     for round in 0..cuts {
@@ -84,7 +84,7 @@ fn memory_pressure_hits_the_workload_that_causes_it() {
     // `dd` fills its buffer, and then blocks on the pipe. The shell ends with the first kill.
     let hog = |count: u32, size: &str| {
         format!(
-            "for i in $(seq {count}); do ({{ dd if=/dev/zero bs={size} count=2 || kill -USR1 1; }} | sleep 9999) & done; wait"
+            "for i in $(seq {count}); do ({{ dd if=/dev/zero bs={size} count=2 || kill -USR1 $$; }} | sleep 9999) & done; wait"
         )
     };
     let hogs = [

@@ -42,7 +42,7 @@ pub(crate) fn measure(worlds: &mut [World], times: usize) -> Table {
         }
         let median = |n: usize, part: fn(&Parts) -> Duration| Times::new(measured[n].iter().map(part).collect()).median();
         let first = median(0, Parts::all);
-        for (n, (ids, _)) in contexts.iter().enumerate() {
+        for (n, ids) in all_ids.iter().enumerate() {
             let all = median(n, Parts::all);
             table.row([
                 what.to_owned(),
