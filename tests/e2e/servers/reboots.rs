@@ -112,6 +112,14 @@ fn an_interrupted_job_is_never_completed() {
     server.reboot().unwrap();
     let interrupted = json!(["failed", "host_shutdown", 0]);
     assert_eq!(jobs.map(|(name, _)| result(server, name)), [completed.clone(), completed, interrupted.clone(), interrupted]);
+
+    let jobs = [("power-a", Runtime::Docker), ("power-b", Runtime::Process)];
+    start_jobs(server, &jobs);
+    server.cut_power().unwrap();
+    server.boot().unwrap();
+    for (name, _) in jobs {
+        assert_eq!(result(server, name), json!(["failed", "host_restarted", null]));
+    }
 }
 
 #[test]

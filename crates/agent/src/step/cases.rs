@@ -426,14 +426,15 @@ fn a_process_runs_when_it_has_stayed_alive_or_is_ready() {
 #[test]
 fn a_shutdown_of_the_host_is_on_disk_before_the_stop() {
     let case = |shutdown, interruption, goal| {
-        let record = Some(Record { interruption, reported: Some(InstanceState::Running), ..record(Phase::Started) });
-        let (desired, run_state) =
-            (Desired::Assigned(assignment(InstanceState::Running, goal)), RunState { shutdown, ..RunState::default() });
+        let assignment = assignment(InstanceState::Running, goal);
+        let (generation, reported) = (assignment.generation, Some(InstanceState::Running));
+        let record = Some(Record { generation, interruption, reported, ..record(Phase::Started) });
+        let (desired, run_state) = (Desired::Assigned(assignment), RunState { shutdown, ..RunState::default() });
         Case { desired, record, observed: Some(running()), run_state, boot: BOOT, heartbeat_age: Span::ZERO }
     };
     case(super::Shutdown::Waiting, None, Goal::Stop).is("wait");
     case(super::Shutdown::Due, None, Goal::Run).is("write Started");
-    case(super::Shutdown::Due, Some(ring_types::Interruption::HostShutdown), Goal::Run).is("stop 10s");
+    case(super::Shutdown::Due, Some(ring_types::Interruption::HostShutdown), Goal::Run).is("stop in 10s");
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! Decides whether the host has caused an exit. Many programs exit with 0 on SIGTERM, so the code alone is no result.
 
+use std::time::Duration;
+
 use ring_runtime::{Observed, Runtime, now};
-use ring_types::{ExitOutcome, Interruption, Span, Timestamp};
+use ring_types::{ExitOutcome, Interruption, Span, Timestamp, UnknownExit};
 
 use super::InstanceTask;
 use crate::last_heartbeat::since_boot;
@@ -71,6 +73,11 @@ impl InstanceTask {
             }
         }
         let has_rebooted = self.has_rebooted(*started_at);
+        // After a power cut, the engine invents an exit. In a system container, the boot time of the kernel does not show this.
+        if has_rebooted && init_started_at().is_some_and(|boot| started_at.is_some_and(|at| at < boot) && *finished_at >= boot) {
+            *outcome = ExitOutcome::Unknown(UnknownExit::HostRestarted);
+            return;
+        }
         // Other workers restart after each exit, and only a shutdown does not count as their crash.
         if has_rebooted || self.is_job() || self.record.as_ref().is_none_or(|record| record.may_end) {
             let evidence = self.collect_evidence(runtime, *finished_at).await;
@@ -102,11 +109,27 @@ impl InstanceTask {
     }
 }
 
+/// The start of process 1.
+fn init_started_at() -> Option<Timestamp> {
+    let ticks = start_ticks(&std::fs::read_to_string("/proc/1/stat").ok()?)?;
+    Some(now() - Span::from(since_boot().saturating_sub(Duration::from_millis(ticks.saturating_mul(10)))))
+}
+
+/// Field 22 of `/proc/PID/stat`, in hundredths of a second since the boot. The name in field 2 can contain any character.
+fn start_ticks(stat: &str) -> Option<u64> {
+    stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use Interruption::{EngineRestart, HostShutdown, Signal};
 
     use super::*;
+
+    #[test]
+    fn the_start_of_a_process_is_read_after_its_name() {
+        assert_eq!(start_ticks("1 (a) b) S 0 1 1 0 -1 4194560 9 8 7 6 5 4 3 2 20 0 1 0 1234 99 88"), Some(1234));
+    }
 
     #[test]
     fn only_a_proven_own_end_keeps_its_result() {
