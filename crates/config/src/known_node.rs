@@ -44,7 +44,27 @@ impl KnownNode {
     /// # Errors
     /// The file exists, but is not readable.
     pub fn load(paths: &Paths) -> io::Result<Option<Self>> {
-        match std::fs::read_to_string(Self::file(paths)) {
+        Self::read(&Self::file(paths))
+    }
+
+    /// Describes a node of this host in another data directory, with the next step. The setting of the directory is then probably
+    /// wrong.
+    pub fn elsewhere(paths: &Paths) -> Option<String> {
+        let mut files = std::fs::read_dir(paths.nodes_dir()).ok()?.flatten().map(|entry| entry.path());
+        let (file, Self { name, data_dir, .. }) = files.find_map(|file| {
+            let known = Self::read(&file).ok()??;
+            (file != Self::file(paths) && !known.was_deleted(Path::new(&known.data_dir))).then_some((file, known))
+        })?;
+        Some(format!(
+            "{} belongs to no cluster, but {data_dir} had the data of '{name}': correct RING_DATA_DIR or move the data, or delete {} to \
+             start as a new host",
+            paths.data_dir.display(),
+            file.display()
+        ))
+    }
+
+    fn read(file: &Path) -> io::Result<Option<Self>> {
+        match std::fs::read_to_string(file) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
             text => toml::from_str(&text?).map(Some).map_err(|error| io::Error::other(error.message().to_owned())),
         }

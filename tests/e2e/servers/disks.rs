@@ -89,4 +89,11 @@ fn a_node_waits_for_its_disk_and_keeps_every_byte() {
     assert_eq!(control.ok("find /other -type f; umount /var/lib/ring").unwrap(), "/other/store/db/000001.sst");
     wait_ready(control, control);
     wait_status(control, control.name(), "running");
+
+    // A password for a first start has stayed in the settings, and the data directory gets a typing error.
+    control.write("/etc/ring/ring.env", "RING_ADMIN_PASSWORD=a-long-password\nRING_DATA_DIR=/var/lib/rnig").unwrap();
+    control.ok("systemctl restart --no-block ring-server").unwrap();
+    wait_journal(control, "ring-server", "but /var/lib/ring had the data");
+    assert!(control.run("ring doctor").unwrap().stdout.contains("correct RING_DATA_DIR"));
+    control.ok("test ! -e /var/lib/rnig/store").unwrap();
 }

@@ -43,7 +43,7 @@ pub(crate) async fn run(context: &Context, host: Option<&dyn HostChecks>, args: 
         *first = Check::failed("configuration", error.to_string());
     }
     checks.extend(service::checks(&node.paths));
-    let cluster = cluster::check_cluster(context).await;
+    let cluster = cluster::check_cluster(context, &node.paths).await;
     let logged_in = cluster.first().is_some_and(|check| check.result == CheckResult::Ok);
     let client = if logged_in { context.client().ok() } else { None };
     let (network, firewall) = network::check_network(client, host, &node.paths.data_dir).await;

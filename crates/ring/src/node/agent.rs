@@ -134,11 +134,8 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
     let (held_dir, host) = (host.data_dir.clone(), public(settings, &host));
     let process = HostProcess { public_dir: Some(host.data_dir.clone()), shutdown: stop.host.clone() };
     let (is_shutdown, stop) = (stop.host, stop.requested);
-    let uses_system_docker =
-        settings.config.server.runtime.docker.host.as_deref().is_none_or(|host| host.ends_with("/run/docker.sock"));
-    let units =
-        stop.clone().run_until_cancelled_owned(systemd::keep_units(std::path::absolute(&host.data_dir)?, uses_system_docker));
-    let _units = AbortOnDropHandle::new(tokio::spawn(units));
+    let units = systemd::keep_units(std::path::absolute(&host.data_dir)?, uses_system_docker(settings));
+    let _units = AbortOnDropHandle::new(tokio::spawn(stop.clone().run_until_cancelled_owned(units)));
     let rules = rules(settings)?;
     let runtimes = runtimes::all(settings, &host).await?;
     let network = HostNetwork::start(&settings.config, &host, joined);
@@ -200,6 +197,10 @@ pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, 
             () = tokio::time::sleep(RESTART) => {}
         }
     }
+}
+
+fn uses_system_docker(settings: &NodeSettings) -> bool {
+    settings.config.server.runtime.docker.host.as_deref().is_none_or(|host| host.ends_with("/run/docker.sock"))
 }
 
 /// The limits that the configuration sets for instances on this host.

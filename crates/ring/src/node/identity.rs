@@ -25,7 +25,7 @@ pub(super) async fn open(paths: &Paths, stop: &CancellationToken) -> Result<Opti
     let known = if ingress::is_dev_node() { Ok(None) } else { KnownNode::load(paths) };
     let known = known
         .with_context(|| format!("cannot read {}; delete it if the disk of the data directory is mounted", file.display()))?;
-    let (deadline, mut announced) = (Instant::now() + DISK_WAIT, false);
+    let (deadline, mut announced) = (Instant::now() + DISK_WAIT, String::new());
     loop {
         let problem = match examine(paths, known.as_ref())? {
             Found::New => return Ok(None),
@@ -38,9 +38,10 @@ pub(super) async fn open(paths: &Paths, stop: &CancellationToken) -> Result<Opti
         if !systemd::supervises() || Instant::now() >= deadline || stop.is_cancelled() {
             bail!(problem);
         }
-        if !std::mem::replace(&mut announced, true) {
+        if problem != announced {
             tracing::warn!("waiting for the disk: {problem}");
             systemd::set_status(&format!("waiting for the disk: {problem}"));
+            announced = problem;
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -61,6 +62,7 @@ fn examine(paths: &Paths, known: Option<&KnownNode>) -> Result<Found> {
     let Some((open, record)) = open.zip(record).filter(|(open, _)| ring_server::node::has_joined(&open.path()).unwrap_or(false))
     else {
         return Ok(match known.filter(|known| systemd::supervises() || !known.was_deleted(&paths.data_dir)) {
+            None if systemd::supervises() => KnownNode::elsewhere(paths).map_or(Found::New, Found::Unusable),
             None => Found::New,
             Some(KnownNode { name, cluster, .. }) => Found::Unusable(format!(
                 "{dir} lacks the data of '{name}' in cluster {cluster}: mount its disk; if the data is lost, join again or restore a \

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ring_api::client::{Client, ClientError, ClientTimeouts};
 use ring_api::errors::ErrorCode;
 use ring_api::model::Namespace;
-use ring_config::{ApiSection, KeyLocation};
+use ring_config::{ApiSection, KeyLocation, Paths};
 use ring_types::SecurityLevel;
 
 use super::check::Check;
@@ -18,8 +18,8 @@ use crate::platform::Platform;
 /// The timeouts are short, because this host may not belong to a cluster.
 const TIMEOUTS: ClientTimeouts = single_attempt(Duration::from_secs(3));
 
-/// Checks the connection of this user to the selected cluster.
-pub(super) async fn check_cluster(context: &Context) -> Vec<Check> {
+/// Checks the connection of this user to the selected cluster. `node` has the paths of the node on this host.
+pub(super) async fn check_cluster(context: &Context, node: &Paths) -> Vec<Check> {
     const NAME: &str = "cluster";
     let target = match context.usable_target() {
         Ok(target) => target,
@@ -31,7 +31,7 @@ pub(super) async fn check_cluster(context: &Context) -> Vec<Check> {
                 let next = "to log in, run the `ring login` command that the control node prints at its start";
                 return vec![Check::ok(NAME, format!("{} answers with HTTPS; {next}", target.hosts))];
             }
-            CliError::Api(ClientError::Unreachable(_)) => format!("{error}; {}", next_step(&KeyLocation::find(&context.paths))),
+            CliError::Api(ClientError::Unreachable(_)) => format!("{error}; {}", next_step(&KeyLocation::find(node))),
             _ => with_hint(&error),
         };
         return vec![Check::missing(NAME, false, detail)];
