@@ -162,6 +162,7 @@ fn units_start_no_removed_node_again() {
     for unit in
         [include_str!("../../cluster/systemd/ring-server.service"), include_str!("../../cluster/systemd/ring-agent.service")]
     {
-        assert!(unit.lines().any(|line| line == format!("RestartPreventExitStatus={REMOVED}")), "{unit}");
+        let codes = unit.lines().find_map(|line| line.strip_prefix("RestartPreventExitStatus=")).unwrap();
+        assert!(codes.split(' ').any(|code| code == REMOVED.to_string()), "{unit}");
     }
 }

@@ -24,6 +24,8 @@ fn start(name: &str, memory: u32) -> Option<Servers> {
 fn write_configs(server: &Server, (token, authority): (&str, &std::path::Path), round: u32, stop: &AtomicBool) -> Vec<String> {
     let names = (0..).map(|number| format!("c{round}-{number}")).take_while(|_| !stop.load(Ordering::Relaxed));
     let is_acknowledged = |name: &String| {
+        // The database needs its share of the one emulated processor.
+        std::thread::sleep(std::time::Duration::from_millis(500));
         let request = Request::new("POST", format!("https://{}:3030/configs", server.ip())).bearer(token).authority(authority);
         let request = request.json(&json!({ "namespace": NAMESPACE, "name": name, "data": { "key": "value" } }));
         request.timeout(std::time::Duration::from_secs(20)).send().is_ok_and(|response| response.status < 300)
@@ -46,9 +48,11 @@ fn power_cuts_lose_nothing_that_was_acknowledged() {
         let stop = AtomicBool::new(false);
         let written = std::thread::scope(|scope| {
             let writer = scope.spawn(|| write_configs(server, (&token, authority.path()), round, &stop));
-            let is_writing =
-                eventually(SERVER_TIME, "writes", || server.ok(&format!("ring config list | grep -q c{round}-3")).map(Some));
-            let is_cut = is_writing.and_then(|_| client.wait_progress()).and_then(|()| server.cut_power());
+            let is_writing = eventually(SERVER_TIME, "writes", || {
+                server.ok(&format!("ring config list | grep -q c{round}-3"))?;
+                client.wait_progress().map(Some)
+            });
+            let is_cut = is_writing.and_then(|()| server.cut_power());
             stop.store(true, Ordering::Relaxed);
             is_cut.unwrap();
             writer.join().unwrap()
@@ -57,10 +61,11 @@ fn power_cuts_lose_nothing_that_was_acknowledged() {
         acknowledged.extend(written);
         server.boot().unwrap();
         eventually(SERVER_TIME, "the database", || client.wait_progress().map(Some)).unwrap();
-        client.check().unwrap();
-        let stored = ring(server, "config list").unwrap();
+        eventually(SERVER_TIME, "all transactions", || client.check().map(Some)).unwrap();
+        let stored = eventually(SERVER_TIME, "the configs", || ring(server, "config list").map(Some)).unwrap();
         let stored: BTreeSet<_> = stored.as_array().unwrap().iter().map(|one| one["name"].as_str().unwrap().to_owned()).collect();
         assert!(acknowledged.is_subset(&stored), "cut {round} has lost {:?}", &acknowledged - &stored);
+        eprintln!("cut {round}: all {} acknowledged configs are stored", acknowledged.len());
     }
     ring_testkit::report::line(&format!("{cuts} power cuts, {} acknowledged configs, none lost", acknowledged.len()));
 }
@@ -106,5 +111,5 @@ fn memory_pressure_hits_the_workload_that_causes_it() {
         assert!(ended["reason"] == "oom_killed" && ended["message"].as_str().unwrap().contains(expected), "{ended}");
         assert_eq!(survivors(), before, "after {name}");
     }
-    client.check().unwrap();
+    eventually(SERVER_TIME, "all transactions", || client.check().map(Some)).unwrap();
 }

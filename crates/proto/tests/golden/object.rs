@@ -422,10 +422,7 @@ pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
 
 /// A node that is drained because its agent stops.
 pub(crate) fn drained_until_return() -> Row {
-    Row::Node(Arc::new(Node {
-        drain: Some(Drain { since: AT, deadline: LATER, until_return: true, shutdown: false, keeps_cordon: false }),
-        ..node()
-    }))
+    Row::Node(Arc::new(Node { drain: node().drain.map(|drain| Drain { until_return: true, ..drain }), ..node() }))
 }
 
 pub(crate) fn info() -> NodeInfo {
