@@ -9,7 +9,7 @@ use ring_testkit::lab::{SERVER_TIME, Server, ServerKind};
 use ring_testkit::work::{self, NAMESPACE, Runtime};
 use serde_json::json;
 
-use super::{Servers, apply, database, database_client, found, install, ring, wait_for, wait_ready};
+use super::{Servers, apply, database, database_client, found, install, ring, wait_ready};
 
 fn start(name: &str, memory: u32) -> Option<Servers> {
     let servers = Servers::start(name, ServerKind::Machine(memory), 1, None)?;
@@ -104,12 +104,18 @@ fn memory_pressure_hits_the_workload_that_causes_it() {
             job["resources"] = json!({ "limits": { "memory": limit } });
         }
         apply(server, [job]);
-        eventually(SERVER_TIME, "a kill", || server.ok(&format!("ring deployment list | grep {name} | grep failed")).map(Some))
-            .unwrap();
-        let ended = wait_for(server, name, "its end", |job| job["status"] == "failed");
+        // A host that thrashes can be lost for a while. The real result then replaces `node_lost`.
+        let ended = eventually(SERVER_TIME * 2, "a kill", || {
+            let job = ring(server, &format!("deployment inspect {NAMESPACE}/{name}"))?;
+            anyhow::ensure!(job["status"] == "failed" && job["reason"] != "node_lost", "{job}");
+            Ok(Some(job))
+        });
+        let ended = ended.unwrap();
         let expected = if limit.is_some() { "memory limit exceeded" } else { "its host ran out of memory" };
         assert!(ended["reason"] == "oom_killed" && ended["message"].as_str().unwrap().contains(expected), "{ended}");
         assert_eq!(survivors(), before, "after {name}");
+        eprintln!("{name}: {}", ended["message"]);
+        wait_ready(server, server);
     }
     eventually(SERVER_TIME, "all transactions", || client.check().map(Some)).unwrap();
 }
