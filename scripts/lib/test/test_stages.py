@@ -27,7 +27,7 @@ PROGRAMS = {
     "scripts/test-dashboard": '[ -n "$1" ] || timeout 90 cat meeting',
     "scripts/fuzz": """[ -n "$1" ] || { timeout 90 sh -c 'echo met >meeting'; echo fuzzed; exit "$FUZZ"; }""",
     **dict.fromkeys(["bin/cargo-nextest", "bin/clippy-driver", "bin/python3"], ""),
-    **dict.fromkeys(["scripts/setup", "scripts/lib/check-python", "scripts/api-fuzz"], ""),
+    **dict.fromkeys(["scripts/setup", "scripts/lib/check-python", "scripts/lib/install-server", "scripts/api-fuzz"], ""),
 }
 FAILURE = "<failure/>\n<system-err>thread 'a' panicked at a.rs:1:\nno reply\n</system-err>"
 SKIP = "<system-err>SKIPPED: no root</system-err>"
