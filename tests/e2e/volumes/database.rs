@@ -56,8 +56,12 @@ impl Database {
             options = options.data_dir(control, &lab.small_disk(control, "memory", 4 << 30)?.path().join("data"));
         }
         let cluster = Cluster::in_lab_with(&lab, &CONTROLS, &AGENTS, &options)?;
+        // A running node ends when a disk is mounted over its volumes.
+        cluster.agent(2).stop()?;
         let _ = fs::remove_dir(cluster.agent(2).data_dir().join("agent/volumes"));
         let disk = lab.small_disk("small", "data/agent/volumes", 400 << 20)?;
+        cluster.agent(2).start()?;
+        cluster.wait_agents()?;
         let bank = Bank::new(&lab, "bank", 5432);
         cluster.ring("node cordon small")?;
         cluster.wait_status(&cluster.apply_one(bank.worker()?)?, "running")?;
