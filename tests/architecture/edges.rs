@@ -28,7 +28,7 @@ const PROJECT_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("acme", &["types", "state", "api", "ca", "store"]),
     ("ingress", &["daemon", "proxy", "runtime", "types"]),
     ("transfer", &[]),
-    ("backup", &[]),
+    ("backup", &["api"]),
     ("volumes", &["types", "state", "planner", "proto", "backup", "blobs", "ca", "dispatcher", "store"]),
     ("agent", &["backup", "transfer", "runtime", "proto", "state", "types"]),
     ("ca", &["types", "state", "proto", "api"]),

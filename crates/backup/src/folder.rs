@@ -98,6 +98,10 @@ impl Storage for Folder {
             Ok(folders.filter_map(|entry| entry.file_name().into_string().ok()).collect())
         })
     }
+
+    fn with_progress(&self, progress: Arc<Progress>) -> Box<dyn Storage> {
+        Box::new(Self { root: self.root.clone(), progress })
+    }
 }
 
 fn entries(path: &Path) -> io::Result<Vec<DirEntry>> {

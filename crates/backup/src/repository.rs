@@ -17,7 +17,7 @@ use crate::packer::Packer;
 use crate::retention::Keep;
 use crate::snapshot::{self, Backup, DATA, Draft};
 use crate::storage::folder_key;
-use crate::target::{RETRY_TIME, Target};
+use crate::target::Target;
 use crate::{archive, check, maintenance, restore, stream};
 
 /// Takes no locks, so the caller must allow only one writer at a time.
@@ -178,7 +178,7 @@ impl Repository {
 }
 
 fn connect(target: &Target, path: &str, progress: Arc<Progress>) -> Result<Objects> {
-    Ok(Objects::new(target.connect(RETRY_TIME, progress.clone())?, folder_key(path)?, progress))
+    Ok(Objects::new(target.connect(progress.clone())?, folder_key(path)?, progress))
 }
 
 fn exists(objects: &Objects) -> Result<bool> {

@@ -1,9 +1,11 @@
 //! The operations that folders and buckets have in common.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::control::Progress;
 use crate::error::{Error, Result};
 
 /// Larger objects are rejected, because a failed allocation would abort the process.
@@ -19,6 +21,8 @@ pub(crate) trait Storage: Send + Sync {
     /// The base name and size of each object at any depth.
     fn files(&self, folder: &str) -> Result<Vec<(String, u64)>>;
     fn folders(&self, folder: &str) -> Result<Vec<String>>;
+    /// The same objects, with another cancellation and patience.
+    fn with_progress(&self, progress: Arc<Progress>) -> Box<dyn Storage>;
 }
 
 pub(crate) fn folder_key(path: &str) -> Result<String> {

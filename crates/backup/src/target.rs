@@ -8,51 +8,73 @@ use std::time::Duration;
 use bytes::Bytes;
 use rusty_s3::{Credentials, UrlStyle};
 
-use crate::bucket::Bucket;
-use crate::control::{Progress, spawn};
+use crate::bucket::{Account, Bucket};
+use crate::control::{Patience, Progress, spawn};
 use crate::error::{Error, Result, catch_panic};
 use crate::folder::Folder;
 use crate::storage::{Storage, folder_key};
 
-pub(crate) const RETRY_TIME: Duration = Duration::from_secs(30);
-/// Shorter, because a user waits for the result.
-const VERIFY_RETRY_TIME: Duration = Duration::from_secs(8);
+const VERIFY_PATIENCE: Patience = Patience::short(Duration::from_secs(8));
 const VERIFY_TIME: Duration = Duration::from_secs(14);
 
 #[derive(Clone)]
 pub enum Target {
     /// Must exist already, so that a missing mount is an error.
     Folder(PathBuf),
-    /// Uses path-style URLs. The prefix can be empty.
-    Bucket { endpoint: String, bucket: String, prefix: String, region: String, access_key: String, secret_key: String },
+    Bucket {
+        endpoint: String,
+        bucket: String,
+        /// Can be empty.
+        prefix: String,
+        region: String,
+        access_key: String,
+        secret_key: String,
+        /// Belongs to temporary keys.
+        session_token: Option<String>,
+        /// Certificates in PEM format, which are trusted in addition to those of the host.
+        authority: Option<String>,
+        /// Puts the name of the bucket into the host name instead of the path.
+        virtual_hosts: bool,
+    },
 }
 
 impl Target {
     /// Writes, reads, lists and deletes a small object, in less than 15 seconds.
     pub fn verify(&self) -> Result<()> {
         let target = self.clone();
-        let result = spawn(move || probe(&*target.connect(VERIFY_RETRY_TIME, Arc::default())?))?;
+        let result = spawn(move || probe(&*target.connect(Progress::with(VERIFY_PATIENCE).into())?))?;
         result.recv_timeout(VERIFY_TIME).map_err(|_| Error::new("the target does not reply in time: check its server"))?
     }
 
-    /// The sorted names of the folders directly below `parent`.
+    /// The sorted names of the folders directly below `parent`. Retries end after about 30 seconds.
     pub fn folders(&self, parent: &str) -> Result<Vec<String>> {
-        let mut names = catch_panic(|| self.connect(RETRY_TIME, Arc::default())?.folders(&folder_key(parent)?))?;
+        let mut names = catch_panic(|| self.connect(Progress::impatient().into())?.folders(&folder_key(parent)?))?;
         names.sort();
         names.dedup();
         Ok(names)
     }
 
-    pub(crate) fn connect(&self, patience: Duration, progress: Arc<Progress>) -> Result<Box<dyn Storage>> {
+    pub(crate) fn connect(&self, progress: Arc<Progress>) -> Result<Box<dyn Storage>> {
         match self {
             Self::Folder(root) => Ok(Box::new(Folder { root: root.clone(), progress })),
-            Self::Bucket { endpoint, bucket, prefix, region, access_key, secret_key } => {
-                let url = format!("{}/", endpoint.trim_end_matches('/')).parse().ok();
-                let bucket = url
-                    .and_then(|url| rusty_s3::Bucket::new(url, UrlStyle::Path, bucket.clone(), region.clone()).ok())
-                    .ok_or_else(|| Error::new("the endpoint or the bucket name is invalid: use an endpoint like https://host"))?;
-                let credentials = Credentials::new(access_key, secret_key);
-                Ok(Box::new(Bucket::new(bucket, credentials, folder_key(prefix)?, patience, progress)?))
+            Self::Bucket {
+                endpoint,
+                bucket,
+                prefix,
+                region,
+                access_key,
+                secret_key,
+                session_token,
+                authority,
+                virtual_hosts,
+            } => {
+                let credentials = match session_token {
+                    Some(token) => Credentials::new_with_token(access_key, secret_key, token),
+                    None => Credentials::new(access_key, secret_key),
+                };
+                let style = if *virtual_hosts { UrlStyle::VirtualHost } else { UrlStyle::Path };
+                let account = Account::new(endpoint, bucket, region, style, credentials)?;
+                Ok(Box::new(Bucket::new(account, authority.as_deref(), folder_key(prefix)?, progress)?))
             }
         }
     }

@@ -42,6 +42,9 @@ fn target(address: &str, bucket: &str, secret: &str) -> Target {
         region: "us-east-1".into(),
         access_key: "access".into(),
         secret_key: secret.into(),
+        session_token: None,
+        authority: None,
+        virtual_hosts: false,
     }
 }
 

@@ -37,9 +37,17 @@ impl BucketKeys {
         let Self { access_key, secret_key } = self;
         match location {
             BackupLocation::Folder { path } => Target::Folder(path.into()),
-            BackupLocation::Bucket { endpoint, bucket, prefix, region } => {
-                Target::Bucket { endpoint, bucket, prefix, region, access_key, secret_key }
-            }
+            BackupLocation::Bucket { endpoint, bucket, prefix, region } => Target::Bucket {
+                endpoint,
+                bucket,
+                prefix,
+                region,
+                access_key,
+                secret_key,
+                session_token: None,
+                authority: None,
+                virtual_hosts: false,
+            },
         }
     }
 }

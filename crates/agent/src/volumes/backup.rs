@@ -74,7 +74,17 @@ fn target(place: &BackupRepository) -> Result<Target> {
         BackupLocation::Folder { path } => Target::Folder(path.into()),
         BackupLocation::Bucket { endpoint, bucket, prefix, region } => {
             let (access_key, secret_key) = (place.access_key.clone(), place.secret_key.clone());
-            Target::Bucket { endpoint, bucket, prefix, region, access_key, secret_key }
+            Target::Bucket {
+                endpoint,
+                bucket,
+                prefix,
+                region,
+                access_key,
+                secret_key,
+                session_token: None,
+                authority: None,
+                virtual_hosts: false,
+            }
         }
     })
 }

@@ -62,7 +62,17 @@ fn target(args: &LocationArgs) -> Result<Target> {
         BackupLocation::Bucket { endpoint, bucket, prefix, region } => {
             // The text of this error already contains its cause.
             let BucketKeys { access_key, secret_key } = args.keys().map_err(|error| anyhow!("{error}"))?;
-            Target::Bucket { endpoint, bucket, prefix, region, access_key, secret_key }
+            Target::Bucket {
+                endpoint,
+                bucket,
+                prefix,
+                region,
+                access_key,
+                secret_key,
+                session_token: None,
+                authority: None,
+                virtual_hosts: false,
+            }
         }
     })
 }
