@@ -1,17 +1,35 @@
 //! Searches a repository for damage.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use rustic_core::repofile::{BlobType, SnapshotFile};
-use rustic_core::{FileType, Id};
+use rustic_core::{FileType, Id, TreeId};
 
 use crate::control::Jobs;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::index::{self, Index};
+use crate::key::Unlocked;
+use crate::snapshot::Draft;
 
 /// Reads all trees of the snapshots, and finds a pack for each chunk.
 pub(crate) fn structure(index: &Index, snapshots: &[(Id, SnapshotFile)]) -> Result<()> {
-    let (mut pending, mut seen): (Vec<_>, _) = (snapshots.iter().map(|(_, file)| file.tree).collect(), HashSet::new());
+    trees(index, snapshots.iter().map(|(_, file)| file.tree).collect())
+}
+
+/// Fails if data that the draft needs has vanished since its upload.
+pub(crate) fn draft(store: &Arc<Unlocked>, draft: &Draft) -> Result<()> {
+    let stored = store.objects.list(FileType::Pack)?;
+    if draft.packs.iter().all(|pack| stored.contains_key(pack)) {
+        return Ok(());
+    }
+    // The draft may not need the missing pack, or a prune can have moved its blobs.
+    let vanished = || Error::new("data of this backup was deleted from the target before its end: start the backup again");
+    trees(&Index::load(store)?, vec![draft.tree]).map_err(|error| if error.is_damage() { vanished() } else { error })
+}
+
+fn trees(index: &Index, mut pending: Vec<TreeId>) -> Result<()> {
+    let mut seen = HashSet::new();
     while let Some(tree) = pending.pop() {
         if seen.insert(tree) {
             for node in index.tree(*tree)? {

@@ -65,6 +65,17 @@ impl<T, E: Into<io::Error>> Context<T> for std::result::Result<T, E> {
     }
 }
 
+/// The network can change a download, so only the third failure shows damage of the repository.
+pub(crate) fn retry_damage<T>(mut read: impl FnMut() -> Result<T>) -> Result<T> {
+    for _ in 0..2 {
+        match read() {
+            Err(error) if error.is_damage() => {}
+            result => return result,
+        }
+    }
+    read()
+}
+
 pub(crate) fn catch_panic<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(Error::internal("a backup thread panicked")))
 }

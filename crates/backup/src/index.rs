@@ -1,6 +1,6 @@
 //! Finds and reads blobs.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use rustic_core::repofile::{BlobType, IndexFile, IndexPack, Node, Tree};
 use rustic_core::{FileType, Id};
 use zstd::bulk::Decompressor;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, retry_damage};
 use crate::key::Unlocked;
 use crate::objects::hash;
 use crate::storage::MAX_OBJECT;
@@ -40,6 +40,7 @@ impl Location {
 pub(crate) struct Index {
     pub(crate) store: Arc<Unlocked>,
     pub(crate) blobs: HashMap<(BlobType, Id), Location>,
+    pub(crate) packs: HashSet<Id>,
     /// Describes one of the packs that are missing or have a wrong size.
     pub(crate) loss: Option<Error>,
 }
@@ -50,9 +51,14 @@ impl Index {
         // The cache would hide new damage.
         store.objects.tree_packs().clear();
         let files = store.load_all::<IndexFile>()?;
-        let sizes = store.objects.list(FileType::Pack)?;
-        let exists = |pack: &IndexPack| sizes.get(&pack.id) == Some(&pack.pack_size().into());
-        let mut index = Self { store: store.clone(), blobs: HashMap::new(), loss: None };
+        let has = |sizes: &HashMap<Id, u64>, pack: &IndexPack| sizes.get(&pack.id) == Some(&pack.pack_size().into());
+        let mut sizes = store.objects.list(FileType::Pack)?;
+        // A list has no checksum, so a second one must confirm a loss.
+        if !files.iter().flat_map(|file| &file.1.packs).all(|pack| has(&sizes, pack)) {
+            sizes = store.objects.list(FileType::Pack)?;
+        }
+        let exists = |pack: &IndexPack| has(&sizes, pack);
+        let mut index = Self { store: store.clone(), blobs: HashMap::new(), packs: HashSet::new(), loss: None };
         files.iter().flat_map(|file| &file.1.packs_to_delete).filter(|pack| exists(pack)).for_each(|pack| index.add(pack));
         index.blobs.values_mut().for_each(|location| location.marked = true);
         for pack in files.into_iter().flat_map(|file| file.1.packs) {
@@ -67,6 +73,7 @@ impl Index {
     }
 
     pub(crate) fn add(&mut self, pack: &IndexPack) {
+        self.packs.insert(*pack.id);
         for blob in &pack.blobs {
             let (offset, length, uncompressed) = (blob.location.offset, blob.location.length, blob.location.uncompressed_length);
             self.blobs.insert((blob.tpe, *blob.id), Location { pack: *pack.id, offset, length, uncompressed, marked: false });
@@ -102,10 +109,13 @@ pub(crate) fn fetch(store: &Unlocked, mut blobs: Vec<(Id, Location)>) -> Result<
     let (mut zstd, mut plain) = (Decompressor::default(), HashMap::new());
     for run in blobs.chunk_by(|(_, a), (_, b)| a.pack == b.pack && b.range().start <= a.range().end + MAX_GAP) {
         let range = run[0].1.range().start..run[run.len() - 1].1.range().end;
-        let data = store.objects.read(FileType::Pack, &run[0].1.pack, Some(range.clone()))?;
-        for blob in run {
-            plain.insert(blob.0, decode(store, &mut zstd, blob, &data, range.start)?);
-        }
+        retry_damage(|| {
+            let data = store.objects.read_once(FileType::Pack, &run[0].1.pack, Some(range.clone()))?;
+            for blob in run {
+                plain.insert(blob.0, decode(store, &mut zstd, blob, &data, range.start)?);
+            }
+            Ok(())
+        })?;
     }
     Ok(plain)
 }

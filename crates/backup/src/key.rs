@@ -6,15 +6,18 @@ use aes256ctr_poly1305aes::Aes256CtrPoly1305Aes;
 use aes256ctr_poly1305aes::aead::{Aead, AeadInPlace};
 use rustic_core::repofile::{KeyFile, MasterKey, RepoFile};
 use rustic_core::{FileType, Id};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use crate::control::Jobs;
-use crate::error::{Error, Result};
+use crate::control::{Jobs, Progress};
+use crate::error::{Error, Result, retry_damage};
 use crate::objects::Objects;
 
 const NONCE: usize = 16;
 /// The first byte of a JSON file that is compressed with zstd.
 const COMPRESSED: u8 = 2;
 
+#[derive(Clone)]
 pub(crate) struct Cipher(Aes256CtrPoly1305Aes);
 
 impl Cipher {
@@ -73,20 +76,33 @@ impl Unlocked {
         Err(error)
     }
 
-    pub(crate) fn save<F: RepoFile>(&self, file: &F) -> Result<Id> {
+    /// The same repository for work that continues after a cancellation, with a short patience.
+    pub(crate) fn aside(&self) -> Arc<Self> {
+        let objects = self.objects.with_progress(Progress::impatient().into());
+        Arc::new(Self { objects, master: self.master.clone(), cipher: self.cipher.clone() })
+    }
+
+    pub(crate) fn seal(&self, file: &impl Serialize) -> Result<Vec<u8>> {
         let json = serde_json::to_vec(file).map_err(Error::internal)?;
         let (mut plain, mut sealed) = (vec![COMPRESSED], Vec::new());
         zstd::stream::copy_encode(&json[..], &mut plain, 1).map_err(Error::internal)?;
-        self.cipher.seal(&plain, &mut sealed)?;
-        self.objects.write(F::TYPE, sealed.into())
+        self.cipher.seal(&plain, &mut sealed).map(|_| sealed)
+    }
+
+    pub(crate) fn open<F: DeserializeOwned>(&self, sealed: &[u8]) -> Option<F> {
+        let plain = self.cipher.open(sealed)?;
+        match plain.split_first() {
+            Some((&COMPRESSED, rest)) => serde_json::from_slice(&zstd::decode_all(rest).ok()?).ok(),
+            _ => serde_json::from_slice(&plain).ok(),
+        }
+    }
+
+    pub(crate) fn save<F: RepoFile>(&self, file: &F) -> Result<Id> {
+        self.objects.write(F::TYPE, self.seal(file)?.into())
     }
 
     pub(crate) fn load<F: RepoFile>(&self, id: &Id) -> Result<F> {
-        let json = self.cipher.open(&self.objects.read(F::TYPE, id, None)?).and_then(|plain| match plain.split_first() {
-            Some((&COMPRESSED, rest)) => zstd::decode_all(rest).ok(),
-            _ => Some(plain),
-        });
-        json.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| self.objects.corrupt(F::TYPE, id))
+        retry_damage(|| self.open(&self.objects.read_once(F::TYPE, id, None)?).ok_or_else(|| self.objects.corrupt(F::TYPE, id)))
     }
 
     /// Starts again if the list changes after an error, because another host can prune at the same time.

@@ -8,7 +8,7 @@ use rustic_core::{
     RepositoryBackends, RepositoryOptions, RusticError, RusticResult, WriteBackend,
 };
 
-use crate::error::{Error, Result, catch_panic};
+use crate::error::{Error, Result, catch_panic, retry_damage};
 use crate::key::Unlocked;
 use crate::objects::Objects;
 use crate::packer::PACK_SIZE;
@@ -26,9 +26,12 @@ pub(crate) fn create(store: &Arc<Unlocked>) -> Result<()> {
 
 /// Marks unused packs, and deletes those that were marked 23 hours ago. The delay protects other readers and writers.
 pub(crate) fn prune(store: &Arc<Unlocked>) -> Result<()> {
-    run(store, |repository, key| {
-        let (repository, options) = (repository.open(key)?, PruneOptions::default());
-        repository.prune(&options, repository.prune_plan(&options)?)
+    // rustic verifies the parts of packs itself, and does not read them again.
+    retry_damage(|| {
+        run(store, |repository, key| {
+            let (repository, options) = (repository.open(key)?, PruneOptions::default());
+            repository.prune(&options, repository.prune_plan(&options)?)
+        })
     })
 }
 

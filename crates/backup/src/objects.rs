@@ -2,14 +2,14 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use rustic_core::{FileType, Id};
 use sha2::{Digest, Sha256};
 
-use crate::control::Progress;
-use crate::error::{Error, Result};
+use crate::control::{Progress, locked};
+use crate::error::{Error, Result, retry_damage};
 use crate::storage::Storage;
 
 /// In bytes. Holds the trees of about half a million files.
@@ -29,6 +29,15 @@ pub(crate) struct Objects {
 impl Objects {
     pub(crate) fn new(storage: Box<dyn Storage>, folder: String, progress: Arc<Progress>) -> Self {
         Self { storage, progress, folder, tree_packs: Mutex::default() }
+    }
+
+    pub(crate) fn with_progress(&self, progress: Arc<Progress>) -> Self {
+        Self::new(self.storage.with_progress(progress.clone()), self.folder.clone(), progress)
+    }
+
+    /// `name` is relative to the repository.
+    pub(crate) fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.folder)
     }
 
     pub(crate) fn path(&self, kind: FileType, id: &Id) -> String {
@@ -51,6 +60,11 @@ impl Objects {
     }
 
     pub(crate) fn read(&self, kind: FileType, id: &Id, range: Option<Range<u64>>) -> Result<Bytes> {
+        retry_damage(|| self.read_once(kind, id, range.clone()))
+    }
+
+    /// For callers that verify the data further, because neither a range nor the config has a hash.
+    pub(crate) fn read_once(&self, kind: FileType, id: &Id, range: Option<Range<u64>>) -> Result<Bytes> {
         let path = self.path(kind, id);
         let data = self.storage.get(&path, range.clone())?.ok_or_else(|| Error::damaged(format!("{path} is missing")))?;
         let intact = match range {
@@ -93,6 +107,6 @@ impl Objects {
     }
 
     pub(crate) fn tree_packs(&self) -> MutexGuard<'_, VecDeque<(Id, Bytes)>> {
-        self.tree_packs.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.tree_packs)
     }
 }

@@ -1,10 +1,12 @@
-//! Collects new blobs, and uploads them as packs with index files.
+//! Collects new blobs, and uploads them as packs.
 
 use std::collections::HashSet;
 use std::mem::take;
+use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
-use rustic_core::repofile::{BlobType, IndexFile, IndexPack, Node, Tree};
+use rustic_core::repofile::{BlobType, IndexPack, Node, Tree};
 use rustic_core::{DataId, FileType, Id, TreeId};
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -13,6 +15,7 @@ use crate::chunker::{Chunker, MAX_CHUNK};
 use crate::control::Jobs;
 use crate::error::{Error, Result};
 use crate::index::Index;
+use crate::indexer::Indexer;
 use crate::key::Unlocked;
 use crate::storage::MAX_OBJECT;
 
@@ -20,9 +23,6 @@ use crate::storage::MAX_OBJECT;
 pub(crate) const PACK_SIZE: usize = 16 << 20;
 /// rustic counts the blobs of a pack in 16 bits.
 const PACK_BLOBS: usize = 10_000;
-/// An index file follows after this many packs or blobs, so that the next backup can use the data of a failed one.
-const INDEX_PACKS: usize = 64;
-const INDEX_BLOBS: usize = 20_000;
 
 #[derive(Default)]
 struct Batch {
@@ -40,14 +40,14 @@ pub(crate) struct Packer {
     batches: [Batch; 2],
     pending: HashSet<(BlobType, Id)>,
     uploads: Jobs<IndexPack>,
-    unlisted: Vec<IndexPack>,
+    indexer: Arc<Indexer>,
 }
 
 impl Packer {
-    pub(crate) fn new(index: Index) -> Self {
+    pub(crate) fn new(index: Index, indexer: Arc<Indexer>) -> Self {
         let (chunker, uploads) = (Chunker::new(&index.store.master.encrypt), Jobs::new(&index.store.objects.progress));
-        let (buffer, batches, pending, unlisted) = Default::default();
-        Self { index, added: 0, chunker, buffer, batches, pending, uploads, unlisted }
+        let (buffer, batches, pending) = Default::default();
+        Self { index, added: 0, chunker, buffer, batches, pending, uploads, indexer }
     }
 
     /// `read` appends to its argument, and returns 0 at the end. The node gets the size that was really read.
@@ -103,32 +103,29 @@ impl Packer {
         if batch.blobs.is_empty() {
             return Ok(());
         }
-        self.uploads.push(move || upload(&store, kind, batch))?.map_or(Ok(()), |pack| self.record(pack))
+        let (indexer, start) = (self.indexer.clone(), Instant::now());
+        let job = move || upload(&store, kind, batch).and_then(|pack| indexer.add(pack.clone(), start).map(|()| pack));
+        if let Some(pack) = self.uploads.push(job)? {
+            self.record(&pack);
+        }
+        Ok(())
     }
 
-    fn record(&mut self, pack: IndexPack) -> Result<()> {
-        self.index.add(&pack);
+    fn record(&mut self, pack: &IndexPack) {
+        self.index.add(pack);
         for blob in &pack.blobs {
             self.pending.remove(&(blob.tpe, *blob.id));
         }
         self.added += u64::from(pack.pack_size());
-        self.unlisted.push(pack);
-        let blobs: usize = self.unlisted.iter().map(|pack| pack.blobs.len()).sum();
-        if self.unlisted.len() >= INDEX_PACKS || blobs >= INDEX_BLOBS { self.save_index() } else { Ok(()) }
-    }
-
-    fn save_index(&mut self) -> Result<()> {
-        let file = IndexFile { packs: take(&mut self.unlisted), ..IndexFile::default() };
-        if file.packs.is_empty() { Ok(()) } else { self.index.store.save(&file).map(drop) }
     }
 
     pub(crate) fn flush(&mut self) -> Result<()> {
         self.start_upload(BlobType::Data)?;
         self.start_upload(BlobType::Tree)?;
         while let Some(pack) = self.uploads.pop()? {
-            self.record(pack)?;
+            self.record(&pack);
         }
-        self.save_index()
+        self.indexer.save()
     }
 }
 

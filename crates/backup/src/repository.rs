@@ -7,11 +7,13 @@ use std::sync::Arc;
 use rustic_core::repofile::{ConfigFile, Node, SnapshotFile};
 use rustic_core::{FileType, Id};
 
-use crate::control::Progress;
+use crate::control::{Progress, spawn};
 use crate::destination::Destination;
 use crate::error::{Error, Result, catch_panic};
 use crate::index::Index;
+use crate::indexer::Indexer;
 use crate::key::{self, Unlocked};
+use crate::lock::Lock;
 use crate::objects::Objects;
 use crate::packer::Packer;
 use crate::retention::Keep;
@@ -20,7 +22,7 @@ use crate::storage::folder_key;
 use crate::target::Target;
 use crate::{archive, check, maintenance, restore, stream};
 
-/// Takes no locks, so the caller must allow only one writer at a time.
+/// Its locks exclude only restic, so the caller must allow only one writer at a time.
 pub struct Repository {
     store: Arc<Unlocked>,
     /// Stays after a pass, so that the second pass need not load it during the pause.
@@ -28,6 +30,8 @@ pub struct Repository {
     /// Changes at each prune, because no snapshot protects the packs of a draft.
     generation: u64,
     committed: Option<Id>,
+    /// Protects drafts from a prune by restic, until the commit.
+    lock: Option<Arc<Lock>>,
 }
 
 impl Repository {
@@ -55,7 +59,7 @@ impl Repository {
 
     fn new(store: Arc<Unlocked>) -> Result<Self> {
         match store.load::<ConfigFile>(&Id::default())?.version {
-            2 => Ok(Self { store, index: None, generation: rand::random(), committed: None }),
+            2 => Ok(Self { store, index: None, generation: rand::random(), committed: None, lock: None }),
             version => Err(Error::new(format!("the repository has format version {version}: use one with version 2"))),
         }
     }
@@ -82,14 +86,24 @@ impl Repository {
         self.upload(None, |packer, draft| stream::store(packer, draft, inputs))
     }
 
+    /// With an `index`, this is a second pass.
     fn upload(&mut self, index: Option<Index>, fill: impl FnOnce(&mut Packer, &mut Draft) -> Result<Node>) -> Result<Draft> {
         catch_panic(|| {
-            let mut draft = Draft::start(self.generation);
-            let mut packer = Packer::new(index.map_or_else(|| Index::load(&self.store), Ok)?);
-            let data = fill(&mut packer, &mut draft)?;
-            draft.tree = packer.add_tree(vec![data])?;
-            packer.flush()?;
+            let (is_paused, lock, index) = if let Some(resumed) = self.lock.clone().zip(index) {
+                (true, resumed.0, resumed.1)
+            } else {
+                (false, self.lock.insert(Lock::for_backup(&self.store)?.into()).clone(), Index::load(&self.store)?)
+            };
+            let (mut draft, indexer) = (Draft::start(self.generation), Arc::new(Indexer::new(self.store.clone(), lock)));
+            let mut packer = Packer::new(index, indexer.clone());
+            let root = fill(&mut packer, &mut draft).and_then(|data| packer.add_tree(vec![data]));
+            draft.tree = root.and_then(|tree| packer.flush().map(|()| tree)).inspect_err(|_| {
+                let abandon = move || indexer.abandon();
+                // Frozen writers must not wait for it.
+                if is_paused { drop(spawn(abandon)) } else { self.store.objects.progress.clean_up(abandon) }
+            })?;
             draft.added += packer.added;
+            draft.packs.clone_from(&packer.index.packs);
             self.index = Some(packer.index);
             Ok(draft)
         })
@@ -104,6 +118,9 @@ impl Repository {
             self.index = None;
             // The target can have been emptied or unmounted during the upload.
             self.store.load::<ConfigFile>(&Id::default())?;
+            let lock = self.lock.take().map_or_else(|| Lock::for_backup(&self.store).map(Arc::new), Ok)?;
+            check::draft(&self.store, &draft)?;
+            lock.confirm(&self.store)?;
             let file = draft.into_file(tags);
             let id = self.store.save(&file)?;
             self.committed = Some(id);
@@ -114,6 +131,7 @@ impl Repository {
     /// `dir` must exist and be empty. It is synced after a success, and holds a part of the data after an error.
     pub fn restore(&self, id: &str, dir: &Path) -> Result<()> {
         catch_panic(|| {
+            let _lock = Lock::for_reading(&self.store)?;
             let (index, data) = self.start_reading(id)?;
             let mut destination = Destination::new(dir)?;
             restore::copy(&index, index.children(&data)?, &mut destination)?;
@@ -124,6 +142,7 @@ impl Repository {
     /// Reads a file directly below `/data`. A cancellation cannot interrupt a blocked write to `out`.
     pub fn read_file(&self, id: &str, file_name: &str, out: impl Write) -> Result<()> {
         catch_panic(|| {
+            let _lock = Lock::for_reading(&self.store)?;
             let (index, data) = self.start_reading(id)?;
             let file = index.children(&data)?.into_iter().find(|node| node.is_file() && *node.name() == *file_name);
             let file = file.ok_or_else(|| Error::new(format!("backup {id} has no file {file_name}: choose another backup")))?;
@@ -146,10 +165,11 @@ impl Repository {
     }
 
     /// Returns the number of deleted backups. The newest backup and the last commit of this handle always stay. A call after
-    /// 23 hours or more frees the space.
+    /// 23 hours or more frees the space. Deletes nothing while restic has a lock.
     pub fn forget(&mut self, keep: Keep) -> Result<u64> {
         catch_panic(|| {
-            (self.index, self.generation) = (None, rand::random());
+            (self.index, self.lock, self.generation) = (None, None, rand::random());
+            let Some(_lock) = Lock::for_prune(&self.store)? else { return Ok(0) };
             let all = snapshot::oldest_first(&self.store)?;
             let times: Vec<_> = all.iter().map(|(_, file)| file.time.timestamp()).collect();
             let ids: Vec<_> = keep.select(&times).into_iter().map(|position| all[position].0).chain(self.committed).collect();
@@ -168,6 +188,7 @@ impl Repository {
             if !(1..=parts).contains(&part) {
                 return Err(Error::new(format!("part {part} does not exist: choose one from 1 to {parts}")));
             }
+            let _lock = Lock::for_reading(&self.store)?;
             // A backup writes its snapshot last, so this order gives an index that covers all snapshots.
             let (snapshots, index) = (snapshot::oldest_first(&self.store)?, Index::load(&self.store)?);
             index.loss.clone().map_or(Ok(()), Err)?;

@@ -1,5 +1,6 @@
 //! Snapshot files, and their forms before and after a commit.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use rustic_core::jiff::{Timestamp, tz::TimeZone};
@@ -43,6 +44,8 @@ impl Backup {
 pub struct Draft {
     pub(crate) generation: u64,
     pub(crate) tree: TreeId,
+    /// All packs that the pass could use.
+    pub(crate) packs: HashSet<Id>,
     pub(crate) time: Timestamp,
     /// The time before the sync of the live pass. Each later write gives its file a newer change time.
     pub(crate) synced: Timestamp,
@@ -54,7 +57,7 @@ pub struct Draft {
 impl Draft {
     pub(crate) fn start(generation: u64) -> Self {
         let time = Timestamp::now();
-        Self { generation, tree: TreeId::default(), time, synced: time, bytes: 0, files: 0, added: 0 }
+        Self { generation, tree: TreeId::default(), packs: HashSet::new(), time, synced: time, bytes: 0, files: 0, added: 0 }
     }
 
     pub(crate) fn into_file(self, tags: &[String]) -> SnapshotFile {
