@@ -1,92 +1,116 @@
-//! S3 targets, with a real server and with prepared replies.
+//! The settings of S3 targets, with real servers and with prepared replies.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::{env, fs, thread};
+use std::{fs, thread};
 
 use ring_backup::{Keep, Progress, Repository, Target};
+use ring_guard::Need;
 
-use crate::common::{Fixture, PASSWORD, PATH, assert_fails, noise};
+use crate::common::{Fixture, PASSWORD, PATH, assert_fails, noise, wait_until};
+use crate::server::{ACCESS_KEY, Kind, REGION, SECRET_KEY, Server, target, with_each_server};
 
-struct Server(Child);
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
-fn serve(dir: &Path) -> Option<(Server, String)> {
-    let cache = env::var_os("XDG_CACHE_HOME").map_or_else(|| env::home_dir().unwrap_or_default().join(".cache"), PathBuf::from);
-    [cache.join("ring-tests/rclone/bin/rclone"), "rclone".into()].iter().find_map(|program| {
-        let mut command = Command::new(program);
-        command.args(["serve", "s3", "--config", "", "--addr", "127.0.0.1:0", "--auth-key", "access,hidden"]).arg(dir);
-        let mut server = Server(command.stderr(Stdio::piped()).spawn().ok()?);
-        let mut lines = BufReader::new(server.0.stderr.take()?).lines().map_while(Result::ok);
-        let port = lines.find_map(|line| Some(line.split_once("http://127.0.0.1:")?.1.split('/').next()?.to_owned()))?;
-        thread::spawn(move || lines.count());
-        Some((server, format!("127.0.0.1:{port}")))
-    })
-}
-
-fn target(address: &str, bucket: &str, secret: &str) -> Target {
-    let (endpoint, bucket, prefix) = (format!("http://{address}"), bucket.into(), "my site".into());
-    Target::Bucket {
-        endpoint,
-        bucket,
-        prefix,
-        region: "us-east-1".into(),
-        access_key: "access".into(),
-        secret_key: secret.into(),
-        session_token: None,
-        authority: None,
-        virtual_hosts: false,
-    }
+/// A copy of a target with other values in some fields.
+macro_rules! changed {
+    ($target:expr, $($field:ident = $value:expr),+) => {{
+        let mut target = $target.clone();
+        if let Target::Bucket { $($field,)+ .. } = &mut target {
+            $(*$field = $value.into();)+
+        }
+        target
+    }};
 }
 
 fn listen() -> (Target, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    (target(&listener.local_addr().unwrap().to_string(), "backups", "hidden"), listener)
+    (target(format!("http://{}", listener.local_addr().unwrap()), None), listener)
 }
 
 #[test]
 fn a_bucket_holds_a_repository() {
-    let mut test = Fixture::new();
-    let root = test.empty_folder();
-    // A page has at most 1,000 entries.
-    (0..1010).for_each(|number| fs::create_dir_all(root.join(format!("backups/my site/many/{number}"))).unwrap());
-    let Some((_server, address)) = serve(&root) else { return ring_guard::skip("no rclone with `serve s3` is installed") };
-    for (bucket, secret, cause) in [("backups", "wrong", "credentials"), ("missing", "hidden", "does not exist")] {
-        let bad = target(&address, bucket, secret);
-        assert_fails(bad.verify(), cause);
-        assert_fails(Repository::open_or_create(&bad, PATH, PASSWORD, Arc::default()), cause);
-    }
-    let good = target(&address, "backups", "hidden");
-    assert!(!format!("{good:?}").contains("hidden"));
-    good.verify().unwrap();
-    assert_eq!(good.folders("many").unwrap().len(), 1010);
-    assert!(good.folders("volumes").unwrap().is_empty());
-    test.repository = Repository::open_or_create(&good, PATH, PASSWORD, Arc::default()).unwrap();
-    test.stored = root.join("backups/my site").join(PATH);
-    test.back_up();
-    test.write("file", noise(1_500_000));
+    with_each_server(|server| {
+        let good = server.target(server.port);
+        for (bad, cause) in [
+            (changed!(good, secret_key = "wrong"), "credentials"),
+            (changed!(good, bucket = "missing"), "does not exist"),
+            (changed!(good, authority = None), "--ca-file of `ring backup target create`"),
+            (changed!(good, authority = "text".to_owned()), "no valid certificate"),
+            (changed!(good, endpoint = format!("https://127.0.0.1:{}/backups", server.port)), "remove the name of the bucket"),
+            (changed!(good, virtual_hosts = true), "no address with --virtual-hosts"),
+        ] {
+            assert_fails(bad.verify(), cause);
+        }
+        assert_fails(
+            Repository::open_or_create(&changed!(good, bucket = "missing"), PATH, PASSWORD, Arc::default()),
+            "not exist",
+        );
+        assert!(!format!("{good:?}").contains("hidden"));
+        good.verify().unwrap();
+        assert!(good.folders("volumes").unwrap().is_empty());
+        Fixture::in_target(good.clone()).run_all_operations();
+        assert_eq!(good.folders("volumes").unwrap(), ["shop"]);
+        server.assert_restic("check --read-data");
+    });
+}
+
+#[test]
+fn a_list_has_several_pages() {
+    let Some(server) = Server::start(Kind::Rclone) else { return };
+    // A page has at most 1,000 entries. The server caches lists, but has not made one yet.
+    (0..1010).for_each(|number| fs::create_dir_all(server.bucket.join(format!("my site/many/{number}"))).unwrap());
+    assert_eq!(server.target(server.port).folders("many").unwrap().len(), 1010);
+}
+
+/// Asks MinIO for temporary keys that have the policy of the documentation, with these actions for objects.
+fn temporary_keys(server: &Server, actions: &[&str]) -> Target {
+    let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [
+        {"Effect": "Allow", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::backups"},
+        {"Effect": "Allow", "Action": actions, "Resource": "arn:aws:s3:::backups/my site/*"},
+    ]});
+    let mut curl = Command::new("curl");
+    curl.args(["-sS", "--noproxy", "*", "--aws-sigv4", &format!("aws:amz:{REGION}:sts"), "--cacert"]).arg(&server.certificate);
+    curl.args(["--user", &format!("{ACCESS_KEY}:{SECRET_KEY}"), "-d", "Action=AssumeRole&Version=2011-06-15"]);
+    curl.args(["--data-urlencode", &format!("Policy={policy}"), &format!("https://127.0.0.1:{}/", server.port)]);
+    let reply = String::from_utf8(curl.output().unwrap().stdout).unwrap();
+    let field = |name| reply.split_once(&format!("<{name}>")).expect(&reply).1.split('<').next().unwrap().to_owned();
+    let target = server.target(server.port);
+    changed!(
+        target,
+        access_key = field("AccessKeyId"),
+        secret_key = field("SecretAccessKey"),
+        session_token = field("SessionToken")
+    )
+}
+
+#[test]
+fn temporary_keys_with_few_permissions_work() {
+    let Some(server) = ring_guard::has(&[Need::Program("curl")]).then(|| Server::start(Kind::Minio)).flatten() else { return };
+    let writer = temporary_keys(&server, &["s3:GetObject", "s3:PutObject", "s3:DeleteObject"]);
+    writer.verify().unwrap();
+    assert_fails(changed!(writer, session_token = None).verify(), "AWS_SESSION_TOKEN");
+    assert_fails(changed!(writer, access_key = "forgotten").verify(), "temporary keys may have expired");
+    assert_fails(changed!(writer, region = "eu-west-1").verify(), "--region us-east-1");
+    let mut test = Fixture::in_target(writer);
+    test.write("file", noise(1000));
     let backup = test.back_up();
-    assert_eq!(test.repository.forget(Keep { last: 1, ..Keep::default() }).unwrap(), 1);
+    assert_eq!(test.repository.forget(Keep::default()).unwrap(), 0);
+
+    let reader = temporary_keys(&server, &["s3:GetObject"]);
+    test.repository = Repository::open(&reader, PATH, PASSWORD, Arc::default()).unwrap().unwrap();
+    assert_eq!(test.repository.list().unwrap().len(), 1);
     test.assert_restores(&backup);
     test.repository.check(1, 1).unwrap();
-    assert_eq!(good.folders("volumes").unwrap(), ["shop"]);
-    test.restic(&["check", "--read-data"]);
+    assert_fails(test.repository.store_folder(&test.volume, None), "permissions");
 }
 
 #[test]
 fn a_request_is_repeated_but_not_redirected() {
     let (target, listener) = listen();
     thread::spawn(move || {
-        for status in ["503 Busy", "invalid", "307 Moved\r\nlocation: /other"] {
+        for status in ["503 Busy", "invalid", "520 Unknown", "307 Moved\r\nlocation: /other"] {
             let mut stream = listener.accept().unwrap().0;
             BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
             stream.write_all(format!("HTTP/1.1 {status}\r\nconnection: close\r\n\r\n").as_bytes()).unwrap();
@@ -102,5 +126,17 @@ fn a_silent_server_blocks_no_call() {
         scope.spawn(|| assert_fails(Repository::open(&target, PATH, PASSWORD, progress.clone()), "cancelled"));
         listener.accept().inspect(|_| progress.cancelled.store(true, Relaxed))
     });
-    assert_fails(target.verify(), "cannot reach");
+    assert_fails(target.verify(), "no reply");
+}
+
+#[test]
+fn a_cancellation_ends_the_retries() {
+    let ((target, listener), progress) = (listen(), Arc::<Progress>::default());
+    thread::spawn(move || listener.incoming().count());
+    thread::scope(|scope| {
+        scope.spawn(|| assert_fails(Repository::open(&target, PATH, PASSWORD, progress.clone()), "cancelled"));
+        wait_until("a retry", || progress.waiting().is_some_and(|line| line.starts_with("cannot reach the target")));
+        progress.cancelled.store(true, Relaxed);
+    });
+    assert_eq!(progress.waiting(), None);
 }

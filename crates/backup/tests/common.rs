@@ -6,8 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use ring_backup::{Backup, Error, Progress, Repository, Target};
+use ring_backup::{Backup, Error, Keep, Progress, Repository, Target};
 use ring_guard::Need;
 use sha2::{Digest, Sha256};
 
@@ -31,6 +32,30 @@ impl Fixture {
         let (target, progress) = (Target::Folder(dir.path().into()), Arc::<Progress>::default());
         let repository = Repository::open_or_create(&target, PATH, PASSWORD, progress.clone()).unwrap();
         Self { dir, volume, stored, target, progress, repository }
+    }
+
+    pub(crate) fn in_target(target: Target) -> Self {
+        let mut test = Self::new();
+        test.reopen(target);
+        test
+    }
+
+    pub(crate) fn reopen(&mut self, target: Target) {
+        (self.target, self.progress) = (target, Arc::default());
+        self.repository = Repository::open_or_create(&self.target, PATH, PASSWORD, self.progress.clone()).unwrap();
+    }
+
+    /// Leaves one backup. The prune has to copy the part of a pack that this backup still uses.
+    pub(crate) fn run_all_operations(&mut self) -> Backup {
+        self.write("kept", noise(20_000));
+        self.write("file", noise(100_000));
+        self.back_up();
+        self.write("file", noise(100_000));
+        let backup = self.back_up();
+        assert!(self.repository.forget(Keep { last: 1, ..Keep::default() }).unwrap() > 0);
+        self.assert_restores(&backup);
+        self.repository.check(1, 1).unwrap();
+        backup
     }
 
     pub(crate) fn write(&self, name: impl AsRef<Path>, data: impl AsRef<[u8]>) {
@@ -60,6 +85,15 @@ impl Fixture {
         let output = command.output().unwrap();
         assert!(output.status.success(), "{output:?}");
         Some(String::from_utf8_lossy(&output.stdout).into())
+    }
+}
+
+#[track_caller]
+pub(crate) fn wait_until(event: &str, mut has_happened: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_mins(1);
+    while !has_happened() {
+        assert!(Instant::now() < deadline, "the deadline for {event} has passed");
+        std::thread::sleep(Duration::from_millis(10));
     }
 }
 
