@@ -162,11 +162,10 @@ impl Runtime for DockerRuntime {
     }
 
     async fn was_signalled(&self, instance: InstanceId) -> Option<bool> {
-        // The events of Podman have no signal.
-        if self.kind() != RuntimeKind::Docker {
-            return None;
-        }
         let container = self.containers.inspect(instance).await.ok()??;
+        if self.kind() == RuntimeKind::Podman {
+            return interruptions::was_stopped_in_podman(&self.containers, &container).await.then_some(true);
+        }
         interruptions::was_signalled(&self.containers, &container).await.then_some(true)
     }
 

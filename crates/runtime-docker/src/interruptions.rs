@@ -6,15 +6,22 @@ use std::time::Duration;
 use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::EventsOptions;
 use futures::TryStreamExt as _;
+use hyper::Method;
 use ring_runtime::now;
 use ring_runtime::priority::killed_for_host;
 use ring_types::Timestamp;
+use tokio::time::{sleep, timeout};
 
+use crate::client::REQUEST_TIMEOUT;
 use crate::containers::Containers;
+use crate::http::libpod;
 use crate::state::time;
 
 /// SIGINT, SIGQUIT and SIGTERM. Other signals often ask for a reload.
 const STOP_SIGNALS: [i32; 3] = [2, 3, 15];
+
+/// `podman stop` polls the process, and writes its event only after it has seen the exit.
+const STOP_EVENT_DELAY: Duration = Duration::from_millis(500);
 
 /// See [`ring_runtime::Runtime::has_stopped_since`].
 pub(crate) async fn has_stopped_since(containers: &Containers, finished_at: Timestamp) -> bool {
@@ -57,6 +64,23 @@ pub(crate) async fn was_signalled(containers: &Containers, container: &Container
     let events = events.into_iter().flatten().flatten();
     let mut signals = events.filter_map(|event| event.actor?.attributes?.get("signal")?.parse::<i32>().ok());
     signals.any(|signal| STOP_SIGNALS.contains(&signal) || Some(signal) == own)
+}
+
+/// Searches the events of Podman for `podman stop` and `podman kill`. They name no signal, so each one counts.
+pub(crate) async fn was_stopped_in_podman(containers: &Containers, container: &ContainerInspectResponse) -> bool {
+    let finished_at = container.state.as_ref().and_then(|state| time(state.finished_at.as_deref())).unwrap_or_else(now);
+    sleep(STOP_EVENT_DELAY.saturating_sub(now().since(finished_at).duration())).await;
+    // With `until` instead of `stream`, Podman can end the reply before the first event.
+    let id = container.id.as_deref().unwrap_or_default();
+    let path = format!("events?stream=false&filters=%7B%22container%22%3A%5B%22{id}%22%5D%7D");
+    let Ok(Ok(events)) = timeout(REQUEST_TIMEOUT, libpod(&containers.client, Method::GET, &path, String::new())).await else {
+        return false;
+    };
+    let events = serde_json::Deserializer::from_slice(&events).into_iter::<serde_json::Value>().map_while(Result::ok);
+    let events: Vec<_> = events.collect();
+    let count = |action: &str| events.iter().filter(|event| event["Action"] == action).count();
+    // Podman omits `stop` if its monitor has recorded the exit first. The stop then still adds its own `cleanup` to that of the monitor.
+    count("stop") + count("kill") > 0 || count("cleanup") > 1
 }
 
 /// See [`ring_runtime::Runtime::lacked_host_memory`].

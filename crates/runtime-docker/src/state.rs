@@ -29,7 +29,7 @@ pub(crate) struct ObservationContext {
 pub(crate) fn observed(container: &ContainerInspectResponse, context: ObservationContext) -> Observed {
     let Some(state) = &container.state else { return Observed::Absent };
     let started_at = time(state.started_at.as_deref());
-    if state.running == Some(true) || state.paused == Some(true) || state.restarting == Some(true) {
+    if is_alive(state) {
         return Observed::Running { started_at: started_at.unwrap_or(context.now), address: address(container) };
     }
     match (started_at, command_outcome(state)) {
@@ -44,11 +44,16 @@ pub(crate) fn observed(container: &ContainerInspectResponse, context: Observatio
     }
 }
 
+/// During `podman stop`, a container is not `running`, and has the exit code 0.
+fn is_alive(state: &ContainerState) -> bool {
+    [state.running, state.paused, state.restarting].contains(&Some(true))
+        || state.status == Some(ContainerStateStatusEnum::STOPPING)
+}
+
 /// Whether the container was ever started. Such a container must not be started again.
 pub(crate) fn was_started(state: &ContainerState) -> bool {
-    let alive = state.running == Some(true) || state.paused == Some(true) || state.restarting == Some(true);
     let has_exited = matches!(state.status, Some(ContainerStateStatusEnum::EXITED | ContainerStateStatusEnum::DEAD));
-    alive || has_exited || time(state.started_at.as_deref()).is_some()
+    is_alive(state) || has_exited || time(state.started_at.as_deref()).is_some()
 }
 
 /// The outcome of a command that could not be executed, with the engine's message.

@@ -6,8 +6,8 @@ use std::process::Command;
 use std::sync::Arc;
 
 use crate::common::{Daemon, workload};
-use futures::FutureExt;
 use futures::future::LocalBoxFuture;
+use futures::{FutureExt, StreamExt};
 use ring_runtime::conformance::{self as suite, exec, mounts, stats};
 use ring_runtime::{LogRequest, Runtime};
 use ring_types::{ExitOutcome, MountSpec, Permission, VolumeDriver, VolumeKind};
@@ -46,6 +46,7 @@ async fn the_driver_and_a_real_podman() {
         ("mounts", mounts::check(driver, make, dir).boxed_local()),
         ("volumes of the image", daemon.check_image_volumes().boxed_local()),
         ("container options", container_options(driver, dir).boxed_local()),
+        ("a stop by a user", a_stop_by_a_user_is_noticed(&daemon, driver).boxed_local()),
         ("an unknown GPU", unknown_gpu(driver).boxed_local()),
     ];
     let mut departs = Vec::new();
@@ -55,6 +56,26 @@ async fn the_driver_and_a_real_podman() {
         }
     }
     assert_eq!(departs, DEPARTS, "the deviations of Podman from the suite have changed");
+}
+
+async fn a_stop_by_a_user_is_noticed(daemon: &Daemon, driver: &dyn Runtime) {
+    let script = "trap 'sleep 1; exit 3' TERM; echo ready; sleep 100 & wait";
+    let (stopped, untouched) = (workload(&["sh", "-c", script]), workload(&["true"]));
+    for job in [&stopped, &untouched] {
+        suite::launch(driver, job).await;
+    }
+    let mut output = driver.logs(stopped.instance, LogRequest { follow: true, ..LogRequest::default() }).await.unwrap();
+    assert_eq!(output.next().await.unwrap().unwrap().line, "ready");
+    let id = daemon.docker(&["ps", "--quiet", "--filter", &format!("label=ring_instance={}", stopped.instance)]);
+    let mut stop = Command::new("docker").args(["--host", &daemon.host, "stop", id.trim()]).spawn().unwrap();
+    assert_eq!(suite::outcome(driver, stopped.instance).await, ExitOutcome::Code(3));
+    assert!(stop.wait().unwrap().success());
+    assert_eq!(driver.was_signalled(stopped.instance).await, Some(true));
+    assert_eq!(suite::outcome(driver, untouched.instance).await, ExitOutcome::Code(0));
+    assert_eq!(driver.was_signalled(untouched.instance).await, None);
+    for job in [stopped, untouched] {
+        driver.remove(job.instance).await.unwrap();
+    }
 }
 
 async fn container_options(driver: &dyn Runtime, dir: &Path) {
