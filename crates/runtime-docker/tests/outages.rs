@@ -1,14 +1,16 @@
 //! Tests with a real daemon that starts late or hangs, and with containers of other nodes.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::{Daemon, workload};
-use futures::FutureExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use ring_runtime::conformance::mounts::volume;
 use ring_runtime::conformance::{finish, launch, outcome, running};
-use ring_runtime::{Observed, Runtime, RuntimeErrorKind};
+use ring_runtime::{LogRequest, Observed, Runtime, RuntimeErrorKind};
 use ring_runtime_docker::SocketSearch;
 use ring_types::{ExitOutcome, Permission, StartFailure, VolumeKind};
 use rustix::process::{Pid, Signal, kill_process};
@@ -19,7 +21,35 @@ async fn outages_of_a_real_daemon() {
     let Some(daemon) = Daemon::get() else { return };
     a_late_socket_is_found(&daemon).await;
     a_container_of_another_node_keeps_its_folder(&daemon).await;
+    the_output_after_a_damaged_log_entry_is_readable(&daemon).await;
     an_exit_is_seen_while_the_daemon_is_frozen(&daemon).await;
+}
+
+async fn the_output_after_a_damaged_log_entry_is_readable(daemon: &Daemon) {
+    if daemon.data().is_none() {
+        return;
+    }
+    let script = "trap 'echo fourth; exit 0' HUP; echo first; echo second; echo third; while :; do sleep 0.05; done";
+    let (runtime, job) = (daemon.runtime(), workload(&["sh", "-c", script]));
+    let lines = async |tail, follow| {
+        let output = runtime.logs(job.instance, LogRequest { tail, since: None, follow }).await.unwrap();
+        output.map(|line| String::from_utf8(line.unwrap().line.to_vec()).unwrap())
+    };
+    launch(&runtime, &job).await;
+    assert_eq!(lines(None, true).await.take(3).count().await, 3);
+    let id = daemon.docker(&["ps", "--quiet", "--filter", &format!("label=ring_instance={}", job.instance)]);
+    let path = daemon.docker(&["inspect", "--format", "{{.LogPath}}", id.trim()]);
+    let text = std::fs::read_to_string(path.trim()).unwrap();
+    let sizes: Vec<_> = text.split_inclusive('\n').map(str::len).collect();
+    // A power failure leaves zeros in place of bytes that had not reached the disk.
+    File::options().write(true).open(path.trim()).unwrap().write_all_at(&vec![0; sizes[1]], sizes[0] as u64).unwrap();
+    for (tail, expected) in [(None, &["first", "third"][..]), (Some(100), &["first", "third"]), (Some(1), &["third"])] {
+        assert_eq!(lines(tail, false).await.collect::<Vec<_>>().await, expected, "{tail:?}");
+    }
+    let follower = lines(None, true).await;
+    daemon.docker(&["kill", "--signal", "HUP", id.trim()]);
+    assert_eq!(timeout(Duration::from_mins(1), follower.collect::<Vec<_>>()).await.unwrap(), ["first", "third", "fourth"]);
+    runtime.remove(job.instance).await.unwrap();
 }
 
 async fn a_late_socket_is_found(daemon: &Daemon) {

@@ -27,7 +27,7 @@ pub struct LogLine {
     pub line: Bytes,
     /// The line continues in the next [`LogLine`] of the same source. The last line of an exited instance can also be marked.
     pub partial: bool,
-    /// Output before this line was deleted, because the runtime keeps a limited amount.
+    /// Output before this line is missing, because the runtime keeps a limited amount, or its file is damaged.
     pub gap: bool,
 }
 

@@ -22,13 +22,16 @@ use tokio::time::{sleep, timeout};
 
 use super::log_file::LogFile;
 use super::position::{Place, Position, Replay};
-use super::{Message, is_requested, options, parse_message};
+use super::{Message, is_requested, json_files, options, parse_message};
 use crate::client::REQUEST_TIMEOUT;
 use crate::containers::Containers;
 use crate::state::observed;
 
 /// Delay before a running container is followed again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Each poll reads the whole log.
+const FILE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time without a message after which the follower checks the state of the container.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -58,6 +61,8 @@ struct Follower {
     replay: Option<Replay>,
     /// The instance has exited, and `output` is the rest of its log.
     ended: bool,
+    /// The engine cannot read beyond a damaged entry, so the follower polls the files.
+    reads_files: bool,
 }
 
 /// Follows the output of an instance until it has exited and all output was read.
@@ -66,6 +71,8 @@ pub(super) async fn follow(
     instance: InstanceId,
     request: LogRequest,
 ) -> Result<BoxStream<'static, Result<LogLine, RuntimeError>>, RuntimeError> {
+    // In follow mode, Docker can skip intact entries after a damaged one without an error.
+    let reads_files = request.tail.is_none() && json_files::is_damaged(&containers, instance).await;
     let mut follower = Follower {
         containers,
         instance,
@@ -78,6 +85,7 @@ pub(super) async fn follow(
         position: Position::default(),
         replay: None,
         ended: false,
+        reads_files,
     };
     follower.open(request).await?;
     let lines = stream::try_unfold(follower, |mut follower| async move {
@@ -147,8 +155,9 @@ impl Follower {
     /// The engine has closed the stream. Checks whether the instance has exited.
     async fn handle_close(&mut self) -> Result<(), RuntimeError> {
         let found = inspect(&self.containers, self.instance).await?;
+        self.reads_files = self.reads_files || json_files::is_damaged(&self.containers, self.instance).await;
         if !self.finish(&found).await? {
-            sleep(RETRY_DELAY).await;
+            sleep(if self.reads_files { FILE_INTERVAL } else { RETRY_DELAY }).await;
             self.reopen(true).await?;
         }
         Ok(())
@@ -197,7 +206,11 @@ impl Follower {
         // The file must be known before the request begins.
         self.log_file = if request.follow { LogFile::find(&self.containers, self.instance).await } else { LogFile::default() };
         self.requested_at = now();
-        let output = self.containers.output(self.instance, options(request)).await?;
+        let files = if self.reads_files { json_files::messages(&self.containers, self.instance).await } else { None };
+        let output = match files {
+            Some(files) => files,
+            None => self.containers.output(self.instance, options(request)).await?.boxed(),
+        };
         self.output = output.ready_chunks(MAX_MESSAGES).boxed();
         Ok(())
     }

@@ -8,6 +8,8 @@ use std::io::{self, BufRead, BufReader, Read, Take};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use bollard::container::LogOutput;
+use bollard::errors::Error;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -25,24 +27,56 @@ const BATCH: usize = 256 << 10;
 /// Docker splits lines at 16 KiB, and escapes a byte with at most 6 characters. The rest is for the labels of an entry.
 const MAX_ENTRY: u64 = 1 << 20;
 
-/// The existing output. `None` if only the engine can read it: on another host, with another driver, or during a rotation.
+const ENTRY_START: &[u8] = br#"{"log":"#;
+
+/// The existing output, without damaged entries. `None` if only the engine can read it: on another host, with another driver, or during a rotation.
 pub(super) async fn lines(
     containers: &Containers,
     instance: InstanceId,
 ) -> Option<BoxStream<'static, Result<LogLine, RuntimeError>>> {
+    Some(read(open(containers, instance).await?, instance))
+}
+
+/// The same output in the form in which the engine sends it.
+pub(super) async fn messages(
+    containers: &Containers,
+    instance: InstanceId,
+) -> Option<BoxStream<'static, Result<LogOutput, Error>>> {
+    let files = Files { with_times: true, ..open(containers, instance).await? };
+    let output = |LogLine { source, line: message, .. }| match source {
+        LogSource::Stdout => LogOutput::StdOut { message },
+        LogSource::Stderr => LogOutput::StdErr { message },
+    };
+    Some(read(files, instance).map_ok(output).map_err(|error| io::Error::other(error.message).into()).boxed())
+}
+
+/// Whether the log has an entry at which the engine stops reading, as a power failure can leave it.
+pub(super) async fn is_damaged(containers: &Containers, instance: InstanceId) -> bool {
+    let Some(mut files) = open(containers, instance).await else { return false };
+    let scan = move || {
+        while !files.has_damage && matches!(files.next_batch(), Ok(Some(_))) {}
+        files.has_damage
+    };
+    spawn_blocking(scan).await.unwrap_or(false)
+}
+
+async fn open(containers: &Containers, instance: InstanceId) -> Option<Files> {
     if containers.config.engine != Engine::Docker || !containers.is_local() {
         return None;
     }
     let container = containers.inspect(instance).await.ok()??;
     let driver = container.host_config?.log_config?.typ?;
     let path = container.log_path.filter(|_| driver == "json-file")?;
-    let files = spawn_blocking(move || Files::open(Path::new(&path))).await.ok()??;
+    spawn_blocking(move || Files::open(Path::new(&path))).await.ok()?
+}
+
+fn read(files: Files, instance: InstanceId) -> BoxStream<'static, Result<LogLine, RuntimeError>> {
     let batches = stream::try_unfold(files, move |mut files| async move {
         let read = spawn_blocking(move || files.next_batch().map(|batch| batch.map(|batch| (batch, files)))).await;
         let failed = |error| RuntimeError::new(RuntimeErrorKind::Other, format!("log of instance {instance} failed: {error}"));
         read.map_err(io::Error::other).flatten().map_err(failed)
     });
-    Some(batches.map_ok(|batch| stream::iter(batch).map(Ok)).try_flatten().boxed())
+    batches.map_ok(|batch| stream::iter(batch).map(Ok)).try_flatten().boxed()
 }
 
 /// The time of the first entry in a file.
@@ -65,8 +99,11 @@ struct Entry<'a> {
 /// loses no line.
 struct Files {
     unread: VecDeque<BufReader<Take<File>>>,
-    /// An error that follows the lines of the last batch.
-    error: Option<io::Error>,
+    /// Each line begins with its exact time, and keeps its line break.
+    with_times: bool,
+    has_damage: bool,
+    /// The next line follows a damaged entry.
+    gap: bool,
 }
 
 impl Files {
@@ -82,14 +119,13 @@ impl Files {
         }
         Some(Self {
             unread: opened.into_iter().map(|(before, file)| BufReader::new(file.take(before.len()))).collect(),
-            error: None,
+            with_times: false,
+            has_damage: false,
+            gap: false,
         })
     }
 
     fn next_batch(&mut self) -> io::Result<Option<Vec<LogLine>>> {
-        if let Some(error) = self.error.take() {
-            return Err(error);
-        }
         let Some(file) = self.unread.front_mut() else { return Ok(None) };
         let (mut lines, mut entry, mut read) = (Vec::new(), Vec::new(), 0);
         while read < BATCH {
@@ -100,11 +136,13 @@ impl Files {
                 self.unread.pop_front();
                 break;
             }
-            let Some(line) = parse(&entry) else {
-                self.error = Some(io::Error::new(io::ErrorKind::InvalidData, "the log file of Docker has a damaged entry"));
-                break;
-            };
-            lines.push(line);
+            let parse = if self.with_times { parse_with_time } else { parse };
+            let line = parse(&entry).or_else(|| {
+                (self.has_damage, self.gap) = (true, true);
+                // Lost bytes have no line break, so an intact entry can follow them directly.
+                parse(&entry[entry.windows(ENTRY_START.len()).rposition(|bytes| bytes == ENTRY_START)?..])
+            });
+            lines.extend(line.map(|line| LogLine { gap: std::mem::take(&mut self.gap), ..line }));
         }
         Ok(Some(lines))
     }
@@ -131,6 +169,14 @@ fn parse(entry: &[u8]) -> Option<LogLine> {
     let partial = line.last() != Some(&b'\n');
     line.truncate(line.len() - usize::from(!partial));
     Some(LogLine { partial, ..LogLine::whole(at, source, line) })
+}
+
+/// The file omits the zeros at the end of a time, and the engine sends all nine digits.
+fn parse_with_time(bytes: &[u8]) -> Option<LogLine> {
+    let entry: Entry<'_> = serde_json::from_slice(bytes).ok()?;
+    let time = entry.time.strip_suffix('Z')?;
+    let (seconds, fraction) = time.split_once('.').unwrap_or((time, ""));
+    Some(LogLine { line: format!("{seconds}.{fraction:0<9}Z {}", entry.log).into(), ..parse(bytes)? })
 }
 
 #[cfg(test)]
@@ -183,10 +229,15 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_entry_is_an_error_after_the_lines_before_it() {
+    fn the_lines_after_a_damaged_entry_follow_a_gap() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
-        write(&path, entry("first\n") + "\0\0\0\n" + &entry("second\n")).unwrap();
-        assert_eq!(read_all(Files::open(&path).unwrap()), (vec![Bytes::from_static(b"first")], true));
+        for damage in ["\0\0\0\n".to_owned(), "\0".repeat(300), "\0".repeat(3 << 20), r#"{"log":"cut"#.to_owned()] {
+            write(&path, entry("first\n") + &damage + &entry("second\n") + &entry("third\n")).unwrap();
+            assert_eq!(read_all(Files::open(&path).unwrap()), (["first", "second", "third"].map(Bytes::from).to_vec(), false));
+            let mut files = Files::open(&path).unwrap();
+            let lines = std::iter::from_fn(|| files.next_batch().unwrap()).flatten();
+            assert_eq!(lines.map(|line| line.gap).collect::<Vec<_>>(), [false, true, false]);
+        }
     }
 }

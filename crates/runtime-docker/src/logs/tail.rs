@@ -4,11 +4,12 @@
 use std::sync::Arc;
 
 use bollard::models::ContainerInspectResponse;
-use futures::StreamExt;
+use futures::TryStreamExt;
+use futures::future::ready;
 use ring_runtime::{LineCounter, LogRequest, RuntimeError};
 use ring_types::InstanceId;
 
-use super::existing_lines;
+use super::{existing_lines, json_files};
 use crate::config::Engine;
 use crate::containers::{Containers, has_terminal};
 
@@ -28,15 +29,23 @@ pub(super) async fn tail_request(
     // Podman joins the parts of a line to the line before when it counts, and a terminal often splits lines.
     let needs_all = containers.config.engine == Engine::Podman && has_terminal(container);
     let mut fetch_count = if needs_all { u64::MAX } else { requested.saturating_add(1) };
+    let mut is_damaged = false;
     loop {
-        let request = LogRequest { tail: Some(fetch_count), ..request };
-        let mut output = existing_lines(Arc::clone(containers), instance, LogRequest { follow: false, ..request }).await?;
+        let request = LogRequest { tail: Some(fetch_count).filter(|_| !is_damaged), ..request };
+        let output = existing_lines(Arc::clone(containers), instance, LogRequest { follow: false, ..request }).await?;
         let (mut count, mut parts) = (LineCounter::default(), 0);
-        while let Some(line) = output.next().await {
-            let line = line?;
+        let read = output.try_for_each(|line| {
             count.add(line.source, line.partial);
             parts += 1;
+            ready(Ok(()))
+        });
+        let read = read.await;
+        // The engine stops at a damaged entry, not always with an error. Only a request without a tail reads the files.
+        if !is_damaged && (read.is_err() || parts < fetch_count) && json_files::is_damaged(containers, instance).await {
+            (is_damaged, fetch_count) = (true, u64::MAX);
+            continue;
         }
+        read?;
         // The engine returned fewer parts than requested, so this is the complete log.
         if count.lines() > requested || parts < fetch_count || fetch_count > MAX_LINES {
             return Ok((request, count.lines().saturating_sub(requested)));
