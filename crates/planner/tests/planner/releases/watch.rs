@@ -88,3 +88,16 @@ fn a_release_without_a_watch_succeeds_only_when_the_crashed_worker_works_again()
     wait(&mut world, Span(2 * DEADLINE.0));
     assert_eq!(statuses(&world)[1], Failed);
 }
+
+#[test]
+fn the_plan_that_restarts_a_crashed_worker_does_not_let_its_release_succeed() {
+    let mut world = crash_before_the_job_ends(Span::ZERO);
+    let web = current(&world, "web");
+    world.advance(Span::seconds(20));
+    for _ in 0..3 {
+        world.step();
+        let (when, mut seed) = (PlanTime::new(world.now, world.leading_since), Seed(world.new_uuid()));
+        assert_eq!(plan_releases(&world.state, when, &mut seed), [], "{:?}", world.deployment(web).verdict());
+    }
+    assert_eq!(world.live(web).len(), 1);
+}

@@ -16,8 +16,14 @@ impl State {
     pub fn relapsed_member(&self, release: &Release) -> Option<&Arc<Deployment>> {
         let finished = release.members.iter().filter(|member| member.finished && member.spec.kind == Kind::Worker);
         finished.filter_map(|member| self.deployment(member.deployment?)).find(|worker| {
-            let cause = worker.verdict().filter(|verdict| verdict.phase == Phase::Progressing).and_then(|verdict| verdict.cause);
-            matches!(cause, Some(Cause::Crashing | Cause::Unhealthy)) && self.child_of(worker).is_none()
+            let Some(verdict) = worker.verdict().filter(|verdict| verdict.phase != Phase::Done) else { return false };
+            let has_relapsed = match verdict.cause {
+                Some(Cause::Crashing | Cause::Unhealthy) => true,
+                Some(Cause::Stopped | Cause::Deleted) => false,
+                // The plan that starts the next instance has not counted this restart yet, so its cause is `starting`.
+                _ => worker.restart_count > 0,
+            };
+            has_relapsed && self.child_of(worker).is_none()
         })
     }
 
