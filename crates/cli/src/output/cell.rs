@@ -39,16 +39,31 @@ pub(super) enum CellStyle {
 impl Cell {
     /// A status. Its meaning determines the colour.
     pub(crate) fn status(text: &str) -> Self {
-        let style =
-            match text {
-                "running" | "completed" | "ready" | "yes" | "leader" | "success" | "scheduled" | "active" | "valid"
-                | "succeeded" => CellStyle::Good,
-                "pending" | "creating" | "joining" | "deleted" | "unreachable" | "learner" | "draining" | "assigned"
-                | "claimed" | "preparing" | "starting" | "not ready" | "queued" | "stopping" | "progressing" | "copying"
-                | "final" => CellStyle::Pending,
-                "no" | "voter" | "drained" | "exit 0" | "suspended" | "stopped" | "superseded" => CellStyle::Plain,
-                _ => CellStyle::Bad,
-            };
+        let style = match text {
+            "running" | "completed" | "ready" | "yes" | "leader" | "success" | "scheduled" | "active" | "valid" | "succeeded" => {
+                CellStyle::Good
+            }
+            "pending"
+            | "creating"
+            | "joining"
+            | "deleted"
+            | "unreachable"
+            | "learner"
+            | "draining"
+            | "assigned"
+            | "claimed"
+            | "preparing"
+            | "starting"
+            | "not ready"
+            | "queued"
+            | "stopping"
+            | "progressing"
+            | "copying"
+            | "final"
+            | "running (node unreachable)" => CellStyle::Pending,
+            "no" | "voter" | "drained" | "exit 0" | "suspended" | "stopped" | "superseded" => CellStyle::Plain,
+            _ => CellStyle::Bad,
+        };
         Self { style, ..Self::from(text) }
     }
 

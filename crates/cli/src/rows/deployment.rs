@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ring_api::model::{Canary, Deployment, DeploymentDetails, DeploymentEvent, HealthCheckResult, ListedDeployment};
-use ring_types::{DeploymentStatus, Kind};
+use ring_types::{Condition, DeploymentStatus, Kind};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -156,6 +156,10 @@ pub(super) fn status(deployment: &Deployment) -> Cell {
     let is_scaled_to_zero = deployment.kind == Kind::Worker && deployment.desired_replicas == 0;
     match deployment.status {
         DeploymentStatus::Running if is_scaled_to_zero => "scaled to zero".into(),
+        // The status is the last report of the node. A narrow table has no room for the condition.
+        DeploymentStatus::Running if deployment.conditions.contains(&Condition::NodeUnreachable) => {
+            Cell::status("running (node unreachable)")
+        }
         _ => Cell::status(status_word(deployment)),
     }
 }
@@ -260,6 +264,12 @@ mod tests {
             Deployment { status: DeploymentStatus::Pending, reason: Some("stopped".into()), desired_replicas: 3, ..zero };
         assert_eq!(shown(&stopped), ("0/3".into(), "stopped".into()));
         assert_eq!(shown(&Deployment { replicas: 1, ..stopped }).1, "stopping");
+    }
+
+    #[test]
+    fn the_status_names_an_unreachable_node() {
+        let cut_off = Deployment { conditions: vec![Condition::NodeUnreachable], ..worker() };
+        assert_eq!(shown(&cut_off).1, "running (node unreachable)");
     }
 
     #[test]
