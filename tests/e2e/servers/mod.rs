@@ -107,7 +107,7 @@ fn ring(server: &Server, arguments: &str) -> anyhow::Result<Value> {
 }
 
 fn wait_ready(asked: &Server, node: &Server) {
-    eventually(SOON, &format!("{} to be ready", node.name()), || {
+    eventually(SERVER_TIME, &format!("{} to be ready", node.name()), || {
         let node = ring(asked, &format!("node inspect {}", node.name()))?;
         let has_runtimes =
             node["runtimes"].as_array().is_some_and(|all| all.len() > 1 && all.iter().all(|one| one["problem"].is_null()));

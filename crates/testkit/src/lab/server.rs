@@ -101,9 +101,15 @@ impl Server {
 
     /// Switches the server on, and waits for the end of its boot.
     pub fn boot(&self) -> Result<()> {
+        self.power_on()?;
+        self.wait_booted("")
+    }
+
+    /// Begins the boot, and does not wait.
+    pub fn power_on(&self) -> Result<()> {
         let process = Process::spawn(&self.name, self.script("run"), &self.dir.join("console.log"))?;
         *self.running.lock().map_err(|_| anyhow!("a test has panicked"))? = Some(process);
-        self.wait_booted("")
+        Ok(())
     }
 
     /// Waits for the end of another boot than `earlier`.
