@@ -181,7 +181,7 @@ pub(crate) fn open_context(
         volumes: Volumes::default(),
         blobs: Blobs::new(config, connection.clone()),
         uploads: Uploads::new(config.public_dir()),
-        freezer: Freezer::open(&config.data_dir, config.timing, stop),
+        freezer: Freezer::open(&config.data_dir, config.timing, config.host.thaw_guard_command.clone(), stop),
         connection,
         timing: config.timing,
         cluster_version: AtomicU32::new(0),

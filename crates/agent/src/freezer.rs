@@ -1,12 +1,16 @@
 //! Freezes instances for backups, and makes sure that each one is thawed, also after a crash of the agent.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io;
 use std::path::Path;
+use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ring_runtime::{Runtime, now};
 use ring_types::{InstanceId, RuntimeKind, Span, Timestamp};
+use tokio::process::{Child, Command};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -21,6 +25,9 @@ use crate::mailbox::short_id;
 const RECOVERY: Span = Span::seconds(2);
 /// Longest delay of the agent's shutdown. Its next run thaws the remaining instances.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A working agent thaws before its guard does.
+const GUARD_DELAY: Duration = Duration::from_secs(1);
 
 /// The freezes of one instance.
 #[derive(Default)]
@@ -70,12 +77,14 @@ pub(crate) struct Freezer {
     recorded: SavedValue<BTreeMap<InstanceId, RuntimeKind>>,
     tasks: TaskTracker,
     timing: AgentTiming,
+    guard_command: Vec<OsString>,
     stop: CancellationToken,
 }
 
 impl Freezer {
-    pub(crate) fn open(data_dir: &Path, timing: AgentTiming, stop: CancellationToken) -> Arc<Self> {
-        Arc::new(Self { recorded: SavedValue::open(data_dir.join("frozen.json")), tasks: TaskTracker::new(), timing, stop })
+    pub(crate) fn open(data_dir: &Path, timing: AgentTiming, guard_command: Vec<OsString>, stop: CancellationToken) -> Arc<Self> {
+        let recorded = SavedValue::open(data_dir.join("frozen.json"));
+        Arc::new(Self { recorded, tasks: TaskTracker::new(), timing, guard_command, stop })
     }
 
     /// Thaws the instances that an earlier run left frozen. `find` returns None for a runtime that this run lacks.
@@ -98,7 +107,10 @@ impl Freezer {
         runtime: Arc<dyn Runtime>,
         instance: InstanceId,
         state: Arc<FreezeState>,
+        limit: Duration,
     ) -> Result<DropGuard, String> {
+        let unguarded = |error| format!("cannot prepare the thaw of instance {}: {error}: try again", short_id(instance));
+        let thaw_guard = self.start_guard(&*runtime, instance, limit).await.map_err(unguarded)?;
         let (freezer, released, (done, result)) = (Arc::clone(self), CancellationToken::new(), oneshot::channel());
         let guard = released.clone().drop_guard();
         // The task completes its call, because the thaw could overtake a cancelled one.
@@ -107,8 +119,22 @@ impl Freezer {
             released.cancelled().await;
             *state.holders.lock().await -= 1;
             freezer.thaw(&*runtime, instance, &state).await;
+            if let Some(mut process) = thaw_guard {
+                // Its input has to stay open until the signal, because another backup can still hold the instance.
+                let _input = process.stdin.take();
+                let _ = process.kill().await;
+            }
         });
         result.await.map_err(|_| "the agent is stopping: try again")?.map(|()| guard)
+    }
+
+    /// The process thaws the instance when its input closes, or shortly after `limit`.
+    async fn start_guard(&self, runtime: &dyn Runtime, instance: InstanceId, limit: Duration) -> io::Result<Option<Child>> {
+        let Some((program, arguments)) = self.guard_command.split_first() else { return Ok(None) };
+        let Some(plan) = runtime.thaw_plan(instance).await.map_err(io::Error::other)? else { return Ok(None) };
+        let mut command = Command::new(program);
+        command.args(arguments).args([(limit + GUARD_DELAY).as_millis().to_string(), serde_json::to_string(&plan)?]);
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0).spawn().map(Some)
     }
 
     pub(crate) async fn wait_for_thaws(&self) {
@@ -168,11 +194,11 @@ mod tests {
     #[tokio::test]
     async fn an_instance_stays_frozen_while_another_backup_holds_it() {
         let (dir, runtime) = (tempfile::tempdir().unwrap(), FakeRuntime::new(RuntimeKind::Docker));
-        let freezer = Freezer::open(dir.path(), AgentTiming::default(), CancellationToken::new());
+        let freezer = Freezer::open(dir.path(), AgentTiming::default(), Vec::new(), CancellationToken::new());
         let instance = InstanceId(uuid::Uuid::nil());
         for others in [1, 0] {
             let state = Arc::new(FreezeState { holders: others.into(), ..FreezeState::default() });
-            drop(freezer.freeze(Arc::new(runtime.clone()), instance, state).await);
+            drop(freezer.freeze(Arc::new(runtime.clone()), instance, state, Duration::ZERO).await);
             freezer.tasks.close();
             freezer.tasks.wait().await;
             assert_eq!(runtime.calls().contains(&FakeCall::Thaw(instance)), others == 0);

@@ -29,6 +29,7 @@ pub(crate) struct Grant {
     pub(crate) slot_volumes: AnonymousVolumes,
     /// Destinations whose named volume or host folder must exist.
     pub(crate) used_data: BTreeSet<String>,
+    pub(crate) known_successors: Vec<VolumeId>,
     pub(crate) images: StoredImages,
     /// The references of the uploads that other deployments of the namespace merge into volumes.
     pub(crate) other_uploads: BTreeSet<String>,

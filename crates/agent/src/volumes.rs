@@ -6,6 +6,7 @@ mod dump;
 mod fetch;
 mod folder;
 mod job;
+pub(crate) mod marks;
 mod pause;
 mod pipe;
 pub(crate) mod sizes;
@@ -37,6 +38,7 @@ pub(crate) struct Volumes {
     /// Streams share the lock of a storage, and a deletion needs it alone.
     storage: Locks<PathBuf>,
     repositories: Locks<String>,
+    marks: Locks<PathBuf>,
     threads: Arc<Semaphore>,
     sizes: sizes::Sizes,
 }
@@ -46,6 +48,7 @@ impl Default for Volumes {
         Self {
             storage: Locks::default(),
             repositories: Locks::default(),
+            marks: Locks::default(),
             threads: Arc::new(Semaphore::new(MAX_THREADS)),
             sizes: sizes::Sizes::default(),
         }
@@ -78,20 +81,21 @@ pub(crate) fn open(context: Arc<Context>, instances: Arc<Instances>, request: Vo
 }
 
 fn run(job: &Job, input: Input, request: VolumeStream) -> Result<()> {
-    let mut lock = None;
+    let (mut lock, data) = (None, &request.volume.unwrap_or_default());
     let mut volume = || -> Result<StoredVolume> {
-        let volume = stored(request.volume.as_ref().ok_or(UNSUPPORTED)?)?;
+        let volume = stored(data)?;
         lock = Some(job.wait(job.context.volumes.storage.get(key(&volume)).read_owned())?);
         Ok(volume)
     };
     match request.work.ok_or(UNSUPPORTED)? {
         Work::Export(_) => copy::export(job, &volume()?),
         Work::Import(data) => copy::import(job, &volume()?, &data, input),
-        Work::Send(_) => copy::send(job, &volume()?, input),
+        Work::Send(_) => copy::send(job, (&volume()?, data), input),
         Work::Receive(data) => copy::receive(job, &volume()?, &data, input),
-        Work::Backup(backup) => backup::create(job, &volume()?, backup),
+        Work::Backup(backup) => backup::create(job, (&volume()?, data), backup),
         Work::Restore(restore) => backup::restore(job, &volume()?, restore),
         Work::List(repository) => backup::list(job, &repository),
+        Work::Forget(forget) => backup::forget(job, forget),
         Work::Fetch(fetch) => job.wait(fetch::run(&job.context, fetch))?,
     }
 }

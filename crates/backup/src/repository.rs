@@ -16,7 +16,6 @@ use crate::key::{self, Unlocked};
 use crate::lock::Lock;
 use crate::objects::Objects;
 use crate::packer::Packer;
-use crate::retention::Keep;
 use crate::snapshot::{self, Backup, DATA, Draft};
 use crate::storage::folder_key;
 use crate::target::Target;
@@ -164,16 +163,16 @@ impl Repository {
         }
     }
 
-    /// Returns the number of deleted backups. The newest backup and the last commit of this handle always stay. A call after
-    /// 23 hours or more frees the space. Deletes nothing while restic has a lock.
-    pub fn forget(&mut self, keep: Keep) -> Result<u64> {
+    /// Deletes the backups that `select` returns from the list of all, oldest first. Returns their number. The last commit of this
+    /// handle always stays. A call after 23 hours or more frees the space. Deletes nothing while restic has a lock.
+    pub fn forget(&mut self, select: impl FnOnce(&[Backup]) -> Vec<String>) -> Result<u64> {
         catch_panic(|| {
             (self.index, self.lock, self.generation) = (None, None, rand::random());
             let Some(_lock) = Lock::for_prune(&self.store)? else { return Ok(0) };
             let all = snapshot::oldest_first(&self.store)?;
-            let times: Vec<_> = all.iter().map(|(_, file)| file.time.timestamp()).collect();
-            let ids: Vec<_> = keep.select(&times).into_iter().map(|position| all[position].0).chain(self.committed).collect();
-            let (kept, expired): (Vec<_>, Vec<_>) = all.into_iter().partition(|(id, _)| ids.contains(id));
+            let ids = select(&all.iter().map(|(id, file)| Backup::new(*id, file)).collect::<Vec<_>>());
+            let stays = |id: &Id| self.committed == Some(*id) || !ids.iter().any(|one| one == id.to_hex().as_str());
+            let (kept, expired): (Vec<_>, Vec<_>) = all.into_iter().partition(|(id, _)| stays(id));
             // An old backup can be the last intact one.
             check::structure(&Index::load(&self.store)?, &kept)?;
             expired.iter().try_for_each(|(id, _)| self.store.objects.delete(FileType::Snapshot, id))?;

@@ -1,8 +1,10 @@
 //! Selects the backups that stay.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustic_core::jiff::Timestamp;
+
+use crate::snapshot::Backup;
 
 /// Each period keeps its newest backup, and periods without a backup do not count. Periods use UTC, and weeks start on Monday.
 /// All zero keeps everything.
@@ -16,8 +18,23 @@ pub struct Keep {
 }
 
 impl Keep {
+    /// The ids of the backups that no number keeps. Each group counts separately, and backups without a group stay. `all` starts
+    /// with the oldest backup.
+    pub fn expired<G: Ord>(self, all: &[Backup], group: impl Fn(&Backup) -> Option<G>) -> Vec<String> {
+        let mut groups: BTreeMap<G, Vec<&Backup>> = BTreeMap::new();
+        for (key, backup) in all.iter().filter_map(|backup| Some((group(backup)?, backup))) {
+            groups.entry(key).or_default().push(backup);
+        }
+        let of_group = |backups: Vec<&Backup>| {
+            let times: Vec<_> = backups.iter().map(|one| Timestamp::from_millisecond(one.time_ms).unwrap_or_default()).collect();
+            let kept = self.select(&times);
+            (0..backups.len()).filter(|at| !kept.contains(at)).map(|at| backups[at].id.clone()).collect::<Vec<_>>()
+        };
+        groups.into_values().flat_map(of_group).collect()
+    }
+
     /// Returns positions in `times`, which starts with the oldest backup.
-    pub(crate) fn select(self, times: &[Timestamp]) -> BTreeSet<usize> {
+    fn select(self, times: &[Timestamp]) -> BTreeSet<usize> {
         let periods = [(self.hourly, "%F %H"), (self.daily, "%F"), (self.weekly, "%G %V"), (self.monthly, "%Y %m")];
         let newest_first = (0..times.len()).rev();
         if self.last == 0 && periods.iter().all(|period| period.0 == 0) {

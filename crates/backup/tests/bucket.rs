@@ -36,7 +36,7 @@ fn a_bucket_holds_a_repository() {
         for (bad, cause) in [
             (changed!(good, secret_key = "wrong"), "credentials"),
             (changed!(good, bucket = "missing"), "does not exist"),
-            (changed!(good, authority = None), "--ca-file of `ring backup target create`"),
+            (changed!(good, authority = None), "--ca-file"),
             (changed!(good, authority = "text".to_owned()), "no valid certificate"),
             (changed!(good, endpoint = format!("https://127.0.0.1:{}/backups", server.port)), "remove the name of the bucket"),
             (changed!(good, virtual_hosts = true), "no address with --virtual-hosts"),
@@ -96,7 +96,7 @@ fn temporary_keys_with_few_permissions_work() {
     let mut test = Fixture::in_target(writer);
     test.write("file", noise(1000));
     let backup = test.back_up();
-    assert_eq!(test.repository.forget(Keep::default()).unwrap(), 0);
+    assert_eq!(test.repository.forget(|all| Keep::default().expired(all, |_| Some(()))).unwrap(), 0);
 
     let reader = temporary_keys(&server, &["s3:GetObject"]);
     test.repository = Repository::open(&reader, PATH, PASSWORD, Arc::default()).unwrap().unwrap();

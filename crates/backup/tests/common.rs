@@ -52,7 +52,7 @@ impl Fixture {
         self.back_up();
         self.write("file", noise(100_000));
         let backup = self.back_up();
-        assert!(self.repository.forget(Keep { last: 1, ..Keep::default() }).unwrap() > 0);
+        assert!(self.repository.forget(|all| Keep { last: 1, ..Keep::default() }.expired(all, |_| Some(()))).unwrap() > 0);
         self.assert_restores(&backup);
         self.repository.check(1, 1).unwrap();
         backup

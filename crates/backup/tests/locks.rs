@@ -77,9 +77,9 @@ fn a_reader_delays_only_the_retention() {
     test.back_up();
     while_restic_runs(&server, "stats", |_| {
         test.back_up();
-        assert_eq!(test.repository.forget(keep).unwrap(), 0);
+        assert_eq!(test.repository.forget(|all| keep.expired(all, |_| Some(()))).unwrap(), 0);
     });
-    assert_eq!(test.repository.forget(keep).unwrap(), 1);
+    assert_eq!(test.repository.forget(|all| keep.expired(all, |_| Some(()))).unwrap(), 1);
 }
 
 #[test]

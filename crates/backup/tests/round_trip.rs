@@ -112,8 +112,8 @@ fn a_prune_keeps_the_data_of_the_remaining_backups() {
         test.back_up();
     }
     let draft = test.repository.store_folder(&test.volume, None).unwrap();
-    assert_eq!(test.repository.forget(Keep::default()).unwrap(), 0);
-    assert_eq!(test.repository.forget(Keep { last: 1, ..Keep::default() }).unwrap(), 2);
+    assert_eq!(test.repository.forget(|all| Keep::default().expired(all, |_| Some(()))).unwrap(), 0);
+    assert_eq!(test.repository.forget(|all| Keep { last: 1, ..Keep::default() }.expired(all, |_| Some(()))).unwrap(), 2);
     assert_fails(test.repository.commit(draft, &[]), "pruned");
     test.assert_restores(&test.repository.list().unwrap()[0]);
     test.write("file", &versions[0]);

@@ -192,6 +192,9 @@ impl Command {
             Self::Cluster(cluster::ClusterCommand::Snapshot(snapshot::SnapshotCommand::Inspect(args))) => {
                 CommandKind::Node(None, NodeCommand::SnapshotInspect(args))
             }
+            Self::Cluster(cluster::ClusterCommand::Snapshot(snapshot::SnapshotCommand::List(args))) => {
+                CommandKind::Node(args.data_dir.clone(), NodeCommand::SnapshotList(args))
+            }
             Self::Cluster(cluster::ClusterCommand::Snapshot(snapshot::SnapshotCommand::Restore(args))) => {
                 CommandKind::Node(args.data_dir.clone(), NodeCommand::SnapshotRestore(args))
             }

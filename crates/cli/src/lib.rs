@@ -46,7 +46,7 @@ pub use error::{CliError, Exit};
 pub use host_checks::{Finding, HostChecks};
 pub use node::{
     AgentStart, ClusterInit, ClusterJoin, ClusterRecover, JoinAs, NodeCommand, NodeSettings, ResetPassword, ServerStart,
-    SnapshotInspect, SnapshotReport, SnapshotRestore,
+    SnapshotInspect, SnapshotList, SnapshotReport, SnapshotRestore, StoredSnapshot,
 };
 pub use password::{password_file, read_password};
 pub use reference::{command_reference, error_reference, help_pages};

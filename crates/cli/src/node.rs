@@ -7,14 +7,16 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use ring_config::{ConfigFile, Paths};
+use ring_types::Timestamp;
 use ring_types::network::AddressPlan;
 use serde::Serialize;
 
+use crate::amounts::format_bytes;
 use crate::backup_location::LocationArgs;
 use crate::error::CliError;
-use crate::format::{Format, OutputArgs};
+use crate::format::{Format, ListFormatArgs, OutputArgs};
 use crate::globals::Globals;
-use crate::output::{ObjectView, View as _, print_data, stdout_info};
+use crate::output::{Cell, ListView, ObjectView, Row, View as _, print_data, stdout_info};
 use crate::value_parsers::key_value;
 
 /// A command that needs the server or the agent.
@@ -32,6 +34,8 @@ pub enum NodeCommand {
     ClusterRecover(ClusterRecover),
     /// `ring cluster snapshot inspect`
     SnapshotInspect(SnapshotInspect),
+    /// `ring cluster snapshot list`
+    SnapshotList(SnapshotList),
     /// `ring cluster snapshot restore`
     SnapshotRestore(SnapshotRestore),
     /// `ring user reset-password`
@@ -48,6 +52,7 @@ impl NodeCommand {
             Self::ClusterJoin(_) => "ring cluster join",
             Self::ClusterRecover(_) => "ring cluster recover",
             Self::SnapshotInspect(_) => "ring cluster snapshot inspect",
+            Self::SnapshotList(_) => "ring cluster snapshot list",
             Self::SnapshotRestore(_) => "ring cluster snapshot restore",
             Self::ResetPassword(_) => "ring user reset-password",
         }
@@ -258,7 +263,7 @@ pub struct SnapshotInspect {
 #[command(group = ArgGroup::new("source").required(true).args(["file", "path", "endpoint"]))]
 pub struct SnapshotRestore {
     /// Snapshot file
-    #[arg(conflicts_with_all = ["bucket", "prefix", "region", "credentials_file", "backup"])]
+    #[arg(conflicts_with_all = ["bucket", "prefix", "region", "credentials_file", "ca_file", "virtual_hosts", "backup"])]
     pub file: Option<PathBuf>,
     #[command(flatten)]
     pub location: LocationArgs,
@@ -284,9 +289,60 @@ pub struct SnapshotRestore {
     /// Do not run an agent on this host
     #[arg(long)]
     pub no_agent: bool,
+    /// No host of the original cluster runs: print a join command that gives each new host the place of a former one, and continue
+    /// the backups
+    #[arg(long)]
+    pub hosts_lost: bool,
+    /// Practise beside the original cluster: as --hosts-lost, but workloads, schedules, webhooks, certificate orders and backups are on hold
+    #[arg(long, conflicts_with = "hosts_lost")]
+    pub drill: bool,
+    /// File with the secret key of the original cluster [default: RING_SECRET_KEY, or the file secret-key in the data directory]
+    #[arg(long, value_name = "FILE")]
+    pub secret_key_file: Option<PathBuf>,
     /// Data directory [env: RING_DATA_DIR]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+}
+
+/// `ring cluster snapshot list`
+#[derive(Clone, Debug, Args)]
+#[command(group = ArgGroup::new("source").required(true).args(["path", "endpoint"]))]
+pub struct SnapshotList {
+    #[command(flatten)]
+    pub location: LocationArgs,
+    /// File with the secret key of the cluster [default: RING_SECRET_KEY, or the file secret-key in the data directory]
+    #[arg(long, value_name = "FILE")]
+    pub secret_key_file: Option<PathBuf>,
+    /// Data directory [env: RING_DATA_DIR]
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: ListFormatArgs,
+}
+
+/// A snapshot in a folder or bucket.
+#[derive(Clone, Debug, Serialize)]
+pub struct StoredSnapshot {
+    pub id: String,
+    pub created_at: Timestamp,
+    /// Includes the stored images.
+    pub size_bytes: u64,
+}
+
+impl SnapshotList {
+    /// # Errors
+    /// [`CliError`] if the output cannot be written.
+    pub fn show(&self, snapshots: Vec<StoredSnapshot>) -> Result<(), CliError> {
+        print_data(&ListView(snapshots).render(self.output.format(), stdout_info())?)
+    }
+}
+
+impl Row for StoredSnapshot {
+    const COLUMNS: &'static [(&'static str, bool)] = &[("Id", false), ("Created", false), ("Size", false)];
+
+    fn cells(&self) -> Vec<Cell> {
+        vec![format!("{:.8}", self.id).into(), Cell::time(self.created_at), format_bytes(self.size_bytes).into()]
+    }
 }
 
 /// `ring user reset-password`

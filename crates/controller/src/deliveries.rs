@@ -176,7 +176,7 @@ impl<C: Cluster> DeliveryLoop<C> {
 
     /// Starts all due attempts. Returns the time until the next delivery is due.
     fn start_due(&mut self) -> Option<Duration> {
-        let cluster = self.state.meta().map(|meta| meta.cluster)?;
+        let cluster = self.state.meta().filter(|meta| meta.drill.is_none()).map(|meta| meta.cluster)?;
         let now = self.cluster.now();
         self.paused_until.retain(|_, until| *until > now);
         let mut next: Option<Timestamp> = None;

@@ -8,7 +8,8 @@ use std::time::Duration;
 use ring_proto::Wire;
 use ring_proto::agent::v1::control_message::Message;
 use ring_proto::agent::v1::question::{
-    About, Disks, HealthHistory, HostHistory, Ingress, MeasureVolumes, Metrics, PruneImages, Stats, Tunnels,
+    About, Disks, HealthHistory, HostHistory, Ingress, ListMarks, MarkVolume, MeasureVolumes, Metrics, PruneImages, Stats,
+    Tunnels,
 };
 use ring_proto::agent::v1::{
     Answer, Disk, HostUsage, InstanceStats, LogPage, LogSearch, LogSelection, LogsDeleted, NodeMetrics, ProbeResult,
@@ -17,7 +18,7 @@ use ring_proto::agent::v1::{
 use ring_proto::cluster::v1::AskRequest;
 use ring_types::ingress::IngressStatus;
 use ring_types::network::{CheckTargets, PathResult, TunnelStatus};
-use ring_types::{InstanceId, NodeId};
+use ring_types::{CopyMark, InstanceId, NodeId};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use tonic::Status;
@@ -138,6 +139,31 @@ impl AgentClient {
             // An agent that does not know this request looks for an instance instead.
             Ok(_) | Err(AgentRequestError::NotFound) => Err(unexpected_answer()),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Writes the mark beside the data of a volume. Returns the stored one, or None if the node has no such data.
+    pub async fn mark_volume(
+        &self,
+        node: NodeId,
+        volume: VolumeData,
+        mark: &CopyMark,
+    ) -> Result<Option<CopyMark>, AgentRequestError> {
+        let mark = serde_json::to_string(mark).map_err(|_| unexpected_answer())?;
+        Ok(self.ask_marks(node, About::MarkVolume(MarkVolume { volume: Some(volume), mark })).await?.pop())
+    }
+
+    /// Returns the marks of all volumes on the host of a node, also those of other clusters.
+    pub async fn volume_marks(&self, node: NodeId) -> Result<Vec<CopyMark>, AgentRequestError> {
+        self.ask_marks(node, About::ListMarks(ListMarks {})).await
+    }
+
+    async fn ask_marks(&self, node: NodeId, about: About) -> Result<Vec<CopyMark>, AgentRequestError> {
+        match self.ask(node, String::new(), about).await? {
+            answer::About::VolumeMarks(found) => {
+                Ok(found.marks.iter().filter_map(|json| serde_json::from_str(json).ok()).collect())
+            }
+            _ => Err(unexpected_answer()),
         }
     }
 

@@ -49,6 +49,7 @@ fn add_data(
     granted: ClaimResult,
 ) -> Result<ClaimResult, String> {
     let spec = &*deployment.spec;
+    let successors = state.slot_volumes(deployment, instance.slot).flat_map(|volume| &volume.lineage.successors);
     Ok(ClaimResult {
         secret_environment: environment(key, state, deployment)?,
         files: files(key, state, deployment)?,
@@ -57,6 +58,7 @@ fn add_data(
         volume_ids: volume_ids(state, instance, spec)?,
         slot_volumes: state.volume_home(deployment, instance.slot).map(|home| home.volumes.clone()).unwrap_or_default(),
         used_data: used_data(state, instance, deployment),
+        known_successors: successors.map(ToString::to_string).collect(),
         images: stored_images(state, deployment)?,
         other_uploads: other_uploads(state, spec),
         ..granted

@@ -41,6 +41,7 @@ pub fn affected(before: &State, keys: &[RowKey], state: &State) -> BTreeSet<Depl
                 found.extend(state.instances_on(*id).map(|instance| instance.deployment));
             }
             RowKey::Namespace(_) => capacity_changed = true,
+            RowKey::Meta if before.drill() != state.drill() => found.extend(state.deployments().map(|one| one.id)),
             RowKey::Secret(id) => {
                 if let Some(secret) = before.secret(*id).or_else(|| state.secret(*id)) {
                     add_users(state, &secret.namespace, |d| uses_secret(d, secret.name.as_str()), &mut found);

@@ -1,7 +1,7 @@
 //! Decides when a backup of a volume or a snapshot of the cluster is due or late.
 
 use ring_state::{BackupRecord, BackupTarget, State, TransferWork, Volume};
-use ring_types::{BackupPolicy, Schedule, Span, Timestamp};
+use ring_types::{BackupMode, BackupPolicy, Schedule, Span, Timestamp, TransferKind};
 
 /// A failed backup is repeated after this time, unless its schedule comes first.
 const RETRY_DELAY: Span = Span::seconds(15 * 60);
@@ -19,18 +19,28 @@ pub struct Backups<'a> {
     pub record: Option<&'a BackupRecord>,
     /// Scheduled times count from here until the first success.
     since: Timestamp,
+    /// The start of the backup in progress.
+    running_since: Option<Timestamp>,
+    /// See [`State::omitted_folder`].
+    pub omitted: Option<&'a str>,
 }
 
 impl<'a> Backups<'a> {
     /// None without a policy and without an earlier backup.
     pub fn of_volume(state: &'a State, volume: &'a Volume) -> Option<Self> {
-        let Some((_, policy)) = state.backup_policy(&volume.namespace, &volume.name) else {
-            let record = volume.backups.as_ref()?;
-            return Some(Self { target: &record.target, schedule: None, record: Some(record), since: volume.created_at });
-        };
-        let record = volume.backups.as_ref().filter(|record| record.target == policy.target);
-        let since = volume.created_at;
-        Some(Self { target: &policy.target, schedule: policy.times().filter(|_| volume.used), record, since })
+        let (namespace, name) = (&volume.namespace, &volume.name);
+        let policy = state.backup_policy(namespace, name).map(|(_, policy)| policy);
+        let target = policy.map(|policy| &policy.target).or_else(|| Some(&volume.backups.as_ref()?.target))?;
+        let running = state.open_transfer(namespace, name).filter(|open| open.kind() == TransferKind::Backup);
+        let copies_files = policy.is_none_or(|policy| policy.mode != BackupMode::Dump);
+        Some(Self {
+            target,
+            schedule: policy.and_then(BackupPolicy::times).filter(|_| volume.used),
+            record: volume.backups.as_ref().filter(|record| record.target == *target),
+            since: volume.lineage.reset_at.filter(|_| volume.lineage.began_empty).unwrap_or(volume.created_at),
+            running_since: running.map(|open| open.created_at),
+            omitted: copies_files.then(|| state.omitted_folder(namespace, name)).flatten(),
+        })
     }
 
     /// None if the target has neither a schedule for snapshots nor an earlier one.
@@ -38,7 +48,9 @@ impl<'a> Backups<'a> {
         let (schedule, record) =
             (target.snapshot_plan.as_ref().map(|plan| Schedule::new(plan.schedule.as_str())), target.snapshots.as_ref());
         let since = target.snapshot_requested.unwrap_or(target.created_at);
-        (schedule.is_some() || record.is_some()).then(|| Self { target: target.name.as_str(), schedule, record, since })
+        let (running_since, omitted) = (target.snapshot_requested, None);
+        let target = target.name.as_str();
+        (schedule.is_some() || record.is_some()).then_some(Self { target, schedule, record, since, running_since, omitted })
     }
 
     fn next_after(&self, time: Timestamp) -> Option<Timestamp> {
@@ -58,14 +70,19 @@ impl<'a> Backups<'a> {
     }
 
     pub fn is_late(&self, now: Timestamp) -> bool {
-        // An old volume with a new policy is due at once, but not late before its first attempt.
-        self.record.is_some() && self.missing_since().is_some_and(|since| since + LATE_AFTER <= now)
+        // An old volume with a new policy is due at once, but not late before its first attempt has had its time.
+        let was_tried = self.record.is_some() || self.running_since.is_some_and(|at| at + LATE_AFTER <= now);
+        was_tried && self.missing_since().is_some_and(|since| since + LATE_AFTER <= now)
     }
 
     /// A text for people if the backups need attention.
     pub fn problem(&self, state: &State, now: Timestamp) -> Option<String> {
-        let blocked =
-            self.schedule.as_ref().and_then(|_| state.writable_target(self.target).err()).map(|reason| reason.to_string());
+        let blocked = self
+            .schedule
+            .as_ref()
+            .filter(|_| state.drill().is_none())
+            .and_then(|_| state.writable_target(self.target).err())
+            .map(|reason| reason.to_string());
         let failed = || {
             self.record.filter(|record| !record.error.is_empty()).map(|record| {
                 format!(
@@ -77,8 +94,13 @@ impl<'a> Backups<'a> {
         };
         let late =
             || self.is_late(now).then(|| "a scheduled backup is more than an hour late; see `ring volume transfers`".to_owned());
-        blocked.or_else(failed).or_else(late)
+        blocked.or_else(failed).or_else(late).or_else(|| self.omitted.map(omission))
     }
+}
+
+/// The warning for a copy of a volume that lacks `folder`.
+pub fn omission(folder: &str) -> String {
+    format!("backups omit {folder}, because the image keeps it in an anonymous volume; mount a named volume at this path")
 }
 
 /// The work for a backup of a volume. Once a week, it includes a check.

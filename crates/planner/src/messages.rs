@@ -4,10 +4,10 @@
 
 pub(crate) mod canary;
 
-use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason};
+use ring_state::{Deployment, PlacementFailure, RejectedNodes, RejectionReason, State};
 use ring_types::{
-    Cpu, DeploymentId, ExitOutcome, Interruption, Memory, Name, Obstacle, Prerequisite, Probe, PullProgress, RestartPolicy,
-    RuntimeKind, Span, Specification, StartFailure, UnknownExit,
+    Cpu, DeploymentId, ExitOutcome, Feature, Interruption, Memory, Name, NodeId, NodeStatus, Obstacle, Prerequisite, Probe,
+    PullProgress, RestartPolicy, RuntimeKind, Span, Specification, StartFailure, UnknownExit,
 };
 
 use crate::placement::Improvement;
@@ -289,7 +289,7 @@ pub(crate) fn rollout_failed(detail: &str, old: &str) -> String {
 }
 
 /// What becomes of the old version after the failure of this update.
-pub(crate) fn old_version(state: &ring_state::State, update: &Deployment) -> String {
+pub(crate) fn old_version(state: &State, update: &Deployment) -> String {
     let Some(old) = state.parent_of(update) else { return "no old version is left".to_owned() };
     let name = format!("{}/{}", old.spec.namespace, old.spec.name);
     if old.stopped {
@@ -322,19 +322,44 @@ pub(crate) fn permanent_failure(outcome: &ExitOutcome) -> Option<String> {
 }
 
 /// Explains why instances have no node.
-pub(crate) fn not_placed(failure: &PlacementFailure, deployment: &Deployment) -> String {
+pub(crate) fn not_placed(state: &State, failure: &PlacementFailure, deployment: &Deployment) -> String {
     let text = format!("no suitable node for {} of its instances: {}", failure.missing, reasons(&failure.reasons));
+    let (namespace, name) = (&deployment.spec.namespace, &deployment.spec.name);
     let data = failure.reasons.iter().find_map(|one| match &one.reason {
-        RejectionReason::Data { slot, node } => Some((Some(*slot).filter(|_| deployment.desired_replicas() > 1), node)),
+        RejectionReason::Data { slot, node } => Some((Some(*slot), node)),
         RejectionReason::Volume { node, .. } => Some((None, node)),
         _ => None,
     });
     let Some((slot, node)) = data else { return text };
-    let slot = slot.map_or_else(String::new, |slot| format!(" --slot {slot}"));
+    let holder = state.nodes().find(|one| Some(one.name.as_str()) == node.as_deref());
+    let is_there = |id: NodeId| state.node(id).map(|on| on.id) == holder.map(|on| on.id);
+    let volumes = state.slot_volumes(deployment, slot.unwrap_or(0)).filter(|one| one.used && one.node.is_some_and(is_there));
+    let volumes: Vec<_> = volumes.collect();
+    let slot = slot.filter(|_| deployment.desired_replicas() > 1).map_or_else(String::new, |slot| format!(" --slot {slot}"));
+    let is_working = holder.is_some_and(|on| on.status == NodeStatus::Ready && on.drain.is_none() && on.outages.is_empty());
+    if let Some(volume) = volumes.first().filter(|_| is_working && state.has(Feature::VolumeLineage)) {
+        return format!(
+            "{text}; it waits for that node; to take the data elsewhere, run `ring volume move {namespace}/{}`",
+            volume.name
+        );
+    }
+    let has_backups = volumes.iter().any(|one| one.backups.is_some() || state.backup_policy(namespace, &one.name).is_some());
+    let restore = if has_backups { "to use its backups, run `ring volume restore --lost`; " } else { "" };
     let wait =
         if node.is_some() { "it waits for that node" } else { "`ring cluster token create --replace NODE` lets its host return" };
-    let (namespace, name) = (&deployment.spec.namespace, &deployment.spec.name);
-    format!("{text}; {wait}; to start without the data, run `ring start {namespace}/{name} --empty{slot}`")
+    format!("{text}; {wait}; {restore}to start without the data, run `ring start {namespace}/{name} --empty{slot}`")
+}
+
+pub(crate) fn held_for_drill(spec: &ring_types::Specification) -> String {
+    format!("on hold, because this cluster is a drill; `ring start {}/{}` lets it run here too", spec.namespace, spec.name)
+}
+
+pub(crate) fn outdated_volume(volume: &ring_state::Volume) -> String {
+    format!(
+        "volume '{1}' was replaced after the snapshot from which the cluster was restored; get its current copy with \
+         `ring volume adopt {0}/{1}`",
+        volume.namespace, volume.name
+    )
 }
 
 /// The agent of a node cannot observe or stop instances.

@@ -3,6 +3,7 @@
 use ring_state::{Action, Cause, Deployment, Phase, PlacementFailure, State, Verdict};
 use ring_types::{Condition, DeploymentStatus, ExitOutcome, ExitStatus, Goal, InstanceState, Obstacle, StartFailure};
 
+use crate::deployment::DeploymentPlanner;
 use crate::deployment::dependencies::UnmetDependency;
 use crate::deployment::references::MissingReference;
 use crate::deployment::view::InstanceView;
@@ -63,10 +64,11 @@ impl DerivedStatus {
     }
 
     /// The status of a deployment with instances for which the planner found no node.
-    pub(crate) fn not_placed(status: DeploymentStatus, failure: &PlacementFailure, deployment: &Deployment) -> Self {
+    pub(crate) fn not_placed(status: DeploymentStatus, failure: &PlacementFailure, planner: &DeploymentPlanner<'_, '_>) -> Self {
         let finding =
             if failure.needs_user() { Finding::needs_user(Cause::NoNode) } else { Finding::progressing(Cause::NoCapacity) };
-        Self::with_reason(status, "not_placed", messages::not_placed(failure, deployment)).with_finding(finding)
+        Self::with_reason(status, "not_placed", messages::not_placed(planner.state, failure, planner.deployment))
+            .with_finding(finding)
     }
 
     /// The status of a deployment whose secret, config or volume does not exist.
@@ -88,6 +90,8 @@ impl DerivedStatus {
         let (reason, message) = unmet.reason_and_message();
         Self::with_reason(DeploymentStatus::Pending, reason, message.to_owned()).with_finding(match unmet {
             UnmetDependency::Queued(_) => Finding::progressing(Cause::Queued),
+            UnmetDependency::Drill(_) => Finding::needs_user(Cause::Stopped),
+            UnmetDependency::Outdated(_) => Finding::needs_user(Cause::DataMissing),
             UnmetDependency::Waiting(_) => Finding::progressing(Cause::Dependency),
             UnmetDependency::Unpromoted(_) => Finding::needs_user(Cause::Promotion),
             UnmetDependency::Missing(_) => Finding::needs_user(Cause::DependencyMissing),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ring_state::{Node, RejectedNodes, State, Transfer, TransferWork};
+use ring_state::{Node, RejectedNodes, State, Transfer, TransferWork, Volume, VolumeCopy};
 use ring_types::{Kind, NodeId, NodeStatus, RuntimeKind, Span, Specification, Timestamp, TransferKind, TransferPhase};
 
 use crate::deployment::view;
@@ -12,6 +12,10 @@ use crate::placement::{Group, InstanceCounts, Placer};
 
 /// More transfers would only share the disk of a node, and each needs memory.
 const TRANSFERS_PER_NODE: usize = 2;
+/// A backup without progress for this time waits for its dump or its target, so it leaves its place to other namespaces.
+const STALL_TIME: Span = Span::seconds(20);
+/// Includes the stalled ones.
+const BACKUPS_PER_NODE: usize = 16;
 /// The source of a move keeps its copy for this time, and the record of an ended transfer stays as long.
 const KEEP_TIME: Span = Span::seconds(24 * 3600);
 /// Backups are frequent, and their volume has the last result. The record only has to outlast a waiting client.
@@ -67,7 +71,9 @@ pub fn check_destination(state: &State, transfer: &Transfer) -> Result<(), Strin
 
 fn cannot_run(spec: &Specification, node: &Node, reasons: &[RejectedNodes]) -> String {
     let (namespace, name, node, reasons) = (&spec.namespace, &spec.name, &node.name, messages::reasons(reasons));
-    format!("deployment '{namespace}/{name}' cannot run on node '{node}' ({reasons}); correct this, or choose another node")
+    let step =
+        if spec.placement.nodes.is_empty() { "correct this" } else { "apply its manifest with this node in placement.nodes" };
+    format!("deployment '{namespace}/{name}' cannot run on node '{node}' ({reasons}); {step}, or choose another node")
 }
 
 /// The order of possible destinations, the best first.
@@ -80,9 +86,9 @@ pub fn destination_rank(state: &State, transfer: &Transfer) -> impl Ord + use<> 
         .flat_map(|other| &other.volumes)
         .any(|copy| group.contains(&copy.name));
     let users: BTreeSet<_> = state.transfer_users(transfer).map(|user| user.deployment.id).collect();
-    // A member counts with its volume, because it may wait for a restore too.
+    // A member counts with its volume, because it may wait for a restore too, or return with more replicas.
     let present = state.volumes_in(&transfer.namespace).filter(|volume| volume.node == Some(transfer.node));
-    let present = present.flat_map(|volume| state.deployments_mounting(volume)).map(|deployment| deployment.id);
+    let present = present.flat_map(|volume| state.volume_mounts(&volume.namespace, &volume.name)).map(|user| user.deployment.id);
     let expected = arriving().flat_map(|other| state.transfer_users(other)).map(|user| user.deployment.id);
     let replicas = present.chain(expected).filter(|id| users.contains(id)).count();
     (!joins_group, replicas, state.usage(transfer.node).instances as usize + arriving().count())
@@ -94,16 +100,21 @@ pub fn has_runtime(node: &Node, runtime: RuntimeKind) -> bool {
 }
 
 /// The queued transfers that may begin, the oldest first.
-pub fn next_transfers(state: &State) -> Vec<&Arc<Transfer>> {
+pub fn next_transfers(state: &State, now: Timestamp) -> Vec<&Arc<Transfer>> {
     let mut open: Vec<_> = state.transfers().filter(|one| one.phase.is_open() && one.work != TransferWork::Import).collect();
     open.sort_by_key(|one| (one.phase == TransferPhase::Queued, one.created_at));
-    let mut running: BTreeMap<(NodeId, bool), usize> = BTreeMap::new();
+    let mut running: BTreeMap<(NodeId, bool), Vec<&Transfer>> = BTreeMap::new();
     open.retain(|one| {
         // Backups have places of their own, because a move can wait for hours, and a restore is urgent.
-        let places = || one.source().into_iter().chain([one.node]).map(|node| (node, one.kind() == TransferKind::Backup));
+        let is_backup = one.kind() == TransferKind::Backup;
+        let places = || one.source().into_iter().chain([one.node]).map(|node| (node, is_backup));
+        let is_stalled = |other: &Transfer| other.phase != TransferPhase::Queued && other.updated_at + STALL_TIME <= now;
+        let counts = |other: &&&Transfer| !is_backup || other.namespace == one.namespace || !is_stalled(other);
+        let has_room =
+            |all: &Vec<&Transfer>| all.len() < BACKUPS_PER_NODE && all.iter().filter(counts).count() < TRANSFERS_PER_NODE;
         let is_queued = one.phase == TransferPhase::Queued;
-        let runs = !is_queued || places().all(|place| running.get(&place).is_none_or(|count| *count < TRANSFERS_PER_NODE));
-        places().for_each(|place| *running.entry(place).or_default() += usize::from(runs));
+        let runs = !is_queued || places().all(|place| running.get(&place).is_none_or(has_room));
+        places().filter(|_| runs).for_each(|place| running.entry(place).or_default().push(one));
         runs && is_queued
     });
     open
@@ -122,7 +133,11 @@ pub enum CleanUp {
 /// None while the transfer runs, or while its record and its leftovers have to stay.
 pub fn clean_up(state: &State, transfer: &Transfer, now: Timestamp) -> Option<CleanUp> {
     let age = now.since(transfer.ended_at?);
-    if !transfer.has_leftovers || age >= GIVE_UP_TIME {
+    let is_adopted = |copy: &VolumeCopy| {
+        let left = if transfer.phase == TransferPhase::Succeeded { copy.old } else { Some(copy.new) };
+        left.is_some_and(|id| state.volume(id).is_some())
+    };
+    if !transfer.has_leftovers || transfer.volumes.iter().any(is_adopted) || age >= GIVE_UP_TIME {
         let keep = if transfer.kind() == TransferKind::Backup { KEEP_BACKUP_RECORD } else { KEEP_TIME };
         let is_awaited = || transfer.keeps_lock && state.transfer_users(transfer).next().is_some();
         return (age >= keep && !is_awaited()).then_some(CleanUp::Forget);
@@ -133,6 +148,9 @@ pub fn clean_up(state: &State, transfer: &Transfer, now: Timestamp) -> Option<Cl
     };
     // The old copy is the last one if the node of the new one is gone. A user can also have adopted data that is stored by name.
     let mut current = transfer.volumes.iter().filter_map(|copy| state.volume_named(&transfer.namespace, &copy.name));
-    let is_needed = current.any(|volume| !volume.stored_by_id || !volume.node.is_some_and(is_ready));
-    (age >= KEEP_TIME && is_ready(source) && !is_needed).then_some(CleanUp::Old(source))
+    let is_needed = |volume: &Arc<Volume>| {
+        let is_in_doubt = volume.lineage.is_outdated || state.open_transfer(&volume.namespace, &volume.name).is_some();
+        !volume.stored_by_id || !volume.node.is_some_and(is_ready) || is_in_doubt || state.may_lack_data(volume)
+    };
+    (age >= KEEP_TIME && is_ready(source) && !current.any(is_needed)).then_some(CleanUp::Old(source))
 }

@@ -14,7 +14,7 @@ message! {
         data_key_sealed, level,
     }
     ApplyConfig => ApplyConfig { id, namespace, name, data, binary, labels }
-    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat }
+    ApplyDeployment => ApplyDeployment { id, spec, registry_password, volumes, rerun, repeat, confirms_retention }
     ApplySecret => ApplySecret { id, namespace, name, sealed, key, digest, equal_to }
     CreateVolume => CreateVolume { id, namespace, name, driver, source, labels, node }
     ReplaceDeployment => Succession { id, successor, rollout_deadline }
@@ -34,7 +34,7 @@ message! {
     NewCa => NewCa { certificate, key_sealed }
     CaConfirm => CaConfirm { rotation, phase, members, nodes }
     CaStep => CaStep { rotation, phase, force }
-    NewIncarnation => NewGeneration { generation, member, name, address, api_address }
+    NewIncarnation => NewGeneration { generation, member, name, address, api_address, hosts_lost, drill }
     NewDataKey => NewDataKey { id, sealed }
     Rekey => Reseal { key, values }
     RekeyedValue => Resealed { value, sealed }
@@ -53,7 +53,7 @@ oneof! {
             ScaleDeployment { id, replicas },
             PromoteDeployment { id },
             StopDeployment { id },
-            StartDeployment { id, empty, slot },
+            StartDeployment { id, empty, slot, missing, intact },
             SuspendSchedule { id, suspended },
             ConfigureNetwork { enabled, plan },
             SetNamespaceNetwork { name, enabled },

@@ -20,7 +20,7 @@ message! {
 oneof! {
     HostCommand => HostCommand in host_command {
         values { Register, Replace }
-        records { NoteCopy { node, address }, DeleteEmptyVolume { id, force } }
+        records { NoteCopy { node, address }, DeleteEmptyVolume { id, force }, NoteMark { id, version, is_outdated }, AcceptCopy { id, successor } }
         tuples {}
     }
 }

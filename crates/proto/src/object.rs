@@ -2,10 +2,10 @@
 
 use ring_state::{
     Account, ApiToken, AuditContext, AuditEntry, AuditObject, AuditRecord, CaPhase, CaRotation, Clock, ClusterMeta,
-    ClusterVersionRow, Config, DataKey, Deployment, Drain, Event, EventKind, EventLevel, FailedStart, FailedStarts, Instance,
-    JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PlainId, PlainObject,
-    PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, RolloutPhase, Run, RuntimeOutage, Scale,
-    ScheduleProgress, Secret, SlotHome, Volume,
+    ClusterVersionRow, Config, DataKey, Deployment, Drain, Drill, Event, EventKind, EventLevel, FailedStart, FailedStarts,
+    Instance, JoinRole, JoinToken, Member, MemberState, Migration, Namespace, Node, PastRequest, PlacementFailure, PlainId,
+    PlainObject, PreviousVersion, RegistryPassword, RejectedNodes, RejectionReason, Role, RolloutPhase, Run, RuntimeOutage,
+    Scale, ScheduleProgress, Secret, SlotHome, Volume,
 };
 use ring_state::{Canary, CanaryStep, Cause, Phase, SecretHistory, SecretValue, SkippedVersion, Verdict};
 use ring_types::{Condition, DeploymentStatus};
@@ -13,7 +13,7 @@ use ring_types::{Condition, DeploymentStatus};
 message! {
     ClusterMeta => ClusterMeta {
         cluster, created_at, next_member, ca_certificate, ca_key_sealed, generation, first_member, network_enabled, address_plan,
-        acme_account, dns_zones; ingress; remains
+        acme_account, dns_zones, drill; ingress; remains
     }
     Clock => Clock { now, next_event }
     Namespace => Namespace { name, security, network, job_retention, created_at, version }
@@ -57,7 +57,9 @@ message! {
     Config => Config { id, namespace, name, data, binary, labels, created_at, updated_at, version }
     Volume => VolumeObject {
         id, namespace, name, driver, source, labels, node, stored_by_id, used, backups, created_at, updated_at, version,
+        retention; lineage
     }
+    Drill => Drill { vacant, released }
     Account => Account { id, username, password_hash, role, created_at, updated_at, version }
     ApiToken => ApiToken { id, user, name, hash, scopes, namespaces, created_at, expires_at, last_used_at, identity, version }
     JoinToken => JoinToken { id, hash, role, replaces, uses_left, expires_at, revoked, created_at, version }

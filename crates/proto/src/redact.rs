@@ -30,6 +30,7 @@ impl fmt::Debug for ClaimResult {
             .field("used_data", &self.used_data)
             .field("images", &self.images)
             .field("other_uploads", &self.other_uploads)
+            .field("known_successors", &self.known_successors)
             .finish()
     }
 }

@@ -185,6 +185,8 @@ mod tests {
             created_at: Timestamp(1),
             updated_at: Timestamp(1),
             version: Revision(1),
+            lineage: ring_state::Lineage::default(),
+            retention: None,
         };
         let of = |rows: Vec<Row>| digest(&State::from_rows(Revision(7), rows).unwrap());
         let with = |node| of(vec![Row::Volume(Arc::new(volume(node)))]);

@@ -1,19 +1,22 @@
 //! Conversion of backup targets and transfers.
 
 use ring_state::{
-    BackupCommand, BackupRecord, BackupTarget, SnapshotPlan, Transfer, TransferCommand, TransferProgress, TransferWork,
-    VolumeCopy,
+    AcceptedRetention, BackupCommand, BackupRecord, BackupTarget, Lineage, SnapshotPlan, Transfer, TransferCommand,
+    TransferProgress, TransferWork, VolumeCopy,
 };
-use ring_types::{BackupLocation, BackupMode, BackupPolicy, Retention, TransferPhase};
+use ring_types::{BackupLocation, BackupMode, BackupPolicy, BucketOptions, Retention, TransferPhase};
 
 message! {
     BackupPolicy => BackupPolicy { target, schedule, timezone, mode, command, max_pause, keep }
     Retention => Retention { last, hourly, daily, weekly, monthly }
     BackupTarget => BackupTarget {
-        name, location, sealed, suspended, snapshot_plan, snapshot_requested, snapshots, created_at, version,
+        name, location, sealed, suspended, snapshot_plan, snapshot_requested, snapshots, created_at, version; options
     }
+    BucketOptions => BucketOptions { authority, virtual_hosts }
+    Lineage => Lineage { content, since, reset_at, began_empty, successors, former_name, is_marked, is_outdated }
+    AcceptedRetention => AcceptedRetention { target, keep, pending, pending_until }
     SnapshotPlan => SnapshotPlan { schedule, keep }
-    BackupRecord => BackupRecord { target, success_at, attempt_at, error, checks, checked_at, is_late, is_damaged }
+    BackupRecord => BackupRecord { target, success_at, attempt_at, error, checks, checked_at, is_late, is_damaged, newest }
     Transfer => Transfer {
         id, namespace, work, volumes, node, phase, progress, stored, kept_as, has_leftovers, created_at, stopped_at, ended_at,
         updated_at, version, keeps_lock,
@@ -42,7 +45,8 @@ oneof! {
             Move { source, max_downtime },
             Import {},
             Backup { policy, deployment, check_part },
-            Restore { target, origin, backup, runtime },
+            Restore { target, origin, backup, runtime, origin_namespace, replaces },
+            Adopt { copy, content, successor },
         }
         tuples {}
     }
@@ -68,13 +72,14 @@ oneof! {
     BackupCommand => BackupCommand in backup_command {
         values {}
         records {
-            PutTarget { name, location, sealed, replace },
+            PutTarget { name, location, sealed, replace, options },
             DeleteTarget { name, force },
             ResumeTarget { name },
             RequestSnapshot { name, plan },
             StopSnapshots { name },
             RecordSnapshot { name, request, error },
             NoteLate { name, volume },
+            NoteDeleted { name, volume, backup, before },
         }
         tuples {}
     }

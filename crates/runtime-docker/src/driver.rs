@@ -11,7 +11,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest,
-    NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
+    NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, ThawPlan, VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, StartFailure, Timestamp};
 use tokio::time::{Instant, sleep, timeout};
@@ -266,6 +266,10 @@ impl Runtime for DockerRuntime {
         folders::find(&self.containers, volume).await
     }
 
+    async fn volume_folders(&self) -> Result<Vec<PathBuf>, RuntimeError> {
+        if self.was_never_found() || !self.containers.is_local() { Ok(Vec::new()) } else { folders::all(&self.containers).await }
+    }
+
     async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
         folders::create(&self.containers, volume).await
     }
@@ -276,6 +280,10 @@ impl Runtime for DockerRuntime {
 
     async fn freeze(&self, instance: InstanceId) -> Result<(), RuntimeError> {
         freeze::freeze(&self.containers, instance).await
+    }
+
+    async fn thaw_plan(&self, instance: InstanceId) -> Result<Option<ThawPlan>, RuntimeError> {
+        freeze::thaw_plan(&self.containers, instance).await
     }
 
     async fn thaw(&self, instance: InstanceId) -> Result<(), RuntimeError> {

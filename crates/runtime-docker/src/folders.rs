@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bollard::models::{Volume, VolumeCreateRequest};
+use bollard::query_parameters::ListVolumesOptions;
 use ring_runtime::{RuntimeError, StoredVolume, VolumeFolder, sync_with_parents};
 
 use crate::config::Engine;
@@ -25,6 +26,12 @@ pub(crate) async fn find(containers: &Containers, volume: &StoredVolume) -> Resu
     check_local(containers)?;
     let path = folder(found, |path| path.read_dir().map(drop)).await?;
     Ok(Some(VolumeFolder { path, is_external }))
+}
+
+pub(crate) async fn all(containers: &Containers) -> Result<Vec<PathBuf>, RuntimeError> {
+    let listed = containers.client.request(|docker| async move { docker.list_volumes(None::<ListVolumesOptions>).await }).await?;
+    let volumes = listed.map_err(|error| containers.failed("cannot list the volumes", &error))?.volumes.unwrap_or_default();
+    Ok(volumes.into_iter().filter(|volume| volume.driver == DRIVER).map(|volume| volume.mountpoint.into()).collect())
 }
 
 pub(crate) async fn create(containers: &Containers, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {

@@ -1,6 +1,6 @@
 //! Pauses containers. Engines reject a repeated request with various codes, so the state of the container decides after an error.
 
-use ring_runtime::RuntimeError;
+use ring_runtime::{RuntimeError, ThawPlan};
 use ring_types::InstanceId;
 
 use crate::containers::{Containers, absent};
@@ -19,6 +19,17 @@ pub(crate) async fn thaw(containers: &Containers, instance: InstanceId) -> Resul
         Err(error) if is_paused(containers, instance).await? => Err(containers.failed("cannot continue the container", &error)),
         _ => Ok(()),
     }
+}
+
+pub(crate) async fn thaw_plan(containers: &Containers, instance: InstanceId) -> Result<Option<ThawPlan>, RuntimeError> {
+    let id = containers.id(instance).await?.ok_or_else(|| absent(instance))?;
+    let address = containers.client.address();
+    let socket = address.strip_prefix("unix://").unwrap_or(&address).into();
+    Ok(containers.is_local().then(|| ThawPlan::Request {
+        socket,
+        method: "POST".into(),
+        path: format!("/containers/{id}/unpause"),
+    }))
 }
 
 async fn is_paused(containers: &Containers, instance: InstanceId) -> Result<bool, RuntimeError> {

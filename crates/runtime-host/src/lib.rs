@@ -9,3 +9,4 @@ pub mod record;
 pub mod secret_files;
 pub mod storage;
 pub mod suspend;
+pub mod thaw_guard;

@@ -13,7 +13,7 @@ use futures::stream::BoxStream;
 use ring_runtime::priority::killed_for_host;
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, KnownDir, LogLine, LogRequest, Observed,
-    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload, remove_all,
+    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, ThawPlan, VolumeFolder, Workload, remove_all,
 };
 use ring_runtime_host::hints::Hints;
 use ring_runtime_host::locks::Locks;
@@ -212,6 +212,10 @@ impl Runtime for ProcessRuntime {
         self.shared.blocking(move |shared| volume.find_dir(&shared.config.volumes())).await
     }
 
+    async fn volume_folders(&self) -> Result<Vec<PathBuf>, RuntimeError> {
+        self.shared.blocking(|shared| ring_runtime::volume_dirs(&shared.config.volumes())).await
+    }
+
     async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
         let volume = volume.clone();
         self.shared.blocking(move |shared| volume.create_dir(&shared.config.volumes())).await
@@ -230,6 +234,10 @@ impl Runtime for ProcessRuntime {
         let _held = lock.lock().await;
         let process = self.shared.running(instance).await?;
         self.shared.blocking(move |shared| shared.freeze(&shared.dir(instance), process)).await
+    }
+
+    async fn thaw_plan(&self, instance: InstanceId) -> Result<Option<ThawPlan>, RuntimeError> {
+        self.shared.blocking(move |shared| shared.thaw_plan(&shared.dir(instance)).map(Some)).await
     }
 
     async fn thaw(&self, instance: InstanceId) -> Result<(), RuntimeError> {

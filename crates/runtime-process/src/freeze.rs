@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use ring_runtime::ThawPlan;
 use ring_runtime_host::proc::{self, ProcessId, Stat};
 use ring_runtime_host::suspend;
 
@@ -33,6 +34,10 @@ impl Shared {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             other => other,
         }
+    }
+
+    pub(crate) fn thaw_plan(&self, dir: &InstanceDir) -> io::Result<ThawPlan> {
+        Ok(ThawPlan::Processes { group: self.freezer(dir), supervisors: shims(dir)?.iter().map(|shim| shim.pid).collect() })
     }
 
     fn freezer(&self, dir: &InstanceDir) -> Option<PathBuf> {

@@ -36,4 +36,5 @@ mod user;
 mod watch;
 
 pub use driver::{ProcessConfig, ProcessRuntime};
+pub use ring_runtime_host::thaw_guard::thaw_guard_main;
 pub use shim::shim_main;

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::{
     AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, KnownDir, LogLine, LogRequest,
-    Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, VolumeFolder, Workload,
+    Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, ThawPlan, VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -232,6 +232,11 @@ impl Runtime for VmRuntime {
         blocking(move || volume.find_dir(&config.shares.volumes)).await
     }
 
+    async fn volume_folders(&self) -> Result<Vec<PathBuf>, RuntimeError> {
+        let config = Arc::clone(&self.config);
+        blocking(move || ring_runtime::volume_dirs(&config.shares.volumes)).await
+    }
+
     async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
         self.check_home().await?;
         let (volume, config) = (volume.clone(), Arc::clone(&self.config));
@@ -247,6 +252,11 @@ impl Runtime for VmRuntime {
         let mark = self.instances.dir(instance).frozen();
         blocking(move || std::fs::write(mark, "")).await?;
         self.resources.api(instance).pause().await.map_err(|error| RuntimeError::other(error.to_string()))
+    }
+
+    async fn thaw_plan(&self, instance: InstanceId) -> Result<Option<ThawPlan>, RuntimeError> {
+        let socket = self.instances.dir(instance).api();
+        Ok(Some(ThawPlan::Request { socket, method: "PUT".into(), path: "/api/v1/vm.resume".into() }))
     }
 
     async fn thaw(&self, instance: InstanceId) -> Result<(), RuntimeError> {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use ring_types::{MountSpec, Name, Obstacle, StartFailure, VolumeDriver, VolumeKind};
+use ring_types::{MountSpec, Name, Obstacle, StartFailure, VolumeDriver, VolumeId, VolumeKind};
 
 use crate::{RuntimeError, RuntimeErrorKind, Workload};
 
@@ -17,6 +17,8 @@ pub struct ExistingData {
     pub slot_volumes: AnonymousVolumes,
     /// Destinations whose named volume or host folder was used before.
     pub used: BTreeSet<String>,
+    /// See [`ring_types::CopyMark::unknown_successor`].
+    pub known_successors: Vec<VolumeId>,
     /// Name of this node, for messages.
     pub node: String,
 }
@@ -46,6 +48,17 @@ impl Workload {
     /// The error for one of [`Self::used_volumes`].
     pub fn missing_volume(&self, volume: &MountSpec, cause: &str) -> RuntimeError {
         self.missing_data(&format!("volume '{}' at '{}'", volume.source, volume.destination), cause)
+    }
+
+    /// The error for one of [`Self::used_volumes`] that a later copy has replaced.
+    pub fn outdated_volume(&self, volume: &MountSpec) -> RuntimeError {
+        let (name, namespace) = (&volume.source, &self.spec.namespace);
+        let message = format!(
+            "the copy of volume '{name}' on node '{}' was replaced after the snapshot from which the cluster was restored; get the \
+             current one with `ring volume adopt {namespace}/{name}`",
+            self.data.node
+        );
+        RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message).with_obstacle(Obstacle::DataMissing)
     }
 
     /// The error for one of [`ExistingData::slot_volumes`].

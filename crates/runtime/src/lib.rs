@@ -24,6 +24,7 @@ pub mod registry;
 mod removal;
 mod stats;
 mod stored;
+mod thaw;
 mod volumes;
 mod workload;
 
@@ -49,7 +50,8 @@ pub use private::private_tmpfs;
 pub use removal::remove_all;
 pub use stats::InstanceStats;
 pub use stored::{BlobSource, BlobStream, ImageSource, is_only_stored};
-pub use volumes::{StoredVolume, VolumeFolder, sync_with_parents};
+pub use thaw::ThawPlan;
+pub use volumes::{StoredVolume, VolumeFolder, mark_file, sync_with_parents, volume_dirs};
 pub use workload::{
     DEFAULT_FILE_MODE, FoundInstance, MountedFile, Observed, Prepared, RegistryLogin, Workload, by_digest, file_mode,
     local_reference,
@@ -187,6 +189,11 @@ pub trait Runtime: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// The folders of all volumes on this host, also of those that the cluster does not know.
+    async fn volume_folders(&self) -> Result<Vec<PathBuf>, RuntimeError> {
+        Ok(Vec::new())
+    }
+
     /// Creates the empty storage of a volume durably, and returns its folder. Fails when the storage exists.
     async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
         let _ = volume;
@@ -210,6 +217,12 @@ pub trait Runtime: Send + Sync + 'static {
     async fn thaw(&self, instance: InstanceId) -> Result<(), RuntimeError> {
         let _ = instance;
         Ok(())
+    }
+
+    /// What another process has to do for [`Self::thaw`], if the agent dies while the instance is frozen.
+    async fn thaw_plan(&self, instance: InstanceId) -> Result<Option<ThawPlan>, RuntimeError> {
+        let _ = instance;
+        Ok(None)
     }
 
     /// An endless stream of hints. It begins with [`Hint::Everything`] and repeats it after every gap.

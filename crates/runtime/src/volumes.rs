@@ -35,6 +35,21 @@ pub struct VolumeFolder {
     pub is_external: bool,
 }
 
+/// The file with the [`ring_types::CopyMark`] of a volume. It is beside the folder, so that no instance and no copy sees it.
+pub fn mark_file(folder: &Path) -> PathBuf {
+    folder.with_file_name(format!(".{}.ring", folder.file_name().unwrap_or_default().display()))
+}
+
+/// The folders of all volumes below `volumes`.
+pub fn volume_dirs(volumes: &Path) -> io::Result<Vec<PathBuf>> {
+    let folders = |dir: &Path| match fs::read_dir(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(dir_error("read", dir, error)),
+        Ok(entries) => Ok(entries.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()).collect()),
+    };
+    Ok(folders(volumes)?.iter().map(|group| folders(group)).collect::<io::Result<Vec<_>>>()?.concat())
+}
+
 /// Makes a new directory and its new parents survive a loss of power.
 pub fn sync_with_parents(dir: &Path) -> io::Result<()> {
     fs::File::open(dir)?.sync_all()?;
@@ -83,7 +98,10 @@ impl StoredVolume {
     /// # Errors
     /// File system errors. Another call can delete the rest.
     pub fn delete_dir(&self, volumes: &Path) -> io::Result<()> {
-        crate::remove_all(&self.dir(volumes))
+        let dir = self.dir(volumes);
+        crate::remove_all(&dir)?;
+        fs::remove_file(mark_file(&dir))
+            .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
     }
 }
 

@@ -11,6 +11,7 @@ mod backups;
 mod cluster;
 mod deployments;
 mod dns_zones;
+mod empty_start;
 mod every_node;
 mod failed_starts;
 mod hosts;
@@ -19,6 +20,7 @@ mod incarnation;
 mod ingress;
 mod instances;
 mod keys;
+mod lineage;
 mod migration;
 mod mount_rules;
 mod named_objects;
@@ -129,7 +131,7 @@ impl<'a> Tx<'a> {
             Command::ScaleDeployment { id, replicas } => self.scale_deployment(*id, *replicas),
             Command::PromoteDeployment { id } => self.promote_deployment(*id),
             Command::StopDeployment { id } => self.stop_deployment(*id),
-            Command::StartDeployment { id, empty, slot } => self.start_deployment(*id, *empty, *slot),
+            Command::StartDeployment { id, empty, slot, missing, intact } => self.start(*id, *empty, (*slot, missing, intact)),
             Command::RerunFailed(replacement) => self.restart_member(replacement, Self::rerun_failed),
             Command::RunSchedule(request) => self.run_schedule(request),
             Command::SuspendSchedule { id, suspended } => self.suspend_schedule(*id, *suspended),

@@ -1,8 +1,12 @@
 //! Backup targets, and the last results of backups. The list of backups is only in the target, so it survives the cluster.
 
+use std::path::Path;
 use std::sync::Arc;
 
-use ring_types::{BackupLocation, BackupPolicy, Name, Retention, Revision, Timestamp, VolumeId};
+use ring_types::{
+    BackupLocation, BackupPolicy, BucketOptions, Feature, MountSpec, Name, Retention, Revision, Specification, Timestamp,
+    VolumeId, VolumeKind,
+};
 
 use crate::{Deployment, State};
 
@@ -13,7 +17,9 @@ pub struct BackupTarget {
     pub location: BackupLocation,
     /// The keys of a bucket, encrypted with the secret key.
     pub sealed: Vec<u8>,
-    /// The cluster was restored. The former one may still write to the target, and its repositories have no locks.
+    /// Requires cluster version 6.
+    pub options: BucketOptions,
+    /// The cluster was restored, and the former one may still write to the target.
     pub suspended: bool,
     pub snapshot_plan: Option<SnapshotPlan>,
     /// Time of a request for a snapshot that has no result yet.
@@ -47,6 +53,8 @@ pub struct BackupRecord {
     pub is_damaged: bool,
     /// Webhooks have been told that a backup is late.
     pub is_late: bool,
+    /// Id of the last stored backup. Requires cluster version 6.
+    pub newest: Option<String>,
 }
 
 impl BackupRecord {
@@ -62,6 +70,7 @@ pub enum BackupCommand {
         location: BackupLocation,
         sealed: Vec<u8>,
         replace: bool,
+        options: Option<BucketOptions>,
     },
     DeleteTarget {
         name: Name,
@@ -89,6 +98,13 @@ pub enum BackupCommand {
         name: Name,
         volume: Option<VolumeId>,
     },
+    /// The target no longer has `backup`. `before` is the time of the newest backup that the data of the volume still has.
+    NoteDeleted {
+        name: Name,
+        volume: VolumeId,
+        backup: String,
+        before: Option<Timestamp>,
+    },
 }
 
 impl BackupCommand {
@@ -100,7 +116,8 @@ impl BackupCommand {
         | Self::RequestSnapshot { name, .. }
         | Self::StopSnapshots { name }
         | Self::RecordSnapshot { name, .. }
-        | Self::NoteLate { name, .. }) = self;
+        | Self::NoteLate { name, .. }
+        | Self::NoteDeleted { name, .. }) = self;
         name
     }
 }
@@ -123,5 +140,32 @@ impl State {
         let policies =
             current.filter(|u| u.deployment.run.is_none()).filter_map(|u| Some((&**u.deployment, u.mount.backup.as_deref()?)));
         policies.max_by_key(|(deployment, _)| deployment.created_at)
+    }
+
+    /// A folder below a mount of the volume for which the image declares a volume of its own, so that no copy contains its files.
+    pub fn omitted_folder<'a>(&'a self, namespace: &'a Name, volume: &'a Name) -> Option<&'a str> {
+        self.volume_users(namespace, volume).filter(|user| user.is_current()).find_map(|user| {
+            let is_in_manifest = |path: &Path| user.deployment.spec.volumes.iter().any(|one| Path::new(&one.destination) == path);
+            let is_omitted = |path: &Path| path.starts_with(&user.mount.destination) && !is_in_manifest(path);
+            user.deployment.anonymous_volumes.iter().map(String::as_str).find(|path| is_omitted(Path::new(path)))
+        })
+    }
+
+    /// The specification of a rollback. Volumes that `current` mounts keep their backup policies.
+    pub(crate) fn with_current_backups(&self, spec: Arc<Specification>, current: Option<&Specification>) -> Arc<Specification> {
+        let Some(current) = current.filter(|_| self.has(Feature::GuardedRetention)) else { return spec };
+        let mut kept = Specification::clone(&spec);
+        let is_named = |mount: &MountSpec| mount.kind == VolumeKind::Volume && !mount.source.is_empty();
+        for same in current.volumes.iter().filter(|mount| is_named(mount)) {
+            let mut of_source = current.volumes.iter().filter(|other| is_named(other) && other.source == same.source);
+            let mut policy = of_source.find_map(|other| other.backup.clone());
+            // Only one mount of a volume has the policy. An unchanged place keeps the specification equal.
+            let mut mounts: Vec<_> = kept.volumes.iter_mut().filter(|one| is_named(one) && one.source == same.source).collect();
+            mounts.sort_by_key(|mount| mount.backup.is_none());
+            for mount in mounts {
+                mount.backup = policy.take();
+            }
+        }
+        if kept == *spec { spec } else { Arc::new(kept) }
     }
 }

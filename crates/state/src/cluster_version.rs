@@ -38,8 +38,13 @@ pub(crate) fn of_manifest(configs: &[ApplyConfig], secrets: &[ApplySecret], depl
     let has_wildcard = deployments.iter().flat_map(|one| &one.spec.routes).any(crate::ingress::needs_zone);
     let of_configs = of_configs.chain(has_wildcard.then_some(Feature::DnsZones));
     let of_reruns = deployments.iter().any(|one| one.rerun || one.repeat).then_some(Feature::RerunInApply);
+    let of_configs = of_configs.chain(deployments.iter().any(|one| one.confirms_retention).then_some(Feature::GuardedRetention));
     let of_configs = of_configs.chain((!secrets.is_empty()).then_some(Feature::SecretsInApply));
     Feature::newest(of_configs.chain(of_reruns).chain(deployments.iter().flat_map(|one| one.spec.features())))
+}
+
+pub(crate) const fn of_start(missing: &[ring_types::VolumeId], intact: &[ring_types::VolumeId]) -> Feature {
+    if missing.is_empty() && intact.is_empty() { Feature::StopAndStart } else { Feature::VolumeLineage }
 }
 
 pub(crate) fn of_config(binary: &BTreeMap<String, Vec<u8>>) -> Option<Feature> {

@@ -80,6 +80,10 @@ pub enum Command {
         empty: bool,
         /// Limits `empty` to one slot.
         slot: Option<u32>,
+        /// With `empty`: the volumes that their nodes cannot find. Requires cluster version 6, as `intact` does.
+        missing: Vec<VolumeId>,
+        /// The volumes that their nodes have found.
+        intact: Vec<VolumeId>,
     },
     /// Suspends or resumes a scheduled job. Requires cluster version 4.
     SuspendSchedule {
@@ -414,12 +418,22 @@ pub struct ApplyDeployment {
     pub rerun: bool,
     /// A new record replaces an unchanged one in any state, and resolves its tag again. Requires cluster version 6.
     pub repeat: bool,
+    /// The author may delete backups, so a shorter retention applies at once. Requires cluster version 6.
+    pub confirms_retention: bool,
 }
 
 impl ApplyDeployment {
     /// A deployment without a registry password and without new volumes.
     pub fn new(id: DeploymentId, spec: Arc<Specification>) -> Self {
-        Self { id, spec, registry_password: None, volumes: BTreeMap::new(), rerun: false, repeat: false }
+        Self {
+            id,
+            spec,
+            registry_password: None,
+            volumes: BTreeMap::new(),
+            rerun: false,
+            repeat: false,
+            confirms_retention: false,
+        }
     }
 }
 

@@ -12,7 +12,8 @@ use crate::cluster_version as version;
 use crate::webhook::origin;
 use crate::{
     ApplyConfig, ApplyDeployment, ApplySecret, BackupCommand, Command, HookCommand, HostCommand, ImageCommand, IngressCommand,
-    MigrationRequest, PlainCommand, PlainId, PlainObject, ReleaseCommand, RunSchedule, TransferCommand, TrustCommand,
+    MigrationRequest, PlainCommand, PlainId, PlainObject, ReleaseCommand, RunSchedule, TransferCommand, TransferWork,
+    TrustCommand,
 };
 
 /// All releases can apply the command.
@@ -89,11 +90,11 @@ impl Command {
                 return of_manifest(namespaces, configs, secrets, deployments);
             }
             Self::Release(command) => return command.properties(),
-            Self::RestartDeployment(request) => (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id))),
-            Self::RollbackDeployment(request) => (ANY, Unchanged, Anytime, Deployments(from_ref(&request.id))),
+            Self::RestartDeployment(r) | Self::RollbackDeployment(r) => (ANY, Unchanged, Anytime, Deployments(from_ref(&r.id))),
             Self::ScaleDeployment { id, .. } => in_place(Feature::Scale, id),
             Self::PromoteDeployment { id } => in_place(Feature::Canaries, id),
-            Self::StopDeployment { id } | Self::StartDeployment { id, .. } => in_place(Feature::StopAndStart, id),
+            Self::StartDeployment { id, missing, intact, .. } => in_place(version::of_start(missing, intact), id),
+            Self::StopDeployment { id } => in_place(Feature::StopAndStart, id),
             Self::LoseRuntime(_) => (Some(Feature::RuntimeOutages), Unchanged, BeforeChange, Objects::None),
             Self::RerunFailed(request) => (Some(Feature::ParallelJobs), Unchanged, Anytime, Deployments(from_ref(&request.id))),
             Self::RunSchedule(RunSchedule { id, .. }) | Self::SuspendSchedule { id, .. } => in_place(Feature::Schedules, id),
@@ -136,7 +137,7 @@ impl Command {
             Self::RotateCa(_) => (ANY, Unchanged, Anytime, Objects::Authority("new")),
             Self::StepCa(step) if step.force => (ANY, Unchanged, Anytime, Objects::Authority("forced")),
             Self::StepCa(_) | Self::ConfirmCa(_) | Self::SettleDataKey { .. } => (ANY, Unchanged, Anytime, Objects::None),
-            Self::BeginGeneration(new) => (ANY, Unchanged, Anytime, Global("generation", "", &new.generation)),
+            Self::BeginGeneration(new) => (new.feature(), Unchanged, Anytime, Global("generation", "", &new.generation)),
             Self::Ingress(command) => return command.properties(),
             Self::Transfer(command) => return command.properties(),
             Self::Backup(command) => return command.properties(),
@@ -214,20 +215,30 @@ impl TransferCommand {
                 (BeforeChange, Objects::None)
             }
         };
-        let has_cause = matches!(self, Self::Report { progress, .. } if progress.is_damage.is_some());
-        Properties {
-            feature: Some(if has_cause { Feature::TypedCauses } else { Feature::Transfers }),
-            access: Unchanged,
-            rejection,
-            objects,
-        }
+        let feature = match self {
+            Self::Report { progress, .. } if progress.is_damage.is_some() => Feature::TypedCauses,
+            Self::Start {
+                work:
+                    TransferWork::Adopt { .. }
+                    | TransferWork::Restore { origin_namespace: Some(_), .. }
+                    | TransferWork::Restore { replaces: true, .. },
+                ..
+            } => Feature::VolumeLineage,
+            _ => Feature::Transfers,
+        };
+        Properties { feature: Some(feature), access: Unchanged, rejection, objects }
     }
 }
 
 impl BackupCommand {
     fn properties(&self) -> Properties<'_> {
         let objects = Global("backup-target", self.target().as_str(), &"");
-        Properties { feature: Some(Feature::Backups), access: Unchanged, rejection: Anytime, objects }
+        let feature = match self {
+            Self::PutTarget { options: Some(_), .. } => Feature::BucketOptions,
+            Self::NoteDeleted { .. } => Feature::VolumeLineage,
+            _ => Feature::Backups,
+        };
+        Properties { feature: Some(feature), access: Unchanged, rejection: Anytime, objects }
     }
 }
 
@@ -259,6 +270,8 @@ impl HostCommand {
             // The reply names the node.
             Self::Replace(_) => (Feature::NodeReplacement, Revoked, Objects::None),
             Self::DeleteEmptyVolume { id, .. } => (Feature::NodeHosts, Unchanged, Objects::Volume(*id)),
+            Self::NoteMark { .. } => (Feature::VolumeLineage, Unchanged, Objects::None),
+            Self::AcceptCopy { id, .. } => (Feature::VolumeLineage, Unchanged, Objects::Volume(*id)),
         };
         Properties { feature: Some(feature), access, rejection: Anytime, objects }
     }

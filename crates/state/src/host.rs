@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use ring_types::{Epoch, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, Span, Timestamp, VolumeId};
+use ring_types::{
+    Epoch, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, RequestId, Revision, Span, Timestamp, VolumeId,
+};
 
 use crate::refusal::reason;
 use crate::{Node, RefusalReason, State, Table};
@@ -66,6 +68,10 @@ pub enum HostCommand {
         /// Deletes the record even if a deployment mounts the volume.
         force: bool,
     },
+    /// The host has the mark of a volume in this version, or any host has one that proves the volume to be outdated.
+    NoteMark { id: VolumeId, version: Revision, is_outdated: bool },
+    /// Lets an outdated volume start. `successor` is the copy that its mark names.
+    AcceptCopy { id: VolumeId, successor: Option<VolumeId> },
 }
 
 /// The request of an agent to run a node.

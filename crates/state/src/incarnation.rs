@@ -1,8 +1,8 @@
 //! Incarnations of a cluster. A new one starts after a restore from a snapshot, or after a recovery from permanent quorum loss.
 
-use ring_types::{ClusterIncarnation, MemberId, Name};
+use ring_types::{ClusterIncarnation, Feature, MemberId, Name, NodeId};
 
-use crate::{MemberState, State};
+use crate::{Deployment, MemberState, State};
 
 /// Distance between the member ids of two incarnations. The previous incarnation may have assigned ids that this state does not
 /// contain. So a new one continues after the next multiple.
@@ -21,12 +21,46 @@ pub struct NewIncarnation {
     pub address: String,
     /// Address of its REST API.
     pub api_address: String,
+    /// No host of the former cluster runs. Its nodes are lost at once, and backups continue. Requires cluster version 6.
+    pub hosts_lost: bool,
+    /// The former cluster runs on, and this one is a [`Drill`]. Requires cluster version 6.
+    pub drill: bool,
+}
+
+impl NewIncarnation {
+    pub(crate) fn feature(&self) -> Option<Feature> {
+        (self.hosts_lost || self.drill).then_some(Feature::RestoreModes)
+    }
+}
+
+/// A cluster that runs beside the one whose snapshot it has. It starts no instance, run, delivery or order by itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Drill {
+    /// The nodes that no new host has replaced. Their agents belong to the real cluster.
+    pub vacant: Vec<NodeId>,
+    /// The deployments that a user has started, as `NAMESPACE/NAME`.
+    pub released: Vec<String>,
+}
+
+impl Deployment {
+    /// The runs of a schedule follow it.
+    pub(crate) fn name_in_drill(&self) -> String {
+        format!("{}/{}", self.spec.namespace, self.run.as_ref().map_or(&self.spec.name, |run| &run.schedule))
+    }
 }
 
 impl State {
     /// The incarnation of the cluster.
     pub fn incarnation(&self) -> ClusterIncarnation {
         self.meta().map(|meta| meta.generation).unwrap_or_default()
+    }
+
+    pub fn drill(&self) -> Option<&Drill> {
+        self.meta()?.drill.as_ref()
+    }
+
+    pub fn is_held_for_drill(&self, deployment: &Deployment) -> bool {
+        self.drill().is_some_and(|drill| !drill.released.contains(&deployment.name_in_drill()))
     }
 
     /// The lowest member id of the next incarnation.

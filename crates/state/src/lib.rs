@@ -13,6 +13,7 @@ mod attempt_outcome;
 mod audit;
 mod authority;
 mod backup;
+mod backup_retention;
 mod capacity;
 mod cluster_version;
 mod command;
@@ -33,6 +34,7 @@ mod incarnation;
 mod index;
 mod ingress;
 mod keys;
+mod lineage;
 mod migration;
 mod network;
 mod node_change;
@@ -71,6 +73,7 @@ pub use attempt_outcome::AttemptOutcome;
 pub use audit::{AuditContext, AuditEntry, AuditObject, AuditRecord, AuditRefusal, AuditedCommand};
 pub use authority::{CaConfirm, CaPhase, CaRotation, CaStep, NewCa};
 pub use backup::{BackupCommand, BackupRecord, BackupTarget, SnapshotPlan};
+pub use backup_retention::AcceptedRetention;
 pub use cluster_version::{ClusterVersionRow, SUPPORTED_VERSION};
 pub use command::{ApplyConfig, ApplyDeployment, Bootstrap, Command, EnrolMember, EnrolNode, Entry, PlainCommand};
 pub use dependencies::dependency_cycle;
@@ -78,12 +81,13 @@ pub use event::{Event, EventKind, EventLevel};
 pub use failed_starts::{FailedStart, FailedStarts};
 pub use host::{AgentRun, HostCommand, HostFingerprint, KeyDigest, NodeHost, Registration, RejectedCopy, ReplaceNode};
 pub use image::{ImageCommand, ImageKey, ImageUse, PushImage, StoredImage};
-pub use incarnation::{MEMBER_ID_STEP, NewIncarnation};
+pub use incarnation::{Drill, MEMBER_ID_STEP, NewIncarnation};
 pub use ingress::{
     AcmeAccount, Certificate, CertificateFailure, CertificateOrder, DnsChallenge, IngressCommand, IngressSnapshot,
     IssuedCertificate, ListedRoute, TlsHost, ZoneProblem, routed_ports,
 };
 pub use keys::{DataKey, NewDataKey, Rekey, RekeyedValue, SealedValue};
+pub use lineage::Lineage;
 pub use migration::{Migration, MigrationRequest, Rebalance};
 pub use network::NetworkSnapshot;
 pub use node_change::{NodeChange, NodeUpdate};

@@ -45,6 +45,8 @@ pub struct ClusterMeta {
     pub remains: Remains,
     /// The zones for the challenge DNS-01, by name. Requires cluster version 5.
     pub dns_zones: Vec<DnsZone>,
+    /// Requires cluster version 6.
+    pub drill: Option<crate::Drill>,
 }
 
 /// Values that change with every log entry. They have a separate row because it is written so often.

@@ -57,12 +57,22 @@ pub enum TransferWork {
         deployment: String,
         check_part: u32,
     },
-    /// `origin` is the name of the volume whose repository has the backup.
+    /// `origin` is the name of the volume whose repository has the backup. With `origin_namespace`, or with `replaces` for another
+    /// origin than the volume itself, it requires cluster version 6.
     Restore {
         target: Name,
         origin: Name,
         backup: String,
         runtime: RuntimeKind,
+        origin_namespace: Option<Name>,
+        replaces: bool,
+    },
+    /// Gives the name to a copy that the node already has. `content` and `successor` come from its mark. A volume for the copy
+    /// keeps its own content. Requires cluster version 6.
+    Adopt {
+        copy: VolumeId,
+        content: Option<VolumeId>,
+        successor: Option<VolumeId>,
     },
 }
 
@@ -132,7 +142,7 @@ impl Transfer {
             TransferWork::Move { .. } => TransferKind::Move,
             TransferWork::Import => TransferKind::Import,
             TransferWork::Backup { .. } => TransferKind::Backup,
-            TransferWork::Restore { .. } => TransferKind::Restore,
+            TransferWork::Restore { .. } | TransferWork::Adopt { .. } => TransferKind::Restore,
         }
     }
 
@@ -249,7 +259,10 @@ impl State {
                 }
                 let mut others =
                     self.slot_volumes(owner, slot).filter(|v| transfer.volumes.iter().all(|copy| copy.name != v.name));
-                if let Some(other) = others.find(|other| other.node.is_some_and(is_apart)) {
+                if let Some(other) = others.find(|other| other.node.is_some_and(is_apart) && !other.lineage.is_outdated) {
+                    if let TransferWork::Adopt { .. } = transfer.work {
+                        return Err(reason!(CopyIsApart, deployment, volume = full_name(&other.namespace, &other.name)));
+                    }
                     return Err(reason!(VolumeStays, deployment, volume = other.name));
                 }
             }

@@ -24,6 +24,8 @@ pub struct Volume {
     pub used: bool,
     /// Requires cluster version 5.
     pub backups: Option<crate::BackupRecord>,
+    pub lineage: crate::Lineage,
+    pub retention: Option<crate::AcceptedRetention>,
     /// Creation time.
     pub created_at: Timestamp,
     /// Time of the last change.

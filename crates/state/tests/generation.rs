@@ -18,6 +18,8 @@ fn begin(world: &mut World, generation: ClusterIncarnation, member: u64) -> Repl
         name: name("left"),
         address: "10.0.0.9:3031".into(),
         api_address: "10.0.0.9:3030".into(),
+        hosts_lost: false,
+        drill: false,
     }))
 }
 

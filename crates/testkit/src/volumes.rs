@@ -32,9 +32,15 @@ impl RingNode {
         self.data_dir().join("agent/volumes/.by-id")
     }
 
-    /// Returns the entries of [`Self::volumes_dir`], including incomplete copies.
+    /// Returns the folders in [`Self::volumes_dir`], including incomplete copies.
     pub fn stored_volumes(&self) -> BTreeSet<PathBuf> {
-        fs::read_dir(self.volumes_dir()).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+        fs::read_dir(self.volumes_dir())
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+            .filter(|path| path.is_dir())
+            .collect()
     }
 }
 

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::status::words;
-use crate::{Name, Schedule, Span, Timestamp};
+use crate::{Name, Schedule, Span, Timestamp, VolumeId};
 
 /// How a backup deals with programs that write to the volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +36,21 @@ pub struct Retention {
 impl Retention {
     /// Highest value of each number.
     pub const MAX: u32 = 10_000;
+
+    /// The shortest retention that deletes no backup that one of the two keeps.
+    #[must_use]
+    pub fn union(self, other: Self) -> Self {
+        if self == Self::default() || other == Self::default() {
+            return Self::default();
+        }
+        Self {
+            last: self.last.max(other.last),
+            hourly: self.hourly.max(other.hourly),
+            daily: self.daily.max(other.daily),
+            weekly: self.weekly.max(other.weekly),
+            monthly: self.monthly.max(other.monthly),
+        }
+    }
 }
 
 /// The field `backup` of a mount.
@@ -50,7 +65,7 @@ pub struct BackupPolicy {
     pub mode: BackupMode,
     /// Only for [`BackupMode::Dump`].
     pub command: Vec<String>,
-    /// Only for [`BackupMode::Pause`]. None: [`Self::MAX_PAUSE`].
+    /// The longest freeze, or the longest time without output of a dump. None: [`Self::MAX_PAUSE`] or [`Self::MAX_SILENCE`].
     pub max_pause: Option<Span>,
     pub keep: Retention,
 }
@@ -58,6 +73,8 @@ pub struct BackupPolicy {
 impl BackupPolicy {
     /// The default of `max_pause`.
     pub const MAX_PAUSE: Span = Span::seconds(30);
+    /// The default of `max_pause` for a dump.
+    pub const MAX_SILENCE: Span = Span::seconds(30 * 60);
     /// The only file in the backup of a dump.
     pub const DUMP_FILE: &str = "dump";
 
@@ -107,6 +124,15 @@ impl fmt::Display for BackupLocation {
     }
 }
 
+/// How a client reaches a bucket, apart from its keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BucketOptions {
+    /// Trusted in addition to the certificates of the host, PEM.
+    pub authority: Option<String>,
+    /// The name of the bucket is a part of the host name, and not of the path.
+    pub virtual_hosts: bool,
+}
+
 /// A backup in a repository.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredBackup {
@@ -119,6 +145,14 @@ pub struct StoredBackup {
 }
 
 impl StoredBackup {
+    /// The key of the tag with the identity of the data.
+    pub const CONTENT: &str = "content";
+
+    /// The identity of the data. None for data from before cluster version 6.
+    pub fn content(&self) -> Option<VolumeId> {
+        self.tag(Self::CONTENT)
+    }
+
     /// The value of the tag `KEY=VALUE`.
     pub fn tag<T: FromStr>(&self, key: &str) -> Option<T> {
         self.tags.iter().find_map(|tag| tag.strip_prefix(key)?.strip_prefix('=')?.parse().ok())

@@ -1,7 +1,7 @@
 //! The features that need a cluster version. No other file of the product contains a version number.
 
 use crate::ingress::RouteDefinition;
-use crate::{ClusterVersion, MountSpec, Prerequisite, Probe, RestartOn, Specification};
+use crate::{BackupMode, ClusterVersion, MountSpec, Prerequisite, Probe, RestartOn, Specification};
 
 /// Declares [`Feature`]. A row is `Variant = "name in error messages";`, in the block of its cluster version.
 macro_rules! features {
@@ -174,6 +174,13 @@ features! {
         ShutdownDrain = "a drain for the shutdown of a host";
         KeptCapacity = "capacity that is kept for another deployment";
         NodeInstanceLimit = "a node with a limit of instances";
+        /// The state, the hosts and the backups record which data a volume has.
+        VolumeLineage = "the identity of the data of a volume";
+        /// Before, a rollback restored the backup policy, and a shorter retention applied at once.
+        GuardedRetention = "the confirmation of a retention";
+        DumpLimit = "max_pause for a dump";
+        BucketOptions = "a certificate authority or virtual hosts for a bucket";
+        RestoreModes = "a drill, or a restore without the former hosts";
     }
 }
 
@@ -306,6 +313,7 @@ fn mount_features(mount: &MountSpec) -> impl Iterator<Item = Feature> {
         (*shared, Feature::SharedMounts),
         (*per_replica, Feature::ReplicaVolumes),
         (backup.is_some(), Feature::Backups),
+        (backup.as_ref().is_some_and(|policy| policy.mode == BackupMode::Dump && policy.max_pause.is_some()), Feature::DumpLimit),
         (mode.is_some(), Feature::FileModes),
         (upload.is_some(), Feature::Uploads),
         (*create, Feature::CreatedFolders),

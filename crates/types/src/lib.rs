@@ -49,7 +49,7 @@ mod validate;
 mod violation;
 mod webhook;
 
-pub use backup::{BackupLocation, BackupMode, BackupPolicy, Retention, StoredBackup};
+pub use backup::{BackupLocation, BackupMode, BackupPolicy, BucketOptions, Retention, StoredBackup};
 pub use calendar::{Calendar, CalendarError};
 pub use canary::{CanaryPolicy, ErrorRate};
 pub use check::{CheckSpec, Probe};
@@ -83,7 +83,7 @@ pub use spec_parts::{
 pub use start::{Obstacle, PullProgress};
 pub use status::{Condition, DeploymentStatus, Goal, InstanceState, StopCause};
 pub use time::{Span, SpanError, Timestamp};
-pub use transfer::{FINAL_PASS, LIVE_PASS, REPLACED_VOLUME_MARK, TransferKind, TransferPhase, VolumeNote};
+pub use transfer::{CopyMark, FINAL_PASS, LIVE_PASS, REPLACED_VOLUME_MARK, TransferKind, TransferPhase, VolumeNote};
 pub use update::{UpdateOrder, UpdateParallelism, UpdatePolicy};
 pub use upload::{Upload, UploadChanges};
 pub use validate::{check, validate};

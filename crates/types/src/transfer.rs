@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::status::words;
-use crate::{RuntimeKind, StoredBackup};
+use crate::{ClusterId, Name, RuntimeKind, StoredBackup, Timestamp, VolumeId};
 
 /// The source and the destination of a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +66,8 @@ pub enum VolumeNote {
     Size { runtime: RuntimeKind, bytes: u64, disk: u64 },
     /// Of a backup or restore, each second. `total` is 0 while it is unknown.
     Progress { bytes: u64, total: u64 },
+    /// The cause of a wait for the target has changed. It is empty when the work continues.
+    Waiting { cause: String },
     /// One pass of a move is on the disk of the destination.
     Applied,
     /// Follows the archive. `changed` files were written or deleted while the node read them.
@@ -83,3 +85,26 @@ pub const FINAL_PASS: u8 = b'f';
 
 /// Part of the name under which a restore keeps the former volume.
 pub const REPLACED_VOLUME_MARK: &str = ".before-";
+
+/// The file beside the data of a volume. It outlives the state, so an old snapshot cannot start a copy that was replaced.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopyMark {
+    pub cluster: ClusterId,
+    pub id: VolumeId,
+    pub namespace: Name,
+    /// The name that the copy has, or had until it was replaced.
+    pub name: Name,
+    /// The identity of the data, which a move continues.
+    pub content: Option<VolumeId>,
+    /// The time at which the copy got its name.
+    pub since: Option<Timestamp>,
+    /// Identifies the replacement that has taken the name, or was about to.
+    pub replaced_by: Option<VolumeId>,
+}
+
+impl CopyMark {
+    /// The successor of the copy, unless the state knows what became of it.
+    pub fn unknown_successor(&self, known: &[VolumeId]) -> Option<VolumeId> {
+        self.replaced_by.filter(|id| !known.contains(id))
+    }
+}

@@ -1,40 +1,68 @@
 //! Backs up and restores a volume. Its node exchanges the data directly with the target.
 
+use std::mem;
+use std::time::{Duration, Instant};
+
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::volume_stream::{Backup, Restore, Work};
 use ring_proto::agent::v1::{NewData, VolumeData};
 use ring_state::TransferCommand;
 use ring_types::TransferPhase::{Final, Stopping, Succeeded};
-use ring_types::{BackupPolicy, Feature, Name, RuntimeKind, VolumeNote};
+use ring_types::{BackupPolicy, Feature, Name, Retention, RuntimeKind, Span, VolumeNote};
 
 use crate::cluster::Result;
 use crate::run::Run;
-use crate::stream::{Stream, new_data, old_data};
+use crate::stream::{SILENCE_LIMIT, Stream, new_data, old_data};
 
 pub(crate) async fn back_up(run: &Run, policy: &BackupPolicy, deployment: &str, check_part: u32) -> Result<()> {
+    let (state, mut policy) = (run.cluster.store.local_state(), policy.clone());
+    let is_old_agent = state.node(run.transfer.node).is_some_and(|node| !node.info.level.has(Feature::VolumeLineage));
+    if is_old_agent && state.has(Feature::VolumeLineage) {
+        // This agent would count the backups of earlier data and of other modes.
+        policy.keep = Retention::default();
+    }
+    let limit = policy.max_pause.map_or(Duration::ZERO, Span::duration) + SILENCE_LIMIT;
     for copy in &run.transfer.volumes {
         let repository = Some(run.cluster.repository(&policy.target, &run.transfer.namespace, &copy.name)?);
-        let backup = Backup { repository, policy: Some(policy.to_wire()), deployment: deployment.to_owned(), check_part };
-        follow(run, old_data(&run.transfer, copy), Work::Backup(backup)).await?;
+        let content = copy.old.and_then(|id| state.volume(id)?.lineage.content).map(|id| id.to_string()).unwrap_or_default();
+        let backup =
+            Backup { repository, policy: Some(policy.to_wire()), deployment: deployment.to_owned(), check_part, content };
+        follow(run, old_data(&state, &run.transfer, copy), Work::Backup(backup), limit).await?;
     }
     run.enter(Succeeded).await
 }
 
-pub(crate) async fn restore(run: &Run, target: &Name, origin: &Name, backup: &str, runtime: RuntimeKind) -> Result<()> {
+pub(crate) async fn restore(run: &Run, target: &Name, origin: (&Name, &Name), backup: &str, runtime: RuntimeKind) -> Result<()> {
     for copy in &run.transfer.volumes {
-        let repository = Some(run.cluster.repository(target.as_str(), &run.transfer.namespace, origin)?);
+        let repository = Some(run.cluster.repository(target.as_str(), origin.0, origin.1)?);
         // The size of a backup includes the holes of sparse files, so it could reject a disk that is large enough.
         let data = Some(NewData { runtime: runtime.to_string(), disk_bytes: 0 });
-        follow(run, new_data(&run.transfer, copy), Work::Restore(Restore { repository, backup: backup.to_owned(), data }))
-            .await?;
+        let work = Work::Restore(Restore { repository, backup: backup.to_owned(), data });
+        follow(run, new_data(&run.transfer, copy), work, SILENCE_LIMIT).await?;
     }
-    for phase in [Stopping, Final, Succeeded] {
-        run.enter(phase).await?;
-    }
-    Ok(())
+    replace(run).await
 }
 
-async fn follow(run: &Run, volume: VolumeData, work: Work) -> Result<()> {
+/// No instance stops for a copy that its node cannot find.
+pub(crate) async fn adopt(run: &Run) -> Result<()> {
+    let (node, copies) = (run.transfer.node, run.transfer.volumes.iter().map(|copy| new_data(&run.transfer, copy)).collect());
+    let name = run.cluster.node_name(node);
+    let found = run.cluster.agents.volume_sizes(node, copies).await.map_err(|error| format!("node '{name}': {error}"))?;
+    if found.has_data.get(&0) != Some(&true) {
+        return Err(format!("node '{name}' cannot find that data; check that its disk is mounted, or restore a backup"));
+    }
+    replace(run).await
+}
+
+async fn replace(run: &Run) -> Result<()> {
+    run.enter(Stopping).await?;
+    run.enter(Final).await?;
+    run.mark_sources().await?;
+    run.enter(Succeeded).await
+}
+
+/// The agent repeats its progress each second, so `limit` applies to the time without a change.
+async fn follow(run: &Run, volume: VolumeData, work: Work, limit: Duration) -> Result<()> {
     let mut stream = Stream::open(&run.cluster, run.transfer.node, volume, work).await?;
     let state = run.cluster.store.local_state();
     let agent = state.node(run.transfer.node).map(|node| node.info.level);
@@ -43,7 +71,7 @@ async fn follow(run: &Run, volume: VolumeData, work: Work) -> Result<()> {
     if names_damage {
         record_damage(run, false).await?;
     }
-    let mut is_stored = false;
+    let (mut is_stored, mut changed_at) = (false, Instant::now());
     let after_backup = |error| format!("the backup is stored, but its check or retention has failed: {error}");
     while let Some(note) = stream.note().await.map_err(|error| if is_stored { after_backup(error) } else { error })? {
         let (bytes, total) = match note {
@@ -57,9 +85,21 @@ async fn follow(run: &Run, volume: VolumeData, work: Work) -> Result<()> {
                 record_damage(run, true).await?;
                 continue;
             }
+            VolumeNote::Waiting { cause } => {
+                run.set_message(cause);
+                continue;
+            }
             _ => continue,
         };
-        run.progress.send_modify(|progress| (progress.bytes, progress.total) = (bytes, total));
+        if run
+            .progress
+            .send_if_modified(|old| (mem::replace(&mut old.bytes, bytes), mem::replace(&mut old.total, total)) != (bytes, total))
+        {
+            changed_at = Instant::now();
+        } else if changed_at.elapsed() > limit {
+            let node = run.cluster.node_name(run.transfer.node);
+            return Err(format!("node '{node}' has made no progress for {}; check its disk and the target", Span::from(limit)));
+        }
     }
     run.report().await;
     Ok(())

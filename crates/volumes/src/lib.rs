@@ -7,6 +7,7 @@
 mod backups;
 mod cluster;
 mod leader;
+mod marks;
 mod moves;
 mod repository;
 mod run;
@@ -15,5 +16,6 @@ mod stream;
 
 pub use cluster::Cluster;
 pub use leader::{IMPORT_REPORT_INTERVAL, run};
+pub use marks::keeps_marks;
 pub use repository::{BucketKeys, verify_target};
-pub use stream::{new_data, stream_request};
+pub use stream::{new_data, stream_request, volume_data};

@@ -63,6 +63,7 @@ pub(crate) async fn run(run: &Run, source: NodeId, max_downtime: Span) -> Result
     let too_long = |_| format!("the stop and the last changes took more than {max_downtime}; raise --max-downtime");
     timeout(max_downtime.duration(), stopped).await.map_err(too_long)??;
     run.check_destination()?;
+    run.mark_sources().await?;
     run.report().await;
     run.enter(Succeeded).await
 }
@@ -93,7 +94,13 @@ async fn open(run: &Run, node: NodeId) -> Result<Vec<Pipe>> {
     let (cluster, transfer) = (&run.cluster, &*run.transfer);
     let (mut pipes, mut disk_bytes) = (Vec::new(), 0_u64);
     for copy in &transfer.volumes {
-        let mut source = Stream::open(cluster, node, old_data(transfer, copy), Work::Send(volume_stream::Send {})).await?;
+        let mut source = Stream::open(
+            cluster,
+            node,
+            old_data(&cluster.store.local_state(), transfer, copy),
+            Work::Send(volume_stream::Send {}),
+        )
+        .await?;
         let Some(VolumeNote::Size { runtime, bytes, disk }) = source.note().await? else { return Err(source.incomplete()) };
         run.progress.send_modify(|progress| progress.total = progress.total.saturating_add(bytes));
         // The earlier volumes are not on the disk yet.

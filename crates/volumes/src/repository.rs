@@ -3,10 +3,10 @@
 use ring_backup::Target;
 use ring_ca::pki::{SealError, SecretKey};
 use ring_proto::Wire as _;
-use ring_proto::agent::v1::volume_stream::Work;
+use ring_proto::agent::v1::volume_stream::{Forget, Work};
 use ring_proto::agent::v1::{BackupRepository, VolumeData};
-use ring_state::BackupTarget;
-use ring_types::{BackupLocation, Name, NodeId, StoredBackup, VolumeNote};
+use ring_state::{BackupCommand, BackupTarget, Volume};
+use ring_types::{BackupLocation, BucketOptions, Name, NodeId, StoredBackup, VolumeNote};
 
 use crate::cluster::{Cluster, Result};
 use crate::stream::Stream;
@@ -33,8 +33,8 @@ impl BucketKeys {
         Ok(Self { access_key, secret_key })
     }
 
-    pub(crate) fn for_location(self, location: BackupLocation) -> Target {
-        let Self { access_key, secret_key } = self;
+    pub(crate) fn for_location(self, location: BackupLocation, options: BucketOptions) -> Target {
+        let (Self { access_key, secret_key }, BucketOptions { authority, virtual_hosts }) = (self, options);
         match location {
             BackupLocation::Folder { path } => Target::Folder(path.into()),
             BackupLocation::Bucket { endpoint, bucket, prefix, region } => Target::Bucket {
@@ -45,8 +45,8 @@ impl BucketKeys {
                 access_key,
                 secret_key,
                 session_token: None,
-                authority: None,
-                virtual_hosts: false,
+                authority,
+                virtual_hosts,
             },
         }
     }
@@ -57,8 +57,8 @@ fn context(target: &Name) -> String {
 }
 
 /// Writes, reads and deletes a small object from this host.
-pub async fn verify_target(location: BackupLocation, keys: BucketKeys) -> Result<()> {
-    let verified = tokio::task::spawn_blocking(move || keys.for_location(location).verify()).await;
+pub async fn verify_target(location: BackupLocation, options: BucketOptions, keys: BucketKeys) -> Result<()> {
+    let verified = tokio::task::spawn_blocking(move || keys.for_location(location, options).verify()).await;
     verified.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
 }
 
@@ -69,19 +69,51 @@ impl Cluster {
         let BucketKeys { access_key, secret_key } = BucketKeys::open(&self.secret, target)?;
         let path = BackupLocation::volume_repository(namespace, name);
         let password = self.secret.backup_password(&path);
-        Ok(BackupRepository { location: Some(target.location.to_wire()), path, password, access_key, secret_key })
+        let (location, options) = (Some(target.location.to_wire()), Some(target.options.to_wire()));
+        Ok(BackupRepository { location, options, path, password, access_key, secret_key })
     }
 
     /// The backups of a volume, the oldest first. A node reads them, because a folder need not exist on control nodes.
     pub async fn list_backups(&self, node: NodeId, target: &str, namespace: &Name, name: &Name) -> Result<Vec<StoredBackup>> {
-        let volume = VolumeData { volume_id: String::new(), namespace: namespace.to_string(), name: name.to_string() };
-        let mut stream = Stream::open(self, node, volume, Work::List(self.repository(target, namespace, name)?)).await?;
+        // A backup that ends during the list need not be in it, so the record is read first.
+        let known = self.store.local_state().volume_named(namespace, name).cloned();
+        let work = Work::List(self.repository(target, namespace, name)?);
+        let mut stream = Stream::open(self, node, without_data(namespace, name), work).await?;
         let mut backups = Vec::new();
         while let Some(note) = stream.note().await? {
             if let VolumeNote::Backup(backup) = note {
                 backups.push(backup);
             }
         }
+        // Another node can have another folder.
+        if let Some(volume) = known.filter(|volume| volume.node == Some(node)) {
+            self.note_deletion(&volume, target, &backups).await;
+        }
         Ok(backups)
     }
+
+    /// Corrects the time of the last backup if the target no longer has it. The next list repeats a failed correction.
+    async fn note_deletion(&self, volume: &Volume, target: &str, stored: &[StoredBackup]) {
+        let newest = volume.backups.as_ref().filter(|record| record.target == target).and_then(|record| record.newest.clone());
+        if let Some((backup, name)) = newest.filter(|id| stored.iter().all(|one| one.id != *id)).zip(Name::new(target).ok()) {
+            let before = stored.iter().rfind(|one| one.content() == volume.lineage.content).map(|one| one.time);
+            let _ = self.propose(BackupCommand::NoteDeleted { name, volume: volume.id, backup, before }).await;
+        }
+    }
+
+    /// Deletes backups by their full ids.
+    pub async fn delete_backups(
+        &self,
+        node: NodeId,
+        target: &str,
+        (namespace, name): (&Name, &Name),
+        ids: Vec<String>,
+    ) -> Result<()> {
+        let work = Work::Forget(Forget { repository: Some(self.repository(target, namespace, name)?), backups: ids });
+        Stream::open(self, node, without_data(namespace, name), work).await?.finish().await
+    }
+}
+
+fn without_data(namespace: &Name, name: &Name) -> VolumeData {
+    VolumeData { namespace: namespace.to_string(), name: name.to_string(), ..VolumeData::default() }
 }

@@ -33,7 +33,7 @@ pub(crate) async fn run(cluster: Cluster, target: Arc<BackupTarget>) {
 }
 
 fn store(cluster: &Cluster, target: &BackupTarget, progress: Arc<Progress>) -> Result<(), Box<dyn std::error::Error>> {
-    let place = BucketKeys::open(&cluster.secret, target)?.for_location(target.location.clone());
+    let place = BucketKeys::open(&cluster.secret, target)?.for_location(target.location.clone(), target.options.clone());
     let path = BackupLocation::CLUSTER_REPOSITORY;
     let mut repository = Repository::open_or_create(&place, path, &cluster.secret.backup_password(path), progress)?;
     let ((state, writer), (images, image_writer)) = (io::pipe()?, io::pipe()?);
@@ -56,7 +56,7 @@ fn store(cluster: &Cluster, target: &BackupTarget, progress: Arc<Progress>) -> R
     }
     if let Some(plan) = &target.snapshot_plan {
         let Retention { last, hourly, daily, weekly, monthly } = plan.keep;
-        repository.forget(Keep { last, hourly, daily, weekly, monthly })?;
+        repository.forget(|all| Keep { last, hourly, daily, weekly, monthly }.expired(all, |_| Some(())))?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use ring_proto::agent::v1::exec_input::Event as Input;
 use ring_proto::agent::v1::exec_output::Event as Output;
 use ring_proto::agent::v1::volume_stream::Work;
 use ring_proto::agent::v1::{ExecStart, VolumeData, VolumeStream};
-use ring_state::{Transfer, VolumeCopy};
+use ring_state::{State, Transfer, Volume, VolumeCopy};
 use ring_types::{NodeId, VolumeId, VolumeNote};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -19,7 +19,7 @@ const WINDOW: u32 = 64;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECT_PAUSE: Duration = Duration::from_millis(250);
 /// A pull or a sync of a slow disk sends nothing for minutes. A disk that hangs must still end the transfer.
-const SILENCE_LIMIT: Duration = Duration::from_mins(30);
+pub(crate) const SILENCE_LIMIT: Duration = Duration::from_mins(30);
 
 /// The request that starts work on a volume.
 pub fn stream_request(volume: VolumeData, work: Work) -> ExecStart {
@@ -32,13 +32,24 @@ pub fn new_data(transfer: &Transfer, copy: &VolumeCopy) -> VolumeData {
     data(transfer, copy, Some(copy.new))
 }
 
-pub(crate) fn old_data(transfer: &Transfer, copy: &VolumeCopy) -> VolumeData {
-    data(transfer, copy, copy.old.filter(|_| copy.old_by_id))
+/// The data of a volume on its node.
+pub fn volume_data(volume: &Volume) -> VolumeData {
+    VolumeData {
+        volume_id: if volume.stored_by_id { volume.id.to_string() } else { String::new() },
+        namespace: volume.namespace.to_string(),
+        name: volume.name.to_string(),
+        known_successors: volume.lineage.successors.iter().map(ToString::to_string).collect(),
+    }
+}
+
+pub(crate) fn old_data(state: &State, transfer: &Transfer, copy: &VolumeCopy) -> VolumeData {
+    let current = copy.old.and_then(|id| state.volume(id));
+    current.map_or_else(|| data(transfer, copy, copy.old.filter(|_| copy.old_by_id)), |volume| volume_data(volume))
 }
 
 fn data(transfer: &Transfer, copy: &VolumeCopy, id: Option<VolumeId>) -> VolumeData {
     let volume_id = id.map(|id| id.to_string()).unwrap_or_default();
-    VolumeData { volume_id, namespace: transfer.namespace.to_string(), name: copy.name.to_string() }
+    VolumeData { volume_id, namespace: transfer.namespace.to_string(), name: copy.name.to_string(), ..VolumeData::default() }
 }
 
 /// Dropping it cancels the work on the node.

@@ -33,7 +33,7 @@ enum Fault {
     KillLeader,
     KillAgent,
     RestartS3,
-    /// The server returns only after the end of the transfer.
+    /// The server returns only after a user has cancelled the transfer that waits for it.
     KillS3,
     Cancel,
 }
@@ -91,6 +91,11 @@ fn inject(database: &Database, s3: &mut S3Server, fault: Fault, result: &str) ->
     database.bank.release_stop();
     if fault == Fault::RestartS3 {
         s3.up()?;
+    }
+    if fault == Fault::KillS3 && result == "failed" {
+        let is_retrying = || database.cluster.get_any("/volumes/transfers").is_ok_and(|all| all[0]["message"] != "");
+        wait::until(IN_TIME, "the cause of the wait", is_retrying)?;
+        database.cancel()?;
     }
     database.cluster.wait_transfer(&[result])?;
     if fault == Fault::KillS3 {

@@ -7,6 +7,10 @@ export interface components {
             dry_run?: boolean;
             if_release?: number | null;
         };
+        AdoptCopy: {
+            copy?: string | null;
+            undo?: boolean;
+        };
         Applied: {
             id: components["schemas"]["Id"];
             label: string;
@@ -80,7 +84,9 @@ export interface components {
             target_cpu: number;
         };
         Backup: {
+            content?: string | null;
             created_at: components["schemas"]["Timestamp"];
+            earlier?: boolean;
             id: string;
             mode?: components["schemas"]["BackupMode"] | null;
             size_bytes: number;
@@ -93,15 +99,18 @@ export interface components {
         BackupMode: "live" | "pause" | "dump";
         BackupStatus: {
             error?: string | null;
+            incomplete?: boolean;
             last_attempt_at?: components["schemas"]["Timestamp"] | null;
             last_success_at?: components["schemas"]["Timestamp"] | null;
             late: boolean;
             problem?: string | null;
+            retention_shortens_at?: components["schemas"]["Timestamp"] | null;
             schedule?: string | null;
             target: string;
         };
         BackupTarget: {
             created_at: components["schemas"]["Timestamp"];
+            drill?: boolean;
             location: string;
             name: string;
             snapshot_pending: boolean;
@@ -262,6 +271,7 @@ export interface components {
         };
         CreateBackupTarget: {
             access_key?: string | null;
+            authority?: string | null;
             bucket?: string | null;
             endpoint?: string | null;
             name?: string;
@@ -270,6 +280,7 @@ export interface components {
             region?: string | null;
             replace?: boolean;
             secret_key?: string | null;
+            virtual_hosts?: boolean;
         };
         CreateDnsZone: {
             hook?: string;
@@ -336,6 +347,12 @@ export interface components {
             events?: string[];
             secret?: string | null;
             url: string;
+        };
+        DeleteBackups: {
+            backups?: string[];
+            force?: boolean;
+            node?: string | null;
+            target?: string | null;
         };
         DeletedLogs: {
             bytes: number;
@@ -1520,9 +1537,11 @@ export interface components {
         RestoreVolume: {
             backup?: string | null;
             node?: string | null;
+            replace?: boolean;
             runtime?: components["schemas"]["RuntimeKind"] | null;
             target?: string | null;
             to?: string | null;
+            to_namespace?: string | null;
         };
         RevisionReply: {
             revision: number;
@@ -1695,6 +1714,7 @@ export interface components {
             from: string;
             id: components["schemas"]["Id"];
             kept_as?: string | null;
+            kept_is_lost?: boolean;
             kind: components["schemas"]["TransferKind"];
             message: string;
             namespace: string;
@@ -1819,6 +1839,8 @@ export interface components {
             lost: boolean;
             name: string;
             namespace: string;
+            outdated?: boolean;
+            problem?: string | null;
             size_bytes?: number | null;
             transfer?: components["schemas"]["Transfer"] | null;
             unconfirmed?: boolean;

@@ -91,11 +91,8 @@ fn reply(stream: u64, answer: Result<answer::About, RequestError>) -> Message {
 }
 
 async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Question) -> Result<answer::About, RequestError> {
-    if let Some(About::DeleteVolume(request)) = &agent_request.about {
-        return delete_volume(context, request).await.map_err(|error| RequestError { error, not_found: false });
-    }
-    if let Some(About::MeasureVolumes(request)) = &agent_request.about {
-        return Ok(answer::About::VolumeSizes(volumes::sizes::answer(context, &request.volumes).await));
+    if let Some(result) = answer_for_volumes(context, agent_request).await {
+        return result.map_err(|error| RequestError { error, not_found: false });
     }
     if let Some(About::Tunnels(request)) = &agent_request.about {
         return tunnels(context, request.test).await.map_err(|error| RequestError { error, not_found: false });
@@ -139,6 +136,8 @@ async fn answer(context: &Arc<Context>, instances: &Instances, agent_request: &Q
         Some(
             About::DeleteVolume(_)
             | About::MeasureVolumes(_)
+            | About::MarkVolume(_)
+            | About::ListMarks(_)
             | About::Tunnels(_)
             | About::CheckPaths(_)
             | About::Ingress(_)
@@ -167,6 +166,20 @@ async fn answer_for_logs(context: &Context, instances: &Instances, request: &Que
         About::DeleteLogs(selection) => archive.delete(selection.clone()).await.map(answer::About::LogsDeleted),
         _ => return None,
     })
+}
+
+/// None when the request is about something else.
+async fn answer_for_volumes(context: &Arc<Context>, request: &Question) -> Option<Result<answer::About, String>> {
+    let marks = match request.about.as_ref()? {
+        About::DeleteVolume(volume) => return Some(delete_volume(context, volume).await),
+        About::MeasureVolumes(wanted) => {
+            return Some(Ok(answer::About::VolumeSizes(volumes::sizes::answer(context, &wanted.volumes).await)));
+        }
+        About::MarkVolume(mark) => volumes::marks::write(context, mark).await,
+        About::ListMarks(_) => volumes::marks::list(context).await,
+        _ => return None,
+    };
+    Some(marks.map(answer::About::VolumeMarks).map_err(|error| error.to_string()))
 }
 
 async fn tunnels(context: &Context, test: bool) -> Result<answer::About, String> {

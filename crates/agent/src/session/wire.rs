@@ -137,6 +137,7 @@ pub(super) fn claim_answer(result: wire::ClaimResult) -> ClaimAnswer {
             registry: result.registry.map(login),
             exports: result.exports,
             volume_ids,
+            known_successors: result.known_successors.iter().filter_map(|id| id.parse().ok()).collect(),
             images,
             other_uploads: result.other_uploads.into_iter().collect(),
             slot_volumes: result.slot_volumes,

@@ -37,7 +37,12 @@ impl InstanceTask {
             stored_image: self.context.blobs.image(&assignment.spec.namespace, &assignment.spec.image, &self.grant.images),
             exact_image: assignment.exact_image,
             volume_ids: self.grant.volume_ids.clone(),
-            data: ExistingData { slot_volumes: self.grant.slot_volumes.clone(), used: self.grant.used_data.clone(), node },
+            data: ExistingData {
+                slot_volumes: self.grant.slot_volumes.clone(),
+                used: self.grant.used_data.clone(),
+                known_successors: self.grant.known_successors.clone(),
+                node,
+            },
             gpus: assignment.gpus.clone(),
             network: None,
             hostname: assignment.spec.member_hostname(assignment.slot),
@@ -133,6 +138,7 @@ pub(super) async fn prepare(
     create_folders(context, assigned).await?;
     let checked = context.rules.check_workload(assigned.clone(), &context.path_resolver).await?;
     context.folders.check(assigned, assignment.slot).await?;
+    crate::volumes::marks::check_workload(runtime, assigned).await?;
     let mut workload = uploads::provide(context, runtime, &checked, images).await?;
     uploads::update_volumes(context, runtime, (&checked, current_uploads), Moment::Preparation).await?;
     if let Some(address) = assignment.network_address {

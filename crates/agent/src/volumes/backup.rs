@@ -1,27 +1,28 @@
-//! Creates, lists and restores backups.
+//! Creates, lists, deletes and restores backups.
 
 use std::sync::Arc;
 
 use ring_backup::{Keep, Repository, Target};
 use ring_proto::Wire as _;
-use ring_proto::agent::v1::BackupRepository;
-use ring_proto::agent::v1::volume_stream::{Backup, Restore};
+use ring_proto::agent::v1::volume_stream::{Backup, Forget, Restore};
+use ring_proto::agent::v1::{BackupRepository, VolumeData};
 use ring_runtime::StoredVolume;
-use ring_types::{BackupLocation, BackupMode, BackupPolicy, Retention, StoredBackup, Timestamp, VolumeNote};
+use ring_types::{
+    BackupLocation, BackupMode, BackupPolicy, BucketOptions, Retention, StoredBackup, Timestamp, VolumeId, VolumeNote,
+};
 
 use super::job::Job;
-use super::{Result, UNSUPPORTED, dump, folder, pause};
+use super::{Result, UNSUPPORTED, dump, folder, marks, pause};
 
 /// A check reads one of this many parts of the stored data.
 const CHECK_PARTS: u32 = 10;
 
-pub(super) fn create(job: &Job, volume: &StoredVolume, request: Backup) -> Result<()> {
+pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), request: Backup) -> Result<()> {
     let policy = BackupPolicy::from_wire(request.policy.ok_or(UNSUPPORTED)?)?;
     let place = request.repository.ok_or(UNSUPPORTED)?;
-    // A new leader repeats a backup while the thread of the cancelled one may still write.
-    let name = format!("{}/{}", location(&place)?, place.path);
-    let _only_writer = job.wait(job.context.volumes.repositories.get(name).write_owned())?;
+    let _only_writer = lock(job, &place)?;
     let (runtime, folder) = job.wait(folder::find(&job.context, volume))??;
+    marks::check_current(&folder.path, data)?;
     let mut repository = Repository::open_or_create(&target(&place)?, &place.path, &place.password, Arc::clone(&job.progress))?;
     let draft = match policy.mode {
         BackupMode::Live => repository.store_folder(&folder.path, None)?,
@@ -32,12 +33,14 @@ pub(super) fn create(job: &Job, volume: &StoredVolume, request: Backup) -> Resul
         }
         BackupMode::Dump => {
             let session = job.wait(dump::start(job, volume, &*runtime, &request.deployment, policy.command))??;
-            dump::store(job, session, &mut repository)?
+            dump::store(job, session, policy.max_pause.unwrap_or(BackupPolicy::MAX_SILENCE), &mut repository)?
         }
     };
     job.note_progress()?;
-    let tags = [format!("mode={}", policy.mode), format!("runtime={}", runtime.kind())];
-    job.note(&note(repository.commit(draft, &tags)?))?;
+    let content = request.content.parse::<VolumeId>().ok();
+    let mut tags = vec![format!("mode={}", policy.mode), format!("runtime={}", runtime.kind())];
+    tags.extend(content.map(|content| format!("{}={content}", StoredBackup::CONTENT)));
+    job.note(&VolumeNote::Backup(stored(&repository.commit(draft, &tags)?)))?;
     // The check comes first, because an old backup can be the only intact one.
     match request.check_part {
         0 => {}
@@ -45,8 +48,23 @@ pub(super) fn create(job: &Job, volume: &StoredVolume, request: Backup) -> Resul
         _ => repository.check(1, 1)?,
     }
     let Retention { last, hourly, daily, weekly, monthly } = policy.keep;
-    repository.forget(Keep { last, hourly, daily, weekly, monthly })?;
+    let group = |backup: &ring_backup::Backup| {
+        Some(stored(backup)).filter(|backup| backup.content() == content).map(|backup| backup.tag::<String>("mode"))
+    };
+    repository.forget(|all| Keep { last, hourly, daily, weekly, monthly }.expired(all, group))?;
     Ok(())
+}
+
+pub(super) fn forget(job: &Job, request: Forget) -> Result<()> {
+    let place = request.repository.ok_or(UNSUPPORTED)?;
+    let _only_writer = lock(job, &place)?;
+    let deleted = open(job, &place)?.map_or(Ok(0), |mut repository| repository.forget(|_| request.backups))?;
+    if deleted == 0 { Err("restic has a lock in the repository: try again after its end".into()) } else { Ok(()) }
+}
+
+/// A new leader repeats a backup while the thread of the cancelled one may still write.
+fn lock(job: &Job, place: &BackupRepository) -> Result<impl Send + use<>> {
+    job.wait(job.context.volumes.repositories.get(format!("{}/{}", location(place)?, place.path)).write_owned())
 }
 
 pub(super) fn restore(job: &Job, volume: &StoredVolume, request: Restore) -> Result<()> {
@@ -58,7 +76,7 @@ pub(super) fn restore(job: &Job, volume: &StoredVolume, request: Restore) -> Res
 
 pub(super) fn list(job: &Job, place: &BackupRepository) -> Result<()> {
     let Some(repository) = open(job, place)? else { return Ok(()) };
-    repository.list()?.into_iter().try_for_each(|backup| job.note(&note(backup)))
+    repository.list()?.iter().try_for_each(|backup| job.note(&VolumeNote::Backup(stored(backup))))
 }
 
 fn open(job: &Job, place: &BackupRepository) -> Result<Option<Repository>> {
@@ -74,6 +92,7 @@ fn target(place: &BackupRepository) -> Result<Target> {
         BackupLocation::Folder { path } => Target::Folder(path.into()),
         BackupLocation::Bucket { endpoint, bucket, prefix, region } => {
             let (access_key, secret_key) = (place.access_key.clone(), place.secret_key.clone());
+            let BucketOptions { authority, virtual_hosts } = BucketOptions::from_wire(place.options.clone().unwrap_or_default())?;
             Target::Bucket {
                 endpoint,
                 bucket,
@@ -82,13 +101,13 @@ fn target(place: &BackupRepository) -> Result<Target> {
                 access_key,
                 secret_key,
                 session_token: None,
-                authority: None,
-                virtual_hosts: false,
+                authority,
+                virtual_hosts,
             }
         }
     })
 }
 
-fn note(backup: ring_backup::Backup) -> VolumeNote {
-    VolumeNote::Backup(StoredBackup { id: backup.id, time: Timestamp(backup.time_ms), bytes: backup.bytes, tags: backup.tags })
+fn stored(backup: &ring_backup::Backup) -> StoredBackup {
+    StoredBackup { id: backup.id.clone(), time: Timestamp(backup.time_ms), bytes: backup.bytes, tags: backup.tags.clone() }
 }

@@ -3,14 +3,14 @@
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use ring_proto::agent::v1::NewData;
+use ring_proto::agent::v1::{NewData, VolumeData};
 use ring_runtime::StoredVolume;
 use ring_transfer::{Receiver, Sender};
 use ring_types::{FINAL_PASS, LIVE_PASS, RuntimeKind, VolumeNote};
 
 use super::job::Job;
 use super::pipe::Input;
-use super::{Result, UNSUPPORTED, folder};
+use super::{Result, UNSUPPORTED, folder, marks};
 use crate::mailbox::short_id;
 
 pub(super) fn export(job: &Job, volume: &StoredVolume) -> Result<()> {
@@ -27,11 +27,12 @@ pub(super) fn import(job: &Job, volume: &StoredVolume, data: &NewData, mut input
     Ok(())
 }
 
-pub(super) fn send(job: &Job, volume: &StoredVolume, input: Input) -> Result<()> {
+pub(super) fn send(job: &Job, (volume, data): (&StoredVolume, &VolumeData), input: Input) -> Result<()> {
     let (runtime, folder) = job.wait(folder::find(&job.context, volume))??;
     if folder.is_external {
         return Err("the volume is in external_volumes of the node: export it, and import it under another name".into());
     }
+    marks::check_current(&folder.path, data)?;
     let mut sender = Sender::new(&folder.path)?;
     note_size(job, runtime.kind(), &folder.path)?;
     for request in input.bytes() {

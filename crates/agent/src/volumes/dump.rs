@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use ring_backup::{Draft, Repository};
 use ring_runtime::{ExecEvent, ExecInput as _, ExecRequest, ExecSession, Runtime, RuntimeErrorKind, StoredVolume};
-use ring_types::BackupPolicy;
+use ring_types::{BackupPolicy, Span};
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Result;
@@ -45,11 +45,11 @@ pub(super) async fn start(
     Err(format!("no running instance of '{deployment}' mounts the volume: start it, or choose another mode").into())
 }
 
-pub(super) fn store(job: &Job, session: ExecSession, repository: &mut Repository) -> Result<Draft> {
+pub(super) fn store(job: &Job, session: ExecSession, limit: Span, repository: &mut Repository) -> Result<Draft> {
     let ((mut feed, input), (failed, mut failure)) = (pipe::open(), oneshot::channel());
     let _command = AbortOnDropHandle::new(job.tokio.spawn(async move {
         // The feed is dropped after this message, so the cause is known when the upload fails.
-        if let Err(cause) = forward(session, &mut feed).await {
+        if let Err(cause) = forward(session, limit, &mut feed).await {
             let _ = failed.send(cause);
         }
     }));
@@ -58,15 +58,20 @@ pub(super) fn store(job: &Job, session: ExecSession, repository: &mut Repository
 }
 
 /// Closes the feed only after a success of the command. If the upload ends first, it has an error of its own.
-async fn forward(mut session: ExecSession, feed: &mut Feed) -> Result<(), String> {
+async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Result<(), String> {
     let (mut has_output, mut errors) = (false, Vec::new());
-    while let Some(event) = session.events.next().await {
+    let silent =
+        |_| format!("the dump command has printed nothing for {limit}: check whether it waits for a lock, or raise max_pause");
+    // Only the dump itself counts, because a command can repeat a message while it waits.
+    let mut deadline = Instant::now() + limit.duration();
+    while let Some(event) = timeout_at(deadline, session.events.next()).await.map_err(silent)? {
         match event.map_err(|error| format!("the dump broke off: {error}: start the backup again"))? {
             ExecEvent::Stdout(bytes) => {
                 has_output |= !bytes.is_empty();
                 if feed.write(bytes).await.is_err() {
                     return Ok(());
                 }
+                deadline = Instant::now() + limit.duration();
             }
             ExecEvent::Stderr(bytes) => {
                 errors.extend_from_slice(&bytes);

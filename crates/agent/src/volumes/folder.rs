@@ -13,7 +13,7 @@ use super::job::Job;
 use super::{Result, UNSUPPORTED};
 use crate::context::Context;
 
-const RUNTIME_TIMEOUT: Duration = Duration::from_secs(8);
+pub(super) const RUNTIME_TIMEOUT: Duration = Duration::from_secs(8);
 const MIB: u64 = 1 << 20;
 
 /// All runtimes have to answer, because each of them can have data.

@@ -53,8 +53,16 @@ impl Job {
         let full = |_| RuntimeError::other(format!("{MAX_THREADS} transfers have not ended: check the disks of the node"));
         let permit = Arc::clone(&context.volumes.threads).try_acquire_owned().map_err(full)?;
         let ((events, receiver), (feed, input)) = (mpsc::channel(OUTPUT_QUEUE), pipe::open());
-        let (progress, cancelled) = (Arc::default(), CancellationToken::new());
-        let reader = Reader { receiver, progress_interval, progress: Arc::clone(&progress), cancelled: cancelled.clone() };
+        // A user waits for the work without reports.
+        let progress = Arc::new(if progress_interval.is_some() { Progress::default() } else { Progress::impatient() });
+        let cancelled = CancellationToken::new();
+        let reader = Reader {
+            receiver,
+            progress_interval,
+            progress: Arc::clone(&progress),
+            cause: String::new(),
+            cancelled: cancelled.clone(),
+        };
         let job = Self { context, instances, progress, cancelled, tokio: Handle::current(), events };
         let thread = std::thread::Builder::new().name("volume".into()).spawn(move || {
             let result = catch_unwind(AssertUnwindSafe(|| work(&job, input)));
@@ -118,6 +126,8 @@ struct Reader {
     receiver: mpsc::Receiver<Event>,
     progress_interval: Option<Duration>,
     progress: Arc<Progress>,
+    /// The last reported cause of a wait.
+    cause: String,
     cancelled: CancellationToken,
 }
 
@@ -125,8 +135,17 @@ impl Reader {
     async fn next(&mut self) -> Option<Event> {
         tokio::select! {
             event = self.receiver.recv() => event,
-            Some(()) = OptionFuture::from(self.progress_interval.map(sleep)) => Some(encode(&progress_note(&self.progress))),
+            Some(()) = OptionFuture::from(self.progress_interval.map(sleep)) => Some(encode(&self.next_note())),
         }
+    }
+
+    fn next_note(&mut self) -> VolumeNote {
+        let cause = self.progress.waiting().unwrap_or_default();
+        if cause == self.cause {
+            return progress_note(&self.progress);
+        }
+        self.cause.clone_from(&cause);
+        VolumeNote::Waiting { cause }
     }
 }
 

@@ -34,7 +34,7 @@ pub(super) fn while_frozen<T>(
     let ((frozen, is_frozen), (passing, has_passed)) = (oneshot::channel(), oneshot::channel());
     let (cancelled, progress) = (job.cancelled.clone(), Arc::clone(&job.progress));
     let task = job.tokio.spawn(async move {
-        let held = cancelled.run_until_cancelled(timeout(limit.duration(), pause.hold(frozen, has_passed))).await;
+        let held = cancelled.run_until_cancelled(timeout(limit.duration(), pause.hold(limit, frozen, has_passed))).await;
         let too_long = |_| {
             Err(format!("the pause reached its limit of {limit}: check the target, raise max_pause, or use mode: dump").into())
         };
@@ -66,8 +66,10 @@ struct Pause {
 
 impl Pause {
     /// The writers thaw when this future ends or is dropped.
-    async fn hold(&self, frozen: oneshot::Sender<()>, mut has_passed: oneshot::Receiver<()>) -> Result<()> {
-        let freeze = |id: &InstanceId| self.freezer.freeze(Arc::clone(&self.runtime), *id, self.instances.freeze_state(*id));
+    async fn hold(&self, limit: Span, frozen: oneshot::Sender<()>, mut has_passed: oneshot::Receiver<()>) -> Result<()> {
+        let freeze = |id: &InstanceId| {
+            self.freezer.freeze(Arc::clone(&self.runtime), *id, self.instances.freeze_state(*id), limit.duration())
+        };
         let _guards = try_join_all(self.writers.iter().map(freeze)).await?;
         frozen.send(()).map_err(|()| CANCELLED)?;
         loop {

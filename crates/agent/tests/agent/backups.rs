@@ -24,7 +24,8 @@ fn repository(host: &Host) -> BackupRepository {
 
 fn back_up(host: &Host, stream: u64, mode: BackupMode, max_pause: Span) {
     let policy = Some(BackupPolicy { max_pause: Some(max_pause), ..BackupPolicy::new("disk".into(), mode) }.to_wire());
-    let backup = Backup { repository: Some(repository(host)), policy, deployment: "job".into(), check_part: 1 };
+    let backup =
+        Backup { content: String::new(), repository: Some(repository(host)), policy, deployment: "job".into(), check_part: 1 };
     open(host, stream, "data-0", Work::Backup(backup));
 }
 

@@ -44,7 +44,7 @@ pub(crate) fn folder(host: &Host, name: &str) -> PathBuf {
 }
 
 fn volume(name: &str) -> VolumeData {
-    VolumeData { volume_id: String::new(), namespace: "ns".into(), name: name.into() }
+    VolumeData { volume_id: String::new(), namespace: "ns".into(), name: name.into(), known_successors: Vec::new() }
 }
 
 pub(crate) fn new_data() -> NewData {

@@ -7,7 +7,8 @@ use super::send::Request;
 use super::transfers::with_options;
 use super::{Client, ClientError};
 use crate::model::{
-    Backup, BackupKey, BackupTarget, ClusterBackup, CreateBackup, CreateBackupTarget, RestoreVolume, RevisionReply, Transfer,
+    AdoptCopy, Backup, BackupKey, BackupTarget, ClusterBackup, CreateBackup, CreateBackupTarget, DeleteBackups, RestoreVolume,
+    RevisionReply, Transfer,
 };
 
 const TARGETS: &str = "/cluster/backup-targets";
@@ -33,6 +34,18 @@ impl Client {
     /// Starts a restore. The volume need not exist.
     pub async fn restore_volume(&self, namespace: &Name, name: &Name, body: &RestoreVolume) -> Result<Transfer, ClientError> {
         let path = format!("/backups/{namespace}/{name}/restore");
+        self.for_slow_route().call(Request::new(Method::POST, &path).json(body)?).await
+    }
+
+    /// Deletes backups of a volume, and returns them.
+    pub async fn delete_backups(&self, namespace: &Name, name: &Name, body: &DeleteBackups) -> Result<Vec<Backup>, ClientError> {
+        let path = format!("/backups/{namespace}/{name}/delete");
+        self.for_slow_route().call(Request::new(Method::POST, &path).json(body)?).await
+    }
+
+    /// Starts to give the name of a volume to a copy that a host already has. None if the volume keeps its own copy.
+    pub async fn adopt_copy(&self, namespace: &Name, name: &Name, body: &AdoptCopy) -> Result<Option<Transfer>, ClientError> {
+        let path = format!("/copies/{namespace}/{name}/adopt");
         self.for_slow_route().call(Request::new(Method::POST, &path).json(body)?).await
     }
 

@@ -22,8 +22,14 @@ pub struct BackupStatus {
     pub error: Option<String>,
     /// A scheduled backup is missing for more than an hour.
     pub late: bool,
-    /// One sentence for people if backups have failed, are late, or cannot run.
+    /// The backups omit a folder below the mount.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub incomplete: bool,
+    /// One sentence for people if backups have failed, are late or incomplete, or cannot run.
     pub problem: Option<String>,
+    /// The policy keeps fewer backups than the accepted one, and takes effect at this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_shortens_at: Option<Timestamp>,
 }
 
 /// A backup in the repository of a volume.
@@ -40,6 +46,38 @@ pub struct Backup {
     pub size_bytes: u64,
     /// Absent if another program has stored the backup.
     pub mode: Option<BackupMode>,
+    /// The identity of the data. An empty start, an import and a restore begin a new one. Absent for data of older releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content: Option<String>,
+    /// The volume now has other data, or none. No retention deletes such a backup.
+    #[serde(default)]
+    pub earlier: bool,
+}
+
+/// The request of `POST /backups/{namespace}/{name}/delete`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DeleteBackups {
+    /// Ids or their beginnings.
+    pub backups: Vec<String>,
+    /// The default is the target of the volume, or the only target.
+    pub target: Option<String>,
+    /// Name or id of the node that changes the target.
+    pub node: Option<String>,
+    /// Also deletes the last backup of some data.
+    pub force: bool,
+}
+
+/// The request of `POST /copies/{namespace}/{name}/adopt`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AdoptCopy {
+    /// The id of a copy on any host, or its beginning. The default is the newest one that nothing has replaced.
+    pub copy: Option<String>,
+    /// Selects the data from before the last restore, adoption or empty start instead.
+    pub undo: bool,
 }
 
 /// The request of `POST /backups/{namespace}/{name}`. The defaults come from the field `backup` of the mount.
@@ -64,6 +102,12 @@ pub struct RestoreVolume {
     pub backup: Option<String>,
     /// Name of a new volume. Without it, the restore replaces the volume, whose data stays under another name.
     pub to: Option<String>,
+    /// The namespace of `to`. The default is that of the backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to_namespace: Option<String>,
+    /// The volume `to` can exist. Its data then stays under another name.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub replace: bool,
     /// Name or id. The default is the node of the volume, or a suitable one if that is lost.
     pub node: Option<String>,
     /// The runtime that will mount the volume. The default is that of its deployment, or of the backup.
@@ -90,6 +134,9 @@ pub struct BackupTarget {
     pub location: String,
     /// The cluster was restored, and writes nothing to the target until a user resumes it.
     pub suspended: bool,
+    /// The cluster is a drill, so the target stays suspended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drill: bool,
     /// The snapshots of the cluster in this target.
     pub snapshots: Option<BackupStatus>,
     /// A requested snapshot has no result yet.
@@ -119,6 +166,12 @@ pub struct CreateBackupTarget {
     pub access_key: Option<String>,
     /// The value of `AWS_SECRET_ACCESS_KEY`. No reply contains it.
     pub secret_key: Option<String>,
+    /// Certificates that are trusted for the endpoint in addition to those of the host, PEM.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authority: Option<String>,
+    /// Puts the bucket into the host name instead of the path.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub virtual_hosts: bool,
     /// Changes the location and the keys of an existing target.
     pub replace: bool,
 }

@@ -41,7 +41,10 @@ mod webhook;
 pub use access::{ChangePassword, ChangeUser, CreateToken, CreateUser, LoginReply, LoginRequest, Role, Token, UpdateUser, User};
 pub use apply::{Applied, ApplyOutcome, ApplyReply, ApplyRequest, Outdated};
 pub use audit::{AuditEntry, AuditObject, AuditOutcome};
-pub use backup::{Backup, BackupKey, BackupStatus, BackupTarget, ClusterBackup, CreateBackup, CreateBackupTarget, RestoreVolume};
+pub use backup::{
+    AdoptCopy, Backup, BackupKey, BackupStatus, BackupTarget, ClusterBackup, CreateBackup, CreateBackupTarget, DeleteBackups,
+    RestoreVolume,
+};
 pub use certificate::{Certificate, CertificateStatus};
 pub use cluster::{
     AuthorityPhase, AuthorityRotation, ClusterStatus, CreateJoinToken, Drain, DrainRequest, JoinRole, JoinToken, Member,

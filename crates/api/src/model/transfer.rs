@@ -30,10 +30,13 @@ pub struct Transfer {
     pub total_bytes: u64,
     /// The cause of a failure or of a wait.
     pub message: String,
-    /// Id of the stored or restored backup.
+    /// Id of the stored or restored backup. A restore without one adopts a copy that its node already has.
     pub backup: Option<String>,
     /// The volume that has the data from before a restore.
     pub kept_as: Option<String>,
+    /// The node of `kept_as` is lost or removed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kept_is_lost: bool,
     /// Time of the request.
     pub created_at: Timestamp,
     /// The instances that mount the volumes were told to stop at this time.
@@ -58,6 +61,7 @@ impl Transfer {
             message: String::new(),
             backup: None,
             kept_as: None,
+            kept_is_lost: false,
             created_at,
             stopped_at: None,
             ended_at: None,
@@ -91,6 +95,12 @@ pub struct VolumeStatus {
     /// The node should have data, but has not confirmed this. Nodes are asked only with `sizes=true`.
     #[serde(default)]
     pub unconfirmed: bool,
+    /// The cluster was restored from a snapshot, after which another copy has replaced this one.
+    #[serde(default)]
+    pub outdated: bool,
+    /// One sentence for people if the data is lost, missing or outdated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
     /// An instance has mounted the volume, or an import or restore has filled it.
     #[serde(default)]
     pub used: bool,

@@ -132,9 +132,7 @@ impl Account {
         let server = self.bucket.base_url().origin().ascii_serialization();
         let error = |text: String| Error::new(format!("cannot reach {server}: {text}"));
         Setback::Final(error(match tls::failure(&**failure) {
-            Some(TlsFailure::Unknown(_)) => {
-                "its certificate is not trusted: pass it or its authority with --ca-file of `ring backup target create`".into()
-            }
+            Some(TlsFailure::Unknown(_)) => "its certificate is not trusted: pass it or its authority with --ca-file".into(),
             Some(name @ TlsFailure::Name(_)) if self.virtual_hosts => {
                 format!("{name}: check the endpoint, or omit --virtual-hosts")
             }

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 use super::partial_file::PartialFile;
 use crate::error::CliError;
-use crate::node::{SnapshotInspect, SnapshotRestore};
+use crate::node::{SnapshotInspect, SnapshotList, SnapshotRestore};
 use crate::output::{DownloadProgress, Reply};
 
 /// Size of the SHA-256 checksum at the end of a snapshot.
@@ -27,6 +27,9 @@ pub(crate) enum SnapshotCommand {
     Save(Save),
     /// Check a snapshot and show its properties
     Inspect(SnapshotInspect),
+    /// List the snapshots in a folder or bucket, oldest first; this needs the secret key, but no cluster
+    #[command(visible_alias = "ls")]
+    List(SnapshotList),
     /// Create a cluster on this host from a snapshot
     ///
     /// This host must not belong to a cluster yet. The restored cluster has a new generation and rejects the control nodes of the
@@ -34,7 +37,7 @@ pub(crate) enum SnapshotCommand {
     /// Start the control node with `ring server start`.
     ///
     /// The snapshot is a file, or comes from the folder or bucket in which `ring backup cluster` has stored it. Both need the
-    /// secret key of the original cluster, in RING_SECRET_KEY or the file secret-key.
+    /// secret key of the original cluster.
     Restore(SnapshotRestore),
 }
 

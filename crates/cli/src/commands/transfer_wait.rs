@@ -110,6 +110,7 @@ pub(super) fn report(transfer: &Transfer) -> Result<(), CliError> {
         TransferKind::Move => format!("{subject} moved from {from} to {to}"),
         TransferKind::Import => format!("{subject} imported on {to}"),
         TransferKind::Backup => format!("backup {backup} of {subject} stored in {to}"),
+        TransferKind::Restore if transfer.backup.is_none() => format!("{subject} now has the data that was on {to}"),
         TransferKind::Restore => format!("{subject} restored on {to} from backup {backup}"),
     };
     let until_end = |start| format_duration(transfer.ended_at.unwrap_or(start).since(start));
@@ -117,13 +118,23 @@ pub(super) fn report(transfer: &Transfer) -> Result<(), CliError> {
         .stopped_at
         .map(|stop| format!(", downtime {} plus the start of the service", until_end(stop)))
         .unwrap_or_default();
-    print_data(&format!("{result} ({} in {}{downtime})", format_size(transfer.bytes), until_end(transfer.created_at)))?;
+    let is_adopted = *kind == TransferKind::Restore && transfer.backup.is_none();
+    let size = if is_adopted { String::new() } else { format!("{} ", format_size(transfer.bytes)) };
+    print_data(&format!("{result} ({size}in {}{downtime})", until_end(transfer.created_at)))?;
     if *kind == TransferKind::Move {
         print_note(&format!("node {from} keeps its copy for 24 hours"));
     }
     if let Some(kept) = &transfer.kept_as {
         let kept = format!("{namespace}/{kept}");
-        print_note(&format!("the former volume stays as {kept}; delete it with: ring volume delete {kept} --delete-data"));
+        print_note(&if transfer.kept_is_lost {
+            format!("if the lost data returns, it is in {kept}; otherwise, run: ring volume delete {kept}")
+        } else {
+            format!(
+                "the former volume stays as {kept}; return to it with: ring volume restore {} --undo, or delete it with: ring volume \
+                 delete {kept} --delete-data",
+                transfer.name()
+            )
+        });
     }
     if !message.is_empty() {
         print_warning(message);

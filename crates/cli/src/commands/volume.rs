@@ -1,5 +1,6 @@
 //! `ring volume`: volumes and their data.
 
+mod adopt;
 mod export;
 mod import;
 mod restore;
@@ -51,8 +52,13 @@ pub(crate) enum VolumeCommand {
     /// Restore a volume from a backup, and keep its current data
     ///
     /// ring stops the instances that mount the volume, and starts them on the restored data. The former data stays as another
-    /// volume. With --to, the backup becomes a new volume, and no instance stops.
+    /// volume. With --to, the backup becomes a new volume, and no instance stops. --undo returns to the former data.
     Restore(restore::Restore),
+    /// Give a volume the copy that it got after the snapshot from which the cluster was restored
+    ///
+    /// A volume that was moved, restored or started empty after the snapshot is outdated, and its instances wait. ring searches all
+    /// nodes for the current copy. The outdated one stays as another volume.
+    Adopt(adopt::Adopt),
     /// List running and recent moves, imports, backups and restores
     Transfers(List),
     /// Cancel the running move, import, backup or restore of a volume
@@ -107,6 +113,7 @@ impl Managed for Volume {
             VolumeCommand::Import(args) => import::run(&client, args).await,
             VolumeCommand::Move(args) => transfers::start_move(&client, args).await,
             VolumeCommand::Restore(args) => restore::run(&client, args).await,
+            VolumeCommand::Adopt(args) => adopt::run(&client, args).await,
             VolumeCommand::Transfers(args) => args.show(&client, async |namespace| client.transfers(namespace).await).await,
             VolumeCommand::Cancel(args) => transfers::cancel(&client, args).await,
             VolumeCommand::Create(args) => create(context, &client, args).await,
@@ -178,6 +185,10 @@ fn remaining_data(volume: &Volume) -> Option<String> {
 /// Describes the data that `--delete-data` has deleted.
 fn deleted_data(volume: &Volume) -> String {
     match &volume.node {
+        // A removed node has only its id.
+        Some(node) if volume.node_id.is_some_and(|id| id.to_string() == *node) => {
+            "; its node was removed with the data".to_owned()
+        }
         Some(node) => format!(", and its data on {node}"),
         None => "; it had no data yet".to_owned(),
     }

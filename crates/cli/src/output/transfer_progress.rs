@@ -11,6 +11,8 @@ use crate::amounts::format_size;
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 /// The rate covers this period, so that it follows a change of speed.
 const RATE_PERIOD: Duration = Duration::from_secs(20);
+/// Below this number of bytes per second, a transfer waits for something else, and its rate predicts nothing.
+const MIN_RATE: f64 = 4096.0;
 
 #[derive(Default)]
 pub(crate) struct TransferProgress {
@@ -48,8 +50,8 @@ impl TransferProgress {
         }
         let (since, earlier) = self.samples[0];
         let seconds = (now - since).as_secs_f64();
-        if seconds >= 1.0 && bytes > earlier {
-            let rate = (bytes - earlier) as f64 / seconds;
+        let rate = (bytes - earlier) as f64 / seconds;
+        if seconds >= 1.0 && rate >= MIN_RATE {
             parts.push(format!("{}/s", format_size(rate as u64)));
             parts.extend((total > bytes).then(|| remaining(((total - bytes) as f64 / rate).ceil() as u64)));
         }
@@ -81,5 +83,9 @@ mod tests {
         ] {
             assert_eq!(progress.row(start + Duration::from_secs(second), phase, bytes << 20, total << 20), row);
         }
+        assert_eq!(
+            progress.row(start + Duration::from_secs(42), "copying", (1 << 20) + 3, 38 << 20),
+            "copying, 1.0MiB of 38.0MiB"
+        );
     }
 }

@@ -13,7 +13,8 @@ pub(crate) fn short_backup_id(id: &str) -> &str {
 
 impl Row for Backup {
     const COLUMNS: &'static [(&'static str, bool)] =
-        &[("Id", false), ("Created", false), ("Target", false), ("Mode", false), ("Size", false)];
+        &[("Id", false), ("Created", false), ("Target", false), ("Mode", false), ("Size", false), ("Data", false)];
+    const OMIT_EMPTY: &'static [&'static str] = &["Data"];
 
     fn cells(&self) -> Vec<Cell> {
         vec![
@@ -22,6 +23,11 @@ impl Row for Backup {
             self.target.as_str().into(),
             self.mode.map_or("", BackupMode::as_str).into(),
             format_bytes(self.size_bytes).into(),
+            if self.earlier {
+                format!("earlier {:.8}", self.content.as_deref().unwrap_or_default()).trim_end().into()
+            } else {
+                "".into()
+            },
         ]
     }
 }

@@ -25,4 +25,4 @@ pub(crate) use deployment::{DeploymentView, status_word};
 pub(crate) use instance::InstanceRow;
 pub(crate) use node_details::NodeView;
 pub(crate) use release::release_title;
-pub(crate) use volume::{VolumeRow, transfer_subject};
+pub(crate) use volume::{VolumeRow, transfer_subject, volume_problems};

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::amounts::format_bytes;
 use crate::output::{Cell, Row};
+use crate::time::format_time;
 
 /// A volume with its status, if the control node reports one.
 #[derive(Serialize)]
@@ -15,26 +16,39 @@ pub(crate) struct VolumeRow {
     size_bytes: Option<u64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     lost: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    outdated: bool,
     backup: Option<BackupStatus>,
     transfer: Option<Transfer>,
+    #[serde(skip)]
+    pub(crate) problems: Vec<String>,
+}
+
+/// One line for each thing about a volume that needs attention.
+pub(crate) fn volume_problems(status: &VolumeStatus) -> Vec<String> {
+    let backup = status.backup.clone().unwrap_or_default();
+    let retention = backup.retention_shortens_at.map(|at| {
+        format!("a shorter retention deletes backups from {} on; to prevent that, apply the former `keep` again", format_time(at))
+    });
+    // Backups cannot work without the data.
+    let problems = [status.problem.clone().or(backup.problem), retention].into_iter().flatten();
+    problems.map(|problem| format!("volume {}/{}: {problem}", status.namespace, status.name)).collect()
 }
 
 impl VolumeRow {
     pub(crate) fn new(volume: Volume, status: Option<VolumeStatus>) -> Self {
-        let VolumeStatus { size_bytes, lost, backup, transfer, .. } = status.unwrap_or_default();
-        Self { volume, size_bytes, lost, backup, transfer }
-    }
-
-    pub(crate) fn backup_problem(&self) -> Option<String> {
-        let problem = self.backup.as_ref()?.problem.as_ref()?;
-        Some(format!("volume {}: {problem}", self.name()))
+        let problems = status.as_ref().map(volume_problems).unwrap_or_default();
+        let VolumeStatus { size_bytes, lost, outdated, backup, transfer, .. } = status.unwrap_or_default();
+        Self { volume, size_bytes, lost, outdated, backup, transfer, problems }
     }
 
     fn problem(&self) -> Cell {
         match self.backup.as_ref().filter(|backup| backup.problem.is_some()) {
+            _ if self.outdated => Cell::status("outdated"),
             _ if self.lost => Cell::status("lost"),
             Some(backup) if backup.error.is_some() => Cell::status("backup failed"),
             Some(backup) if backup.late => Cell::status("backup late"),
+            Some(backup) if backup.incomplete => Cell::status("backup incomplete"),
             Some(_) => Cell::status("backup blocked"),
             None => "".into(),
         }

@@ -22,6 +22,10 @@ pub(crate) const WAITING: &str = "dependency_waiting";
 pub(crate) enum UnmetDependency {
     /// Earlier jobs of the same schedule or concurrency group have to end first.
     Queued(String),
+    /// The cluster is a drill, and no user has started the deployment.
+    Drill(String),
+    /// A later copy has replaced a volume.
+    Outdated(String),
     /// The dependency can still complete or become ready.
     Waiting(String),
     /// The new version of the dependency is a canary that waits for a user.
@@ -39,6 +43,8 @@ impl UnmetDependency {
     pub(crate) fn reason_and_message(&self) -> (&'static str, &str) {
         match self {
             Self::Queued(message) => ("queued", message),
+            Self::Drill(message) => ("drill", message),
+            Self::Outdated(message) => ("volume_outdated", message),
             Self::Waiting(message) | Self::Unpromoted(message) => (WAITING, message),
             Self::Missing(message) => (MISSING, message),
             Self::Blocked(message) | Self::Failed(message) => (FAILED, message),

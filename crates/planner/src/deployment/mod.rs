@@ -14,7 +14,7 @@ use ring_types::{DeploymentStatus, Goal, InstanceState, Kind, NodeId, OnNodeLoss
 use crate::placement::{InstanceCounts, NoFeasibleNode, Placer, same_reason};
 use crate::plan_builder::PlanBuilder;
 use crate::update::handover::{self, Handover};
-use crate::{IdSource, PlanTime, Waits, job, worker};
+use crate::{IdSource, PlanTime, Waits, job, messages, worker};
 use backoff::EventTimes;
 use dependencies::UnmetDependency;
 use references::MissingReference;
@@ -177,6 +177,9 @@ impl DeploymentPlanner<'_, '_> {
 
     /// Returns the reason why no instance can start on any node.
     pub(crate) fn blocker(&self) -> Option<Blocker> {
+        if self.state.is_held_for_drill(self.deployment) {
+            return Some(Blocker::Dependency(UnmetDependency::Drill(messages::held_for_drill(&self.deployment.spec))));
+        }
         if predecessor::is_running(self.state, self.deployment)
             || (!self.creates_on_hold() && self.state.excluded_version_runs(self.deployment))
         {
@@ -198,9 +201,12 @@ impl DeploymentPlanner<'_, '_> {
         lock.or_else(|| references::find_missing(self.state, self.deployment).map(Blocker::Reference))
     }
 
-    /// Returns the reason if a transfer keeps a slot from starting.
+    /// Returns the reason if a transfer or an outdated volume keeps a slot from starting.
     pub(crate) fn volume_lock(&self, slot: u32) -> Option<Blocker> {
-        let (transfer, volume) = self.state.volume_lock(self.deployment, slot)?;
+        let Some((transfer, volume)) = self.state.volume_lock(self.deployment, slot) else {
+            let outdated = self.state.outdated_volume(self.deployment, slot)?;
+            return Some(Blocker::Dependency(UnmetDependency::Outdated(messages::outdated_volume(outdated))));
+        };
         let (kind, spec) = (transfer.kind(), &self.deployment.spec);
         let message = if transfer.keeps_lock {
             let command = format!("ring start {}/{} --empty", spec.namespace, spec.name);

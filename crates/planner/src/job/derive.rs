@@ -46,7 +46,7 @@ pub(super) fn status_before_start(
         (Some(NotCreated::Blocked(Blocker::Predecessor)), _) => {
             DerivedStatus::waits_for_predecessor(planner.state, planner.deployment)
         }
-        (_, Some(failure)) => DerivedStatus::not_placed(DeploymentStatus::Pending, failure, planner.deployment),
+        (_, Some(failure)) => DerivedStatus::not_placed(DeploymentStatus::Pending, failure, planner),
         _ => DerivedStatus::without_reason(DeploymentStatus::Pending),
     })
 }
@@ -109,7 +109,7 @@ fn retrying_status(
 ) -> DerivedStatus {
     let blocked = blocked_status(planner, stop, noted)
         .or_else(|| start_failure(&planner.views))
-        .or_else(|| noted.map(|failure| DerivedStatus::not_placed(DeploymentStatus::Running, failure, planner.deployment)));
+        .or_else(|| noted.map(|failure| DerivedStatus::not_placed(DeploymentStatus::Running, failure, planner)));
     if let Some(DerivedStatus { status: DeploymentStatus::InsufficientResources, .. }) = blocked {
         return DerivedStatus {
             exit: main.exit().cloned(),

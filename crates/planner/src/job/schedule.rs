@@ -15,6 +15,9 @@ pub(super) fn plan(planner: &mut DeploymentPlanner<'_, '_>, schedule: &Schedule,
         // A release with other time zone data has accepted the schedule.
         Err(error) => (DeploymentStatus::ConfigError, "schedule", error.to_string()),
         Ok(_) if progress.suspended => (DeploymentStatus::Pending, "suspended", format!("the schedule {times} is suspended")),
+        Ok(_) if planner.state.is_held_for_drill(planner.deployment) => {
+            (DeploymentStatus::Pending, "drill", crate::messages::held_for_drill(&planner.deployment.spec))
+        }
         Ok(calendar) => {
             advance(planner, &calendar, schedule.catch_up, progress.handled_until);
             (DeploymentStatus::Pending, "scheduled", format!("runs on the schedule {times}"))

@@ -194,7 +194,7 @@ fn progress_status(
     match (&findings.blocker, noted) {
         (Some(Blocker::Predecessor), _) => DerivedStatus::waits_for_predecessor(planner.state, planner.deployment),
         (Some(Blocker::Dependency(unmet)), _) => DerivedStatus::waits_for(unmet),
-        (_, Some(failure)) => DerivedStatus::not_placed(status, failure, planner.deployment),
+        (_, Some(failure)) => DerivedStatus::not_placed(status, failure, planner),
         _ if planner.deployment.desired_replicas() == 0 => {
             DerivedStatus::with_reason(status, "scaled_to_zero", messages::scaled_to_zero())
         }

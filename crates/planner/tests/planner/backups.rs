@@ -1,11 +1,12 @@
 //! Tests when backups are due, late and checked.
 
 use ring_planner::backups::{Backups, backup_work};
-use ring_state::{BackupCommand, Bootstrap, Command, NewIncarnation, TransferCommand, TransferWork};
+use ring_planner::transfers::next_transfers;
+use ring_state::{BackupCommand, Bootstrap, Command, NewIncarnation, ReplaceDeployment, TransferCommand, TransferWork};
 use ring_types::TransferPhase::{Copying, Failed, Succeeded};
-use ring_types::{BackupLocation, BackupMode, BackupPolicy, ClusterId, Span, Specification, TransferId, UserId};
+use ring_types::{BackupLocation, BackupMode, BackupPolicy, ClusterId, DeploymentId, Span, Specification, TransferId, UserId};
 
-use crate::volume_world::{assert_refused, members};
+use crate::volume_world::{assert_refused, members, single};
 use crate::world::{World, name};
 
 const MINUTE: u64 = 60;
@@ -27,6 +28,7 @@ fn put_target(path: &str) -> BackupCommand {
         location: BackupLocation::Folder { path: path.into() },
         sealed: Vec::new(),
         replace: true,
+        options: None,
     }
 }
 
@@ -118,7 +120,15 @@ fn a_restored_cluster_writes_to_no_target_and_deletes_no_copy() {
     let (generation, member) = (world.state.meta().unwrap().generation.after(1), world.state.next_incarnation_member());
     let (address, api_address) = (String::new(), String::new());
     world
-        .attempt(Command::BeginGeneration(NewIncarnation { generation, member, name: name("new"), address, api_address }))
+        .attempt(Command::BeginGeneration(NewIncarnation {
+            generation,
+            member,
+            name: name("new"),
+            address,
+            api_address,
+            hosts_lost: false,
+            drill: false,
+        }))
         .unwrap();
     assert_eq!((world.transfer(id).phase, world.transfer(id).has_leftovers), (Failed, false));
     assert_refused(start(&mut world, policy()), "ring backup target resume offsite");
@@ -126,4 +136,95 @@ fn a_restored_cluster_writes_to_no_target_and_deletes_no_copy() {
     assert_refused(world.attempt(BackupCommand::DeleteTarget { name: name("offsite"), force: false }), "'ns/db'");
     world.attempt(BackupCommand::ResumeTarget { name: name("offsite") }).unwrap();
     store(&mut world, policy(), true);
+}
+
+fn keeping(last: u32) -> Specification {
+    let mut spec = with_policy();
+    spec.volumes[0].backup.as_mut().unwrap().keep.last = last;
+    spec
+}
+
+/// The number `last` that a backup applies now.
+fn applied_retention(world: &mut World) -> u32 {
+    let policy = world.state.backup_policy(&name("ns"), &name("data-1")).unwrap().1.clone();
+    let id = start(world, policy).unwrap();
+    world.fail_transfer(id).unwrap();
+    let TransferWork::Backup { policy, .. } = &world.transfer(id).work else { panic!("not a backup") };
+    policy.keep.last
+}
+
+#[test]
+fn a_shorter_retention_without_a_confirmation_waits_for_a_week() {
+    let mut world = world();
+    for (before, last) in [(0, 30), (30, 1)] {
+        world.deploy(keeping(last)).unwrap();
+        world.advance(Span::seconds(7 * DAY - MINUTE));
+        world.deploy(keeping(last)).unwrap();
+        assert_eq!(applied_retention(&mut world), before);
+        world.advance(Span::seconds(MINUTE));
+        assert_eq!(applied_retention(&mut world), last);
+    }
+    world.deploy(keeping(5)).unwrap();
+    assert_eq!(applied_retention(&mut world), 5, "a longer one applies at once");
+
+    // Without a policy, all backups stay, and so they do for a week with the next one.
+    world.deploy(members(2, "v1")).unwrap();
+    store(&mut world, BackupPolicy::new("offsite".into(), BackupMode::Live), true);
+    world.deploy(keeping(5)).unwrap();
+    assert_eq!(applied_retention(&mut world), 0);
+}
+
+#[test]
+fn a_rollback_keeps_the_policy_also_during_an_update() {
+    for seconds in [0, 60] {
+        let mut world = world();
+        world.deploy(Specification { image: "v2".into(), ..keeping(30) }).unwrap();
+        world.run_for(seconds);
+        let (id, successor) = (world.db(), DeploymentId(world.new_uuid()));
+        world.attempt(Command::RollbackDeployment(ReplaceDeployment { id, successor, rollout_deadline: None })).unwrap();
+        world.run_for(60);
+        assert_eq!(*world.deployment(world.db()).spec, keeping(30), "after {seconds} seconds");
+    }
+}
+
+#[test]
+fn a_first_backup_that_hangs_becomes_late() {
+    let mut world = world();
+    start(&mut world, policy()).unwrap();
+    assert_eq!([59, 60].map(|minutes| status(&world, minutes * MINUTE).1), [false, true]);
+}
+
+#[test]
+fn stalled_backups_leave_their_places_only_to_other_namespaces() {
+    let mut world = World::running(single(&["a", "b", "c"]), 1);
+    world.deploy(Specification { namespace: name("other"), ..single(&["d"]) }).unwrap();
+    world.attempt(put_target("/a")).unwrap();
+    world.run_for(15);
+    let queue = |world: &mut World, namespace: &str, volume: &str| {
+        let (id, node) = (TransferId(world.new_uuid()), world.holder("a"));
+        let work = TransferWork::Backup { policy: policy(), deployment: String::new(), check_part: 0 };
+        world.attempt(TransferCommand::Start { id, namespace: name(namespace), name: name(volume), node, work }).unwrap();
+        id
+    };
+    for volume in ["a", "b"] {
+        let id = queue(&mut world, "ns", volume);
+        world.enter(id, Copying).unwrap();
+    }
+    let other = [queue(&mut world, "ns", "c"), queue(&mut world, "other", "d")][1];
+    let next =
+        |seconds| next_transfers(&world.state, world.now + Span::seconds(seconds)).iter().map(|one| one.id).collect::<Vec<_>>();
+    assert_eq!((next(0), next(MINUTE)), (Vec::new(), vec![other]));
+}
+
+#[test]
+fn a_volume_of_the_image_inside_the_mount_is_a_problem() {
+    for (destination, is_omitted) in [("/var/lib", true), ("/var/li", false)] {
+        let mut world = World::current(1);
+        world.attempt(put_target("/a")).unwrap();
+        let mut spec = Specification { image: "volume".into(), ..single(&["data-1"]) };
+        (spec.volumes[0].destination, spec.volumes[0].backup) = (destination.into(), Some(Box::new(policy())));
+        world.deploy(spec).unwrap();
+        world.run_for(15);
+        assert_eq!(status(&world, 0).2.contains("backups omit /var/lib/db"), is_omitted, "{destination}");
+    }
 }

@@ -94,7 +94,17 @@ fn a_request_runs_a_finished_worker_again_and_withdraws_its_result_at_once() {
     type Request = fn(&mut World);
     let cases: [(i32, Request); 6] = [
         (0, |world| assert!(world.restart_or_rollback(world.db(), Command::RestartDeployment).is_ok())),
-        (0, |world| world.attempt(Command::StartDeployment { id: world.db(), empty: false, slot: None }).unwrap()),
+        (0, |world| {
+            world
+                .attempt(Command::StartDeployment {
+                    id: world.db(),
+                    empty: false,
+                    slot: None,
+                    missing: Vec::new(),
+                    intact: Vec::new(),
+                })
+                .unwrap();
+        }),
         (0, |world| world.deploy(Specification { image: "v2".into(), ..seed(Never, 1) }).unwrap()),
         (0, |world| world.deploy(seed(Always, 1)).unwrap()),
         (0, |world| world.deploy(seed(Never, 2)).unwrap()),

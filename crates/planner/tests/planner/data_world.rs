@@ -127,7 +127,7 @@ impl World {
     }
 
     pub(crate) fn start_empty(&mut self, slot: Option<u32>) -> Result<(), Refusal> {
-        match self.apply(Command::StartDeployment { id: self.db(), empty: true, slot }) {
+        match self.apply(Command::StartDeployment { id: self.db(), empty: true, slot, missing: Vec::new(), intact: Vec::new() }) {
             Reply::Refused(refusal) => Err(refusal),
             _ => Ok(()),
         }

@@ -350,7 +350,13 @@ fn a_start_reaches_the_stopped_old_version_after_a_failed_migration() {
     release(&mut world, Keep, &[migrate(BAD), after_migration(gated("web", 2, "2"))]);
     run(&mut world, 10);
     assert!(serving(&world, "web").is_empty());
-    world.apply(Command::StartDeployment { id: current(&world, "web"), empty: false, slot: None });
+    world.apply(Command::StartDeployment {
+        id: current(&world, "web"),
+        empty: false,
+        slot: None,
+        missing: Vec::new(),
+        intact: Vec::new(),
+    });
     run(&mut world, 20);
     assert_eq!(serving(&world, "web"), ["1", "1"]);
 }

@@ -17,7 +17,15 @@ fn running_job(world: &mut World, retries: u32) -> DeploymentId {
 #[test]
 fn a_stopped_worker_keeps_its_output_and_starts_with_its_data() {
     let starts: [fn(&mut World); 2] = [
-        |world| drop(world.apply(Command::StartDeployment { id: world.db(), empty: false, slot: None })),
+        |world| {
+            drop(world.apply(Command::StartDeployment {
+                id: world.db(),
+                empty: false,
+                slot: None,
+                missing: Vec::new(),
+                intact: Vec::new(),
+            }));
+        },
         |world| _ = world.change(with_folder(2, "v1"), false),
     ];
     for start in starts {
@@ -45,7 +53,11 @@ fn a_stopped_job_fails_with_its_real_exit_code_and_is_not_retried() {
     let job = world.deployment(id);
     assert_eq!((job.status, job.reason.as_str()), (DeploymentStatus::Failed, "cancelled"));
     assert_eq!((job.exit.as_ref().unwrap().code(), world.instances(id).len()), (Some(0), 1));
-    let Reply::Refused(refusal) = world.apply(Command::StartDeployment { id, empty: false, slot: None }) else { panic!() };
+    let Reply::Refused(refusal) =
+        world.apply(Command::StartDeployment { id, empty: false, slot: None, missing: Vec::new(), intact: Vec::new() })
+    else {
+        panic!()
+    };
     assert!(refusal.to_string().contains("ring deployment rerun ns/migrate"), "{refusal}");
 }
 

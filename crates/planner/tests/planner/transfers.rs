@@ -16,7 +16,14 @@ const PHASES: [TransferPhase; 4] = [Copying, Stopping, Final, Succeeded];
 const DAY: Span = Span::seconds(24 * 3600);
 
 fn restore(origin: &str) -> TransferWork {
-    TransferWork::Restore { target: name("t"), origin: name(origin), backup: "ab".into(), runtime: RuntimeKind::Docker }
+    TransferWork::Restore {
+        target: name("t"),
+        origin: name(origin),
+        backup: "ab".into(),
+        runtime: RuntimeKind::Docker,
+        origin_namespace: None,
+        replaces: false,
+    }
 }
 
 #[test]
@@ -54,7 +61,9 @@ fn a_failure_in_any_phase_returns_the_service_to_its_draining_source() {
         world.fail_transfer(id).unwrap();
         assert_refused(world.enter(id, PHASES[reached]), "phase failed");
         world.run_for(5);
-        assert_eq!((Some(world.slots()[&0].node), world.named_volume("data")), (old.node, old));
+        let kept = world.named_volume("data");
+        assert_eq!((Some(world.slots()[&0].node), kept.node, kept.id), (old.node, old.node, old.id));
+        assert_eq!(kept.lineage.content, old.lineage.content);
         assert_eq!(clean_up(&world.state, &world.transfer(id), world.now), Some(CleanUp::New(to)));
     }
 }
@@ -78,7 +87,7 @@ fn a_move_waits_for_jobs_and_for_the_other_members() {
     let to = world.idle_node();
     let repair = world.create(Specification { volumes: single(&["data-0"]).volumes, ..job("repair") });
     let ids = ["data-0", "data-1", "data-2"].map(|volume| world.start_move(volume, to).unwrap());
-    assert_eq!(next_transfers(&world.state).iter().map(|one| one.id).collect::<Vec<_>>(), ids[..2]);
+    assert_eq!(next_transfers(&world.state, world.state.clock()).iter().map(|one| one.id).collect::<Vec<_>>(), ids[..2]);
     world.pass(ids[0], &[Copying]);
     assert_refused(world.enter(ids[0], Stopping), "until job 'ns/repair' has ended");
     world.end(world.live(repair)[0].id, ExitOutcome::Code(0));
@@ -203,4 +212,53 @@ proptest! {
         world.run_for(70);
         prop_assert_eq!(world.slots().len() as u32, world.deployment(world.db()).desired_replicas());
     }
+}
+
+#[test]
+fn an_empty_start_leaves_a_volume_on_a_working_node_alone() {
+    let mut world = World::running(single(&["data"]), 2);
+    let (volume, other) = (world.named_volume("data"), world.state.node(world.idle_node()).unwrap().name.to_string());
+    let mut elsewhere = single(&["data"]);
+    elsewhere.placement.nodes = vec![other.parse().unwrap()];
+    world.delete(world.db());
+    world.run_for(15);
+    world.deploy(elsewhere).unwrap();
+    world.run_for(15);
+    assert!(world.message().ends_with("run `ring volume move ns/data`"), "{}", world.message());
+    assert_refused(world.start_empty(None).map_err(|refusal| refusal.to_string()), "is not lost");
+    assert_eq!(world.named_volume("data"), volume);
+}
+
+#[test]
+fn a_move_continues_the_data_and_a_failed_one_is_known_to_its_source() {
+    let mut world = World::running(single(&["data"]), 2);
+    let content = world.named_volume("data").lineage.content;
+    let failed = world.start_move("data", world.idle_node()).unwrap();
+    world.pass(failed, &PHASES[..3]);
+    world.fail_transfer(failed).unwrap();
+    assert_eq!(world.named_volume("data").lineage.successors, [world.transfer(failed).volumes[0].new]);
+    world.run_for(15);
+    let moved = world.start_move("data", world.idle_node()).unwrap();
+    world.pass(moved, &PHASES);
+    assert!(content.is_some() && world.named_volume("data").lineage.content == content);
+
+    // The source keeps its copy when a user returns to it.
+    let (source, copy) = (world.transfer(moved).source().unwrap(), world.transfer(moved).volumes[0].old.unwrap());
+    let adopted = world.start_transfer("data", source, TransferWork::Adopt { copy, content, successor: None }).unwrap();
+    world.pass(adopted, &PHASES);
+    assert_eq!(clean_up(&world.state, &world.transfer(moved), world.now + DAY), Some(CleanUp::Forget));
+}
+
+#[test]
+fn the_hint_for_a_blocked_member_names_its_own_volume() {
+    let mut spec = members(2, "v1");
+    spec.placement.max_per_node = Some(1);
+    let mut world = World::running(spec, 2);
+    world.attempt(Command::ScaleDeployment { id: world.db(), replicas: 1 }).unwrap();
+    world.run_for(15);
+    let id = world.start_move("data-0", world.holder("data-1")).unwrap();
+    world.pass(id, &PHASES);
+    world.attempt(Command::ScaleDeployment { id: world.db(), replicas: 2 }).unwrap();
+    world.run_for(15);
+    assert!(world.message().ends_with("run `ring volume move ns/data-1`"), "{}", world.message());
 }

@@ -275,7 +275,10 @@ fn the_obstacle_of_a_start_decides_and_only_older_agents_need_its_text() {
         world.send_report(InstanceReport { exit, obstacle, ..InstanceReport::new(instance.id, InstanceState::Exited) });
         world.settle();
         assert_eq!(verdict(&world, id), expected, "{message}");
-        let is_refused = matches!(world.apply(Command::StartDeployment { id, empty: true, slot: None }), Reply::Refused(_));
+        let is_refused = matches!(
+            world.apply(Command::StartDeployment { id, empty: true, slot: None, missing: Vec::new(), intact: Vec::new() }),
+            Reply::Refused(_)
+        );
         assert!(is_refused || expected.1 == Some(Cause::DataMissing), "'{message}' allows a start without data");
     }
 }

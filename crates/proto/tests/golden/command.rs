@@ -180,6 +180,8 @@ fn keys() -> Vec<Command> {
             name: name("c9"),
             address: "10.0.0.9:3031".to_owned(),
             api_address: "10.0.0.9:3030".to_owned(),
+            hosts_lost: false,
+            drill: false,
         }),
         Command::StepCa(CaStep { rotation: Revision(300), phase: CaPhase::Renew, force: true }),
     ]

@@ -7,16 +7,16 @@ use ring_state::{
     PreviousVersion, RejectedNodes, RejectionReason, Rollout, RolloutPhase, Row, RuntimeOutage, SlotHome, Volume,
 };
 use ring_types::{
-    Epoch, InstanceState, Revision, RuntimeKind, Span, Specification, UpdateOrder, UpdateParallelism, UpdatePolicy,
+    Epoch, InstanceState, Revision, RuntimeKind, Span, Specification, UpdateOrder, UpdateParallelism, UpdatePolicy, VolumeDriver,
 };
 
-use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, map, name, object, spec};
+use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, OLDER, VOLUME, map, name, object, spec};
 
 pub(crate) fn commands() -> Vec<Command> {
     vec![
         Command::PromoteDeployment { id: DEPLOYMENT },
         Command::StopDeployment { id: DEPLOYMENT },
-        Command::StartDeployment { id: DEPLOYMENT, empty: true, slot: Some(0) },
+        Command::StartDeployment { id: DEPLOYMENT, empty: true, slot: Some(0), missing: Vec::new(), intact: Vec::new() },
         Command::LoseRuntime(LostRuntime { node: NODE, runtime: RuntimeKind::Docker, since: AT }),
     ]
 }
@@ -61,7 +61,7 @@ pub(crate) fn rows() -> [(&'static str, Row); 6] {
         ("deployment_with_canary_rollout", Row::Deployment(Arc::new(promoted()))),
         ("instance_with_data", Row::Instance(Arc::new(instance))),
         ("node_with_problems", Row::Node(Arc::new(node))),
-        ("volume_used", Row::Volume(Arc::new(Volume { used: true, ..object::volumes()[0].clone() }))),
+        ("volume_used", Row::Volume(Arc::new(Volume { used: true, ..volumes()[0].clone() }))),
     ]
 }
 
@@ -128,4 +128,27 @@ fn deployment() -> Deployment {
         volume_origin: Some(OLDER),
         ..object::deployment()
     }
+}
+
+/// A local volume with all its fields, and an NFS volume.
+pub(crate) fn volumes() -> [Volume; 2] {
+    let local = Volume {
+        id: VOLUME,
+        namespace: name("shop"),
+        name: name("data"),
+        driver: VolumeDriver::Local,
+        source: None,
+        labels: map(&[("tier", "front")]),
+        node: Some(NODE),
+        stored_by_id: false,
+        used: false,
+        backups: None,
+        created_at: AT,
+        updated_at: LATER,
+        version: Revision(300),
+        lineage: ring_state::Lineage::default(),
+        retention: None,
+    };
+    let nfs = Volume { driver: VolumeDriver::Nfs, source: Some("10.0.0.7:/srv/data".to_owned()), node: None, ..local.clone() };
+    [local, nfs]
 }

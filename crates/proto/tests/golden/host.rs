@@ -32,6 +32,8 @@ pub(crate) fn commands() -> Vec<HostCommand> {
         HostCommand::Replace(ReplaceNode { token, node: NODE, name: name("n1"), key: KEY, member, labels }),
         HostCommand::NoteCopy { node: NODE, address: "192.0.2.7".into() },
         HostCommand::DeleteEmptyVolume { id: VOLUME, force: true },
+        HostCommand::NoteMark { id: VOLUME, version: ring_types::Revision(8), is_outdated: true },
+        HostCommand::AcceptCopy { id: VOLUME, successor: Some(VOLUME) },
     ]
 }
 

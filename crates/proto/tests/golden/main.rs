@@ -280,7 +280,7 @@ fn workload_data_keeps_its_bytes() {
     }
     let row = object::carrying();
     check("deployment_carrying", &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));
-    let [_, nfs] = object::volumes();
+    let [_, nfs] = data::volumes();
     check_wire("volume_nfs", &nfs);
     let row = object::used_token();
     check("token_used", &row, &encode_row(&row), |bytes| decode_row(row.key().table(), bytes));

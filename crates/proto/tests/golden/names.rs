@@ -29,14 +29,14 @@ names! {
         StopDeployment, StartDeployment, LoseRuntime, Host, Plain, Release, Transfer, Backup, Image, Trust, SetJobRetention,
     }
     hook(HookCommand) { Create, Delete, Test, Redeliver, Settle, NoteLeader }
-    host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume }
+    host(HostCommand) { Register, Replace, NoteCopy, DeleteEmptyVolume, NoteMark, AcceptCopy }
     ingress(IngressCommand) {
         SetRole, Configure, CreateAccount, PutCertificate, DeleteCertificate, RenewCertificate, PutDnsZone, DeleteDnsZone, RunDnsHook
     }
     release(ReleaseCommand) { Apply, Rollback, Abort, Promote, Advance, End }
     transfer(TransferCommand) { Start, Advance, Report, NoteStored, Fail, NoteClean, Forget }
-    work(TransferWork) { Move, Import, Backup, Restore }
-    backup(BackupCommand) { PutTarget, DeleteTarget, ResumeTarget, RequestSnapshot, StopSnapshots, RecordSnapshot, NoteLate }
+    work(TransferWork) { Move, Import, Backup, Restore, Adopt }
+    backup(BackupCommand) { PutTarget, DeleteTarget, ResumeTarget, RequestSnapshot, StopSnapshots, RecordSnapshot, NoteLate, NoteDeleted }
     image(ImageCommand) { Push, Delete }
     trust(TrustCommand) { Put, Delete, Issue }
     plain(PlainCommand) { Put, Delete }

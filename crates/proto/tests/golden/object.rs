@@ -12,12 +12,11 @@ use ring_state::{
 use ring_types::{
     ClusterVersion, Condition, Cpu, DeploymentStatus, Epoch, ExitOutcome, ExitStatus, FailingCheck, Generation, Goal, Health,
     InstanceState, KeyId, MemberId, Memory, NodeCapacity, NodeInfo, NodeStatus, Revision, RuntimeKind, RuntimeReport,
-    SecurityLevel, Span, StartFailure, StopCause, UnknownExit, VolumeDriver,
+    SecurityLevel, Span, StartFailure, StopCause, UnknownExit,
 };
 
 use crate::{
-    AT, CLUSTER, CONFIG, DEPLOYMENT, INSTANCE, JOIN_TOKEN, LATER, NODE, OLDER, REQUEST, SECRET, TOKEN, USER, VOLUME, map, name,
-    spec,
+    AT, CLUSTER, CONFIG, DEPLOYMENT, INSTANCE, JOIN_TOKEN, LATER, NODE, OLDER, REQUEST, SECRET, TOKEN, USER, map, name, spec,
 };
 
 const VERSION: Revision = Revision(300);
@@ -49,6 +48,7 @@ pub(crate) fn meta() -> ClusterMeta {
         acme_account: None,
         remains: ring_state::Remains::default(),
         dns_zones: Vec::new(),
+        drill: None,
     }
 }
 
@@ -104,7 +104,7 @@ fn objects() -> Vec<Row> {
             instance: Some(INSTANCE),
             node: Some(NODE),
         })),
-        Row::Volume(Arc::new(volumes()[0].clone())),
+        Row::Volume(Arc::new(crate::data::volumes()[0].clone())),
         Row::Audit(Arc::new(AuditEntry { revision: VERSION, part: 2, at: AT, record: audit_record() })),
         Row::Request(Arc::new(PastRequest { id: REQUEST, revision: VERSION, reply: Reply::Deleted(vec![DEPLOYMENT]) })),
     ]
@@ -220,27 +220,6 @@ pub(crate) fn sealed() -> [(&'static str, Row); 2] {
 
 pub(crate) fn password() -> RegistryPassword {
     RegistryPassword { sealed: vec![8; 40], key: KeyId(0), digest: [0xef; 32] }
-}
-
-/// A local volume with all its fields, and an NFS volume.
-pub(crate) fn volumes() -> [Volume; 2] {
-    let local = Volume {
-        id: VOLUME,
-        namespace: name("shop"),
-        name: name("data"),
-        driver: VolumeDriver::Local,
-        source: None,
-        labels: map(&[("tier", "front")]),
-        node: Some(NODE),
-        stored_by_id: false,
-        used: false,
-        backups: None,
-        created_at: AT,
-        updated_at: LATER,
-        version: VERSION,
-    };
-    let nfs = Volume { driver: VolumeDriver::Nfs, source: Some("10.0.0.7:/srv/data".to_owned()), node: None, ..local.clone() };
-    [local, nfs]
 }
 
 pub(crate) fn deployment() -> Deployment {
@@ -416,7 +395,7 @@ pub(crate) fn fourth_level() -> [(&'static str, Row); 5] {
         ("config_binary", Row::Config(Arc::new(config))),
         ("instance_on_hold", Row::Instance(Arc::new(held))),
         ("deployment_at_once", Row::Deployment(Arc::new(Deployment { rollout: Some(rollout), ..deployment() }))),
-        ("volume_stored_by_id", Row::Volume(Arc::new(Volume { stored_by_id: true, ..volumes()[0].clone() }))),
+        ("volume_stored_by_id", Row::Volume(Arc::new(Volume { stored_by_id: true, ..crate::data::volumes()[0].clone() }))),
     ]
 }
 

@@ -39,7 +39,10 @@ pub(crate) fn works() -> Vec<TransferWork> {
             origin: name("data"),
             backup: "ab".into(),
             runtime: RuntimeKind::Podman,
+            origin_namespace: None,
+            replaces: false,
         },
+        TransferWork::Adopt { copy: VOLUME, content: Some(VOLUME), successor: Some(VOLUME) },
     ]
 }
 
@@ -58,13 +61,14 @@ pub(crate) fn commands() -> Vec<TransferCommand> {
 pub(crate) fn backup_commands() -> Vec<BackupCommand> {
     let (name, location) = (|| name("offsite"), BackupLocation::Folder { path: "/mnt".into() });
     vec![
-        BackupCommand::PutTarget { name: name(), location, sealed: vec![1], replace: true },
+        BackupCommand::PutTarget { name: name(), location, sealed: vec![1], replace: true, options: None },
         BackupCommand::DeleteTarget { name: name(), force: true },
         BackupCommand::ResumeTarget { name: name() },
         BackupCommand::RequestSnapshot { name: name(), plan: Some(plan()) },
         BackupCommand::StopSnapshots { name: name() },
         BackupCommand::RecordSnapshot { name: name(), request: Some(AT), error: "full".into() },
         BackupCommand::NoteLate { name: name(), volume: Some(VOLUME) },
+        BackupCommand::NoteDeleted { name: name(), volume: VOLUME, backup: "ab".into(), before: Some(AT) },
     ]
 }
 
@@ -106,9 +110,11 @@ pub(crate) fn rows() -> Vec<Row> {
             checked_at: at,
             is_late: true,
             is_damaged: true,
+            newest: None,
         }),
         created_at: AT,
         version,
+        options: ring_types::BucketOptions::default(),
     };
     vec![Row::Transfer(Arc::new(transfer)), Row::BackupTarget(Arc::new(target))]
 }

@@ -39,6 +39,8 @@ const ACTION_NAMES: &[(Method, &str, &str)] = &[
     (Method::GET, "/volumes/{id}/export", "volume.export"),
     (Method::GET, "/imports/{namespace}/{name}", "volume.import"),
     (Method::POST, "/backups/{namespace}/{name}/restore", "volume.restore"),
+    (Method::POST, "/backups/{namespace}/{name}/delete", "backup.delete"),
+    (Method::POST, "/copies/{namespace}/{name}/adopt", "volume.adopt"),
     (Method::GET, "/backups/{namespace}/{name}/key", "backup.key"),
     (Method::POST, "/cluster/backup-targets/{name}/resume", "backup-target.resume"),
     (Method::POST, "/cluster/backup-targets/{name}/snapshots", "cluster.backup"),

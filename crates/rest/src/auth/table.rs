@@ -187,6 +187,8 @@ pub(crate) const ROUTES: &[(Method, &str, AccessRule)] = &[
     (Method::GET, "/backups/{namespace}/{name}", Permission(Read, Volumes)),
     (Method::POST, "/backups/{namespace}/{name}", Permission(Write, Volumes)),
     (Method::POST, "/backups/{namespace}/{name}/restore", Permission(Write, Volumes)),
+    (Method::POST, "/backups/{namespace}/{name}/delete", Permission(Write, Volumes)),
+    (Method::POST, "/copies/{namespace}/{name}/adopt", Permission(Write, Volumes)),
     (Method::GET, "/backups/{namespace}/{name}/key", Permission(Write, Cluster)),
     (Method::GET, "/cluster/backup-targets", Permission(Read, Cluster)),
     (Method::POST, "/cluster/backup-targets", Permission(Write, Cluster)),

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::extract::State as Shared;
+use futures::future::join_all;
 use ring_api::errors::ErrorCode;
 use ring_api::manifest::{ManifestError, ParsedDeployment, ParsedManifest};
 use ring_api::model::{Applied, ApplyDetails, ApplyOutcome, ApplyReply, ApplyRequest, PlanDetails};
@@ -27,6 +28,7 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use self::release::ReleaseOptions;
+use super::volumes::warnings as volume_warnings;
 use super::{crowding, data_warnings, dependencies, feasibility, missing_references, removals, route_secrets};
 use crate::App;
 use crate::auth::{self, Caller, Resource, Verb};
@@ -56,6 +58,7 @@ enum ApplyAnswer {
 struct Flags<'a> {
     force: bool,
     rerun: bool,
+    confirms_retention: bool,
     /// Labels of the manifest.
     repeat: &'a [String],
 }
@@ -85,7 +88,7 @@ async fn apply_deployments(
     let (rerun, repeat) = (query::flag(&query, "rerun")?, query::values(&query, "repeat"));
     // A commit checks the state again. A plan does not, so it needs the current state.
     let view = if dry_run { StateView::current(&app).await? } else { view };
-    let manifest = parse_manifest(&body, &caller, &view.state)?;
+    let mut manifest = parse_manifest(&body, &caller, &view.state)?;
     let release = ReleaseOptions::parse(&query, &manifest, &caller)?;
     // The permissions and the reply of a release depend on its history, and the local copy can still have a deleted image or
     // an older secret.
@@ -102,7 +105,12 @@ async fn apply_deployments(
     images::check(&manifest, &view.state, |reference| !dry_run || reference.digest.is_none())?;
     // A client that has learned of the support from a plan must not lose it to an outdated local copy.
     let rerun = rerun && (view.state.has(Feature::RerunInApply) || app.store.read().await?.has(Feature::RerunInApply));
-    let flags = Flags { force, rerun, repeat: &repeat };
+    let confirms_retention = view.state.has(Feature::GuardedRetention) && caller.require(Verb::Write, Resource::Volumes).is_ok();
+    let flags = Flags { force, rerun, confirms_retention, repeat: &repeat };
+    let checks = manifest.deployments.iter().map(|one| volume_warnings::unused_backups(&app, &caller, &view.state, &one.spec));
+    for (warnings, entry) in join_all(checks.collect::<Vec<_>>()).await.into_iter().zip(&mut manifest.deployments) {
+        entry.warnings.extend(warnings);
+    }
     let build =
         |state: &State| command((&app.secret, app.rollout_deadline), state, &request, (&manifest, release.as_ref()), flags);
     if dry_run {
@@ -128,14 +136,23 @@ async fn apply_deployments(
     if released.is_some() || !manifest.configs.is_empty() || manifest.deployments.iter().any(mounts) {
         let (applied, after) = (&mut details.reply, app.wait_applied(&done).await?);
         applied.outdated = outdated::outdated(&manifest, &after);
-        for one in &mut applied.deployments {
-            one.warnings.extend(after.deployment(one.id).and_then(|new| data_warnings::discarded(&view.state, new)));
-        }
+        add_data_warnings(&mut applied.deployments, &manifest, (&view.state, &after));
         restarts::restart(&app, &request, (&manifest, &after), &mut applied.deployments).await?;
         details.release =
             released.map(|(target, outcome)| applied_release((&view.state, &after), (&target.namespace, &target.name), outcome));
     }
     Ok(Json(ApplyAnswer::Applied(details)))
+}
+
+fn add_data_warnings(applied: &mut [Applied], manifest: &ParsedManifest, (before, after): (&State, &State)) {
+    for (one, entry) in applied.iter_mut().zip(&manifest.deployments) {
+        one.warnings.extend(after.deployment(one.id).and_then(|new| data_warnings::discarded(before, new)));
+        one.warnings.extend(volume_warnings::after_apply(
+            after,
+            &entry.spec,
+            manifest.deployments.iter().map(|other| &other.spec),
+        ));
+    }
 }
 
 /// The new ids of the jobs that run again without a change.
@@ -257,7 +274,7 @@ fn deployments(
     (key, state): (&SecretKey, &State),
     request: &RequestContext,
     manifest: &ParsedManifest,
-    Flags { rerun, repeat, .. }: Flags<'_>,
+    Flags { rerun, repeat, confirms_retention, .. }: Flags<'_>,
 ) -> Result<Vec<ApplyDeployment>> {
     let one = |(i, entry): (usize, &ParsedDeployment)| {
         let password =
@@ -267,6 +284,7 @@ fn deployments(
             volumes: volumes(request, entry),
             rerun: rerun && entry.spec.kind == Kind::Job,
             repeat: repeat.contains(&entry.label),
+            confirms_retention: confirms_retention && entry.spec.volumes.iter().any(|mount| mount.backup.is_some()),
             ..ApplyDeployment::new(DeploymentId(request.derive_id(&format!("deployment/{i}")).0), Arc::new(entry.spec.clone()))
         })
     };

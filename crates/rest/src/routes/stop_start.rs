@@ -3,12 +3,13 @@
 use axum::extract::State as Shared;
 use ring_api::model::{self, ApplyReply};
 use ring_state::Command;
-use ring_types::{DeploymentId, Rule, Violation};
+use ring_types::{DeploymentId, Feature, Rule, Violation};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::deployments::{check_access, find};
 use super::restart_rollback::commit_deployments;
+use super::volumes::warnings;
 use crate::App;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
@@ -40,7 +41,7 @@ async fn stop_deployment(
 
 /// Starts a stopped worker. With `empty`, slots of a worker or job that wait for their data start without it.
 ///
-/// The outcome is `scaled`, or `unchanged` if there was nothing to start.
+/// The outcome is `scaled`, or `unchanged` if there was nothing to start. The warnings name the volumes that start empty.
 #[utoipa::path(post, path = "/deployments/{id}/start", tag = "deployments", request_body = model::StartDeployment,
     params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
     responses((status = 200, body = ApplyReply), (status = 404, body = ring_api::problem::Problem),
@@ -66,5 +67,12 @@ async fn start_deployment(
     if !violations.is_empty() {
         return Err(ApiError::invalid(violations));
     }
-    commit_deployments(&app, &request, Command::StartDeployment { id, empty: body.empty, slot: body.slot }).await
+    let asks = body.empty && state.has(Feature::VolumeLineage);
+    let (missing, intact) = if asks { warnings::find_data(&app, &state, &deployment).await } else { Default::default() };
+    let command = Command::StartDeployment { id, empty: body.empty, slot: body.slot, missing, intact };
+    let mut reply = commit_deployments(&app, &request, command).await?;
+    if let Some(applied) = reply.0.deployments.first_mut().filter(|_| asks) {
+        applied.warnings.extend(warnings::emptied(&state, &app.store.local_state(), &deployment.spec));
+    }
+    Ok(reply)
 }

@@ -2,10 +2,13 @@
 
 mod archives;
 mod backups;
+mod catalogue;
 mod destination;
 mod lookup;
+mod restores;
 mod targets;
 mod transfers;
+pub(super) mod warnings;
 
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, CreateVolume};
@@ -15,6 +18,7 @@ use ring_dispatcher::AgentRequestError;
 use ring_state::{Command, HostCommand, State, Volume};
 use ring_store::Committed;
 use ring_types::{Name, Rule, Violation, VolumeDriver, VolumeId, is_export};
+use ring_volumes::volume_data;
 use utoipa_axum::router::UtoipaMethodRouter;
 
 use super::resource::{Change, Served};
@@ -24,7 +28,7 @@ use crate::App;
 use crate::error::{ApiError, Result};
 use crate::state_view::StateView;
 use crate::view::transfer::node_name;
-use lookup::{node, stored_data, subject};
+use lookup::{node, subject};
 
 impl Served for model::Volume {
     type Row = Volume;
@@ -101,7 +105,10 @@ impl Served for model::Volume {
 
 /// The routes for the data of volumes.
 pub(super) fn data_routes() -> Vec<UtoipaMethodRouter<App>> {
-    [archives::routes(), backups::routes(), targets::routes(), transfers::routes()].into_iter().flatten().collect()
+    [archives::routes(), backups::routes(), restores::routes(), targets::routes(), transfers::routes()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn violations(body: &CreateVolume) -> Vec<Violation> {
@@ -141,15 +148,26 @@ async fn delete_data(app: &App, state: &State, volume: &Volume) -> Result<()> {
         return Err(ApiError::new(ErrorCode::ObjectConflict, message));
     }
     reject_while_stopping(&name, state.deployments_mounting(volume))?;
-    let Some(node) = volume.node else { return Ok(()) };
+    let former = volume.lineage.former_name.as_ref().and_then(|former| state.volume_named(&volume.namespace, former));
+    if let Some(former) = former.filter(|former| former.lineage.is_outdated) {
+        let message =
+            format!("{name} can be the current data; run `ring volume adopt {}/{}` first", former.namespace, former.name);
+        return Err(ApiError::new(ErrorCode::ObjectConflict, message));
+    }
+    // A removed node cannot delete anything, and a restore has already given up the data on it.
+    let Some(node) = volume.node.filter(|node| state.node(*node).is_some() || !state.is_replaced(volume)) else { return Ok(()) };
     state.check_no_transfer(&volume.namespace, &volume.name)?;
-    let response = app.agents.delete_volume(node, stored_data(volume)).await;
+    let mut open = state.transfers().filter(|one| one.phase.is_open()).flat_map(|one| &one.volumes);
+    if let Some(copy) = open.find(|copy| copy.new == volume.id) {
+        state.check_no_transfer(&volume.namespace, &copy.name)?;
+    }
+    let response = app.agents.delete_volume(node, volume_data(volume)).await;
     response.map_err(|error| {
         let code =
             if matches!(error, AgentRequestError::Refused(_)) { ErrorCode::ObjectConflict } else { ErrorCode::NodeUnreachable };
         let node = node_name(state, node);
         let message = format!("{name} was not deleted, because node '{node}' could not delete its data: {error}");
-        ApiError::new(code, message)
-            .hint("try again when the cause has ended, or keep the data and omit --delete-data (API: delete_data)")
+        let without = format!("delete only its record: ring volume delete {}/{}", volume.namespace, volume.name);
+        ApiError::new(code, message).hint(&format!("try again when the cause has ended, or {without}"))
     })
 }

@@ -132,7 +132,8 @@ fn join_token(path: &Path) -> anyhow::Result<String> {
 pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, stop: Stop) -> anyhow::Result<()> {
     std::fs::create_dir_all(&host.data_dir)?;
     let (held_dir, host) = (host.data_dir.clone(), public(settings, &host));
-    let process = HostProcess { public_dir: Some(host.data_dir.clone()), shutdown: stop.host.clone() };
+    let thaw_guard_command = vec![runtimes::SELF.into(), super::THAW_GUARD.into()];
+    let process = HostProcess { public_dir: Some(host.data_dir.clone()), shutdown: stop.host.clone(), thaw_guard_command };
     let (is_shutdown, stop) = (stop.host, stop.requested);
     let units = systemd::keep_units(std::path::absolute(&host.data_dir)?, uses_system_docker(settings));
     let _units = AbortOnDropHandle::new(tokio::spawn(stop.clone().run_until_cancelled_owned(units)));

@@ -41,6 +41,8 @@ const REJOIN_HINT: &str = "to use this host again, join it with a new token: one
 
 /// Hidden subcommand that starts the shim of a process instance.
 pub(super) const SHIM: &str = "__shim";
+/// Hidden subcommand that thaws an instance after a crash of the agent.
+pub(super) const THAW_GUARD: &str = "__thaw";
 
 /// Hidden subcommand that starts the log trimmer of a micro-VM.
 const VM_LOG_TRIMMER: &str = "__vm-keeper";
@@ -69,6 +71,10 @@ pub(super) fn run_helper() -> Option<ExitCode> {
     if first == OsStr::new(SHIM) {
         become_helper(c"ring-shim", "supervisors");
         return Some(ring_runtime_process::shim_main(args));
+    }
+    if first == OsStr::new(THAW_GUARD) {
+        become_helper(c"ring-thaw", "supervisors");
+        return Some(ring_runtime_process::thaw_guard_main(args));
     }
     if first == OsStr::new(NETWORK) {
         become_helper(c"ring-network", DAEMONS);
@@ -108,6 +114,7 @@ pub(super) fn run(settings: &NodeSettings, command: NodeCommand) -> ExitCode {
     match &command {
         NodeCommand::ResetPassword(args) => return reset::run(settings, args),
         NodeCommand::SnapshotInspect(args) => return recovery::inspect(args),
+        NodeCommand::SnapshotList(args) => return recovery::list(settings, args),
         NodeCommand::SnapshotRestore(args) => return recovery::restore(settings, args),
         NodeCommand::ClusterRecover(args) => return recovery::recover(settings, args),
         _ => {}
@@ -173,6 +180,7 @@ async fn dispatch(settings: &NodeSettings, command: NodeCommand) -> anyhow::Resu
         // `run` has already handled these commands.
         NodeCommand::ResetPassword(_)
         | NodeCommand::SnapshotInspect(_)
+        | NodeCommand::SnapshotList(_)
         | NodeCommand::SnapshotRestore(_)
         | NodeCommand::ClusterRecover(_) => Ok(()),
         NodeCommand::ServerStart(args) => control::start(settings, &args).await,

@@ -1,19 +1,24 @@
-//! Snapshot and recovery commands: `ring cluster snapshot inspect`, `ring cluster snapshot restore` and `ring cluster recover`.
+//! The commands `ring cluster snapshot inspect`, `list` and `restore`, and `ring cluster recover`.
 
+use std::fs;
 use std::io::{self, BufRead, IsTerminal};
+use std::path::Path;
 use std::process::ExitCode;
 
 use ring_cli::output::{print_data, print_error_message, print_note};
-use ring_cli::{ClusterRecover, Exit, NodeSettings, SnapshotInspect, SnapshotReport, SnapshotRestore};
+use ring_cli::{
+    ClusterRecover, Exit, NodeSettings, SnapshotInspect, SnapshotList, SnapshotReport, SnapshotRestore, StoredSnapshot,
+};
 use ring_server::node::{
     BackupSummary, NodeError, Recovery, RecoveryPlan, RestoreOptions, RestoreResult, inspect_backup, restore as restore_cluster,
 };
 use ring_server::pki::{HostFiles, SecretKey};
+use ring_types::Timestamp;
 
 use super::leftovers::unsupervised_processes;
 use super::options::{prepared_key, settings as node_settings};
 use super::reset::with_source;
-use super::stored_snapshot::download;
+use super::stored_snapshot::{self, download};
 
 const REJOIN_CONTROL_NODES: &str = "They can join again with their data: ring cluster token create --role control --replace NODE";
 const RETRY_IMAGES: &str =
@@ -32,7 +37,9 @@ fn exit_code(result: Result<(), Failure>) -> ExitCode {
 fn failure(error: &NodeError) -> Failure {
     let hint = match error {
         NodeError::Backup(_) => Some("use another snapshot: this one is damaged or incomplete"),
-        NodeError::SnapshotKey => Some("write the secret key of the original cluster to RING_SECRET_KEY or the file secret-key"),
+        NodeError::SnapshotKey => {
+            Some("give the secret key of the original cluster in --secret-key-file, RING_SECRET_KEY or the file secret-key")
+        }
         NodeError::NoSecretKey(_) => Some("write the secret key of the cluster to this file or to RING_SECRET_KEY"),
         NodeError::AlreadyJoined { .. } | NodeError::IncompleteCluster(_) => {
             Some("use an empty data directory; to keep the volumes in this one, remove only its folders `identity` and `store`")
@@ -67,10 +74,21 @@ fn report(summary: &BackupSummary) -> SnapshotReport {
     }
 }
 
+/// Lists the snapshots in a folder or bucket.
+pub(super) fn list(settings: &NodeSettings, args: &SnapshotList) -> ExitCode {
+    let listed = secret_key(settings, args.secret_key_file.as_deref()).and_then(|key| {
+        let (_, all) = stored_snapshot::list(&args.location, &key).map_err(plain)?;
+        let rows =
+            all.into_iter().map(|one| StoredSnapshot { id: one.id, created_at: Timestamp(one.time_ms), size_bytes: one.bytes });
+        args.show(rows.collect()).map_err(|error| (error.to_string(), None))
+    });
+    exit_code(listed)
+}
+
 /// Creates a cluster on this host from a snapshot.
 pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCode {
     exit_code(restore_snapshot(settings, args).map(|restored| {
-        let RestoreResult { summary, generation, member, continues_node, .. } = restored;
+        let RestoreResult { summary, generation, member, continues_node, join_commands, .. } = restored;
         print_note(&format!(
             "Restored cluster {} as of {} (log index {}). It continues with generation {generation}, and this host is control \
              node {} at {}.",
@@ -84,17 +102,39 @@ pub(super) fn restore(settings: &NodeSettings, args: &SnapshotRestore) -> ExitCo
         } else if !args.no_agent {
             print_note("This host is a new node. To get the data of a node of the snapshot, restore again with --replace NODE.");
         }
+        if args.hosts_lost || args.drill {
+            return print_recovery_steps(&join_commands, args.drill);
+        }
         print_note(&format!("The cluster rejects control nodes of earlier generations. {REJOIN_CONTROL_NODES}"));
         print_note("Next step: ring server start");
         if args.file.is_none() {
-            print_note("Then join the other hosts, and restore the volumes of lost nodes: ring volume restore --lost");
+            print_note("Then restore the volumes of lost nodes: ring volume restore --lost");
             print_note("Backups are suspended. If the original cluster no longer runs: ring backup target resume NAME");
         }
     }))
 }
 
+fn print_recovery_steps(join_commands: &[String], is_drill: bool) {
+    if is_drill {
+        print_note("This is a drill. Nothing runs until you name it in `ring start`, and nothing is written to backup targets.");
+    }
+    print_note("Next step: ring server start");
+    if !join_commands.is_empty() {
+        print_note("Then run one of these commands on each other host. It gets the name, labels and roles of a former one:");
+    }
+    for command in join_commands {
+        // The cluster exists, and `ring cluster token create --replace` gives the same commands.
+        let _ = print_data(command);
+    }
+    print_note("Then log in with `ring login`, and restore the data: ring volume restore --lost");
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "the signature that map_err requires")]
+fn plain(error: anyhow::Error) -> Failure {
+    (format!("{error:#}"), None)
+}
+
 fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<RestoreResult, Failure> {
-    let plain = |error: anyhow::Error| (format!("{error:#}"), None);
     let node = node_settings(settings).map_err(plain)?;
     if let Some(problem) = unsupervised_processes(&settings.paths.data_dir).filter(|_| !args.no_agent) {
         return Err((problem, None));
@@ -109,15 +149,16 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<R
         with_agent: !args.no_agent,
         replace: args.replace.clone(),
         hold_version: node.controllers.hold_version,
-        secret_key: node.secret_key,
-        prepared_key: prepared_key(settings).map_err(plain)?,
+        hosts_lost: args.hosts_lost,
+        drill: args.drill,
+        key: secret_key(settings, args.secret_key_file.as_deref())?,
+        stores_key: node.secret_key.is_none() || args.secret_key_file.is_some(),
         certificate_lifetime: node.certificate_lifetime,
     };
     // The temporary file must exist until the restore has read it.
     let mut downloaded = None;
     if args.file.is_none() {
-        let key = secret_key(&options).map_err(|error| failure(&error))?;
-        let found = download(&args.location, args.backup.as_deref(), &key).map_err(plain)?;
+        let found = download(&args.location, args.backup.as_deref(), &options.key).map_err(plain)?;
         options.file = downloaded.insert(found).file.path().into();
     }
     let restored = restore_cluster(&options).map_err(|error| failure(&error))?;
@@ -134,13 +175,20 @@ fn restore_snapshot(settings: &NodeSettings, args: &SnapshotRestore) -> Result<R
     Ok(restored)
 }
 
-/// The key that the restore will use.
-fn secret_key(options: &RestoreOptions) -> Result<SecretKey, NodeError> {
-    if let Some(key) = &options.secret_key {
-        return Ok(key.clone());
+fn secret_key(settings: &NodeSettings, file: Option<&Path>) -> Result<SecretKey, Failure> {
+    if let Some(file) = file {
+        let key = fs::read_to_string(file).map_err(anyhow::Error::from).and_then(|text| Ok(SecretKey::from_base64(&text)?));
+        let hint = "use a copy of the file secret-key of a control node";
+        return key.map_err(|error| (format!("cannot read the secret key in {}: {error}", file.display()), Some(hint)));
     }
-    let files = HostFiles::new(&options.data_dir);
-    files.secret_key()?.or_else(|| options.prepared_key.clone()).ok_or_else(|| NodeError::NoSecretKey(files.secret_key_path()))
+    if let Some(key) = node_settings(settings).map_err(plain)?.secret_key {
+        return Ok(key);
+    }
+    let files = HostFiles::new(&settings.paths.data_dir);
+    match files.secret_key().map_err(|error| failure(&error.into()))? {
+        Some(key) => Ok(key),
+        None => prepared_key(settings).map_err(plain)?.ok_or_else(|| failure(&NodeError::NoSecretKey(files.secret_key_path()))),
+    }
 }
 
 /// Recovers the cluster with this control node alone.

@@ -1,18 +1,18 @@
-//! Downloads a cluster snapshot from a folder or bucket, for `ring cluster snapshot restore`.
+//! Lists and downloads the cluster snapshots in a folder or bucket.
 
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow, bail};
-use ring_backup::{Backup, Repository, Target};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use ring_backup::{Backup, Progress, Repository, Target};
 use ring_cli::output::print_note;
-use ring_cli::{BucketKeys, LocationArgs};
+use ring_cli::{BucketKeys, CliError, LocationArgs};
 use ring_server::node::{BlobOptions, IMAGES_FILE, restore_images};
 use ring_server::pki::SecretKey;
-use ring_types::{BackupLocation, Timestamp};
+use ring_types::{BackupLocation, BucketOptions, Timestamp};
 use tempfile::NamedTempFile;
 
-/// Number of snapshots that an error lists, because no command can list them without a cluster.
+/// Number of snapshots that an error lists.
 const LISTED: usize = 10;
 
 pub(super) struct Download {
@@ -38,14 +38,23 @@ impl Download {
     }
 }
 
-pub(super) fn download(args: &LocationArgs, id: Option<&str>, key: &SecretKey) -> Result<Download> {
-    let (location, path) = (args.location(), BackupLocation::CLUSTER_REPOSITORY);
+/// Returns the repository and its snapshots, the oldest first. There is at least one.
+pub(super) fn list(args: &LocationArgs, key: &SecretKey) -> Result<(Repository, Vec<Backup>)> {
+    let (location, path) = (args.location().map_err(plain)?, BackupLocation::CLUSTER_REPOSITORY);
     let unreadable = || format!("cannot read the cluster snapshots in {location}");
     let empty = || format!("{location} has no cluster snapshot: use the path, or the bucket and prefix, of the backup target");
-    let opened = Repository::open(&target(args)?, path, &key.backup_password(path), Arc::default());
-    let repository = opened.with_context(unreadable)?.with_context(empty)?;
-    let all = repository.list().with_context(unreadable)?;
-    let newest = all.last().with_context(empty)?;
+    let opened =
+        Repository::open(&target(args).map_err(plain)?, path, &key.backup_password(path), Arc::new(Progress::impatient()));
+    let all = opened.with_context(unreadable)?.with_context(empty)?.list().with_context(unreadable)?;
+    ensure!(!all.is_empty(), empty());
+    // The target has answered, so the download waits for the end of an outage.
+    let opened = Repository::open(&target(args).map_err(plain)?, path, &key.backup_password(path), Arc::default());
+    Ok((opened.with_context(unreadable)?.with_context(empty)?, all))
+}
+
+pub(super) fn download(args: &LocationArgs, id: Option<&str>, key: &SecretKey) -> Result<Download> {
+    let ((repository, all), location) = (list(args, key)?, args.location().map_err(plain)?);
+    let newest = &all[all.len() - 1];
     let backup = id.map_or(Ok(newest), |id| find(&all, id))?;
     print_note(&format!("Downloading snapshot {} from {location}.", describe(backup)));
     let file = NamedTempFile::new().context("cannot create a temporary file; set TMPDIR to a writable folder")?;
@@ -56,23 +65,19 @@ pub(super) fn download(args: &LocationArgs, id: Option<&str>, key: &SecretKey) -
     Ok(Download { file, repository, backup: backup.clone() })
 }
 
-fn target(args: &LocationArgs) -> Result<Target> {
-    Ok(match args.location() {
+/// The text of this error already contains its cause.
+#[expect(clippy::needless_pass_by_value, reason = "the signature that map_err requires")]
+fn plain(error: CliError) -> anyhow::Error {
+    anyhow!("{error}")
+}
+
+fn target(args: &LocationArgs) -> Result<Target, CliError> {
+    Ok(match args.location()? {
         BackupLocation::Folder { path } => Target::Folder(path.into()),
         BackupLocation::Bucket { endpoint, bucket, prefix, region } => {
-            // The text of this error already contains its cause.
-            let BucketKeys { access_key, secret_key } = args.keys().map_err(|error| anyhow!("{error}"))?;
-            Target::Bucket {
-                endpoint,
-                bucket,
-                prefix,
-                region,
-                access_key,
-                secret_key,
-                session_token: None,
-                authority: None,
-                virtual_hosts: false,
-            }
+            let BucketKeys { access_key, secret_key, session_token, .. } = args.keys()?;
+            let BucketOptions { authority, virtual_hosts } = args.options()?;
+            Target::Bucket { endpoint, bucket, prefix, region, access_key, secret_key, session_token, authority, virtual_hosts }
         }
     })
 }

@@ -142,6 +142,11 @@ impl Runtime for FakeRuntime {
         self.volumes_dir()?.map_or(Ok(None), |dir| volume.find_dir(&dir)).map_err(|error| RuntimeError::other(error.to_string()))
     }
 
+    async fn volume_folders(&self) -> Result<Vec<PathBuf>, RuntimeError> {
+        let found = self.volumes_dir()?.map_or(Ok(Vec::new()), |dir| crate::volume_dirs(&dir));
+        found.map_err(|error| RuntimeError::other(error.to_string()))
+    }
+
     async fn create_volume(&self, volume: &StoredVolume) -> Result<PathBuf, RuntimeError> {
         let dir = self.volumes_dir()?.ok_or_else(|| RuntimeError::other("the test has set no directory for volumes"))?;
         volume.create_dir(&dir).map_err(|error| RuntimeError::other(error.to_string()))

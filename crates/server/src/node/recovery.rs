@@ -11,7 +11,7 @@ use ring_types::{ClusterId, ClusterIncarnation, MemberId, Name, Timestamp};
 use super::NodeError;
 use super::copy_check::{node_replacement, record_start};
 use super::host::store_dir;
-use super::restore::new_incarnation;
+use super::restore::{audited, incarnation};
 
 /// The recovery of a cluster on a stopped control node.
 pub struct Recovery {
@@ -91,7 +91,7 @@ impl Recovery {
         let Self { files, record, member, store } = self;
         let name = Name::new(&member.name).map_err(|reason| NodeError::Name { name: member.name.clone(), why: reason })?;
         let generation = store.state.incarnation().after(rand::random());
-        let entry = new_incarnation("ring cluster recover", "cluster.recover", generation, member.id, &name, &member);
+        let entry = audited("ring cluster recover", "cluster.recover", incarnation(generation, &name, &member));
         // A recovery from a copy of the directory makes this host the original, also for its node.
         let machine = files.fingerprint()?.machine;
         let has_moved = files.last_start()?.is_some_and(|last| last.machine != machine);

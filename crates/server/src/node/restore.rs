@@ -5,16 +5,24 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ring_ca::pki::{Authority, CertificateRequest, HostFiles, HostRecord, Identity, MemberRecord, PkiError, SecretKey};
-use ring_state::{AuditContext, AuditedCommand, Command, EnrolNode, HostCommand, KeyDigest, NewIncarnation, ReplaceNode, State};
+use ring_ca::pki::{
+    Authority, CertificateRequest, HostFiles, HostRecord, Identity, JoinTokenText, MemberRecord, PkiError, SecretKey,
+};
+use ring_state::{
+    AuditContext, AuditedCommand, Command, EnrolNode, HostCommand, JoinRole, JoinToken, KeyDigest, NewIncarnation, ReplaceNode,
+    State,
+};
 use ring_store::{Backup, BackupSummary, Store, read_backup, restore_backup, wall_clock};
-use ring_types::{ClusterIncarnation, Feature, MemberId, Name, NodeId};
+use ring_types::{ClusterIncarnation, Feature, JoinTokenId, Name, NodeId, Span};
 use uuid::Uuid;
 
 use super::NodeError;
 use super::host::{api_address, api_listen, resolve_name, store_dir};
 use super::init::store_config;
 use super::replacement::set_foreign_ledger_aside;
+
+/// New hosts can take a day to arrive.
+const INVITATION_TIME: Span = Span::seconds(24 * 3600);
 
 /// Settings for the host of a restored cluster.
 #[derive(Clone, Debug)]
@@ -37,10 +45,14 @@ pub struct RestoreOptions {
     pub replace: Option<String>,
     /// The cluster version must not rise.
     pub hold_version: bool,
-    /// The secret key from the environment. It has priority over the file in the data directory.
-    pub secret_key: Option<SecretKey>,
-    /// The secret key if the environment and the data directory have none.
-    pub prepared_key: Option<SecretKey>,
+    /// See [`NewIncarnation::hosts_lost`].
+    pub hosts_lost: bool,
+    /// See [`NewIncarnation::drill`].
+    pub drill: bool,
+    /// The secret key of the cluster.
+    pub key: SecretKey,
+    /// False if the environment has the key, so that the data directory needs none.
+    pub stores_key: bool,
     /// The lifetime of the host certificate.
     pub certificate_lifetime: Duration,
 }
@@ -56,6 +68,8 @@ pub struct RestoreResult {
     pub continues_node: bool,
     /// Number of stored images. The snapshot does not contain their blobs.
     pub images: usize,
+    /// With `hosts_lost` or `drill`: one command for each other host.
+    pub join_commands: Vec<String>,
 }
 
 /// Creates a cluster with this host as the only control node from a snapshot. All checks happen before the first write. The
@@ -76,8 +90,10 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     let backup = read_backup(&options.file)?;
     let former = former_node(options, &backup.state, &requested)?;
     let name = former.and_then(|id| backup.state.last_node_name(id)).cloned().unwrap_or(requested);
-    let (secret, from_file) = secret(options, &files)?;
-    let authority = authority(&backup, &secret)?;
+    let (authority, without_hosts) = (authority(&backup, &options.key)?, options.hosts_lost || options.drill);
+    if without_hosts && options.hold_version && !backup.state.has(Feature::RestoreModes) {
+        return Err(NodeError::Rejected("--hosts-lost and --drill raise the cluster version: remove hold_version".to_owned()));
+    }
     let record = record(options, &backup, &name, former);
     let member = record.member.clone().ok_or_else(|| NodeError::UnexpectedReply("no member".to_owned()))?;
     files.create_dirs()?;
@@ -88,11 +104,17 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
         lifetime: options.certificate_lifetime,
     };
     files.write_certificates(&authority.sign(&request)?, &backup.state.authorities().concat())?;
-    if from_file {
-        files.write_secret_key(&secret)?;
+    if options.stores_key {
+        files.write_secret_key(&options.key)?;
     }
-    let begin = new_incarnation("ring cluster snapshot restore", "cluster.restore", record.generation, member.id, &name, &member);
-    let mut commands = vec![begin];
+    let incarnation = incarnation(record.generation, &name, &member);
+    let begin = NewIncarnation { hosts_lost: options.hosts_lost, drill: options.drill, ..incarnation };
+    // This host is the only control node, so all control nodes support the version.
+    let mut commands = Vec::from_iter(without_hosts.then_some(Command::RaiseLevel { level: Feature::RestoreModes.version() }));
+    commands.push(audited("ring cluster snapshot restore", "cluster.restore", begin));
+    let invited = if without_hosts { invitations(&backup.state, &authority, &member, former) } else { Vec::new() };
+    let (tokens, join_commands): (Vec<_>, _) = invited.into_iter().unzip();
+    commands.extend(tokens);
     if let Some(node) = record.node {
         let enrol = EnrolNode { token: None, node, name, member: Some(member.id), labels: record.labels.clone() };
         let can_replace = backup.state.has(Feature::NodeReplacement) || !options.hold_version;
@@ -104,7 +126,7 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreResult, NodeError> {
     let (summary, generation, images) = (backup.summary.clone(), record.generation, backup.state.images().count());
     restore_backup(&store_config(&options.data_dir, &record), backup, commands, wall_clock())?;
     files.write_record(&record)?;
-    Ok(RestoreResult { summary, generation, member, continues_node: former.is_some(), images })
+    Ok(RestoreResult { summary, generation, member, continues_node: former.is_some(), images, join_commands })
 }
 
 /// Returns the node of the snapshot that this host continues.
@@ -118,16 +140,40 @@ fn former_node(options: &RestoreOptions, state: &State, name: &Name) -> Result<O
     }
     let is_only_host = options.name.is_none() && state.node_count() == 1 && ring_dispatcher::current_members(state).count() == 1;
     let own = state.nodes().find(|node| node.member.is_some() && (node.name == *name || is_only_host));
-    Ok(own.filter(|_| options.with_agent).map(|node| node.id))
+    // No former host runs, so a new one with any name can take the place of a control node.
+    let may_take_any = (options.hosts_lost || options.drill) && options.name.is_none();
+    let any = || {
+        state
+            .nodes()
+            .filter(|node| may_take_any && (node.member.is_some() || node.name == *name))
+            .min_by_key(|node| (node.name != *name, &node.name))
+    };
+    Ok(own.or_else(any).filter(|_| options.with_agent).map(|node| node.id))
 }
 
-/// Returns the secret key, and whether to write it into the data directory.
-fn secret(options: &RestoreOptions, files: &HostFiles) -> Result<(SecretKey, bool), NodeError> {
-    if let Some(key) = &options.secret_key {
-        return Ok((key.clone(), false));
+/// One token for each other host of the snapshot, with the command that gives its place to a new host.
+fn invitations(state: &State, authority: &Authority, own: &MemberRecord, own_node: Option<NodeId>) -> Vec<(Command, String)> {
+    let invite = |role, replaces, options: String| {
+        let text = JoinTokenText::new(role, JoinTokenId(Uuid::new_v4()), rand::random(), authority.fingerprint());
+        let token = JoinToken { replaces, ..text.record(Some(1), Some(INVITATION_TIME)) };
+        (Command::CreateJoinToken(token), format!("{} {options}", text.join_command(std::slice::from_ref(&own.address))))
+    };
+    let members: Vec<_> = ring_dispatcher::current_members(state).collect();
+    let mut nodes: Vec<_> = state.nodes().filter(|node| Some(node.id) != own_node).collect();
+    nodes.sort_by_key(|node| &node.name);
+    let of_nodes = nodes.into_iter().map(|node| {
+        let is_control = members.iter().any(|member| node.member == Some(member.id));
+        invite(if is_control { JoinRole::Control } else { JoinRole::Agent }, Some(node.id), format!("--replace {}", node.name))
+    });
+    let mut alone: Vec<_> = members.iter().filter(|member| state.nodes().all(|node| node.member != Some(member.id))).collect();
+    // This host has taken one of these places, unless it continues the node of a control node.
+    if own_node.and_then(|id| state.node(id)).is_none_or(|node| node.member.is_none()) {
+        alone.sort_by_key(|member| member.name.as_str() == own.name);
+        alone.pop();
     }
-    let known = files.secret_key()?.or_else(|| options.prepared_key.clone());
-    known.map(|key| (key, true)).ok_or_else(|| NodeError::NoSecretKey(files.secret_key_path()))
+    of_nodes
+        .chain(alone.iter().map(|member| invite(JoinRole::Control, None, format!("--no-agent --name {}", member.name))))
+        .collect()
 }
 
 /// Decrypts the certificate authority. Only the secret key of the same cluster can do this.
@@ -169,22 +215,20 @@ fn admission(enrol: EnrolNode, key: Option<KeyDigest>) -> Vec<Command> {
     vec![Command::RaiseLevel { level: Feature::NodeReplacement.version() }, Command::Host(replace)]
 }
 
-/// Returns the command for a new cluster incarnation, with its audit log entry.
-pub(super) fn new_incarnation(
-    by: &str,
-    action: &str,
-    generation: ClusterIncarnation,
-    id: MemberId,
-    name: &Name,
-    member: &MemberRecord,
-) -> Command {
-    let note = AuditContext::for_system(action, by, name.as_str());
-    let request = NewIncarnation {
+pub(super) fn incarnation(generation: ClusterIncarnation, name: &Name, member: &MemberRecord) -> NewIncarnation {
+    NewIncarnation {
         generation,
-        member: id,
+        member: member.id,
         name: name.clone(),
         address: member.address.clone(),
         api_address: member.api_address.clone(),
-    };
+        hosts_lost: false,
+        drill: false,
+    }
+}
+
+/// Returns the command for a new cluster incarnation, with its audit log entry.
+pub(super) fn audited(by: &str, action: &str, request: NewIncarnation) -> Command {
+    let note = AuditContext::for_system(action, by, request.name.as_str());
     Command::Audited(Box::new(AuditedCommand { note, command: Box::new(Command::BeginGeneration(request)) }))
 }

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use ring_types::{BackupLocation, HookKind, Name, TransferPhase, VolumeId};
+use ring_types::{
+    BackupLocation, BackupPolicy, BucketOptions, Feature, HookKind, Name, Retention, Timestamp, TransferPhase, VolumeId,
+};
 
 use super::webhook_events::WebhookEvent;
 use super::{CommandResult, Tx};
 use crate::refusal::{name_of, reason};
 use crate::{
-    BackupCommand, BackupRecord, BackupTarget, HookObject, RefusalReason, Reply, Row, RowKey, State, Transfer, TransferWork,
-    Volume, limits,
+    AcceptedRetention, ApplyDeployment, BackupCommand, BackupRecord, BackupTarget, HookObject, RefusalReason, Reply, Row, RowKey,
+    State, Transfer, TransferWork, Volume, limits,
 };
 
 impl State {
@@ -22,7 +24,11 @@ impl State {
     /// # Errors
     /// [`RefusalReason`] if the target is missing or suspended.
     pub fn writable_target(&self, target: &str) -> Result<&Arc<BackupTarget>, RefusalReason> {
-        Some(self.existing_target(target)?).filter(|found| !found.suspended).ok_or_else(|| reason!(TargetSuspended, target))
+        match self.existing_target(target)? {
+            found if !found.suspended => Ok(found),
+            _ if self.drill().is_some() => Err(reason!(TargetInDrill, target)),
+            _ => Err(reason!(TargetSuspended, target)),
+        }
     }
 }
 
@@ -32,7 +38,9 @@ impl Tx<'_> {
         let found = self.state.existing_target(name.as_str()).map(|target| BackupTarget::clone(target));
         match command {
             BackupCommand::PutTarget { replace: false, .. } if found.is_ok() => return Err(reason!(TargetExists, target = name)),
-            BackupCommand::PutTarget { location, sealed, .. } => self.store_target(name, found.ok(), location, sealed),
+            BackupCommand::PutTarget { location, sealed, options, .. } => {
+                self.store_target(name, found.ok(), location, (sealed, options.clone().unwrap_or_default()));
+            }
             BackupCommand::DeleteTarget { force, .. } => {
                 found?;
                 let specs = || self.state.deployments().filter(|d| !d.deleting && d.run.is_none()).map(|d| &d.spec);
@@ -42,6 +50,9 @@ impl Tx<'_> {
                     return Err(reason!(TargetInUse, target = name, deployment = name_of(user)));
                 }
                 self.delete(RowKey::BackupTarget(name.clone()));
+            }
+            BackupCommand::ResumeTarget { .. } if self.state.drill().is_some() => {
+                return Err(reason!(TargetInDrill, target = name));
             }
             BackupCommand::ResumeTarget { .. } => self.put_target(BackupTarget { suspended: false, ..found? }),
             BackupCommand::RequestSnapshot { plan, .. } => {
@@ -66,16 +77,72 @@ impl Tx<'_> {
                 record.is_late = true;
                 "late"
             }),
+            BackupCommand::NoteDeleted { volume, backup, before, .. } => self.note_deleted(name, *volume, backup, *before),
         }
         Ok(Reply::Done)
     }
 
-    fn store_target(&mut self, name: &Name, old: Option<BackupTarget>, location: &BackupLocation, sealed: &[u8]) {
+    fn note_deleted(&mut self, target: &Name, id: VolumeId, backup: &str, before: Option<Timestamp>) {
+        let Some(mut volume) = self.state.volume(id).map(|volume| Volume::clone(volume)) else { return };
+        let is_newest = |record: &&mut BackupRecord| record.target == target.as_str() && record.newest.as_deref() == Some(backup);
+        let Some(record) = volume.backups.as_mut().filter(is_newest) else { return };
+        (record.newest, record.success_at) = (None, before);
+        self.put_volume(volume);
+    }
+
+    /// Compares the policies of a request with the accepted retentions. The state still has the earlier policies.
+    pub(super) fn follow_retentions(&mut self, request: &ApplyDeployment) {
+        let (namespace, is_guarded) = (&request.spec.namespace, self.state.has(Feature::GuardedRetention));
+        for mount in request.spec.volumes.iter().filter(|mount| mount.backup.is_some() && is_guarded) {
+            for volume in self.state.volumes_in(namespace).filter(|one| mount.names(&one.name)).cloned().collect::<Vec<_>>() {
+                // Retention counts only the backups of the current data, and an unused volume has none.
+                let is_confirmed = request.confirms_retention || !volume.used;
+                self.follow_retention(&volume, mount.backup.as_deref(), is_confirmed);
+            }
+        }
+    }
+
+    /// The retention for a backup that starts now.
+    pub(super) fn retention_for_backup(&mut self, namespace: &Name, name: &Name, requested: Retention) -> Retention {
+        let volume = self.state.volume_named(namespace, name).filter(|_| self.state.has(Feature::GuardedRetention)).cloned();
+        let policy = self.state.backup_policy(namespace, name).map(|(_, policy)| policy.clone());
+        volume.map_or(requested, |volume| self.follow_retention(&volume, policy.as_ref(), false).union(requested))
+    }
+
+    /// Returns the retention in effect.
+    fn follow_retention(&mut self, volume: &Volume, policy: Option<&BackupPolicy>, is_confirmed: bool) -> Retention {
+        let current = || AcceptedRetention::of(self.state.backup_policy(&volume.namespace, &volume.name).map(|(_, own)| own));
+        let before = volume.retention.clone().unwrap_or_else(current);
+        let after = if is_confirmed { AcceptedRetention::of(policy) } else { before.follow(policy, self.at) };
+        let keep = after.in_effect();
+        if volume.retention.as_ref() != Some(&after) {
+            self.put(Row::Volume(Arc::new(Volume { retention: Some(after), version: self.revision, ..volume.clone() })));
+        }
+        keep
+    }
+
+    /// Requests a snapshot in each target with a schedule, because the last one names a copy that was replaced.
+    pub(super) fn request_snapshots(&mut self) {
+        let is_active = |target: &&Arc<BackupTarget>| target.snapshot_plan.is_some() && !target.suspended;
+        let targets = self.state.backup_targets().filter(is_active).filter(|_| self.state.has(Feature::VolumeLineage));
+        for target in targets.cloned().collect::<Vec<_>>() {
+            self.put_target(BackupTarget { snapshot_requested: Some(self.at), ..BackupTarget::clone(&target) });
+        }
+    }
+
+    fn store_target(
+        &mut self,
+        name: &Name,
+        old: Option<BackupTarget>,
+        location: &BackupLocation,
+        (sealed, options): (&[u8], BucketOptions),
+    ) {
         let mut target = old.unwrap_or_else(|| BackupTarget {
             name: name.clone(),
             location: BackupLocation::Folder { path: String::new() },
             sealed: Vec::new(),
-            suspended: false,
+            options: BucketOptions::default(),
+            suspended: self.state.drill().is_some(),
             snapshot_plan: None,
             snapshot_requested: None,
             snapshots: None,
@@ -90,7 +157,7 @@ impl Tx<'_> {
             }
             target.snapshots = None;
         }
-        self.put_target(BackupTarget { location: location.clone(), sealed: sealed.to_vec(), ..target });
+        self.put_target(BackupTarget { location: location.clone(), sealed: sealed.to_vec(), options, ..target });
     }
 
     pub(super) fn suspend_targets(&mut self) {
@@ -106,8 +173,9 @@ impl Tx<'_> {
     /// Records the result of an ended transfer, if it says something about the backups of its volume.
     pub(super) fn record_backup(&mut self, transfer: &Transfer) {
         let is_damaged = transfer.progress.has_found_damage();
-        if let TransferWork::Restore { target, origin, .. } = &transfer.work
-            && let Some(volume) = self.state.volume_named(&transfer.namespace, origin).filter(|_| is_damaged)
+        if let TransferWork::Restore { target, origin, origin_namespace, .. } = &transfer.work
+            && let namespace = origin_namespace.as_ref().unwrap_or(&transfer.namespace)
+            && let Some(volume) = self.state.volume_named(namespace, origin).filter(|_| is_damaged)
             && volume.backups.as_ref().is_none_or(|record| record.target == target.as_str())
         {
             self.edit_record(target.as_str(), Some(volume.id), |record| {
@@ -123,8 +191,9 @@ impl Tx<'_> {
         if own.is_some_and(|(_, own)| (&own.target, own.mode) != (&policy.target, policy.mode)) {
             return;
         }
-        let at = self.at;
+        let (at, stored) = (self.at, transfer.stored.clone().filter(|_| self.state.has(Feature::VolumeLineage)));
         self.edit_record(&policy.target, copy.old, |record| {
+            record.newest = stored.or(record.newest.take());
             if transfer.phase == TransferPhase::Succeeded && (*check_part > 0 || record.checked_at.is_none()) {
                 record.checks += u32::from(*check_part > 0);
                 record.checked_at = Some(at);
@@ -159,7 +228,7 @@ impl Tx<'_> {
 }
 
 impl BackupRecord {
-    fn end(&mut self, at: ring_types::Timestamp, is_stored: bool, error: &str) -> &'static str {
+    fn end(&mut self, at: Timestamp, is_stored: bool, error: &str) -> &'static str {
         (self.attempt_at, self.error) = (Some(at), error.to_owned());
         if is_stored {
             (self.success_at, self.is_late) = (Some(at), false);

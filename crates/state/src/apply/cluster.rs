@@ -34,6 +34,7 @@ impl Tx<'_> {
             acme_account: None,
             remains: Remains::default(),
             dns_zones: Vec::new(),
+            drill: None,
         };
         self.put(Row::Meta(Arc::new(meta)));
         if !request.data_key_sealed.is_empty() {
@@ -254,7 +255,7 @@ impl Tx<'_> {
         if change.status == NodeStatus::Ready { Some(self.at) } else { change.silent_since.max(node.silent_since) }
     }
 
-    fn put_node(&mut self, mut node: Node, status: NodeStatus) {
+    pub(super) fn put_node(&mut self, mut node: Node, status: NodeStatus) {
         if node.status != status {
             self.emit_node_status(&node, Some(node.status), Some(status));
             node.status = status;

@@ -129,6 +129,7 @@ impl Tx<'_> {
         let spec = &request.spec;
         self.ensure_namespace(&spec.namespace);
         self.ensure_volumes(request);
+        self.follow_retentions(request);
         if options.force {
             self.interrupt_jobs(&spec.namespace, &spec.name);
         }

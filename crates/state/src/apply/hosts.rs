@@ -25,6 +25,8 @@ impl Tx<'_> {
                 self.edit_node(*node, |node| node.host.copy = Some(copy))
             }
             HostCommand::DeleteEmptyVolume { id, force } => self.delete_volume(*id, *force),
+            HostCommand::NoteMark { id, version, is_outdated } => Ok(self.note_mark(*id, *version, *is_outdated)),
+            HostCommand::AcceptCopy { id, successor } => self.accept_copy(*id, *successor),
         }
     }
 
@@ -40,6 +42,9 @@ impl Tx<'_> {
 
     fn register_host(&mut self, request: &Registration) -> CommandResult {
         let node = self.node(request.node)?;
+        if self.state.drill().is_some_and(|drill| drill.vacant.contains(&node.id)) {
+            return Err(reason!(NodeOfRealCluster, node = node.name));
+        }
         if node.admit(request)? == LedgerState::Uncertain {
             self.distrust_ledger(node.id)?;
         }
@@ -72,6 +77,7 @@ impl Tx<'_> {
             node.host = NodeHost { key: Some(request.key), ..NodeHost::default() };
         })?;
         self.distrust_ledger(id)?;
+        self.edit_drill(|drill| drill.vacant.retain(|vacant| *vacant != id));
         Ok(Reply::Node(id, self.node(id)?.name.clone()))
     }
 

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, UnknownExit};
+use ring_types::{Epoch, ExitOutcome, ExitStatus, Generation, InstanceState, Kind, NodeStatus, UnknownExit};
 
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::reason;
-use crate::{ClusterMeta, EventKind, EventLevel, Instance, Member, MemberState, NewIncarnation, Node, Reply, Row};
+use crate::{
+    ClusterMeta, Deployment, Drill, EventKind, EventLevel, Instance, Member, MemberState, NewIncarnation, Node, Reply, Row,
+};
 
 /// Added to epochs and generations, so that they exceed all values of the previous incarnation. No instance changes that often,
 /// and no node registers that often.
@@ -24,18 +26,53 @@ impl Tx<'_> {
             return Err(reason!(MemberIdReused, id = request.member));
         }
         let next = if known.is_some() { first } else { request.member.next() };
+        let drill = || Drill { vacant: self.state.nodes().map(|node| node.id).collect(), released: Vec::new() };
         self.put(Row::Meta(Arc::new(ClusterMeta {
             generation: request.generation,
             first_member: first,
             next_member: next,
+            drill: request.drill.then(drill).or_else(|| meta.drill.clone()),
             ..ClusterMeta::clone(&meta)
         })));
         self.reset_members(request);
         self.supersede_assignments();
         self.skip_restored_times();
         self.abandon_transfers();
-        self.suspend_targets();
+        if request.hosts_lost || request.drill {
+            self.lose_all_nodes(request.drill);
+        }
+        if !request.hosts_lost || request.drill {
+            self.suspend_targets();
+        }
         Ok(Reply::Done)
+    }
+
+    fn lose_all_nodes(&mut self, is_drill: bool) {
+        for node in self.state.nodes().cloned().collect::<Vec<_>>() {
+            self.put_node(Node { held: false, ..Node::clone(&node) }, NodeStatus::Lost);
+        }
+        // The new host of a node would start the instances that are still assigned to it.
+        for instance in self.state.instances().filter(|i| is_drill && i.state.is_live()).cloned().collect::<Vec<_>>() {
+            self.mark_lost(&instance, UnknownExit::ClusterRestored);
+        }
+    }
+
+    /// Returns false if the deployment was not on hold.
+    pub(super) fn release_from_drill(&mut self, deployment: &Deployment) -> bool {
+        let was_held = self.state.is_held_for_drill(deployment);
+        if was_held {
+            self.edit_drill(|drill| drill.released.push(deployment.name_in_drill()));
+            self.reopen_verdict(deployment.id);
+        }
+        was_held
+    }
+
+    pub(super) fn edit_drill(&mut self, edit: impl FnOnce(&mut Drill)) {
+        if let Some(meta) = self.state.meta().filter(|meta| meta.drill.is_some()) {
+            let mut meta = ClusterMeta::clone(meta);
+            meta.drill.as_mut().map(edit);
+            self.put(Row::Meta(Arc::new(meta)));
+        }
     }
 
     /// Stores the only control node and marks all others as removed.

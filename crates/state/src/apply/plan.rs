@@ -77,6 +77,7 @@ impl Tx<'_> {
     fn create_instance(&mut self, deployment: &Arc<Deployment>, planned: &PlannedInstance) -> bool {
         let Some(node) = self.state.node(planned.node).cloned() else { return false };
         let fits = self.accepts_instances(deployment)
+            && !self.state.is_held_for_drill(deployment)
             && self.slot_exists(deployment, planned.slot)
             && self.state.instance(planned.id).is_none()
             && self.slot_is_free(deployment, planned)

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ring_types::TransferPhase::{Copying, Failed, Final, Queued, Stopping, Succeeded};
-use ring_types::{Feature, Kind, Name, NodeId, REPLACED_VOLUME_MARK, TransferId, TransferKind, TransferPhase, VolumeDriver};
+use ring_types::{Feature, Kind, Name, NodeId, TransferId, TransferKind, TransferPhase, VolumeDriver};
 
 use super::volumes::derive_id;
 use super::{CommandResult, EventSubject, Tx};
 use crate::refusal::{full_name, reason};
 use crate::{
     Deployment, EventKind, EventLevel, RefusalReason, Reply, Row, RowKey, State, Table, Transfer, TransferCommand,
-    TransferProgress, TransferWork, Volume, VolumeCopy, limits, may_run,
+    TransferProgress, TransferWork, VolumeCopy, limits, may_run,
 };
 
 impl State {
@@ -39,17 +39,19 @@ impl State {
             }
             (TransferWork::Backup { policy, .. }, Some(on)) if on == node => drop(self.writable_target(&policy.target)?),
             (TransferWork::Move { .. } | TransferWork::Backup { .. }, _) => return Err(reason!(VolumeChanged, volume)),
-            (TransferWork::Restore { origin, .. }, Some(_)) if origin == name => {}
+            (TransferWork::Restore { origin, origin_namespace, replaces, .. }, Some(_))
+                if *replaces || (origin == name && origin_namespace.is_none()) => {}
+            (TransferWork::Adopt { .. }, _) => {}
             (_, Some(_)) => return Err(reason!(VolumeHasData, volume)),
             (_, None) => {}
         }
-        names.iter().try_for_each(|name| self.check_no_transfer(namespace, name))?;
+        names.iter().try_for_each(|name| self.check_free_for(work, namespace, name))?;
         let copy = |name: Name| {
             let old = self.volume_named(namespace, &name).filter(|old| old.node.is_some());
             VolumeCopy {
                 old: old.map(|old| old.id),
                 old_by_id: old.is_some_and(|old| old.stored_by_id),
-                new: derive_id(id.0, &name),
+                new: if let TransferWork::Adopt { copy, .. } = work { *copy } else { derive_id(id.0, &name) },
                 name,
             }
         };
@@ -79,6 +81,21 @@ impl State {
         Ok(transfer)
     }
 
+    fn check_free_for(&self, work: &TransferWork, namespace: &Name, name: &Name) -> Result<(), RefusalReason> {
+        let is_outdated = self.volume_named(namespace, name).is_some_and(|volume| volume.lineage.is_outdated);
+        if is_outdated && matches!(work, TransferWork::Move { .. } | TransferWork::Backup { .. }) {
+            return Err(reason!(VolumeOutdated, volume = full_name(namespace, name)));
+        }
+        if self.backup_in_the_way(work, namespace, name).is_some() { Ok(()) } else { self.check_no_transfer(namespace, name) }
+    }
+
+    /// A restore is urgent, and discards the data that a backup of the same volume waits for.
+    fn backup_in_the_way(&self, work: &TransferWork, namespace: &Name, name: &Name) -> Option<&Arc<Transfer>> {
+        let replaces = matches!(work, TransferWork::Restore { .. } | TransferWork::Adopt { .. });
+        let open = self.open_transfer(namespace, name).filter(|open| open.kind() == TransferKind::Backup);
+        open.filter(|_| replaces && self.has(Feature::VolumeLineage))
+    }
+
     /// Nodes, volumes and mounts can change during a long copy, so each phase checks them again.
     fn check_exchange(&self, transfer: &Transfer) -> Result<(), RefusalReason> {
         for id in transfer.source().into_iter().chain([transfer.node]) {
@@ -95,6 +112,18 @@ impl State {
                 return Err(reason!(VolumeChanged, volume = full_name(&transfer.namespace, &copy.name)));
             }
         }
+        if let TransferWork::Adopt { copy, .. } = transfer.work
+            && let Some(kept) = self.volume(copy)
+        {
+            let volume = full_name(&kept.namespace, &kept.name);
+            if let Some(user) = self.deployments_mounting(kept).next() {
+                return Err(reason!(CopyIsMounted, volume, user = user.spec.name));
+            }
+            if kept.namespace != transfer.namespace || kept.node != Some(transfer.node) || !self.is_replaced(kept) {
+                return Err(reason!(VolumeChanged, volume));
+            }
+            self.check_no_transfer(&kept.namespace, &kept.name)?;
+        }
         self.check_data_follows(transfer)
     }
 }
@@ -103,20 +132,7 @@ impl Tx<'_> {
     pub(super) fn apply_transfer_command(&mut self, command: &TransferCommand) -> CommandResult {
         match command {
             TransferCommand::Start { id, namespace, name, node, work } => {
-                if self.state.transfer(*id).is_some() {
-                    return Err(reason!(IdTaken, kind = Table::Transfer.object_name(), id));
-                }
-                if self.state.transfers().filter(|one| one.namespace == *namespace).count() >= limits::TRANSFERS_PER_NAMESPACE {
-                    return Err(reason!(TooManyTransfers, namespace, limit = limits::TRANSFERS_PER_NAMESPACE));
-                }
-                let transfer = self.state.draft_transfer(*id, (namespace, name), *node, work)?;
-                self.ensure_namespace(namespace);
-                let has_name = |one: &Transfer| one.namespace == *namespace && one.volumes.iter().any(|copy| copy.name == *name);
-                let earlier = self.state.transfers().find(|one| one.keeps_lock && has_name(one)).cloned();
-                if let Some(earlier) = earlier {
-                    self.put_transfer(Transfer { keeps_lock: false, ..Transfer::clone(&earlier) });
-                }
-                self.put_transfer(transfer);
+                self.start_transfer(*id, (namespace, name), *node, work)?;
             }
             TransferCommand::Advance { id, phase } => self.advance_transfer(self.open_transfer(*id)?, *phase)?,
             TransferCommand::Report { id, progress } => {
@@ -127,7 +143,11 @@ impl Tx<'_> {
             }
             TransferCommand::Fail { id, message } => {
                 let transfer = self.open_transfer(*id)?;
-                let has_leftovers = transfer.kind() != TransferKind::Backup && transfer.phase > Queued;
+                let fills = !matches!(transfer.work, TransferWork::Backup { .. } | TransferWork::Adopt { .. });
+                let has_leftovers = fills && transfer.phase > Queued;
+                if transfer.phase == Final {
+                    self.keep_sources(&transfer);
+                }
                 self.end_transfer(Transfer { phase: Failed, has_leftovers, ..transfer }, message);
             }
             TransferCommand::NoteClean { id } => {
@@ -142,6 +162,36 @@ impl Tx<'_> {
             }
         }
         Ok(Reply::Done)
+    }
+
+    fn start_transfer(
+        &mut self,
+        id: TransferId,
+        (namespace, name): (&Name, &Name),
+        node: NodeId,
+        work: &TransferWork,
+    ) -> Result<(), RefusalReason> {
+        if self.state.transfer(id).is_some() {
+            return Err(reason!(IdTaken, kind = Table::Transfer.object_name(), id));
+        }
+        if self.state.transfers().filter(|one| one.namespace == *namespace).count() >= limits::TRANSFERS_PER_NAMESPACE {
+            return Err(reason!(TooManyTransfers, namespace, limit = limits::TRANSFERS_PER_NAMESPACE));
+        }
+        let mut transfer = self.state.draft_transfer(id, (namespace, name), node, work)?;
+        self.ensure_namespace(namespace);
+        if let Some(backup) = self.state.backup_in_the_way(work, namespace, name).cloned() {
+            self.end_transfer(Transfer { phase: Failed, ..Transfer::clone(&backup) }, "a restore of the volume has ended it");
+        }
+        let has_name = |one: &Transfer| one.namespace == *namespace && one.volumes.iter().any(|copy| copy.name == *name);
+        let earlier = self.state.transfers().find(|one| one.keeps_lock && has_name(one)).cloned();
+        if let Some(earlier) = earlier {
+            self.put_transfer(Transfer { keeps_lock: false, ..Transfer::clone(&earlier) });
+        }
+        if let TransferWork::Backup { policy, .. } = &mut transfer.work {
+            policy.keep = self.retention_for_backup(namespace, name, policy.keep);
+        }
+        self.put_transfer(transfer);
+        Ok(())
     }
 
     fn open_transfer(&self, id: TransferId) -> Result<Transfer, RefusalReason> {
@@ -177,6 +227,9 @@ impl Tx<'_> {
         for copy in transfer.volumes.iter().filter(|_| !is_backup) {
             transfer.kept_as = self.exchange(&transfer, copy)?;
         }
+        if !is_backup {
+            self.request_snapshots();
+        }
         self.end_transfer(Transfer { has_leftovers: transfer.source().is_some(), ..transfer }, "");
         Ok(())
     }
@@ -195,41 +248,6 @@ impl Tx<'_> {
             }
         }
         slots.iter().any(|(.., runs)| *runs)
-    }
-
-    /// Gives the name to the new volume. Returns the name under which the old one stays.
-    fn exchange(&mut self, transfer: &Transfer, copy: &VolumeCopy) -> Result<Option<Name>, RefusalReason> {
-        let namespace = &transfer.namespace;
-        let old = self.state.volume_named(namespace, &copy.name).cloned();
-        let is_same_namespace = self.state.namespace(namespace).is_some_and(|found| found.created_at <= transfer.created_at);
-        let is_foreign = |old: &Volume| old.driver != VolumeDriver::Local || (old.node.is_some() && Some(old.id) != copy.old);
-        if !is_same_namespace || old.as_deref().is_some_and(is_foreign) {
-            return Err(reason!(VolumeChanged, volume = full_name(namespace, &copy.name)));
-        }
-        let mut kept_as = None;
-        if let Some(old) = &old {
-            self.delete(RowKey::Volume(old.id));
-            // Data that is stored by name cannot be found under another one. It stays on its node, as after a deletion.
-            if transfer.kind() == TransferKind::Restore && old.node.is_some() && old.stored_by_id {
-                let text = format!("{:.80}{REPLACED_VOLUME_MARK}{:08x}", copy.name, copy.new.0.as_fields().0);
-                let name = Name::new(&text).ok().filter(|name| self.state.volume_named(namespace, name).is_none());
-                let name = name.ok_or_else(|| RefusalReason::exists(Table::Volume, text))?;
-                self.put_volume(Volume { name: name.clone(), backups: None, ..Volume::clone(old) });
-                kept_as = Some(name);
-            }
-        } else {
-            self.put_local_volume(copy.new, namespace, copy.name.clone());
-        }
-        if let Some(model) = old.or_else(|| self.state.volume(copy.new).cloned()) {
-            self.put_volume(Volume {
-                id: copy.new,
-                node: Some(transfer.node),
-                stored_by_id: true,
-                used: true,
-                ..Volume::clone(&model)
-            });
-        }
-        Ok(kept_as)
     }
 
     /// A transfer may have succeeded after the snapshot, so its new volumes can be the only current data. Nothing deletes them.

@@ -6,7 +6,9 @@ use ring_types::{Feature, InstanceId, Name, NodeId, VolumeDriver, VolumeId};
 
 use super::{CommandResult, Tx};
 use crate::refusal::{full_name, reason};
-use crate::{ApplyDeployment, CreateVolume, Deployment, Instance, Node, RefusalReason, Reply, Row, RowKey, Table, Volume};
+use crate::{
+    ApplyDeployment, CreateVolume, Deployment, Instance, Lineage, Node, RefusalReason, Reply, Row, RowKey, Table, Volume,
+};
 
 impl Node {
     /// The agent can store volumes under their ids. Older agents use namespace and name.
@@ -38,6 +40,11 @@ impl Tx<'_> {
         let (created_at, updated_at, version) = (self.at, self.at, self.revision);
         // If the request names a node, the data already exists there under namespace and name.
         let stored_by_id = self.state.has(Feature::VolumesById) && node.is_none();
+        let mut lineage = Lineage::default();
+        if self.state.has(Feature::VolumeLineage) && driver == VolumeDriver::Local {
+            // A deleted volume can continue with its id, and with other data than its last backup has.
+            lineage = Lineage { began_empty: node.is_none(), ..Lineage::begin(self.fresh_volume_id(id), self.at) };
+        }
         let volume = Volume {
             id,
             namespace,
@@ -49,6 +56,8 @@ impl Tx<'_> {
             stored_by_id,
             used: false,
             backups: None,
+            lineage,
+            retention: None,
             created_at,
             updated_at,
             version,
@@ -92,6 +101,7 @@ impl Tx<'_> {
             .slot_mounts(&deployment.spec, slot)
             .all(|(mount, volume)| volume.map_or(mount.per_replica, |v| is_reachable(v)))
             && self.state.volume_lock(deployment, slot).is_none()
+            && self.state.outdated_volume(deployment, slot).is_none()
     }
 
     /// Binds the local volumes of an instance to its node. Their location on the node stays the same after an upgrade of the

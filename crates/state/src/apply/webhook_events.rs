@@ -30,7 +30,7 @@ impl Tx<'_> {
     /// Sends an event to all webhooks that subscribe to its kind.
     pub(super) fn emit(&mut self, event: WebhookEvent) {
         let subscribers: Vec<_> = self.state.webhooks().filter(|webhook| webhook.subscribes_to(event.kind)).cloned().collect();
-        if !subscribers.is_empty() {
+        if !subscribers.is_empty() && self.state.drill().is_none() {
             self.enqueue(&subscribers, event);
         }
     }

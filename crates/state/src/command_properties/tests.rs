@@ -137,7 +137,13 @@ fn deployments_and_objects() -> Vec<Case> {
         (Command::ScaleDeployment { id: replace.id, replicas: 2 }, 4, Unchanged, Anytime, "ns: deployment web scaled"),
         (Command::PromoteDeployment { id: replace.id }, 5, Unchanged, Anytime, "ns: deployment web"),
         (Command::StopDeployment { id: replace.id }, 5, Unchanged, Anytime, "ns: deployment web scaled"),
-        (Command::StartDeployment { id: replace.id, empty: true, slot: None }, 5, Unchanged, Anytime, "ns: deployment web"),
+        (
+            Command::StartDeployment { id: replace.id, empty: true, slot: None, missing: Vec::new(), intact: Vec::new() },
+            5,
+            Unchanged,
+            Anytime,
+            "ns: deployment web",
+        ),
         (Command::LoseRuntime(lost_runtime), 5, Unchanged, BeforeChange, ""),
         (Command::SuspendSchedule { id: replace.id, suspended: true }, 4, Unchanged, Anytime, "ns: deployment web"),
         (Command::ConfigureNetwork { enabled: true, plan: None }, 4, Unchanged, Anytime, ""),
@@ -243,6 +249,8 @@ fn keys_and_webhooks() -> Vec<Case> {
         name: name("c1"),
         address: String::new(),
         api_address: String::new(),
+        hosts_lost: false,
+        drill: false,
     };
     let hook = "webhook https://hooks.example";
     vec![

@@ -357,6 +357,20 @@ reasons! {
     1132 TargetExists { target } Conflict "backup target '{target}' already exists; to change it, add --replace";
     1133 TargetInUse { target, deployment } Conflict
         "deployment '{deployment}' stores backups in target '{target}'; change its manifest first, or add --force";
+    1140 VolumeOutdated { volume } Invalid
+        "volume '{volume}' is outdated, because the cluster was restored from an earlier snapshot; run `ring volume adopt {volume}`";
+    1141 CopyIsMounted { volume, user } Conflict
+        "deployment '{user}' mounts the former data as volume '{volume}'; delete it, or change its manifest first";
+    1142 CopyIsApart { deployment, volume } Invalid
+        "deployment '{deployment}' also mounts volume '{volume}', which is on another node; run `ring volume move {volume} NODE` \
+         with the node of the copy first";
+    1143 DataIsIntact { volume } Invalid
+        "the data of volume '{volume}' is not lost, so nothing starts empty; let its node run the deployment, or run \
+         `ring volume move {volume}`";
+    1144 TargetInDrill { target } Invalid
+        "this cluster is a drill, and writes nothing to backup target '{target}'; run the command in the real cluster";
+    1145 NodeOfRealCluster { node } Invalid
+        "this control node belongs to a drill, and node '{node}' to the real cluster; check the addresses of its control nodes";
 
     1200 ImageMissing { namespace, image } NotFound
         "namespace '{namespace}' has no image '{image}'; see `ring image list -n {namespace}`";

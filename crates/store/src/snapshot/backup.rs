@@ -250,6 +250,7 @@ mod tests {
             acme_account: None,
             remains: ring_state::Remains::default(),
             dns_zones: Vec::new(),
+            drill: None,
         };
         let namespace = |n: u32| {
             let name = format!("ns{n}").parse().unwrap();

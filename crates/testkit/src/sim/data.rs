@@ -106,7 +106,7 @@ impl Sim {
                 self.data.first_versions.insert(restart.successor, first);
             }
             // A repeated request has the same reply, but changes nothing.
-            Command::StartDeployment { id, empty: true, slot } if keys.iter().any(|key| matches!(key, RowKey::Event(..))) => {
+            Command::StartDeployment { id, empty: true, slot, .. } if keys.iter().any(|key| matches!(key, RowKey::Event(..))) => {
                 let name = after.deployment(*id).map(|deployment| &deployment.spec.name);
                 self.data.expected.retain(|owner, _| Some(&owner.name) != name || Some(owner.slot) != *slot);
                 self.broken.history.empty_starts += 1;

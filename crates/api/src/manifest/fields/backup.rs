@@ -23,8 +23,9 @@ table! {
     "command": Either(&[list(&[TEXT]), TEXT]), "none",
         "Only for `dump`, which requires it. Runs without a shell in an instance that mounts the volume.",
         command, read read_command;
-    "max_pause": DURATION, "`30s`", "Only for `pause`. After this time, the instances continue and the backup fails.", max_pause;
-    "keep": RETENTION.shape(), "all backups", "ring deletes the other backups after each successful one.", keep;
+    "max_pause": DURATION, "`30s`, for a dump `30m`",
+        "The backup fails if the instances are frozen for longer, or if a dump prints nothing for longer. Not for `live`.", max_pause;
+    "keep": RETENTION.shape(), "all backups", "After each successful backup, ring deletes the others of the current data. Each mode counts separately.", keep;
 }
 
 impl FromNode for BackupPolicy {

@@ -6,7 +6,7 @@ mod target;
 
 use clap::{Args, Subcommand};
 use ring_api::client::Client;
-use ring_api::model::CreateBackup;
+use ring_api::model::{Backup, CreateBackup, DeleteBackups};
 use ring_types::BackupMode;
 
 use super::resource::Purpose;
@@ -16,6 +16,8 @@ use crate::completion::{NamesOf, names};
 use crate::error::CliError;
 use crate::format::{ListFormatArgs, OutputArgs};
 use crate::output::{ListView, ObjectView, Reply};
+use crate::rows::short_backup_id;
+use crate::time::format_time;
 use crate::value_parsers::enum_parser;
 
 pub(super) use problems::backup_problems;
@@ -31,6 +33,11 @@ pub(crate) enum BackupCommand {
     /// List the backups of a volume, also of a deleted one, oldest first
     #[command(visible_alias = "ls")]
     List(List),
+    /// Delete backups of a volume
+    ///
+    /// No retention deletes the backups of the data that a volume had before an empty start, an import or a restore. `ring backup
+    /// list` shows them as earlier.
+    Delete(Delete),
     /// Print the repository and password with which restic reads the backups of a volume
     ///
     /// The command needs the scope cluster:write. A shell reads the output with `eval "$(ring backup key VOLUME)"`. For a bucket,
@@ -79,6 +86,21 @@ pub(crate) struct List {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct Delete {
+    #[command(flatten)]
+    repository: Repository,
+    /// Ids of the backups, or unique prefixes of them
+    #[arg(required = true, value_name = "ID")]
+    backups: Vec<String>,
+    /// Node that changes the target, for a folder that not all nodes share
+    #[arg(long, add = names(NamesOf::Nodes))]
+    node: Option<String>,
+    /// Also delete the last backup of some data
+    #[arg(short, long)]
+    force: bool,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Key {
     #[command(flatten)]
     repository: Repository,
@@ -101,6 +123,14 @@ pub(crate) async fn run(client: &Client, command: BackupCommand) -> Result<Reply
             let backups = client.backups(&namespace, &name, repository.target.as_deref(), node.as_deref()).await?;
             let warning = backups.is_empty().then(|| format!("the target has no backup of volume {namespace}/{name}"));
             Ok(Reply::view(ListView(backups), output.format()).warn(warning))
+        }
+        BackupCommand::Delete(Delete { repository, backups, node, force }) => {
+            let (namespace, name) = repository.volume.names(client, Purpose::Delete).await?;
+            let mut request = DeleteBackups::default();
+            (request.backups, request.target, request.node, request.force) = (backups, repository.target, node, force);
+            let deleted = client.delete_backups(&namespace, &name, &request).await?;
+            let line = |one: &Backup| format!("backup {} of {} deleted", short_backup_id(&one.id), format_time(one.created_at));
+            Ok(Reply::lines(deleted.iter().map(line).collect()))
         }
         BackupCommand::Key(Key { repository, output }) => {
             let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;

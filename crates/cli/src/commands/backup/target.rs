@@ -31,8 +31,8 @@ pub(crate) enum TargetCommand {
     },
     /// Let a restored cluster write to a target again
     ///
-    /// `ring cluster snapshot restore` suspends all targets, so that a trial cannot change the backups of the original cluster.
-    /// Resume a target only if that cluster no longer runs.
+    /// `ring cluster snapshot restore` suspends all targets unless it has --hosts-lost, so that two clusters never share their
+    /// backups. Resume a target only if the original cluster no longer runs.
     Resume {
         /// Name of the target
         name: Name,
@@ -69,12 +69,16 @@ pub(super) async fn run(client: &Client, command: TargetCommand) -> Result<Reply
 async fn create(client: &Client, Create { name, location, replace }: Create) -> Result<Reply, CliError> {
     let mut request = CreateBackupTarget::default();
     if location.endpoint.is_some() {
-        let keys = location.keys()?;
+        let (keys, options) = (location.keys()?, location.options()?);
+        if keys.session_token.is_some() {
+            let message = "AWS_SESSION_TOKEN shows that these keys expire, which would end all backups: use permanent keys";
+            return Err(CliError::Usage(message.to_owned()));
+        }
+        (request.region, request.authority, request.virtual_hosts) = (keys.region, options.authority, options.virtual_hosts);
         (request.access_key, request.secret_key) = (Some(keys.access_key), Some(keys.secret_key));
     }
     (request.name, request.replace, request.path) = (name.to_string(), replace, location.path);
-    (request.endpoint, request.bucket) = (location.endpoint, location.bucket);
-    (request.prefix, request.region) = (location.prefix, location.region);
+    (request.endpoint, request.bucket, request.prefix) = (location.endpoint, location.bucket, location.prefix);
     let place = client.create_backup_target(&request).await?.location;
     if replace {
         return Ok(Reply::line(format!("backup target {name} set to {place}")));

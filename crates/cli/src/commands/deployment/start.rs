@@ -23,7 +23,7 @@ pub(crate) struct Start {
     ids: Vec<String>,
     #[command(flatten)]
     scope: NamespaceArg,
-    /// Start slots that wait for their data without this data; also for jobs
+    /// Start slots that wait for their data without the part that is lost; also for jobs
     #[arg(long)]
     empty: bool,
     /// With --empty: only this slot, from 0 [default: all waiting slots]
@@ -75,6 +75,7 @@ async fn start(client: &Client, args: &Start, reference: &str) -> Result<WaitTar
         (true, None) if args.empty => format!("the waiting slots of deployment {name} start without their data"),
         (true, None) => format!("deployment {name} starts"),
     })?;
+    reply.deployments.iter().flat_map(|one| &one.warnings).filter(|_| args.empty).for_each(|warning| print_warning(warning));
     Ok((deployment.id, name))
 }
 

@@ -5,14 +5,15 @@ use std::time::Instant;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use ring_api::client::Client;
-use ring_api::model::{Backup, RestoreVolume, Volume};
-use ring_types::{Name, RuntimeKind};
+use ring_api::model::{AdoptCopy, Backup, RestoreVolume, Volume, VolumeStatus};
+use ring_types::{BackupMode, Name, RuntimeKind};
 
+use super::adopt::adopt;
 use crate::amounts::counted;
 use crate::commands::namespaced::{NamespaceArg, namespace_warnings};
 use crate::commands::resource::Purpose;
 use crate::commands::token::confirm;
-use crate::commands::transfer_wait::{WaitArgs, interruptible};
+use crate::commands::transfer_wait::{WaitArgs, interruptible, report, wait_for_end};
 use crate::commands::volume_name::{VolumeArg, parse_names};
 use crate::completion::{NamesOf, names};
 use crate::error::{CliError, Exit};
@@ -34,9 +35,15 @@ pub(crate) struct Restore {
     /// Backup target [default: the target of the volume, or the only target]
     #[arg(long)]
     target: Option<String>,
-    /// Restore to a new volume in the same namespace; required for a dump, which becomes the file `dump`
-    #[arg(long, value_name = "NAME")]
-    to: Option<Name>,
+    /// Restore to a new volume, NAME or NAMESPACE/NAME; required for a dump, which becomes the file `dump`
+    #[arg(long, value_name = "NAME", value_parser = volume_name)]
+    to: Option<(Option<Name>, Name)>,
+    /// Use a backup of another volume, NAME or NAMESPACE/NAME, for example that of production for staging
+    #[arg(long, value_name = "NAME", value_parser = volume_name, conflicts_with = "to")]
+    from: Option<(Option<Name>, Name)>,
+    /// Return to the data from before the last restore, adoption or empty start; the current data stays as another volume
+    #[arg(long, conflicts_with_all = ["backup", "target", "to", "from", "node", "runtime"])]
+    undo: bool,
     /// Node for the data [default: the node of the volume, or a suitable one if that is lost]
     #[arg(long, add = names(NamesOf::Nodes))]
     node: Option<String>,
@@ -44,7 +51,7 @@ pub(crate) struct Restore {
     #[arg(long, value_parser = enum_parser(RuntimeKind::ALL, RuntimeKind::as_str))]
     runtime: Option<RuntimeKind>,
     /// Restore the newest backup of each volume whose node is lost or lacks its data, in all namespaces unless -n names one
-    #[arg(long, conflicts_with_all = ["volume", "backup", "to", "runtime"])]
+    #[arg(long, conflicts_with_all = ["volume", "backup", "to", "from", "undo", "runtime"])]
     lost: bool,
     /// Do not ask for confirmation of --lost
     #[arg(short, long)]
@@ -57,33 +64,85 @@ pub(super) async fn run(client: &Client, args: Restore) -> Result<Reply, CliErro
     let Some(volume) = args.volume else { return restore_lost(client, &args).await };
     // The name of a deleted volume must not select its namesake outside the namespace of the context.
     let (namespace, name) = VolumeArg { volume, scope: args.scope }.names(client, Purpose::Delete).await?;
+    if args.undo {
+        let mut request = AdoptCopy::default();
+        request.undo = true;
+        return adopt(client, &(namespace, name), &request, args.wait).await;
+    }
     let mut request = RestoreVolume::default();
-    (request.target, request.backup, request.to) = (args.target, args.backup, args.to.map(Into::into));
-    (request.node, request.runtime) = (args.node, args.runtime);
+    (request.target, request.backup, request.node, request.runtime) = (args.target, args.backup, args.node, args.runtime);
+    request.replace = args.from.is_some();
+    let ((namespace, name), to) = match args.from {
+        Some((of, origin)) => ((of.unwrap_or_else(|| namespace.clone()), origin), Some((Some(namespace), name))),
+        None => ((namespace, name), args.to),
+    };
+    if let Some((other, to)) = to {
+        (request.to_namespace, request.to) = (other.filter(|other| *other != namespace).map(Into::into), Some(to.into()));
+    }
     let transfer = client.restore_volume(&namespace, &name, &request).await?;
     crate::commands::nested_volumes::warn_in_command(client, &namespace, &name).await;
     args.wait.follow(client, transfer).await
 }
 
+fn volume_name(text: &str) -> Result<(Option<Name>, Name), String> {
+    let (namespace, name) = text.split_once('/').map_or((None, text), |(namespace, name)| (Some(namespace), name));
+    let parse = |part: &str| Name::new(part).map_err(|error| error.to_string());
+    Ok((namespace.map(parse).transpose()?, parse(name)?))
+}
+
+/// The newest backup of a lost volume, or the reason why it cannot replace the volume.
+async fn select_backup(client: &Client, args: &Restore, status: &VolumeStatus, names: &(Name, Name)) -> Result<Backup, String> {
+    let (namespace, name) = names;
+    if status.outdated {
+        return Err(format!("a later copy has replaced it; run: ring volume adopt {namespace}/{name}"));
+    }
+    if status.unconfirmed {
+        return Err("its node does not answer; if it will not return, run: ring node lost NODE".to_owned());
+    }
+    let listed = client.backups(namespace, name, args.target.as_deref(), args.node.as_deref()).await;
+    let mut all = listed.map_err(|error| error.to_string())?;
+    let newest = all.pop().ok_or("no backup")?;
+    if newest.mode == Some(BackupMode::Dump) {
+        let command = format!("ring volume restore {namespace}/{name} --backup {} --to {name}-dump", short_backup_id(&newest.id));
+        return Err(format!("its backup is a dump, which you load after an empty start; get the file with: {command}"));
+    }
+    let is_unsafe = newest.mode == Some(BackupMode::Live) && status.backup_mode.is_some_and(|mode| mode != BackupMode::Live);
+    let others = [
+        (
+            "the newest backup is a live copy, unlike those of the policy",
+            all.iter().rfind(|one| is_unsafe && one.mode == status.backup_mode),
+        ),
+        (
+            "its data before an empty start, import or restore has backups too",
+            all.iter().rfind(|one| one.content != newest.content),
+        ),
+    ];
+    for (cause, other) in others.into_iter().filter_map(|(cause, other)| Some((cause, other?))) {
+        let (id, time) = (short_backup_id(&other.id), format_time(other.created_at));
+        print_note(&format!("{namespace}/{name}: {cause}; for that of {time}, name the volume and add --backup {id}"));
+    }
+    Ok(newest)
+}
+
 async fn restore_lost(client: &Client, args: &Restore) -> Result<Reply, CliError> {
     let mut lost = client.volume_statuses_with_sizes(args.scope.as_deref()).await?;
-    lost.retain(|status| status.lost || status.unconfirmed);
+    lost.retain(|status| status.lost || status.unconfirmed || status.outdated);
     if lost.is_empty() {
         return Ok(Reply::line("no volume is lost").warn(namespace_warnings(client, args.scope.as_deref()).await));
     }
     let (mut planned, mut failures) = (Vec::new(), Vec::new());
     for status in &lost {
-        let (namespace, name) = parse_names(&status.namespace, &status.name)?;
-        if status.unconfirmed {
-            failures
-                .push(format!("{namespace}/{name}: its node does not answer; if it will not return, run: ring node lost NODE"));
-            continue;
-        }
-        let listed = client.backups(&namespace, &name, args.target.as_deref(), args.node.as_deref()).await;
-        match listed.map_err(|error| error.to_string()).and_then(|mut all| all.pop().ok_or_else(|| "no backup".to_owned())) {
+        let names = parse_names(&status.namespace, &status.name)?;
+        let (selected, (namespace, name)) = (select_backup(client, args, status, &names).await, names);
+        match selected {
             Ok(backup) => {
                 let (id, time) = (short_backup_id(&backup.id), backup.created_at);
-                print_note(&format!("{namespace}/{name}: backup {id} of {}, {} old", format_time(time), format_age(now(), time)));
+                let earlier = if backup.earlier { ", from before its last restore, import or empty start" } else { "" };
+                print_note(&format!(
+                    "{namespace}/{name}: backup {id} of {}, {} old{earlier}",
+                    format_time(time),
+                    format_age(now(), time)
+                ));
                 planned.push((namespace, name, backup));
             }
             Err(cause) => {
@@ -102,7 +161,8 @@ async fn restore_lost(client: &Client, args: &Restore) -> Result<Reply, CliError
         return Ok(Reply::default());
     }
     let message = format!("cannot restore {} of {}", failures.len(), counted(lost.len(), "lost volume"));
-    let hint = "remove the causes and run the command again, or start without the data: ring start NAME --empty";
+    let hint =
+        "remove the causes and run the command again, delete unused volumes, or start them empty: ring start DEPLOYMENT --empty";
     Err(CliError::Failed { message, details: failures, hint: Some(hint.to_owned()) })
 }
 
@@ -113,11 +173,16 @@ async fn restore_each(client: &Client, args: &Restore, planned: Vec<(Name, Name,
         let mut request = RestoreVolume::default();
         (request.target, request.backup, request.node) = (Some(backup.target), Some(backup.id), args.node.clone());
         let result = match client.restore_volume(&namespace, &name, &request).await {
-            Ok(transfer) => args.wait.since(begin).follow(client, transfer).await,
+            Ok(transfer) if args.wait.detach => args.wait.follow(client, transfer).await.map(drop),
+            Ok(transfer) => wait_for_end(client, transfer, args.wait.since(begin).timeout).await.and_then(|mut ended| {
+                // A working node has lacked the former data too.
+                ended.kept_is_lost = true;
+                report(&ended)
+            }),
             Err(error) => Err(error.into()),
         };
         match result {
-            Ok(_) => {}
+            Ok(()) => {}
             Err(error) if matches!(error.exit(), Exit::TimedOut | Exit::Interrupted) => {
                 print_note("run the command again for the volumes that are still lost");
                 return Err(error);

@@ -23,7 +23,7 @@ pub(super) async fn list(client: &Client, args: List) -> Result<Reply, CliError>
         let mut statuses = if only_names || volumes.is_empty() { BTreeMap::new() } else { statuses(client, namespace).await };
         Ok(volumes.into_iter().map(|volume| row(volume, &mut statuses)).collect())
     };
-    args.show_with_notes(client, fetch, |rows| rows.iter().filter_map(VolumeRow::backup_problem).collect()).await
+    args.show_with_notes(client, fetch, |rows| rows.iter().flat_map(|row: &VolumeRow| row.problems.clone()).collect()).await
 }
 
 pub(super) async fn inspect(client: &Client, args: Inspect<Volume>) -> Result<Reply, CliError> {

@@ -83,7 +83,13 @@ fn a_renamed_worker_waits_for_the_end_of_its_former_name_in_both_directions() {
         assert_eq!([old, new].map(|label| serving(&world, label).len()), [0, 1]);
     }
     assert_eq!(statuses(&world), [Succeeded; 3]);
-    world.apply(Command::StartDeployment { id: current(&world, "postgres"), empty: false, slot: None });
+    world.apply(Command::StartDeployment {
+        id: current(&world, "postgres"),
+        empty: false,
+        slot: None,
+        missing: Vec::new(),
+        intact: Vec::new(),
+    });
     run(&mut world, 20);
     assert_eq!(["postgres", "db"].map(|label| serving(&world, label).len()), [0, 1]);
 }

@@ -13,6 +13,7 @@ use super::{apply_outcome, crowding, data_warnings, missing_references, namespac
 use crate::clock;
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
+use crate::routes::volumes::warnings as volume_warnings;
 use crate::view;
 use crate::view::differences::{changed_fields, changed_files, changed_password, contents, new_fields, stored_contents};
 use crate::view::field_changes::{added, changes};
@@ -105,6 +106,7 @@ fn deployment(
     let about_data = discarded
         .into_iter()
         .chain(removals::warnings(before, spec))
+        .chain(volume_warnings::after_apply(after, spec, manifest.deployments.iter().map(|other| &other.spec)))
         .chain(current.and_then(|_| data_warnings::ties(spec)))
         .collect();
     PlannedDeployment {

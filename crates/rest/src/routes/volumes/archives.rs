@@ -12,12 +12,12 @@ use ring_proto::agent::v1::volume_stream::{Export, Work};
 use ring_proto::agent::v1::{ExecStart, NewData};
 use ring_state::{AuditObject, RefusalReason, Reply, State, TransferCommand, TransferWork};
 use ring_types::{Feature, InstanceId, NodeId, RequestId, RuntimeKind, TransferId, TransferPhase, VolumeId};
-use ring_volumes::{IMPORT_REPORT_INTERVAL, new_data, stream_request};
+use ring_volumes::{IMPORT_REPORT_INTERVAL, new_data, stream_request, volume_data};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::destination::{NewTransfer, select_runtime};
-use super::lookup::{VolumeName, holder, stored_data, subject, unsuitable};
+use super::lookup::{VolumeName, holder, subject, unsuitable};
 use crate::auth::{Caller, Resource, Verb};
 use crate::body::Id;
 use crate::commit::RequestContext;
@@ -63,7 +63,7 @@ async fn export_volume(
     let object =
         AuditObject { kind: "volume".to_owned(), name: volume.name.to_string(), id: id.to_string(), outcome: String::new() };
     app.record_audit(audit::allowed_record(&request.1, Some(&volume.namespace), Some(object))).await?;
-    let start = stream_request(stored_data(volume), Work::Export(Export {}));
+    let start = stream_request(volume_data(volume), Work::Export(Export {}));
     let (relay, started) = open(&app, &state, authorization, node, start, &format!("export {}", subject(volume))).await?;
     Ok(limited(upgrade).on_upgrade(move |socket| relay.run(socket, started)))
 }

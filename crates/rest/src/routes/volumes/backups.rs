@@ -1,34 +1,29 @@
 //! The backups of a volume. They belong to its name, so they can be restored after its deletion.
 
-use std::time::Duration;
-
 use axum::extract::State as Shared;
 use ring_api::errors::ErrorCode;
-use ring_api::model::{Backup, BackupKey, CreateBackup, RestoreVolume, Transfer};
+use ring_api::model::{Backup, BackupKey, CreateBackup, DeleteBackups, Transfer};
 use ring_api::problem::Problem;
 use ring_api::query;
-use ring_planner::backups::{Backups, backup_work};
-use ring_state::{AuditObject, BackupTarget, Node, State, TransferWork};
-use ring_types::{BackupLocation, BackupMode, BackupPolicy, Feature, NodeId, NodeStatus, Retention, Rule, StoredBackup};
+use ring_planner::backups::backup_work;
+use ring_state::AuditObject;
+use ring_types::{BackupLocation, BackupMode, BackupPolicy, Feature, Retention, Rule, StoredBackup};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use super::destination::{NewTransfer, select_runtime, transfer_id};
-use super::lookup::{VolumeName, holder, node, subject, unsuitable};
+use super::catalogue::{list, select_target};
+use super::destination::NewTransfer;
+use super::lookup::{VolumeName, cluster, holder, subject, unsuitable};
 use super::transfers::find;
 use crate::auth::Caller;
 use crate::body::{Body, Json};
-use crate::commit::{RequestContext, parse_name};
+use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
-use crate::view::transfer as view;
 use crate::{App, audit};
 
-/// Below the timeout of all requests, so that the error can name the target.
-const LIST_TIMEOUT: Duration = Duration::from_secs(20);
-
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
-    vec![routes!(list_backups, create_backup), routes!(restore_volume), routes!(get_backup_key)]
+    vec![routes!(list_backups, create_backup), routes!(delete_backups), routes!(get_backup_key)]
 }
 
 /// Lists the backups of a volume, the oldest first. A node reads them from the target.
@@ -45,14 +40,8 @@ async fn list_backups(
     Query(query): Query,
 ) -> Result<Json<Vec<Backup>>> {
     let target = select_target(&state, &volume, query::value(&query, "target").as_deref())?;
-    let (_, stored) = list(&app, &caller, &state, &volume, target, query::value(&query, "node").as_deref()).await?;
-    let backups = stored.into_iter().map(|stored| {
-        let mut backup = Backup::default();
-        (backup.mode, backup.target) = (stored.tag("mode"), target.name.to_string());
-        (backup.id, backup.created_at, backup.size_bytes) = (stored.id, stored.time, stored.bytes);
-        backup
-    });
-    Ok(Json(backups.collect()))
+    let listed = list(&app, &caller, &state, &volume, target, query::value(&query, "node").as_deref()).await?;
+    Ok(Json(listed.backups.iter().map(|one| listed.view(&state, one)).collect()))
 }
 
 /// Starts a backup. With another target or mode than in the policy of the volume, it deletes no older backup.
@@ -91,54 +80,42 @@ async fn create_backup(
     find(&state, &caller, started.id)
 }
 
-/// Starts to restore a backup into a new volume, which then replaces the current one or gets the name in `to`.
-#[utoipa::path(post, path = "/backups/{namespace}/{name}/restore", tag = "backups", request_body = RestoreVolume,
-    params(("namespace" = String, Path), ("name" = String, Path), ("idempotency-key" = Option<String>, Header)),
-    responses((status = 200, body = Transfer), (status = 404, body = Problem), (status = 409, body = Problem),
+/// Deletes backups. The last one of some data needs `force`. A backup that runs 23 hours later frees the space.
+#[utoipa::path(post, path = "/backups/{namespace}/{name}/delete", tag = "backups", request_body = DeleteBackups,
+    params(("namespace" = String, Path), ("name" = String, Path)),
+    responses((status = 200, body = Vec<Backup>), (status = 404, body = Problem), (status = 409, body = Problem),
         (status = 422, body = Problem)))]
-async fn restore_volume(
+async fn delete_backups(
     Shared(app): Shared<App>,
     caller: Caller,
     request: RequestContext,
     volume: VolumeName,
-    Body(body): Body<RestoreVolume>,
-) -> Result<Json<Transfer>> {
-    let (state, VolumeName(namespace, origin)) = (app.store.read().await?, &volume);
-    if let Ok(started) = find(&state, &caller, transfer_id(&request)) {
-        return Ok(started);
+    Body(body): Body<DeleteBackups>,
+) -> Result<Json<Vec<Backup>>> {
+    let (state, VolumeName(namespace, name)) = (app.store.read().await?, &volume);
+    state.check_feature(Feature::VolumeLineage).map_or(Ok(()), Err)?;
+    if body.backups.is_empty() {
+        return Err(ApiError::violation("backups", "backup.backups", Rule::Required, "name at least one backup"));
     }
-    let name = &body.to.as_deref().map_or_else(|| Ok(origin.clone()), |to| parse_name("to", to))?;
-    if body.to.is_some() && name == origin {
-        let message = format!("'{name}' is the volume itself: choose another name, or remove --to to replace it");
-        return Err(ApiError::violation("to", "volume.to", Rule::Duplicate, message));
+    state.check_no_transfer(namespace, name)?;
+    let target = state.writable_target(select_target(&state, &volume, body.target.as_deref())?.name.as_str())?;
+    let listed = list(&app, &caller, &state, &volume, target, body.node.as_deref()).await?;
+    let selected = body.backups.iter().map(|id| listed.select(&state, Some(id))).collect::<Result<Vec<_>>>()?;
+    let stays = |other: &&StoredBackup| selected.iter().all(|one| one.id != other.id);
+    let is_last = |one: &&&StoredBackup| listed.backups.iter().filter(stays).all(|other| other.content() != one.content());
+    if let Some(last) = selected.iter().rfind(is_last).filter(|_| !body.force) {
+        let (id, time) = (&last.id, last.time.whole_seconds());
+        let message = format!("backup {id:.8} of {time} is the last one of its data; to delete it for good, add --force");
+        return Err(ApiError::new(ErrorCode::ObjectConflict, message));
     }
-    let target = select_target(&state, &volume, body.target.as_deref())?;
-    let (reader, stored) = list(&app, &caller, &state, &volume, target, body.node.as_deref()).await?;
-    let backup = select_backup(&stored, body.backup.as_deref()).map_err(|problem| {
-        let place = format!("target '{}', as node '{}' sees it", target.name, view::node_name(&state, reader));
-        let message =
-            format!("volume '{namespace}/{origin}' has {problem} in {place}; see `ring backup list {namespace}/{origin}`");
-        ApiError::new(ErrorCode::ObjectNotFound, message)
-    })?;
-    if name == origin && backup.tag("mode") == Some(BackupMode::Dump) {
-        return Err(unsuitable(format!(
-            "backup {:.8} of volume '{namespace}/{origin}' is a dump, so its program would start without its data; restore it with \
-             --to NAME, and load the file '{}' of that volume",
-            backup.id,
-            BackupPolicy::DUMP_FILE
-        )));
-    }
-    let runtime = select_runtime(&app, &caller, &state, (namespace, name), body.runtime, backup.tag("runtime"))?;
-    let work = TransferWork::Restore { target: target.name.clone(), origin: origin.clone(), backup: backup.id.clone(), runtime };
-    // Other nodes need not have the same folder.
-    let preferred = match target.location {
-        BackupLocation::Folder { .. } => Some(reader),
-        BackupLocation::Bucket { .. } => state.volume_named(namespace, origin).and_then(|current| current.node),
-    };
-    let new = NewTransfer { request: &request, namespace, name, work };
-    let node = new.select_node(&app.store.local_state(), body.node.as_deref(), preferred, Some(runtime))?;
-    let (state, started) = new.start(&app, node).await?;
-    find(&state, &caller, started.id)
+    record_access(&app, &request, &volume).await?;
+    let (cluster, ids) = (cluster(&app), selected.iter().map(|one| one.id.clone()).collect());
+    Box::pin(cluster.delete_backups(listed.reader, target.name.as_str(), (namespace, name), ids))
+        .await
+        .map_err(|cause| unsuitable(format!("cannot delete backups of '{namespace}/{name}': {cause}")))?;
+    // The list corrects the time of the last backup.
+    let _ = list(&app, &caller, &state, &volume, target, body.node.as_deref()).await;
+    Ok(Json(selected.into_iter().map(|one| listed.view(&state, one)).collect()))
 }
 
 /// The location and the password with which restic opens the backups of a volume.
@@ -154,77 +131,13 @@ async fn get_backup_key(
     Query(query): Query,
 ) -> Result<Json<BackupKey>> {
     let target = select_target(&state, &volume, query::value(&query, "target").as_deref())?;
-    let object = AuditObject { kind: "volume".to_owned(), name: volume.1.to_string(), id: String::new(), outcome: String::new() };
-    app.record_audit(audit::allowed_record(&request.1, Some(&volume.0), Some(object))).await?;
+    record_access(&app, &request, &volume).await?;
     let (mut key, path) = (BackupKey::default(), BackupLocation::volume_repository(&volume.0, &volume.1));
     (key.repository, key.password) = (format!("{}/{path}", target.location), app.secret.backup_password(&path));
     Ok(Json(key))
 }
 
-fn select_target<'a>(
-    state: &'a State,
-    VolumeName(namespace, name): &VolumeName,
-    requested: Option<&str>,
-) -> Result<&'a BackupTarget> {
-    let own = state.volume_named(namespace, name).and_then(|volume| Backups::of_volume(state, volume));
-    if let Some(target) = requested.or(own.map(|own| own.target)) {
-        return Ok(state.existing_target(target)?);
-    }
-    let mut all = state.backup_targets();
-    match (all.next(), all.next()) {
-        (Some(only), None) => Ok(only),
-        (None, _) => Err(unsuitable("the cluster has no backup target; create one with `ring backup target create`".to_owned())),
-        _ => Err(unsuitable(format!(
-            "volume '{namespace}/{name}' has no backup target, and the cluster has several; add --target"
-        ))),
-    }
-}
-
-fn select_backup<'a>(stored: &'a [StoredBackup], id: Option<&str>) -> std::result::Result<&'a StoredBackup, String> {
-    let Some(id) = id else { return stored.last().ok_or_else(|| "no backup".to_owned()) };
-    // An unset variable in a script must not select the only backup.
-    let mut found = stored.iter().filter(|backup| !id.is_empty() && backup.id.starts_with(id));
-    match (found.next(), found.next()) {
-        (Some(only), None) => Ok(only),
-        (None, _) => Err(format!("no backup '{id}'")),
-        _ => Err(format!("several backups that begin with '{id}'")),
-    }
-}
-
-/// Returns the node that has read the target, and the backups that the caller may use.
-async fn list(
-    app: &App,
-    caller: &Caller,
-    state: &State,
-    VolumeName(namespace, name): &VolumeName,
-    target: &BackupTarget,
-    requested: Option<&str>,
-) -> Result<(NodeId, Vec<StoredBackup>)> {
-    let failed =
-        |cause: &str| unsuitable(format!("cannot read the backups of '{namespace}/{name}' in target '{}': {cause}", target.name));
-    let own = state.volume_named(namespace, name).and_then(|volume| volume.node);
-    let can_read = |node: &Node| node.status == NodeStatus::Ready && node.info.level.has(Feature::Backups);
-    // After the restore of a cluster, its former nodes still count as ready for a moment.
-    let best = state.nodes().filter(|node| can_read(node)).max_by_key(|node| (own == Some(node.id), node.status_since));
-    let reader = match requested {
-        Some(requested) => node(state, requested)?,
-        None => best.map(|node| node.id).ok_or_else(|| failed("no current agent is ready; see `ring node list`"))?,
-    };
-    let cluster = ring_volumes::Cluster {
-        blobs: app.blobs.clone(),
-        store: app.store.clone(),
-        execs: app.execs.clone(),
-        agents: app.agents.clone(),
-        secret: app.secret.clone(),
-    };
-    let listing = Box::pin(cluster.list_backups(reader, target.name.as_str(), namespace, name));
-    let listed = tokio::time::timeout(LIST_TIMEOUT, listing)
-        .await
-        .map_err(|_| failed(&format!("{} does not answer; check that it is running and reachable", target.location)))?;
-    let mut backups = listed.map_err(|cause| failed(&cause))?;
-    if caller.require_all_namespaces().is_err() {
-        // Older backups belong to a deleted namespace with the same name.
-        backups.retain(|backup| state.namespace(namespace).is_some_and(|current| current.created_at <= backup.time));
-    }
-    Ok((reader, backups))
+async fn record_access(app: &App, request: &RequestContext, VolumeName(namespace, name): &VolumeName) -> Result<()> {
+    let object = AuditObject { kind: "volume".to_owned(), name: name.to_string(), id: String::new(), outcome: String::new() };
+    app.record_audit(audit::allowed_record(&request.1, Some(namespace), Some(object))).await
 }

@@ -3,9 +3,9 @@
 use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;
 use ring_api::errors::ErrorCode;
-use ring_proto::agent::v1::VolumeData;
 use ring_state::{State, Volume};
 use ring_types::{Name, NodeId, Rule, VolumeDriver};
+use ring_volumes::Cluster;
 
 use crate::App;
 use crate::auth::Caller;
@@ -46,11 +46,16 @@ pub(super) fn holder(volume: &Volume) -> Result<NodeId> {
     volume.node.ok_or_else(|| unsuitable(format!("{} {cause}", subject(volume))))
 }
 
-pub(super) fn stored_data(volume: &Volume) -> VolumeData {
-    let volume_id = if volume.stored_by_id { volume.id.to_string() } else { String::new() };
-    VolumeData { volume_id, namespace: volume.namespace.to_string(), name: volume.name.to_string() }
-}
-
 pub(super) fn unsuitable(message: String) -> ApiError {
     ApiError::new(ErrorCode::ObjectState, message)
+}
+
+pub(super) fn cluster(app: &App) -> Cluster {
+    Cluster {
+        blobs: app.blobs.clone(),
+        store: app.store.clone(),
+        execs: app.execs.clone(),
+        agents: app.agents.clone(),
+        secret: app.secret.clone(),
+    }
 }

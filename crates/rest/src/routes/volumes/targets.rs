@@ -5,7 +5,7 @@ use ring_api::model::{BackupTarget, ClusterBackup, CreateBackupTarget, RevisionR
 use ring_api::problem::Problem;
 use ring_api::query;
 use ring_state::{BackupCommand, SnapshotPlan};
-use ring_types::{BackupLocation, CalendarError, Name, Retention, Rule, Schedule};
+use ring_types::{BackupLocation, BucketOptions, CalendarError, Name, Retention, Rule, Schedule};
 use ring_volumes::{BucketKeys, verify_target};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
@@ -17,6 +17,8 @@ use crate::commit::{RequestContext, parse_name};
 use crate::error::{ApiError, Result};
 use crate::state_view::{Query, StateView};
 use crate::view::transfer::backup_target;
+
+const MAX_AUTHORITY: usize = 64 << 10;
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     vec![
@@ -44,13 +46,17 @@ async fn create_backup_target(
     Body(body): Body<CreateBackupTarget>,
 ) -> Result<Json<BackupTarget>> {
     let (name, replace) = (parse_name("name", &body.name)?, body.replace);
+    let options = BucketOptions { authority: body.authority.clone(), virtual_hosts: body.virtual_hosts };
     let (location, keys) = location(body)?;
     let sealed = keys.seal(&app.secret, &name)?;
     // A folder has to exist only on the nodes that use it.
     if matches!(location, BackupLocation::Bucket { .. }) {
-        verify_target(location.clone(), keys).await.map_err(|error| unsuitable(format!("backup target '{name}': {error}")))?;
+        verify_target(location.clone(), options.clone(), keys)
+            .await
+            .map_err(|error| unsuitable(format!("backup target '{name}': {error}")))?;
     }
-    commit(&app, &request, BackupCommand::PutTarget { name, location, sealed, replace }).await
+    let options = Some(options).filter(|options| *options != BucketOptions::default());
+    commit(&app, &request, BackupCommand::PutTarget { name, location, sealed, replace, options }).await
 }
 
 /// Deletes a backup target. Its backups stay.
@@ -121,9 +127,13 @@ async fn commit(app: &App, request: &RequestContext, command: BackupCommand) -> 
 }
 
 fn location(body: CreateBackupTarget) -> Result<(BackupLocation, BucketKeys)> {
-    let CreateBackupTarget { path, endpoint, bucket, prefix, region, access_key, secret_key, .. } = body;
+    let CreateBackupTarget { path, endpoint, bucket, prefix, region, access_key, secret_key, authority, virtual_hosts, .. } =
+        body;
+    if authority.as_ref().is_some_and(|pem| pem.len() > MAX_AUTHORITY || pem.contains("PRIVATE KEY")) {
+        return Err(invalid("authority", "write only the certificates of the server or its authority, at most 64 KiB"));
+    }
     if let Some(path) = path {
-        if [endpoint, bucket, prefix, region, access_key, secret_key].iter().any(Option::is_some) {
+        if virtual_hosts || [endpoint, bucket, prefix, region, access_key, secret_key, authority].iter().any(Option::is_some) {
             return Err(invalid("path", "a target is a folder or a bucket: remove path, or the fields of the bucket"));
         }
         let path = path.trim_end_matches('/').to_owned();

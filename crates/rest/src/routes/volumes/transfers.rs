@@ -1,6 +1,7 @@
 //! Moves of volumes, the list of all transfers, and the status of volumes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State as Shared;
@@ -8,13 +9,14 @@ use futures::{StreamExt as _, stream};
 use ring_api::model::{self, MoveVolume, Transfer, VolumeStatus};
 use ring_api::problem::Problem;
 use ring_api::query;
-use ring_state::{State, TransferCommand, TransferWork};
+use ring_state::{State, TransferCommand, TransferWork, Volume};
 use ring_types::{NodeId, Rule, Span, TransferId, VolumeDriver, VolumeId};
+use ring_volumes::volume_data;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::destination::{NewTransfer, transfer_id, transfer_not_found};
-use super::lookup::{holder, stored_data};
+use super::lookup::{cluster, holder};
 use crate::App;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
@@ -56,7 +58,7 @@ async fn list_volume_statuses(
     let mut by_node: BTreeMap<NodeId, (Vec<usize>, Vec<_>)> = BTreeMap::new();
     for (position, volume) in volumes.iter().enumerate() {
         if let Some(node) = volume.node.filter(|node| with_sizes && !state.is_lost_or_removed(*node)) {
-            by_node.entry(node).or_default().extend([(position, stored_data(volume))]);
+            by_node.entry(node).or_default().extend([(position, volume_data(volume))]);
         }
     }
     let agents = &app.agents;
@@ -66,7 +68,18 @@ async fn list_volume_statuses(
         positions.into_iter().zip(0..).map(answer).collect::<BTreeMap<_, _>>()
     });
     let answers = requests.buffer_unordered(MAX_CONCURRENT).take_until(tokio::time::sleep(SIZES_TIMEOUT)).concat().await;
+    let lacks_data = |(position, volume): (usize, &&Arc<Volume>)| {
+        let is_gone = volume.node.is_some_and(|node| state.is_lost_or_removed(node));
+        volume.used
+            && !state.is_replaced(volume)
+            && (is_gone || answers.get(&position).is_some_and(|answer| answer.1 == Some(false)))
+    };
+    if with_sizes && volumes.iter().enumerate().any(lacks_data) {
+        cluster(&app).survey_all().await;
+    }
+    let latest = app.store.local_state();
     let statuses = volumes.iter().enumerate().map(|(position, volume)| {
+        let volume = latest.volume(volume.id).filter(|now| now.lineage.is_outdated).unwrap_or(volume);
         let (bytes, has_data) = answers.get(&position).copied().unwrap_or_default();
         let mut status = view::volume_status(&state, volume, has_data, app.store.now());
         status.size_bytes = bytes;

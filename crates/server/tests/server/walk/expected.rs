@@ -78,7 +78,7 @@ impl AccessRule {
             ("GET", "/volumes/{id}/export" | "/imports/{namespace}/{name}") => may("volumes", true),
             // The password also opens the backups of a deleted namespace with the same name.
             ("GET", "/backups/{namespace}/{name}/key") => may("cluster", true),
-            _ if path.starts_with("/backups") => may("volumes", method != "GET"),
+            _ if path.starts_with("/backups") || path.starts_with("/copies") => may("volumes", method != "GET"),
             // A stored image is the program of a deployment.
             _ if path.contains("/images") || path.contains("/blobs") => may("deployments", method != "GET"),
             // A trust rule creates tokens. Its test changes nothing.
@@ -125,8 +125,8 @@ pub(super) fn outcome(who: &Caller, method: &str, path: &str, namespace: &str) -
     let AccessRule::Permission { resource, write } = AccessRule::for_route(method, path) else { return Outcome::Through };
     let bound = !who.namespaces.is_empty();
     let in_namespace = listed().chain(IN_NAMESPACE).any(|kind| kind == resource);
-    // A token with limited namespaces may not read data of all namespaces.
-    let of_all = resource == "webhooks" || path == "/secrets/rotate-key";
+    // A token with limited namespaces may not read data of all namespaces. A copy can belong to a deleted namespace.
+    let of_all = resource == "webhooks" || path == "/secrets/rotate-key" || path.ends_with("/adopt");
     if bound && of_all {
         return Outcome::Forbidden;
     }

@@ -57,7 +57,12 @@ impl Tx<'_> {
         if let Some(child) = child
             && let Some(parent) = self.state.parent_of(&child).cloned()
         {
-            return Ok(Reply::Deployments(vec![self.cancel_rollout(&child, &parent, None)]));
+            let spec = self.state.with_current_backups(parent.spec.clone(), Some(&child.spec));
+            let outcome = self.cancel_rollout(&child, &parent, None);
+            if let Some(parent) = self.state.deployment(parent.id).filter(|_| spec != parent.spec).cloned() {
+                self.set_policies(&parent, &spec);
+            }
+            return Ok(Reply::Deployments(vec![outcome]));
         }
         self.check_no_failed_update(&current)?;
         let Some(previous) = current.rollback_target() else {
@@ -67,6 +72,7 @@ impl Tx<'_> {
         let registry_password = previous.registry_password.clone();
         let replicas = if current.spec.every_node { previous.spec.replicas } else { current.spec.replicas };
         let spec = with_replicas(&previous.spec, replicas, self.state.cluster_version());
+        let spec = self.state.with_current_backups(spec, Some(&current.spec));
         let successor = ApplyDeployment { registry_password, ..ApplyDeployment::new(request.successor, spec) };
         let outcome = self.replace_deployment(&current, &successor, Pace::Default, deadline);
         if let Some(digest) = &previous.image_digest {

@@ -64,6 +64,10 @@ impl Sim {
 
     fn start_empty(&mut self, id: DeploymentId, slot: u32) {
         let request = RequestId(self.rng.uuid());
-        self.propose(Origin::Client, request, Command::StartDeployment { id, empty: true, slot: Some(slot) });
+        self.propose(
+            Origin::Client,
+            request,
+            Command::StartDeployment { id, empty: true, slot: Some(slot), missing: Vec::new(), intact: Vec::new() },
+        );
     }
 }

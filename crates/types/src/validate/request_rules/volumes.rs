@@ -84,8 +84,8 @@ fn backup(spec: &Specification, policy: &BackupPolicy, fail: Fail<'_>) {
     }
     if policy.max_pause == Some(Span::ZERO) {
         fail("backup.max_pause", Rule::Zero, "max_pause must be above zero: remove it for the default");
-    } else if policy.max_pause.is_some() && policy.mode != BackupMode::Pause {
-        fail("backup.max_pause", Rule::Mismatch, "max_pause is for mode: pause: remove it, or change the mode");
+    } else if policy.max_pause.is_some() && policy.mode == BackupMode::Live {
+        fail("backup.max_pause", Rule::Mismatch, "max_pause is for the modes pause and dump: remove it, or change the mode");
     }
     let Retention { last, hourly, daily, weekly, monthly } = policy.keep;
     for (field, count) in [("last", last), ("hourly", hourly), ("daily", daily), ("weekly", weekly), ("monthly", monthly)] {

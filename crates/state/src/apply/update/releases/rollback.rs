@@ -150,6 +150,7 @@ impl Tx<'_> {
             Some(replicas) => with_replicas(&member.spec, replicas, self.state.cluster_version()),
             None => member.spec.clone(),
         };
+        let spec = self.state.with_current_backups(spec, current.map(|current| &*current.spec));
         let is_job = |name: &String| Name::new(name).is_ok_and(|name| target.member(&name).is_some_and(ReleaseMember::runs_once));
         let skipped_dependencies = spec.depends_on.iter().map(|one| one.deployment.clone()).filter(is_job).collect();
         let request = ApplyDeployment { registry_password: member.registry_password.clone(), ..ApplyDeployment::new(id, spec) };
@@ -166,7 +167,7 @@ impl Tx<'_> {
         (is_stopped && is_wanted()).then_some(current.id)
     }
 
-    /// Gives a stopped worker the settings that change in place, such as its backups. None if it has them already.
+    /// Gives a stopped worker the settings that change in place, such as its restart policy. None if it has them already.
     fn restore_policies(&mut self, id: DeploymentId, spec: &Specification) -> Option<DeploymentOutcome> {
         let stopped = self.state.deployment(id).filter(|_| self.state.has(Feature::WatchedReleases))?.clone();
         self.set_policies(&stopped, spec).then_some(DeploymentOutcome { id, outcome: DeploymentChange::Scaled })
