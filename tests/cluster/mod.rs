@@ -33,6 +33,7 @@ mod pipeline_inputs;
 mod pipelines;
 mod plan_and_output;
 mod rebalance;
+pub(crate) mod recovery;
 mod releases;
 mod removal;
 mod restart;

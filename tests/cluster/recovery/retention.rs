@@ -1,0 +1,117 @@
+//! Which backups stay, and how a backup that hangs ends.
+
+use std::fs;
+
+use ring_testkit::wait;
+use ring_testkit::work::IN_TIME;
+use serde_json::json;
+
+use super::shop::{Shop, hinted};
+
+#[test]
+fn the_backups_of_empty_data_leave_those_of_the_lost_data() {
+    let Some(shop) = Shop::start(2, json!({ "mode": "pause", "keep": { "daily": 7 } })) else { return };
+    shop.write("1");
+    shop.back_up("");
+    let live = [shop.back_up("--mode live"), shop.back_up("--mode live")];
+    shop.write("2");
+    let good = shop.back_up("");
+    assert_eq!(shop.backups(), [live[1].clone(), good.clone()], "each mode counts separately");
+
+    shop.lose_host();
+    shop.wait_output("deployment inspect test/db", "--empty");
+    shop.ok("start test/db --empty");
+    shop.wait_rows("");
+    let empty = [shop.back_up(""), shop.back_up("")];
+    assert_eq!(shop.backups(), [live[1].clone(), good.clone(), empty[1].clone()]);
+    assert_eq!(shop.ok("backup list test/db").matches("earlier").count(), 2);
+    let doubt = shop.run("volume restore test/db").error().unwrap();
+    assert!(doubt.contains(&good[..8]), "{doubt}");
+
+    // A new volume of the name.
+    shop.ok("rm test/db");
+    shop.ok("volume delete test/db --delete-data");
+    let applied = shop.apply(shop.database(json!({ "mode": "pause", "keep": { "last": 1 } })));
+    assert!(applied.stderr.contains("starts empty, although it has a backup"), "{applied:?}");
+    assert!(hinted(&applied.stderr, "volume restore test/db").unwrap().ends_with(&empty[1][..8]));
+    shop.wait_rows("");
+    shop.back_up("");
+    shop.ok(&format!("volume restore test/db --backup {good}"));
+    shop.wait_rows("1 2");
+
+    shop.ok(&format!("backup delete test/db {}", live[1]));
+    assert!(shop.run(&format!("backup delete test/db {good}")).error().unwrap().contains("the last one of its data"));
+    shop.ok(&format!("backup delete test/db {good} --force"));
+    let newest = shop.back_up("");
+    shop.ok(&format!("backup delete test/db {newest} --force"));
+    assert_eq!(shop.backups().len(), 2);
+    let status = shop.cluster.cli().json(["volume", "inspect", "test/db", "-o", "json"]).unwrap();
+    assert!(status["backup"]["last_success_at"].is_null(), "{status}");
+}
+
+#[test]
+fn neither_a_rollback_nor_a_deploy_token_shortens_the_retention() {
+    let policy = |last: u32| json!({ "mode": "live", "keep": { "last": last } });
+    let Some(shop) = Shop::start(1, policy(1)) else { return };
+    let mut second = shop.database(policy(30));
+    second["environment"] = json!({ "VERSION": "2" });
+    shop.ok(&shop.apply_line(second).replace("--detach", "--wait"));
+    shop.wait_rows("");
+    (0..2).for_each(|_| drop(shop.back_up("")));
+    shop.ok("deployment rollback test/db --wait");
+    shop.wait_rows("");
+    shop.back_up("");
+    assert_eq!(shop.backups().len(), 3);
+    assert!(shop.ok("deployment inspect test/db -o json").contains("\"last\": 30"));
+
+    let token = shop.cluster.ring("token create ci --scope deployments:write --scope deployments:read -n test").unwrap();
+    let pipeline = shop.cluster.cli().clone().env("RING_TOKEN", token.trim());
+    let applied = pipeline.line(&shop.apply_line(shop.database(policy(1)))).unwrap();
+    assert!(applied.code == Some(0) && applied.stderr.contains("keeps its backups as before until"), "{applied:?}");
+    shop.back_up("");
+    assert_eq!(shop.backups().len(), 4);
+    assert!(shop.ok("status").contains("a shorter retention deletes backups from"));
+    shop.apply(shop.database(policy(1))).ok().unwrap();
+    shop.back_up("");
+    assert!(shop.backups().len() == 1 && !shop.ok("status").contains("retention"));
+}
+
+#[test]
+fn a_dump_that_hangs_ends_and_gives_way_to_a_restore() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    shop.write("1");
+    let files = shop.back_up("");
+    let pid = shop.path("dump.pid");
+    let script = format!("echo $$ >{}; echo begin; while sleep 0.2; do echo waiting >&2; done", pid.display());
+    let dump = |limit: &str| shop.database(json!({ "mode": "dump", "command": ["sh", "-c", script], "max_pause": limit }));
+    shop.apply(dump("1s")).ok().unwrap();
+    let error = shop.run("backup create test/db").error().unwrap();
+    assert!(error.contains("has printed nothing for 1s"), "{error}");
+    let process = format!("/proc/{}", fs::read_to_string(&pid).unwrap().trim());
+    wait::until(IN_TIME, "the end of the dump command", || !fs::exists(&process).unwrap()).unwrap();
+
+    shop.apply(dump("1h")).ok().unwrap();
+    shop.ok("backup create test/db --detach");
+    shop.write("2");
+    shop.ok(&format!("volume restore test/db --backup {files}"));
+    shop.wait_rows("1");
+}
+
+#[test]
+fn a_frozen_instance_continues_when_its_agent_dies() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "pause", "max_pause": "10m" })) else { return };
+    // A file that has changed shortly before the first pass is read again in the pause. Its holes take no space.
+    let large = fs::File::create(shop.cluster.volume_dir("db").unwrap().join("large")).unwrap();
+    large.set_len(256 << 20).unwrap();
+    let agent = shop.holder();
+    let record = agent.data_dir().join("agent/frozen.json");
+    shop.ok("backup create test/db --detach");
+    let is_recorded = || {
+        large.set_modified(std::time::SystemTime::now()).unwrap();
+        fs::read_to_string(&record).is_ok_and(|text| text.contains("process"))
+    };
+    wait::until(IN_TIME, "the pause", is_recorded).unwrap();
+    agent.kill9().unwrap();
+    assert!(fs::read_to_string(&record).unwrap().contains("process"), "the pause has ended before the crash");
+    wait::eventually(IN_TIME, "an answer without an agent", || shop.ask("?").map(Some)).unwrap();
+}
