@@ -6,12 +6,12 @@ import { Message, Status, Time } from "../../ui/values";
 
 export const sizeCell = ({ size_bytes }: Volume) => (typeof size_bytes === "number" ? bytes(size_bytes) : "–");
 
-export function nodeCell({ node, lost, driver }: Volume) {
+export function nodeCell({ node, lost, outdated, driver }: Volume) {
   if (!node) return <span class="muted">{driver === "nfs" ? "NFS" : "Not placed"}</span>;
   return (
     <span class="inline">
       <a href={`#/nodes/${node}`}>{node}</a>
-      {lost && <Status tone="bad" label="Lost" />}
+      {(lost || outdated) && <Status tone="bad" label={lost ? "Lost" : "Outdated"} />}
     </span>
   );
 }

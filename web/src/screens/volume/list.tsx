@@ -9,7 +9,7 @@ import { LastBackup, nodeCell, sizeCell, usersCell } from "./cells";
 import { Progress } from "./transfers";
 
 const REFRESH_MS = 5000;
-const priority = ({ lost, backup, transfer }: Volume) => (lost ? 0 : backup?.problem ? 1 : transfer ? 2 : 3);
+const priority = ({ lost, problem, backup, transfer }: Volume) => (lost || problem ? 0 : backup?.problem ? 1 : transfer ? 2 : 3);
 
 function VolumeTable() {
   return (

@@ -1,5 +1,6 @@
 import { useResource } from "../../api/resource";
 import type { Api } from "../../api/types";
+import { dateTime } from "../../format";
 import { fullName } from "../../state/live";
 import { useTargets, useVolumes, type Volume, type VolumeName } from "../../state/volumes";
 import { Card, Empty, Loaded, Notice, Page, ReadOnly } from "../../ui/layout";
@@ -12,11 +13,19 @@ import { EndedTransfers, Progress } from "./transfers";
 const REFRESH_MS = 2000;
 
 function Summary({ volume }: { volume: Volume }) {
-  const { backup, lost, node } = volume;
+  const { backup, lost, node, problem } = volume;
   return (
     <>
       {lost && (
         <Notice tone="bad" title={`Node ${node} is lost, or lacks the data`} text="Bring the data back, or restore a backup." />
+      )}
+      {!lost && problem && <Notice tone="bad" title="The data needs attention" text={problem} />}
+      {backup?.retention_shortens_at && (
+        <Notice
+          tone="warn"
+          title={`A shorter retention deletes backups from ${dateTime(backup.retention_shortens_at)} on`}
+          text="To prevent that, apply the former `keep` again."
+        />
       )}
       {backup?.problem && <Notice tone="warn" title="The backups need attention" text={backup.problem} />}
       <div class="columns">
