@@ -9,7 +9,7 @@ pub(crate) mod renames;
 pub(crate) mod view;
 
 use ring_state::{Action, Deployment, Instance, PlacementFailure, PlacementNote, State, Strategy, Usage};
-use ring_types::{DeploymentStatus, Goal, InstanceState, Kind, NodeId, OnNodeLoss, StopCause, Timestamp};
+use ring_types::{DeploymentStatus, Goal, InstanceState, Kind, NodeId, NodeStatus, OnNodeLoss, StopCause, Timestamp};
 
 use crate::placement::{InstanceCounts, NoFeasibleNode, Placer, same_reason};
 use crate::plan_builder::PlanBuilder;
@@ -168,7 +168,7 @@ impl DeploymentPlanner<'_, '_> {
         for view in self.views.iter_mut().filter(|view| view.is_live() && view.is_given_up(self.state)) {
             let removed = self.state.node(view.node).is_none();
             let can_release = removed || !waits || view.state == InstanceState::Assigned;
-            if can_release {
+            if can_release && !outlasts_outage(self.state, self.deployment, view) {
                 any |= view::mark_lost(self.state, view, (self.leading_since, self.now), self.out);
             }
         }
@@ -294,4 +294,17 @@ fn same_failure(a: &PlacementFailure, b: &PlacementFailure) -> bool {
         x.reasons.iter().all(|one| y.reasons.iter().any(|other| same_reason(&one.reason, &other.reason)))
     };
     a.missing == b.missing && covered(a, b) && covered(b, a)
+}
+
+/// A running worker with data on a node where only the runtime hangs. No replacement can start anywhere, and its loss would only
+/// stop it when the runtime answers again.
+fn outlasts_outage(state: &State, worker: &Deployment, view: &InstanceView<'_>) -> bool {
+    let runs =
+        view.state == InstanceState::Running && view.goal == Goal::Run && view.record.is_some_and(|one| !one.process_ended);
+    let is_settled = !worker.is_rolling_out() && state.child_of(worker).is_none();
+    runs && is_settled
+        && worker.spec.kind == Kind::Worker
+        && worker.spec.on_node_loss == OnNodeLoss::Reschedule
+        && state.node(view.node).is_some_and(|node| node.status != NodeStatus::Lost)
+        && state.data_node(worker, view.slot) == Some(view.node)
 }

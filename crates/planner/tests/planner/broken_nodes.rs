@@ -75,6 +75,21 @@ fn instances_of_a_stopped_engine_are_replaced_after_the_grace_period() {
 }
 
 #[test]
+fn a_worker_with_data_outlasts_a_frozen_engine_unless_its_process_ends() {
+    let mut world = started(with_folder(1, "v1"));
+    let database = world.slots()[&0].clone();
+    let now = |world: &World| world.state.instance(database.id).map(|one| (one.state, one.goal));
+    stop_engine(&mut world, database.node);
+    assert_eq!(end_grace_period(&mut world), 1);
+    world.run_for(5);
+    assert_eq!(now(&world), Some((InstanceState::Running, Goal::Run)));
+    assert!(world.message().starts_with("docker does not answer on n"), "{}", world.message());
+    world.send_report(InstanceReport { process_ended: true, ..InstanceReport::new(database.id, InstanceState::Running) });
+    world.settle();
+    assert_eq!(now(&world), Some((InstanceState::Lost, Goal::Remove)));
+}
+
+#[test]
 fn an_update_stops_no_healthy_instance_while_another_cannot_be_stopped() {
     for freezes in [true, false] {
         let mut world = started(unchecked("v1"));
