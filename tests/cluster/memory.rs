@@ -30,7 +30,7 @@ fn wait_for_memory(node: &RingNode, what: &str, fits: impl Fn(u64) -> bool) {
     .unwrap();
 }
 
-/// The hash of a password needs 19 MiB, which is more than the rest of a new control node.
+/// The hash of a password needs 19 MiB. The node has them at its peak, whatever else it needs.
 #[test]
 fn logins_leave_no_memory_behind() {
     if !has_jemalloc() {
@@ -42,8 +42,8 @@ fn logins_leave_no_memory_behind() {
     for _ in 0..8 {
         assert_eq!(node.http("POST", "/login").json(&login).send().unwrap().status, 401);
     }
-    let kept = node.memory().unwrap().own;
-    assert!(kept < 19 * MIB, "{kept} bytes are still in use");
+    let memory = node.memory().unwrap();
+    assert!(memory.resident + 12 * MIB < memory.peak, "the memory of a hash is still in use: {memory:?}");
 }
 
 /// Most of these connections use the additional threads of the API, which have no work afterwards.
