@@ -23,9 +23,12 @@ create() {
 }
 
 run_machine() {
+    # The clock of the guest counts its instructions, so a slow emulation causes no timeouts there. Without random addresses, QEMU
+    # translates each program only once.
     exec qemu-system-x86_64 -nodefaults -M q35,accel=tcg -cpu Nehalem -m "$memory" -uuid "$(cat uuid)" -display none -serial file:/dev/stdout \
-        -kernel "$image/vmlinuz" -initrd "$image/initrd.img" -append 'root=/dev/vda rw console=ttyS0 mitigations=off cryptomgr.notests' \
-        -device virtio-rng-pci -drive file=disk,format=raw,if=virtio -nic "tap,ifname=tap-$name,script=no,downscript=no,model=virtio-net-pci"
+        -kernel "$image/vmlinuz" -initrd "$image/initrd.img" -append 'root=/dev/vda rw console=ttyS0 mitigations=off cryptomgr.notests norandmaps' \
+        -icount shift=0,sleep=on -device virtio-rng-pci -drive file=disk,format=raw,if=virtio \
+        -nic "tap,ifname=tap-$name,script=no,downscript=no,model=virtio-net-pci"
 }
 
 run_container() {
