@@ -19,6 +19,7 @@ mod ingress;
 mod job_guide;
 mod lab;
 mod lab_cluster;
+mod memory_stall;
 mod micro_vms;
 mod model;
 mod network;

@@ -92,6 +92,7 @@ impl Agent {
         let instances = Instances::new(Arc::clone(&context), records, stop, panics);
         let freezer = Arc::clone(&context.freezer);
         freezer.thaw_recorded(|instance, kind| Some((context.runtime(kind)?, instances.freeze_state(instance))));
+        let _guard = config.host.kills_on_memory_stall.then(|| crate::memory_guard::start(config.runtimes.clone(), &instances));
         // Dropping this future aborts these tasks.
         let mut parts = JoinSet::new();
         let reports = RuntimeReports::new(&context, &instances);

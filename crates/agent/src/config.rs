@@ -85,6 +85,8 @@ pub struct HostProcess {
     pub shutdown: CancellationToken,
     /// Starts the process that thaws an instance if the agent dies during a pause. Without it, the next agent does that.
     pub thaw_guard_command: Vec<std::ffi::OsString>,
+    /// The agent kills an instance that makes the host stall for lack of memory.
+    pub kills_on_memory_stall: bool,
 }
 
 impl AgentConfig {

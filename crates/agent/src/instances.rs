@@ -6,6 +6,7 @@ mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use futures::FutureExt as _;
@@ -156,6 +157,12 @@ impl Instances {
     pub(crate) fn report_committed(&self, instance: InstanceId, state: InstanceState) {
         if let Some(known) = self.state().entries.get(&instance) {
             known.mailbox.put(|update| update.acknowledged = update.acknowledged.max(Some(state)));
+        }
+    }
+
+    pub(crate) fn set_killed_for_memory(&self, instance: InstanceId, is_killed: bool) {
+        if let Some(known) = self.state().entries.get(&instance) {
+            known.mailbox.killed_for_memory.store(is_killed, Ordering::SeqCst);
         }
     }
 

@@ -27,6 +27,7 @@ mod last_heartbeat;
 mod ledger;
 mod locks;
 mod mailbox;
+mod memory_guard;
 mod metrics;
 mod node_info;
 mod outbox;

@@ -1,6 +1,7 @@
 //! Updates for the task of one instance. A new value replaces the older one of the same kind, so a mailbox does not grow.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ring_runtime::{AnonymousVolumes, MountedFile, RegistryLogin};
@@ -84,6 +85,8 @@ pub(crate) enum Presence {
 #[derive(Default)]
 pub(crate) struct Mailbox {
     pub(crate) freeze: Arc<FreezeState>,
+    /// The agent has killed the instance to end a stall of the host.
+    pub(crate) killed_for_memory: AtomicBool,
     state: Mutex<State>,
     changed: Notify,
 }

@@ -120,7 +120,7 @@ impl Containers {
     }
 
     pub(crate) async fn id(&self, instance: InstanceId) -> Result<Option<String>, RuntimeError> {
-        let known = self.ids.lock().unwrap_or_else(PoisonError::into_inner).by_instance.get(&instance).cloned();
+        let known = self.cached_id(instance);
         if known.is_some() {
             return Ok(known);
         }
@@ -178,6 +178,10 @@ impl Containers {
     pub(crate) fn instance_of(&self, container: &str) -> Option<InstanceId> {
         let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
         ids.instances.get(container).copied()
+    }
+
+    pub(crate) fn cached_id(&self, instance: InstanceId) -> Option<String> {
+        self.ids.lock().unwrap_or_else(PoisonError::into_inner).by_instance.get(&instance).cloned()
     }
 
     pub(crate) fn forget(&self, instance: InstanceId) {

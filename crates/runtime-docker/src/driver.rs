@@ -10,7 +10,7 @@ use bollard::query_parameters::{RemoveContainerOptions, StopContainerOptions};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use ring_runtime::{
-    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, ImageCheck, InstanceStats, LogLine, LogRequest, MemoryUser,
     NativeHealth, Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, ThawPlan, VolumeFolder, Workload,
 };
 use ring_types::{InstanceId, RuntimeKind, RuntimeReport, Span, StartFailure, Timestamp};
@@ -167,6 +167,10 @@ impl Runtime for DockerRuntime {
             return interruptions::was_stopped_in_podman(&self.containers, &container).await.then_some(true);
         }
         interruptions::was_signalled(&self.containers, &container).await.then_some(true)
+    }
+
+    fn memory_users(&self, instances: &[InstanceId]) -> Vec<MemoryUser> {
+        process::memory_users(&self.containers, instances)
     }
 
     async fn lacked_host_memory(&self, instance: InstanceId) -> bool {

@@ -1,20 +1,30 @@
 //! Watches the process of a container without its engine, which may be stopped or frozen.
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use bollard::models::ContainerInspectResponse;
-use ring_runtime_host::proc::{ProcessId, wait_exit};
+use ring_runtime::MemoryUser;
+use ring_runtime_host::memory;
+use ring_runtime_host::proc::{self, ProcessId, wait_exit};
+use ring_types::InstanceId;
+
+use crate::containers::Containers;
 
 /// Delay before the next check, while `/proc` gives no certain answer.
 const RECHECK_DELAY: Duration = Duration::from_secs(1);
+
+/// The control groups of Docker and Podman with their default parents, with and without systemd.
+const USUAL_GROUPS: [&str; 4] =
+    ["system.slice/docker-ID.scope", "docker/ID", "machine.slice/libpod-ID.scope", "libpod_parent/libpod-ID"];
 
 /// The first process of a running container of this host, as `PID:START`.
 pub(crate) fn identify(container: &ContainerInspectResponse) -> Option<String> {
     let pid = i32::try_from(container.state.as_ref()?.pid?).ok()?;
     let process = ProcessId::from_pid(pid)?;
     // An agent in a container has other process ids than the engine. The control group shows that this is the right process.
-    let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
-    groups.contains(container.id.as_deref()?).then(|| format!("{pid}:{}", process.start))
+    proc::cgroups(pid).contains(container.id.as_deref()?).then(|| format!("{pid}:{}", process.start))
 }
 
 /// Waits until a result of [`identify`] has certainly ended.
@@ -24,6 +34,36 @@ pub(crate) async fn wait_ended(identity: &str) {
     while !process.has_ended() {
         tokio::time::sleep(RECHECK_DELAY).await;
     }
+}
+
+/// See [`ring_runtime::Runtime::memory_users`].
+pub(crate) fn memory_users(containers: &Containers, instances: &[InstanceId]) -> Vec<MemoryUser> {
+    let own: Vec<_> = instances.iter().filter_map(|instance| Some((*instance, containers.cached_id(*instance)?))).collect();
+    let by_group = |(instance, id): &(InstanceId, String)| {
+        USUAL_GROUPS
+            .iter()
+            .find_map(|group| memory::group_user(*instance, &Path::new("/sys/fs/cgroup").join(group.replace("ID", id))))
+    };
+    let users: Vec<_> = own.iter().filter_map(by_group).collect();
+    if own.is_empty() || !users.is_empty() {
+        return users;
+    }
+    let mut found: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for process in proc::all().filter(|process| !process.zombie) {
+        let groups = proc::cgroups(process.id.pid);
+        if let Some(owner) = possible_ids(&groups).find_map(|id| Some((containers.instance_of(id)?, id.to_owned()))) {
+            found.entry(owner).or_default().push(process.id);
+        }
+    }
+    let wanted = found.into_iter().filter(|((instance, _), _)| instances.contains(instance));
+    wanted.filter_map(|((instance, id), processes)| memory::user(instance, &id, processes)).collect()
+}
+
+/// The names of control groups without the additions of engines. The monitor in `libpod-conmon-ID` is no part of its container.
+fn possible_ids(groups: &str) -> impl Iterator<Item = &str> {
+    groups
+        .split(['/', '\n'])
+        .map(|name| name.trim_end_matches(".scope").trim_start_matches("docker-").trim_start_matches("libpod-"))
 }
 
 fn parse(identity: &str) -> Option<ProcessId> {
@@ -36,6 +76,13 @@ mod tests {
     use bollard::models::ContainerState;
 
     use super::*;
+
+    #[test]
+    fn the_group_of_a_process_names_its_container() {
+        let is_member = |group: &str| possible_ids(&format!("0::/top/{group}\n")).any(|id| id == "abc");
+        assert!(["abc", "docker-abc.scope", "libpod-abc", "libpod-abc.scope/container"].into_iter().all(is_member));
+        assert!(!is_member("libpod-conmon-abc.scope"));
+    }
 
     #[test]
     fn another_process_with_the_id_of_a_container_is_not_watched() {

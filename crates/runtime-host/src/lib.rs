@@ -4,6 +4,7 @@ pub mod dir_watch;
 pub mod hints;
 pub mod locks;
 pub mod logs;
+pub mod memory;
 pub mod proc;
 pub mod record;
 pub mod secret_files;

@@ -142,13 +142,22 @@ pub fn with_argument(argument: &OsStr) -> Vec<ProcessId> {
 
 /// Memory in bytes: anonymous and shared pages, without files.
 pub fn memory(pid: i32) -> u64 {
+    let (private, shared) = private_and_shared_memory(pid);
+    private + shared
+}
+
+pub(crate) fn private_and_shared_memory(pid: i32) -> (u64, u64) {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let of = |name: &str| -> Option<u64> {
         let line = status.lines().find_map(|line| line.strip_prefix(name))?;
         line.trim().strip_suffix(" kB")?.trim().parse().ok()
     };
-    let kib = of("RssAnon:").unwrap_or_default() + of("RssShmem:").unwrap_or_default();
-    kib * 1024
+    (of("RssAnon:").unwrap_or_default() << 10, of("RssShmem:").unwrap_or_default() << 10)
+}
+
+/// One line for each control group of a process. Empty if it has ended.
+pub fn cgroups(pid: i32) -> String {
+    fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default()
 }
 
 /// The status of the process that currently has this id.

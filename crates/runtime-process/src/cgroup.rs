@@ -87,7 +87,9 @@ impl Cgroups {
     pub(crate) fn of(&self, instance: InstanceId, record: &Record) -> Cgroup {
         let name = instance.to_string();
         let leaf = record.network.as_ref().map(|network| network.cgroup.join(&name));
-        let limited = self.0.iter().filter(|_| record.is_controlled()).map(|(control, dir)| match (control, &leaf) {
+        // With its controllers, a leaf also measures an instance without limits.
+        let is_used = |control| record.is_controlled() || (control == Controller::Unified && leaf.is_some());
+        let limited = self.0.iter().filter(|(control, _)| is_used(*control)).map(|(control, dir)| match (control, &leaf) {
             (Controller::Unified, Some(leaf)) => (*control, leaf.clone()),
             _ => (*control, dir.join(&name)),
         });
@@ -124,7 +126,7 @@ impl Cgroup {
         })
     }
 
-    fn dirs(&self) -> impl Iterator<Item = &PathBuf> {
+    pub(crate) fn dirs(&self) -> impl Iterator<Item = &PathBuf> {
         self.leaf.iter().chain(self.limited.iter().map(|(_, dir)| dir))
     }
 

@@ -12,8 +12,8 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ring_runtime::priority::killed_for_host;
 use ring_runtime::{
-    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, KnownDir, LogLine, LogRequest, Observed,
-    Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, ThawPlan, VolumeFolder, Workload, remove_all,
+    AnonymousVolumes, ExecRequest, ExecSession, FoundInstance, Hint, InstanceStats, KnownDir, LogLine, LogRequest, MemoryUser,
+    Observed, Prepared, Runtime, RuntimeError, RuntimeErrorKind, StoredVolume, ThawPlan, VolumeFolder, Workload, remove_all,
 };
 use ring_runtime_host::hints::Hints;
 use ring_runtime_host::locks::Locks;
@@ -156,6 +156,10 @@ impl Runtime for ProcessRuntime {
     async fn was_signalled(&self, instance: InstanceId) -> Option<bool> {
         let Ok(State::Exited(exit)) = self.shared.observe(instance).await else { return None };
         exit.signalled
+    }
+
+    fn memory_users(&self, instances: &[InstanceId]) -> Vec<MemoryUser> {
+        self.shared.memory_users(instances)
     }
 
     async fn lacked_host_memory(&self, instance: InstanceId) -> bool {

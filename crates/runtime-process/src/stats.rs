@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use ring_runtime::{InstanceStats, RuntimeError};
+use ring_runtime::{InstanceStats, MemoryUser, RuntimeError};
+use ring_runtime_host::memory;
 use ring_types::{InstanceId, Memory};
 
 use crate::driver::Shared;
@@ -17,6 +18,21 @@ use ring_runtime_host::proc::{self, Stat, descendants};
 const TICKS: u64 = 100;
 
 impl Shared {
+    pub(crate) fn memory_users(&self, instances: &[InstanceId]) -> Vec<MemoryUser> {
+        let (all, boot) = (std::cell::LazyCell::new(|| proc::all().collect::<Vec<_>>()), proc::boot_id());
+        let measure = |instance: &InstanceId| {
+            let groups = self.cgroups.of_stored(&self.dir(*instance))?;
+            if let Some(user) = groups.dirs().find_map(|dir| memory::group_user(*instance, dir)) {
+                return Some(user);
+            }
+            let starting = record::read::<Starting>(&self.dir(*instance).starting()).ok()??;
+            // The id of an ended shim can belong to any process.
+            let shim = Some(starting.shim).filter(|shim| starting.boot == boot && shim.alive())?;
+            memory::user(*instance, &instance.to_string(), descendants(&all, shim.pid).iter().map(|stat| stat.id).collect())
+        };
+        instances.iter().filter_map(measure).collect()
+    }
+
     pub(crate) async fn stats(self: &Arc<Self>, instance: InstanceId) -> Result<InstanceStats, RuntimeError> {
         self.running(instance).await?;
         let dir = self.dir(instance);

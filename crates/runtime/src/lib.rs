@@ -48,7 +48,7 @@ pub use logs::{LineCounter, LineSkipper, LogLine, LogRequest, LogSource};
 pub use network::{ClusterAttachment, ClusterNetwork};
 pub use private::private_tmpfs;
 pub use removal::remove_all;
-pub use stats::InstanceStats;
+pub use stats::{InstanceStats, MemoryUser};
 pub use stored::{BlobSource, BlobStream, ImageSource, is_only_stored};
 pub use thaw::ThawPlan;
 pub use volumes::{StoredVolume, VolumeFolder, mark_file, sync_with_parents, volume_dirs};
@@ -132,6 +132,12 @@ pub trait Runtime: Send + Sync + 'static {
     async fn lacked_host_memory(&self, instance: InstanceId) -> bool {
         let _ = instance;
         false
+    }
+
+    /// Measures those of `instances` that run here and can grow. It blocks, and does not use the engine.
+    fn memory_users(&self, instances: &[InstanceId]) -> Vec<MemoryUser> {
+        let _ = instances;
+        Vec::new()
     }
 
     /// All instances of ring on this host, in any state.

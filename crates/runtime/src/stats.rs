@@ -1,6 +1,6 @@
 //! Resource usage of an instance.
 
-use ring_types::{Memory, Timestamp};
+use ring_types::{InstanceId, Memory, Timestamp};
 
 /// One measurement of an instance. Counters grow from its start, so a rate needs two measurements.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,4 +23,19 @@ pub struct InstanceStats {
     pub block_written: Option<u64>,
     /// Number of processes and threads, if known.
     pub processes: Option<u64>,
+}
+
+/// A running instance on a host that lacks memory.
+pub struct MemoryUser {
+    pub instance: InstanceId,
+    /// The memory that the kernel cannot reclaim without swap.
+    pub bytes: u64,
+    /// Sends SIGKILL to all processes. False if the instance has ended or belongs to another user.
+    pub kill: Box<dyn FnOnce() -> bool>,
+}
+
+impl std::fmt::Debug for MemoryUser {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("MemoryUser").field("instance", &self.instance).field("bytes", &self.bytes).finish_non_exhaustive()
+    }
 }

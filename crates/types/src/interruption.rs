@@ -17,7 +17,7 @@ pub enum Interruption {
     EngineRestart,
     /// Another program on the host sent a stop signal, such as `docker stop`.
     Signal,
-    /// The kernel killed the process because the host had no free memory, and not because of its own limit.
+    /// The kernel or the agent killed the process because the host had no free memory, and not because of its own limit.
     HostMemory,
 }
 

@@ -111,12 +111,13 @@ fn memory_pressure_hits_the_workload_that_causes_it() {
     let (low, weight) = weights.split_once('\n').unwrap();
     assert!(low == (200 << 20).to_string() && weight.parse::<u32>().unwrap() > 100, "{weights}");
 
-    // Each `dd` fills its buffer, and then blocks on the pipe. The main process is a little larger, so the first kill ends the job.
+    // Each `dd` fills its buffer, and then blocks on the pipe. A kill of single processes frees too little, and the shell continues.
     let small = "mkfifo /dev/shm/pipe; exec 3<>/dev/shm/pipe; \
-        for i in $(seq 400); do dd if=/dev/zero bs=5M >&3 & done & exec dd if=/dev/zero bs=7M >&3";
+        for i in $(seq 400); do dd if=/dev/zero bs=5M >&3 & done; wait";
     let hogs = [
         ("small", Runtime::Docker, small, None),
         ("large", Runtime::Docker, "exec tail /dev/zero", None),
+        ("small-processes", Runtime::Process, small, None),
         ("process", Runtime::Process, "exec tail /dev/zero", None),
         ("limited", Runtime::Docker, "exec tail /dev/zero", Some("32Mi")),
     ];

@@ -1,5 +1,6 @@
 //! Decides whether the host has caused an exit. Many programs exit with 0 on SIGTERM, so the code alone is no result.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ring_runtime::{Observed, Runtime, now};
@@ -65,7 +66,8 @@ impl InstanceTask {
         }
         let instance = self.instance;
         if let ExitOutcome::Signal { signal: KILL, oom_killed } = outcome {
-            if self.while_reporting(runtime.lacked_host_memory(instance)).await {
+            let by_agent = self.mailbox.killed_for_memory.load(Ordering::SeqCst);
+            if by_agent || self.while_reporting(runtime.lacked_host_memory(instance)).await {
                 (*oom_killed, self.run_state.interruption) = (true, Some(Interruption::HostMemory));
             }
             if *oom_killed {

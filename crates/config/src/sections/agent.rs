@@ -19,6 +19,9 @@ section! {
                 r#"["/dev/dri/renderD128"]"#,
             )
             .kind("list of NVIDIA UUIDs or indexes, CDI names and device paths");
+        kill_on_memory_stall: Option<bool> =>
+            key("kill the instance that makes this host [stall for lack of memory](../how-to/servers.md#memory-stalls)", "false")
+                .default("true");
         max_instances: Option<u32> =>
             key("highest number of instances on this node; further ones wait for another node", "110").default("no limit");
         min_free_disk: Option<Memory> =>

@@ -132,8 +132,7 @@ fn join_token(path: &Path) -> anyhow::Result<String> {
 pub(super) async fn run(settings: &NodeSettings, host: AgentHost, joined: bool, stop: Stop) -> anyhow::Result<()> {
     std::fs::create_dir_all(&host.data_dir)?;
     let (held_dir, host) = (host.data_dir.clone(), public(settings, &host));
-    let thaw_guard_command = vec![runtimes::SELF.into(), super::THAW_GUARD.into()];
-    let process = HostProcess { public_dir: Some(host.data_dir.clone()), shutdown: stop.host.clone(), thaw_guard_command };
+    let process = host_process(settings, &host.data_dir, stop.host.clone());
     let (is_shutdown, stop) = (stop.host, stop.requested);
     let units = systemd::keep_units(std::path::absolute(&host.data_dir)?, uses_system_docker(settings));
     let _units = AbortOnDropHandle::new(tokio::spawn(stop.clone().run_until_cancelled_owned(units)));
@@ -220,6 +219,15 @@ fn rules(settings: &NodeSettings) -> anyhow::Result<HostRules> {
         gpus,
         disabled_runtimes: off.into_iter().collect(),
     })
+}
+
+fn host_process(settings: &NodeSettings, data_dir: &Path, shutdown: tokio_util::sync::CancellationToken) -> HostProcess {
+    HostProcess {
+        public_dir: Some(data_dir.to_owned()),
+        shutdown,
+        thaw_guard_command: vec![runtimes::SELF.into(), super::THAW_GUARD.into()],
+        kills_on_memory_stall: settings.config.server.agent.kill_on_memory_stall.unwrap_or(true),
+    }
 }
 
 fn disk_rules(settings: &NodeSettings) -> DiskRules {
