@@ -2,6 +2,9 @@
 
 use serde_json::{Map, Value};
 
+/// The claims that say that the issuer has verified `email`. Entra ID has only the second one.
+pub(crate) const EMAIL_PROOFS: [&str; 2] = ["email_verified", "xms_edov"];
+
 #[derive(Clone, Debug, Default, serde::Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Claims(pub(crate) Map<String, Value>);
@@ -37,15 +40,15 @@ impl Claims {
 
     /// With many providers, people can enter any address.
     pub(crate) fn has_verified_email(&self) -> bool {
-        self.text("email_verified").is_some_and(|value| value == "true")
+        EMAIL_PROOFS.iter().any(|name| self.text(name).is_some_and(|value| value == "true"))
     }
 
     /// Adds the claims that are still missing.
     pub(crate) fn complete(&mut self, mut other: Self) {
-        // `email_verified` describes only the address beside it.
+        // A proof describes only the address beside it.
         match self.get("email") {
-            None => drop(self.0.remove("email_verified")),
-            own if own != other.get("email") => drop(other.0.remove("email_verified")),
+            None => self.0.retain(|name, _| !EMAIL_PROOFS.contains(&name.as_str())),
+            own if own != other.get("email") => other.0.retain(|name, _| !EMAIL_PROOFS.contains(&name.as_str())),
             Some(_) => {}
         }
         for (name, value) in other.0 {
@@ -103,6 +106,8 @@ mod tests {
             (json!({ "email": "a" }), json!({ "email": "b", "email_verified": true }), false),
             (json!({ "email_verified": true }), json!({ "email": "b" }), false),
             (json!({ "email": "a" }), json!({ "email": "a", "email_verified": "true" }), true),
+            (json!({ "xms_edov": true }), json!({ "email": "b" }), false),
+            (json!({ "email": "a", "xms_edov": true }), json!({}), true),
             (json!({}), json!({ "email": "b", "email_verified": true }), true),
         ] {
             let mut all = claims(own);

@@ -7,6 +7,7 @@ use ring_state::{BrowserLogin, IssuerKind, RequiredClaim, TrustRule, TrustedIssu
 use ring_types::{ClusterId, Name, Revision, Rule, Span, Timestamp, UserId, Violation};
 use url::Url;
 
+use crate::claims::EMAIL_PROOFS;
 use crate::http::secure_url;
 use crate::keys::KeySet;
 use crate::{printable, providers};
@@ -134,7 +135,7 @@ fn claims(mut all: BTreeMap<String, Vec<String>>, kind: IssuerKind, url: &Url) -
         let (host, owners) = (url.host_str().unwrap_or_default(), owners.join(" or "));
         return Err(invalid("claims", format!("the rule would trust other users of {host}; add an exact value for {owners}")));
     }
-    if !all.iter().any(|(name, patterns)| name != "email_verified" && patterns.iter().all(|one| one != "*")) {
+    if !all.iter().any(|(name, patterns)| !EMAIL_PROOFS.contains(&name.as_str()) && patterns.iter().all(|one| one != "*")) {
         return Err(invalid("claims", "the rule would trust all users of the issuer; add a claim such as groups=NAME or sub=ID"));
     }
     if let Some((name, safe)) = providers::safe_triggers(kind) {
@@ -156,7 +157,14 @@ fn claims(mut all: BTreeMap<String, Vec<String>>, kind: IssuerKind, url: &Url) -
         _ => {}
     }
     if all.contains_key("email") {
-        all.insert("email_verified".to_owned(), vec!["true".to_owned()]);
+        if let Some(name) = EMAIL_PROOFS.iter().find(|name| all.get(**name).is_some_and(|patterns| *patterns != ["true"])) {
+            let message =
+                format!("people can enter any address unless '{name}' is true; remove it, or use groups or sub instead of email");
+            return Err(invalid("claims", message));
+        }
+        if !EMAIL_PROOFS.iter().any(|name| all.contains_key(*name)) {
+            all.insert(EMAIL_PROOFS[0].to_owned(), vec!["true".to_owned()]);
+        }
     }
     Ok(all.into_iter().map(|(name, patterns)| RequiredClaim { name, patterns }).collect())
 }
@@ -211,6 +219,9 @@ mod tests {
             ("issuer", json!("http://id.test"), None),
             ("issuer", json!("https://user:password@id.test"), None),
             ("claims", json!({ "email": ["*@acme.test"] }), None),
+            ("claims", json!({ "email": ["a@acme.test"], "email_verified": ["true", "false"] }), None),
+            ("claims", json!({ "email": ["a@acme.test"], "xms_edov": ["*"] }), None),
+            ("claims", json!({ "xms_edov": ["true"] }), None),
             ("claims", json!({ "aud": ["x"] }), None),
             ("claims", json!({ "groups": [] }), None),
             ("ttl", json!("200h"), None),
@@ -255,5 +266,8 @@ mod tests {
             patterns(json!({ "issuer": "https://id.test", "claims": { "email": ["a@b.test"] } }), "email_verified"),
             ["true"]
         );
+        let entra =
+            parse(json!({ "issuer": "https://id.test", "claims": { "email": ["a@b.test"], "xms_edov": ["true"] } })).unwrap();
+        assert_eq!(entra.claims.iter().map(|one| one.name.as_str()).collect::<Vec<_>>(), ["email", "xms_edov"]);
     }
 }
