@@ -2,6 +2,7 @@
 # A DNS hook for Cloudflare. It needs curl and jq. See docs/how-to/certificates.md.
 #
 # CLOUDFLARE_TOKEN: an API token that may read the zone and edit its DNS records.
+# CLOUDFLARE_WAIT: the seconds for a new record to reach all servers.
 set -eu
 api=${CLOUDFLARE_API:-https://api.cloudflare.com/client/v4}
 
@@ -31,4 +32,6 @@ elif [ -z "$own" ]; then
     record=$(jq -n '{type: "TXT", name: env.RING_DNS_NAME, content: (env.RING_DNS_VALUE | tojson), ttl: 60}')
     request "/zones/$zone/dns_records" -H 'Content-Type: application/json' --data "$record" >/dev/null
 fi
+# ring asks only the nearest servers of the anycast network, and the API does not say when all have the record.
+if [ "$RING_DNS_ACTION" = present ]; then sleep "${CLOUDFLARE_WAIT:-30}"; fi
 echo "$RING_DNS_ACTION $RING_DNS_NAME: done"
