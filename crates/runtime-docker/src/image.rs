@@ -179,7 +179,7 @@ impl Images<'_> {
         let client = self.client;
         match client.request(|docker| async move { docker.inspect_image(image).await }).await? {
             Ok(found) => Ok(Some(found)),
-            Err(error) if status(&error) == Some(404) => Ok(None),
+            Err(error) if is_absent(&error) => Ok(None),
             // The reference is invalid, so no registry can have the image.
             Err(error) if status(&error) == Some(400) => {
                 Err(client.error(RuntimeErrorKind::Start(StartFailure::ImageNotFound), &format!("image '{image}'"), &error))
@@ -216,6 +216,11 @@ fn parse_image(engine: Engine, image: &str, found: ImageInspect) -> LocalImage {
         has_name: origin == ImageOrigin::Registry || is_digest(tag),
         id: found.id,
     }
+}
+
+/// The image store of containerd describes an image that lacks layers with an empty `RootFS`. Only a pull or a load completes it.
+fn is_absent(error: &bollard::errors::Error) -> bool {
+    status(error) == Some(404) || error.to_string().contains("missing field `Type`")
 }
 
 #[cfg(test)]

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use ring_runtime::{BlobStream, ImageSource, RuntimeError};
 use ring_types::image::Blob;
-use serde_json::json;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use crate::config::Engine;
 
@@ -33,13 +34,41 @@ pub(super) fn archive(source: &ImageSource, tag: &str, present: usize, engine: E
     }
     // The manifest comes last, so that an engine can load the archive only after all blobs were verified.
     let manifest = json!([{ "Config": name(config), "RepoTags": [tag], "Layers": layers.iter().map(name).collect::<Vec<_>>() }]);
-    let manifest = Bytes::from(manifest.to_string());
-    entries.push(entry("manifest.json", manifest.len() as u64, stream::iter([Ok(manifest)]).boxed()));
+    if engine == Engine::Docker {
+        entries.extend(oci_layout(source, tag));
+    }
+    entries.push(json_entry("manifest.json", &manifest));
     stream::iter(entries).flatten().chain(stream::iter([Ok(Bytes::from_static(&ZEROS))])).boxed()
 }
 
+/// The image store of containerd prefers these files, and only with them accepts that a layer is missing. The classic one ignores them.
+fn oci_layout(source: &ImageSource, tag: &str) -> [BlobStream; 3] {
+    let media_type = |kind: &str| format!("application/vnd.oci.image.{kind}");
+    let describe = |kind, blob: &Blob| json!({ "mediaType": media_type(kind), "digest": blob.digest, "size": blob.size });
+    let manifest = json!({
+        "schemaVersion": 2,
+        "mediaType": media_type("manifest.v1+json"),
+        "config": describe("config.v1+json", &source.contents.config),
+        "layers": source.contents.layers.iter().map(|layer| describe("layer.v1.tar", layer)).collect::<Vec<_>>(),
+    });
+    let text = manifest.to_string();
+    let blob = Blob { digest: format!("sha256:{}", hex::encode(Sha256::digest(&text))), size: text.len() as u64 };
+    let mut named = describe("manifest.v1+json", &blob);
+    named["annotations"] = json!({ "io.containerd.image.name": tag });
+    [
+        json_entry(&name(&blob), &manifest),
+        json_entry("oci-layout", &json!({ "imageLayoutVersion": "1.0.0" })),
+        json_entry("index.json", &json!({ "schemaVersion": 2, "manifests": [named] })),
+    ]
+}
+
+fn json_entry(name: &str, value: &Value) -> BlobStream {
+    let bytes = Bytes::from(value.to_string());
+    entry(name, bytes.len() as u64, stream::iter([Ok(bytes)]).boxed())
+}
+
 fn name(blob: &Blob) -> String {
-    blob.digest.replace(':', "-")
+    format!("blobs/{}", blob.digest.replace(':', "/"))
 }
 
 fn entry(name: &str, size: u64, content: BlobStream) -> BlobStream {

@@ -31,8 +31,13 @@ pub(crate) async fn load(containers: &Containers, source: &ImageSource, tag: &st
     }
     let present = present_layers(containers, source, tag).await?;
     let mut answer = send(containers, source, tag, present).await?;
-    // A layer may have been deleted since, and the image store of containerd needs all layers.
-    if present > 0 && answer.as_ref().is_err_and(|error| !names_full_disk(&error_message(error))) {
+    // A layer may have been deleted since. containerd keeps a pulled layer compressed, so under another digest.
+    let lacks_layers = match &answer {
+        _ if present == 0 => false,
+        Ok(()) => containers.inspect_image(tag).await?.is_none(),
+        Err(error) => !names_full_disk(&error_message(error)),
+    };
+    if lacks_layers {
         tracing::debug!(image = tag, "the engine refused the image without its known layers, sending all layers");
         answer = send(containers, source, tag, 0).await?;
     }
@@ -74,8 +79,31 @@ async fn send(
         .boxed();
     let options = ImportImageOptions { quiet: true, ..ImportImageOptions::default() };
     let request = containers.client.request_within(LOAD_TIMEOUT, |docker| async move {
-        docker.import_image_stream(options, body, None).map_ok(drop).try_collect::<()>().await
+        docker.import_image_stream(options, body, None).try_for_each(|line| std::future::ready(check_output(line.stream))).await
     });
     let answer = request.await;
+    // The image store of containerd keeps the tag of an image that it cannot unpack, and the next start would trust it.
+    if matches!(answer, Ok(Err(_))) {
+        let _ = containers.remove_reference(tag).await;
+    }
     source_error.get().cloned().map_or(answer, Err)
+}
+
+/// The image store of containerd reports this failure as ordinary output.
+fn check_output(line: Option<String>) -> Result<(), Error> {
+    let failure = line.filter(|line| line.starts_with("Error unpacking image"));
+    failure.map_or(Ok(()), |line| Err(Error::DockerStreamError { error: line.trim().to_owned() }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_that_is_not_unpacked_is_not_loaded() {
+        assert!(check_output(Some("Loaded image: web:1\n".to_owned())).is_ok());
+        let error =
+            check_output(Some("Error unpacking image web:1: write /a: no space left on device\n".to_owned())).unwrap_err();
+        assert!(names_full_disk(&error_message(&error)), "{error}");
+    }
 }

@@ -72,13 +72,13 @@ impl Containers {
     pub(super) async fn inspect_image(&self, reference: &str) -> Result<Option<ImageInspect>, RuntimeError> {
         match self.client.request(|docker| async move { docker.inspect_image(reference).await }).await? {
             Ok(found) => Ok(Some(found)),
-            Err(error) if status(&error) == Some(404) => Ok(None),
+            Err(error) if super::is_absent(&error) => Ok(None),
             Err(error) => Err(self.failed(&format!("cannot inspect image '{reference}'"), &error)),
         }
     }
 
     /// Returns false if a container or another image needs the image.
-    async fn remove_reference(&self, reference: &str) -> Result<bool, RuntimeError> {
+    pub(super) async fn remove_reference(&self, reference: &str) -> Result<bool, RuntimeError> {
         // The parents of an image can belong to another program.
         let options = RemoveImageOptions { force: false, noprune: true, ..RemoveImageOptions::default() };
         let remove = |docker: bollard::Docker| async move { docker.remove_image(reference, Some(options), None).await };
