@@ -15,7 +15,7 @@ mod target;
 mod upload;
 
 pub use archive::{Selection, push_archive};
-pub use engine::{Build, BuildSecret, Engine, LocalImage, SecretSource, is_remote_context};
+pub use engine::{Build, BuildSecret, Engine, LocalImage, Origin, SecretSource, is_remote_context};
 pub use error::{Error, Result};
 pub use progress::{Progress, Reporter};
 pub use target::{Pushed, Target};

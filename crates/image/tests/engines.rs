@@ -116,7 +116,8 @@ async fn builds_and_pushes(station: &Workstation) {
     assert!(!station.take_calls().contains("save "));
     station.write("code", "22");
     assert_eq!(station.deploy(&build).await.sent_layers, 1);
-    assert!(!station.engine.find("web:1").await.unwrap().unwrap().from_registry);
+    let built = station.engine.find("web:1").await.unwrap().unwrap();
+    assert_eq!(station.engine.origin("web:1", &built, None).await, ring_image::Origin::Host);
     assert!(station.engine.find("web:2").await.unwrap().is_none());
     station.run("volume create shop_db");
     assert_eq!(station.engine.volumes().await.unwrap(), ["shop_db"]);

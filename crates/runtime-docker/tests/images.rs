@@ -141,6 +141,6 @@ async fn a_version_keeps_its_build(daemon: &Daemon) {
     assert_eq!(output_of(&runtime, &job(pin, true)).await, ["first"]);
     let of_other_host = Some(format!("sha256:{}", "a".repeat(64)));
     let refused = runtime.prepare(&job(of_other_host.clone(), true)).await.unwrap_err();
-    assert!(refused.message.contains("`ring image push localhost/built:1` or `build`"), "{refused}");
+    assert!(refused.message.contains("use `build`, or `ring image push localhost/built:1 -n "), "{refused}");
     assert_eq!(output_of(&runtime, &job(of_other_host, false)).await, ["second"], "a version of an older release");
 }

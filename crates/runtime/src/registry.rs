@@ -120,9 +120,9 @@ pub fn explain_missing_image(workload: &Workload, error: RuntimeError) -> Runtim
     }
     let build = if workload.pinned_id().is_some() { " in the build that this version uses" } else { "" };
     let message = format!(
-        "node '{}' does not have image '{image}'{build}; if you have built it, use `ring image push {image}` or `build`, so that \
-         all nodes get it; {}",
-        workload.data.node, error.message
+        "node '{}' does not have image '{image}'{build}; if you have built it, use `build`, or `ring image push {image} -n {}` and \
+         the name that it prints; {}",
+        workload.data.node, workload.spec.namespace, error.message
     );
     RuntimeError::new(error.kind, message)
 }

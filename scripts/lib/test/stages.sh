@@ -15,7 +15,7 @@ stage fuzz "seeded fuzzers of the parsers and the REST API"
 stage dependencies "licences and versions of crates, and the client without the node"
 stage advisories "known vulnerabilities of crates"
 stage old-upgrades "clusters with nodes of an older cluster version (root)"
-stage current-docker "network and ingress with Docker 28 or later (root)"
+stage current-docker "network, ingress and the containerd store with Docker 28 or later (root)"
 stage pipelines "the GitHub Action and the GitLab template"
 stage installation "the packages and install.sh in a new Debian system (root)"
 stage kvm "micro-VMs with Cloud Hypervisor, virtiofsd and /dev/kvm (root)"
@@ -29,12 +29,13 @@ declare -A partners=([dashboard]=fuzz [api]=dependencies)
 emulated='binary(=runtime_vm) & test(/^vm::stock::/)'
 kvm='package(ring-runtime-vm) & test(/^(tiny|vm::real)::|with_the_real_vmm|the_real_virtiofsd/) | test(/^e2e::micro_vms::/)'
 machines='package(ring-tests) & test(/^e2e::servers::machine::/)'
+containerd='package(ring-tests) & test(/^e2e::.*containerd_store/)'
 old_upgrades='package(ring-tests) & test(/^(cluster::upgrades|e2e)::.*older_release/)'
 upgrades="test(/^(cluster::upgrades|e2e::servers::upgrade)::/) - ($old_upgrades)"
 lab='package(ring-tests) & test(/^(e2e|faults|cluster::memory)::/) | binary(/^(runtime_docker|runtime_vm|guest|devices)$/)'
 lab+=' | binary(=image) & test(/^engines::/) | package(ring-benches) & test(/^etcd::/)'
-lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades)"
-default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines)"
+lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades | $containerd)"
+default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines | $containerd)"
 long='test(random_histories) | package(ring-tests) & test(/^cluster::/) - test(/^cluster::(api|ci|jobs|joining|rollouts|single_host)::/)'
 
 prepare_machine() {
@@ -103,7 +104,7 @@ run_stage() {
             ;;
         advisories) step advisories check_advisories ;;
         old-upgrades) run_tests old-upgrades "$old_upgrades" ;;
-        current-docker) PATH=$(scripts/lib/install-docker):$PATH run_tests current-docker "($lab) & test(/^e2e::(network|ingress)::/)" ;;
+        current-docker) PATH=$(scripts/lib/install-docker):$PATH run_tests current-docker "($lab) & test(/^e2e::(network|ingress)::/) | $containerd" ;;
         pipelines) step pipelines scripts/test-pipelines ;;
         installation)
             local ring=${CARGO_TARGET_DIR:-target}/debug/ring

@@ -1,5 +1,6 @@
-//! Tests images that a workstation pushes to the control nodes. The labs have no registry.
+//! Tests images that a workstation pushes to the control nodes.
 
+mod local_tags;
 mod losses;
 mod relay;
 mod uploads;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
 
+use super::origin::without_tag;
 use super::program::Builder;
 use crate::error::{Error, Result};
 
@@ -154,7 +155,12 @@ impl Build {
             None => self.local_dockerfile().map(|file| file.display().to_string()).or_else(|| self.dockerfile.clone()),
         };
         let pair = |(name, value)| format!("{name}={value}");
-        let caches = self.cache_from.iter().map(|image| if is_podman { without_tag(image) } else { image });
+        let caches = self.cache_from.iter().filter_map(|cache| match builder {
+            Builder::Buildx => Some(cache.as_str()),
+            Builder::Classic => cache_image(cache),
+            // Podman keeps its cache in a whole repository, and rejects a tag.
+            Builder::Podman => cache_image(cache).map(without_tag),
+        });
         flag("file", file)
             .chain(flag("tag", &self.tags))
             .chain(flag("target", &self.target))
@@ -177,9 +183,10 @@ fn flag(name: &str, values: impl IntoIterator<Item: fmt::Display>) -> impl Itera
     values.into_iter().map(move |value| format!("--{name}={value}"))
 }
 
-/// Podman keeps its cache in a whole repository, and rejects a tag.
-fn without_tag(image: &str) -> &str {
-    image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(image, |(name, _)| name)
+/// Reads `NAME` and `type=registry,ref=NAME`. The Compose specification lets a builder ignore other types.
+fn cache_image(cache: &str) -> Option<&str> {
+    let field = |name: &str| cache.split(',').find_map(|field| field.trim().strip_prefix(name));
+    if cache.contains('=') { field("ref=").filter(|_| field("type=") == Some("registry")) } else { Some(cache) }
 }
 
 /// True if the variable reaches the builder, also through a shell script, and does not change its behaviour.
@@ -229,6 +236,11 @@ mod tests {
         };
         assert_eq!(line(&build, Builder::Classic), "build --force-rm --file=ci/file --pull=true --cache-from=host:5000/web:1");
         assert!(line(&build, Builder::Podman).ends_with("--layers --file=ci/file --pull=always --cache-from=host:5000/web"));
+        let typed = Build { cache_from: vec!["type=gha".into(), "ref=host:5000/web:1,type=registry".into()], ..build.clone() };
+        for builder in [Builder::Classic, Builder::Podman] {
+            assert_eq!(line(&typed, builder), line(&build, builder));
+        }
+        assert!(line(&typed, Builder::Buildx).contains("--cache-from=type=gha --cache-from=ref="));
     }
 
     #[test]

@@ -11,8 +11,10 @@ pub struct LocalImage {
     /// The id in the engine. With the containerd store, it is not the digest of the config.
     pub id: String,
     pub platform: String,
-    /// The image has a repository digest. The containerd store gives one to each image with a tag.
-    pub from_registry: bool,
+    /// Each repository with its digest.
+    pub(super) digests: Vec<(String, String)>,
+    /// Docker records these repositories since version 29.2.
+    pub(super) pulled_from: Vec<String>,
     pub(super) has_tag: bool,
     pub(super) size: u64,
     pub(super) layers: Vec<String>,
@@ -32,6 +34,8 @@ struct Inspected {
     size: u64,
     repo_tags: Option<Vec<String>>,
     repo_digests: Option<Vec<String>>,
+    #[serde(default)]
+    identity: serde_json::Value,
     #[serde(rename = "RootFS")]
     root_fs: Option<RootFs>,
 }
@@ -58,11 +62,14 @@ impl Engine {
         let [image]: [Inspected; 1] =
             serde_json::from_slice(&output).map_err(|error| self.error(&arguments, error.to_string()))?;
         let is_temporary = |name: &str| name.starts_with("127.0.0.1:") && name.contains(REPOSITORY);
+        // Podman gives its own builds a digest in the repository `localhost`.
+        let digests = image.repo_digests.iter().flatten().filter(|name| !name.starts_with("localhost/") && !is_temporary(name));
+        let pulls = image.identity["Pull"].as_array().into_iter().flatten();
         Ok(Some(LocalImage {
             id: format!("sha256:{}", image.id.trim_start_matches("sha256:")),
             platform: format!("{}/{}", image.os, image.architecture),
-            // Podman gives its own builds a digest in the repository `localhost`.
-            from_registry: image.repo_digests.iter().flatten().any(|name| !name.starts_with("localhost/") && !is_temporary(name)),
+            digests: digests.filter_map(|name| name.split_once('@')).map(|(name, digest)| (name.into(), digest.into())).collect(),
+            pulled_from: pulls.filter_map(|pull| pull["Repository"].as_str().map(str::to_owned)).collect(),
             has_tag: image.repo_tags.iter().flatten().any(|name| !is_temporary(name)),
             size: image.size,
             layers: image.root_fs.and_then(|root| root.layers).unwrap_or_default(),

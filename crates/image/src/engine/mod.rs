@@ -5,9 +5,11 @@ mod build_options;
 mod export;
 mod inspect;
 mod known_digests;
+mod origin;
 mod program;
 mod receiver;
 
 pub use build_options::{Build, BuildSecret, SecretSource, is_remote_context};
 pub use inspect::LocalImage;
+pub use origin::Origin;
 pub use program::Engine;

@@ -1,9 +1,10 @@
 //! Builds images, and stores them together with the images that only the local engine has.
 
+use futures::future::join_all;
 use ring_api::client::Client;
 use ring_api::manifest::client_fields::placeholder;
 use ring_api::model::Node;
-use ring_image::{Build, Engine, LocalImage, Target};
+use ring_image::{Build, Engine, LocalImage, Origin, Target};
 use ring_types::image::{PREFIX, StoredRef, oci_platform};
 use ring_types::{NodeStatus, Placement, RuntimeKind};
 
@@ -71,13 +72,23 @@ impl Images {
             // Images of a registry need no engine.
             self.engine = Engine::detect().await.ok();
         }
-        for (deployment, tag, name, earlier) in candidates {
-            let found = match &self.engine {
-                Some(engine) => engine.find(&tag).await.map_err(|error| image_error(&format!("image of {deployment}"), error))?,
-                None => None,
-            };
-            match (found, earlier) {
-                (Some(image), earlier) if !image.from_registry => {
+        let lookups: Vec<_> =
+            candidates.iter().map(|(name, tag, ..)| look_up(self.engine.as_ref(), name, tag, deployed)).collect();
+        for (found, (deployment, tag, name, earlier)) in join_all(lookups).await.into_iter().zip(candidates) {
+            match (found?, earlier) {
+                (Some((_, Origin::Registry)), _) | (None, None) => {}
+                // A push would replace the instances of each public image whenever the workstation is offline.
+                (Some((_, Origin::Unknown(reason))), None) => print_warning(&format!(
+                    "the nodes pull '{tag}' for {deployment}, which can differ from the local one; if you have built it, use \
+                     `build`, or `ring image push {tag} -n {}` and the name that it prints; its registry fails: {reason}",
+                    deployment.namespace
+                )),
+                (Some((image, Origin::Unpublished)), None) if check_platform(&deployment, &image.platform, deployed).is_err() => {
+                    print_warning(&format!(
+                        "no node has the platform of the local '{tag}', so {deployment} uses that of the registry"
+                    ));
+                }
+                (Some((image, _)), earlier) => {
                     check_platform(&deployment, &image.platform, deployed)?;
                     loaded.set_image(&deployment, &earlier.unwrap_or_else(placeholder));
                     self.pushes.push(PendingPush { deployment, name, image });
@@ -88,7 +99,6 @@ impl Images {
                     ));
                     loaded.set_image(&deployment, &earlier);
                 }
-                _ => {}
             }
         }
         Ok(())
@@ -138,6 +148,20 @@ impl Images {
         }
         Ok(())
     }
+}
+
+async fn look_up(
+    engine: Option<&Engine>,
+    deployment: &FullName,
+    tag: &str,
+    deployed: &Deployed,
+) -> Result<Option<(LocalImage, Origin)>, CliError> {
+    let Some(engine) = engine else { return Ok(None) };
+    let found = engine.find(tag).await.map_err(|error| image_error(&format!("image of {deployment}"), error))?;
+    let Some(image) = found else { return Ok(None) };
+    let digest = deployed.deployment(deployment).filter(|one| one.image == tag).and_then(|one| one.image_digest.as_deref());
+    let origin = engine.origin(tag, &image, digest).await;
+    Ok(Some((image, origin)))
 }
 
 /// The builds in their order, with platform, tags and the deployments that share each.
