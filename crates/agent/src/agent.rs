@@ -179,7 +179,7 @@ pub(crate) fn open_context(
         path_resolver: PathResolver::default(),
         storage: Storage::open(&config.data_dir),
         folders: Folders::open(&config.data_dir),
-        volumes: Volumes::default(),
+        volumes: Volumes::new(&config.data_dir),
         blobs: Blobs::new(config, connection.clone()),
         uploads: Uploads::new(config.public_dir()),
         freezer: Freezer::open(&config.data_dir, config.timing, config.host.thaw_guard_command.clone(), stop),

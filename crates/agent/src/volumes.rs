@@ -14,6 +14,7 @@ pub(crate) mod sizes;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ring_backup::KnownFolders;
 use ring_proto::agent::v1::volume_stream::Work;
 use ring_proto::agent::v1::{VolumeData, VolumeStream};
 use ring_runtime::{ExecSession, RuntimeError, StoredVolume};
@@ -41,21 +42,21 @@ pub(crate) struct Volumes {
     marks: Locks<PathBuf>,
     threads: Arc<Semaphore>,
     sizes: sizes::Sizes,
+    target_folders: KnownFolders,
 }
 
-impl Default for Volumes {
-    fn default() -> Self {
+impl Volumes {
+    pub(crate) fn new(data_dir: &Path) -> Self {
         Self {
             storage: Locks::default(),
             repositories: Locks::default(),
             marks: Locks::default(),
             threads: Arc::new(Semaphore::new(MAX_THREADS)),
             sizes: sizes::Sizes::default(),
+            target_folders: KnownFolders::in_data_dir(data_dir),
         }
     }
-}
 
-impl Volumes {
     pub(crate) fn lock_for_deletion(&self, volume: &StoredVolume) -> Result<OwnedRwLockWriteGuard<()>, String> {
         let locked = self.storage.get(key(volume)).try_write_owned();
         locked.map_err(|_| "another operation still uses the data: try again after its end".into())

@@ -18,6 +18,7 @@ mod key;
 mod lock;
 mod maintenance;
 mod metadata;
+mod mount;
 mod objects;
 mod packer;
 mod repository;
@@ -31,6 +32,7 @@ mod target;
 
 pub use control::Progress;
 pub use error::Error;
+pub use mount::{Access, KnownFolders};
 pub use repository::Repository;
 pub use retention::Keep;
 pub use snapshot::{Backup, Draft};

@@ -19,7 +19,7 @@ const VERIFY_TIME: Duration = Duration::from_secs(14);
 
 #[derive(Clone)]
 pub enum Target {
-    /// Must exist already, so that a missing mount is an error.
+    /// Must exist already. [`crate::KnownFolders`] notices an empty mount point.
     Folder(PathBuf),
     Bucket {
         endpoint: String,

@@ -1,9 +1,11 @@
 //! The loop of the leader. It starts a task for each transfer, clean-up, mark and snapshot that the state asks for.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use ring_backup::KnownFolders;
 use ring_planner::backups::{Backups, backup_work};
 use ring_planner::transfers::{CleanUp, clean_up, next_transfers};
 use ring_state::{BackupCommand, Node, State, Transfer, TransferCommand, TransferWork, Volume};
@@ -35,13 +37,22 @@ const SURVEY_DELAY: Duration = Duration::from_secs(2);
 const MARK_DELAY: Duration = Duration::from_secs(30);
 
 /// Acts while this control node leads. Returns when the store has stopped.
-pub async fn run(cluster: Cluster) {
+pub async fn run(cluster: Cluster, data_dir: PathBuf) {
+    let (folders, mut survey) = (KnownFolders::in_data_dir(&data_dir), JoinSet::new());
+    survey.spawn(crate::target_folders::survey(cluster.clone(), folders.clone()));
     let mut leadership = cluster.store.leadership();
     while let Ok(term) = leadership.wait_for(|now| now.is_me).await.map(|now| now.term) {
         // A panic must not stop the control node, so the loop has its own task. Dropping the set ends it with all transfers.
         let mut task = JoinSet::new();
         task.spawn(
-            Leader { cluster: cluster.clone(), tasks: JoinSet::new(), running: BTreeMap::new(), surveyed: Arc::default() }.run(),
+            Leader {
+                cluster: cluster.clone(),
+                folders: folders.clone(),
+                tasks: JoinSet::new(),
+                running: BTreeMap::new(),
+                surveyed: Arc::default(),
+            }
+            .run(),
         );
         let term_end = async { leadership.wait_for(|now| !now.is_me || now.term != term).await.is_ok() };
         tokio::select! {
@@ -61,6 +72,7 @@ enum Subject {
 
 struct Leader {
     cluster: Cluster,
+    folders: KnownFolders,
     tasks: JoinSet<()>,
     running: BTreeMap<Subject, AbortHandle>,
     /// The registrations whose hosts this leader has searched for later copies.
@@ -173,7 +185,10 @@ impl Leader {
         for target in state.backup_targets().filter(|target| !target.suspended) {
             let is_due = |now| Backups::of_cluster(target).is_some_and(|backups| backups.is_due(now));
             if target.snapshot_requested.is_some() || now.is_some_and(is_due) {
-                self.spawn(Subject::Snapshot(target.name.clone()), snapshots::run(self.cluster.clone(), target.clone()));
+                self.spawn(
+                    Subject::Snapshot(target.name.clone()),
+                    snapshots::run(self.cluster.clone(), target.clone(), self.folders.clone()),
+                );
             }
         }
     }

@@ -13,6 +13,7 @@ mod repository;
 mod run;
 mod snapshots;
 mod stream;
+mod target_folders;
 
 pub use cluster::Cluster;
 pub use leader::{IMPORT_REPORT_INTERVAL, run};

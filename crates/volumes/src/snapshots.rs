@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use ring_backup::{Keep, Progress, Repository};
+use ring_backup::{Access, Keep, KnownFolders, Progress, Repository};
 use ring_state::{BackupCommand, BackupTarget};
 use ring_types::{BackupLocation, Retention};
 
@@ -20,10 +20,11 @@ impl Drop for CancelOnDrop {
     }
 }
 
-pub(crate) async fn run(cluster: Cluster, target: Arc<BackupTarget>) {
+pub(crate) async fn run(cluster: Cluster, target: Arc<BackupTarget>, folders: KnownFolders) {
     let (name, request, guard) = (target.name.clone(), target.snapshot_requested, CancelOnDrop(Arc::default()));
     let (own, progress) = (cluster.clone(), guard.0.clone());
-    let stored = tokio::task::spawn_blocking(move || store(&own, &target, progress).map_err(|error| error.to_string())).await;
+    let stored =
+        tokio::task::spawn_blocking(move || store(&own, &target, &folders, progress).map_err(|error| error.to_string())).await;
     let error = stored.unwrap_or_else(|error| Err(error.to_string())).err();
     if let Some(error) = &error {
         tracing::warn!(backup_target = %name, error, "cannot store a snapshot of the cluster");
@@ -32,8 +33,14 @@ pub(crate) async fn run(cluster: Cluster, target: Arc<BackupTarget>) {
     let _ = cluster.propose(BackupCommand::RecordSnapshot { name, request, error: error.unwrap_or_default() }).await;
 }
 
-fn store(cluster: &Cluster, target: &BackupTarget, progress: Arc<Progress>) -> Result<(), Box<dyn std::error::Error>> {
+fn store(
+    cluster: &Cluster,
+    target: &BackupTarget,
+    folders: &KnownFolders,
+    progress: Arc<Progress>,
+) -> Result<(), Box<dyn std::error::Error>> {
     let place = BucketKeys::open(&cluster.secret, target)?.for_location(target.location.clone(), target.options.clone());
+    folders.check(&place, Access::Write, &progress)?;
     let path = BackupLocation::CLUSTER_REPOSITORY;
     let mut repository = Repository::open_or_create(&place, path, &cluster.secret.backup_password(path), progress)?;
     let ((state, writer), (images, image_writer)) = (io::pipe()?, io::pipe()?);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ring_backup::{Keep, Repository, Target};
+use ring_backup::{Access, Keep, Repository, Target};
 use ring_proto::Wire as _;
 use ring_proto::agent::v1::volume_stream::{Backup, Forget, Restore};
 use ring_proto::agent::v1::{BackupRepository, VolumeData};
@@ -23,7 +23,12 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
     let _only_writer = lock(job, &place)?;
     let (runtime, folder) = job.wait(folder::find(&job.context, volume))??;
     marks::check_current(&folder.path, data)?;
-    let mut repository = Repository::open_or_create(&target(&place)?, &place.path, &place.password, Arc::clone(&job.progress))?;
+    let mut repository = Repository::open_or_create(
+        &mounted_target(job, &place, Access::Write)?,
+        &place.path,
+        &place.password,
+        Arc::clone(&job.progress),
+    )?;
     let draft = match policy.mode {
         BackupMode::Live => repository.store_folder(&folder.path, None)?,
         BackupMode::Pause => {
@@ -80,11 +85,17 @@ pub(super) fn list(job: &Job, place: &BackupRepository) -> Result<()> {
 }
 
 fn open(job: &Job, place: &BackupRepository) -> Result<Option<Repository>> {
-    Ok(Repository::open(&target(place)?, &place.path, &place.password, Arc::clone(&job.progress))?)
+    Ok(Repository::open(&mounted_target(job, place, Access::Read)?, &place.path, &place.password, Arc::clone(&job.progress))?)
 }
 
 fn location(place: &BackupRepository) -> Result<BackupLocation> {
     Ok(BackupLocation::from_wire(place.location.clone().ok_or(UNSUPPORTED)?)?)
+}
+
+fn mounted_target(job: &Job, place: &BackupRepository, access: Access) -> Result<Target> {
+    let target = target(place)?;
+    job.context.volumes.target_folders.check(&target, access, &job.progress)?;
+    Ok(target)
 }
 
 fn target(place: &BackupRepository) -> Result<Target> {

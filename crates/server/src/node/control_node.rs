@@ -137,7 +137,7 @@ impl ControlNodeBuilder {
         tasks.spawn(run_until_stopped(certificates, stop.clone(), "the ACME client"));
         let transfers =
             ring_volumes::Cluster::new(&store, &components.sessions, &components.peers, &self.secret, components.blobs.clone());
-        tasks.spawn(run_until_stopped(ring_volumes::run(transfers), stop.clone(), "the transfers"));
+        tasks.spawn(run_until_stopped(ring_volumes::run(transfers, self.files.data_dir().into()), stop.clone(), "the transfers"));
         tasks.spawn(run_until_stopped(components.blobs.maintain(), stop.clone(), "the image store"));
         let words = api_listener.notice(&member);
         tracing::info!(

@@ -1,0 +1,117 @@
+//! Notices a target folder whose disk is not mounted. A backup would otherwise succeed in the empty mount point.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use md5::{Digest as _, Md5};
+use serde::{Deserialize, Serialize};
+
+use crate::control::Progress;
+use crate::error::{Context as _, Error, Result};
+use crate::target::Target;
+
+const MARK: &str = ".ring-target";
+const MARK_TEXT: &str = "This folder is a backup target of ring.\n";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    Read,
+    Write,
+}
+
+/// What a host has seen of a folder.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Sight {
+    /// The number of components of its mount point. A missing mount leaves the folder on a file system further up.
+    depth: usize,
+    has_mark: bool,
+}
+
+/// The last [`Sight`] of each target folder on this host.
+#[derive(Clone, Debug)]
+pub struct KnownFolders(PathBuf);
+
+impl KnownFolders {
+    pub fn in_data_dir(data_dir: &Path) -> Self {
+        Self(data_dir.join("backup-folders"))
+    }
+
+    /// Fails if the folder of a target lacks its disk. The first write marks the folder.
+    pub fn check(&self, target: &Target, access: Access, progress: &Progress) -> Result<()> {
+        let (Target::Folder(root), known) = (target.clone(), self.clone()) else { return Ok(()) };
+        // A network mount can hang.
+        progress.detach(move || known.check_folder(&root, access))
+    }
+
+    fn check_folder(&self, root: &Path, access: Access) -> Result<()> {
+        // This also starts an automatic mount.
+        fs::read_dir(root).at("open the target folder", root)?;
+        let key = u128::from_be_bytes(Md5::digest(root.components().collect::<PathBuf>().as_os_str().as_bytes()).into());
+        let (mark, record) = (root.join(MARK), self.0.join(format!("{key:x}")));
+        let real = root.canonicalize().at("open the target folder", root)?;
+        let [wanted, depth] =
+            ["/etc/fstab", "/proc/self/mounts"].map(|table| mount_depth(&real, &fs::read_to_string(table).unwrap_or_default()));
+        let before: Sight = fs::read(&record).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        let mut now = Sight { depth, has_mark: mark.try_exists().at("read", &mark)? };
+        // Only a user leaves the mark empty. One with text can be from a backup into the bare mount point.
+        let is_accepted = mark.metadata().is_ok_and(|file| file.len() == 0);
+        if !is_accepted && (now.depth < before.depth.max(wanted) || (before.has_mark && !now.has_mark)) {
+            let (root, mark) = (root.display(), mark.display());
+            return Err(Error::new(format!(
+                "the disk of the target folder {root} seems not to be mounted: mount it, or accept the folder as it is with \
+                 `truncate -s 0 {mark}` on that host"
+            )));
+        }
+        if access == Access::Write && !now.has_mark {
+            replace(&mark, MARK_TEXT.as_bytes()).at("write", &mark)?;
+            now.has_mark = true;
+        }
+        if now != before {
+            // A host with a full disk needs its backup most.
+            let _ = fs::create_dir(&self.0);
+            let _ = replace(&record, &serde_json::to_vec(&now).unwrap_or_default());
+        }
+        Ok(())
+    }
+}
+
+fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    let temporary = path.with_file_name(format!(".tmp-{:x}", rand::random::<u64>()));
+    let mut file = File::create(&temporary)?;
+    let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
+    written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+    File::open(path.parent().unwrap_or(path))?.sync_all()
+}
+
+/// Reads a table in the format of fstab. The root has the depth 0.
+fn mount_depth(folder: &Path, table: &str) -> usize {
+    let points =
+        table.lines().filter(|line| !line.trim_start().starts_with('#')).filter_map(|line| line.split_whitespace().nth(1));
+    let points = points.map(|point| PathBuf::from(point.replace("\\040", " ")));
+    points.filter(|point| folder.starts_with(point)).map(|point| point.components().skip(1).count()).max().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_deepest_mount_point_has_the_folder() {
+        let table = "UUID=1 / ext4\n#old /mnt/local ext4\nnas:/a /mnt/my\\040nas/ nfs nofail\n";
+        assert_eq!(["/mnt/my nas/ring", "/mnt/local"].map(|folder| mount_depth(Path::new(folder), table)), [2, 0]);
+    }
+
+    #[test]
+    fn a_mark_in_the_bare_mount_point_does_not_replace_the_mount() {
+        let dir = tempfile::tempdir().unwrap();
+        let known = KnownFolders::in_data_dir(dir.path());
+        known.check_folder(dir.path(), Access::Write).unwrap();
+        let record = fs::read_dir(&known.0).unwrap().next().unwrap().unwrap().path();
+        fs::write(record, serde_json::to_vec(&Sight { depth: 99, has_mark: false }).unwrap()).unwrap();
+        assert!(known.check_folder(dir.path(), Access::Write).unwrap_err().to_string().contains("not to be mounted"));
+        fs::write(dir.path().join(MARK), "").unwrap();
+        known.check_folder(dir.path(), Access::Write).unwrap();
+    }
+}
