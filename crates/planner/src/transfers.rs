@@ -150,7 +150,8 @@ pub fn clean_up(state: &State, transfer: &Transfer, now: Timestamp) -> Option<Cl
     let mut current = transfer.volumes.iter().filter_map(|copy| state.volume_named(&transfer.namespace, &copy.name));
     let is_needed = |volume: &Arc<Volume>| {
         let is_in_doubt = volume.lineage.is_outdated || state.open_transfer(&volume.namespace, &volume.name).is_some();
-        !volume.stored_by_id || !volume.node.is_some_and(is_ready) || is_in_doubt || state.may_lack_data(volume)
+        let has_named_data = !volume.stored_by_id || state.kept_by_name(source, &volume.namespace, &volume.name).is_some();
+        has_named_data || !volume.node.is_some_and(is_ready) || is_in_doubt || state.may_lack_data(volume)
     };
     (age >= KEEP_TIME && is_ready(source) && !current.any(is_needed)).then_some(CleanUp::Old(source))
 }

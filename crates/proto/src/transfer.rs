@@ -13,7 +13,7 @@ message! {
         name, location, sealed, suspended, snapshot_plan, snapshot_requested, snapshots, created_at, version; options
     }
     BucketOptions => BucketOptions { authority, virtual_hosts }
-    Lineage => Lineage { content, since, reset_at, began_empty, successors, former_name, is_marked, is_outdated }
+    Lineage => Lineage { content, since, reset_at, began_empty, successors, former_name, is_marked, is_outdated, restored_from }
     AcceptedRetention => AcceptedRetention { target, keep, pending, pending_until }
     SnapshotPlan => SnapshotPlan { schedule, keep }
     BackupRecord => BackupRecord { target, success_at, attempt_at, error, checks, checked_at, is_late, is_damaged, newest }

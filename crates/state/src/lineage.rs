@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use ring_types::{CopyMark, InstanceState, Name, Obstacle, REPLACED_VOLUME_MARK, Timestamp, TransferPhase, VolumeId};
+use ring_types::{CopyMark, InstanceState, Name, NodeId, Obstacle, REPLACED_VOLUME_MARK, Timestamp, TransferPhase, VolumeId};
 
-use crate::{Deployment, State, Volume};
+use crate::refusal::{full_name, reason};
+use crate::{Deployment, RefusalReason, State, Volume};
 
 /// Each transfer that reaches its source removes the earlier successors from the mark there, so few are needed.
 const KNOWN_SUCCESSORS: usize = 16;
@@ -19,6 +20,8 @@ pub struct Lineage {
     /// The last time at which other data took the name.
     pub reset_at: Option<Timestamp>,
     pub began_empty: bool,
+    /// The id of the backup with which the data began.
+    pub restored_from: Option<String>,
     /// One id for each time that this copy was replaced, or was about to be. A mark that names another one proves that the state is older.
     pub successors: Vec<VolumeId>,
     /// The name of the volume before it was replaced.
@@ -44,6 +47,21 @@ impl Lineage {
 }
 
 impl Volume {
+    /// The name under which the host still has the data of a replaced volume that is not stored by id.
+    pub fn other_stored_name(&self) -> Option<&Name> {
+        self.lineage.former_name.as_ref().filter(|_| !self.stored_by_id)
+    }
+
+    /// Agents find mounts, and the sources of ended transfers, only by id or by the current name.
+    pub(crate) fn check_own_place(&self) -> Result<(), RefusalReason> {
+        let Some(former) = self.other_stored_name() else { return Ok(()) };
+        Err(reason!(
+            CopyHasFormerName,
+            volume = full_name(&self.namespace, &self.name),
+            former = full_name(&self.namespace, former)
+        ))
+    }
+
     /// Whether a mark on any host proves that this volume is not the current copy of its name.
     pub fn is_outdated_by(&self, state: &State, mark: &CopyMark) -> bool {
         if mark.id == self.id {
@@ -84,6 +102,11 @@ impl State {
             None => volume.name.as_str().starts_with(&prefix),
         };
         self.volumes_in(namespace).filter(had_name).max_by_key(|volume| (volume.lineage.reset_at, volume.updated_at))
+    }
+
+    /// The replaced volume that owns the data which a node stores under this name.
+    pub fn kept_by_name<'a>(&'a self, node: NodeId, namespace: &'a Name, name: &Name) -> Option<&'a Arc<Volume>> {
+        self.volumes_in(namespace).find(|kept| kept.node == Some(node) && kept.other_stored_name() == Some(name))
     }
 
     /// The volume that keeps a slot from starting, because a later copy has replaced it.

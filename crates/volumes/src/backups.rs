@@ -12,7 +12,7 @@ use ring_types::{BackupPolicy, Feature, Name, Retention, RuntimeKind, Span, Volu
 
 use crate::cluster::Result;
 use crate::run::Run;
-use crate::stream::{SILENCE_LIMIT, Stream, new_data, old_data};
+use crate::stream::{SILENCE_LIMIT, Stream, new_data, old_data, volume_data};
 
 pub(crate) async fn back_up(run: &Run, policy: &BackupPolicy, deployment: &str, check_part: u32) -> Result<()> {
     let (state, mut policy) = (run.cluster.store.local_state(), policy.clone());
@@ -45,7 +45,10 @@ pub(crate) async fn restore(run: &Run, target: &Name, origin: (&Name, &Name), ba
 
 /// No instance stops for a copy that its node cannot find.
 pub(crate) async fn adopt(run: &Run) -> Result<()> {
-    let (node, copies) = (run.transfer.node, run.transfer.volumes.iter().map(|copy| new_data(&run.transfer, copy)).collect());
+    let kept = |id| run.cluster.store.local_state().volume(id).map(|kept| volume_data(kept));
+    let copies =
+        run.transfer.volumes.iter().map(|copy| kept(copy.new).unwrap_or_else(|| new_data(&run.transfer, copy))).collect();
+    let node = run.transfer.node;
     let name = run.cluster.node_name(node);
     let found = run.cluster.agents.volume_sizes(node, copies).await.map_err(|error| format!("node '{name}': {error}"))?;
     if found.has_data.get(&0) != Some(&true) {

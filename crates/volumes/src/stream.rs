@@ -37,7 +37,7 @@ pub fn volume_data(volume: &Volume) -> VolumeData {
     VolumeData {
         volume_id: if volume.stored_by_id { volume.id.to_string() } else { String::new() },
         namespace: volume.namespace.to_string(),
-        name: volume.name.to_string(),
+        name: volume.other_stored_name().unwrap_or(&volume.name).to_string(),
         known_successors: volume.lineage.successors.iter().map(ToString::to_string).collect(),
     }
 }

@@ -145,3 +145,40 @@ fn a_restore_can_be_undone_and_can_fill_another_namespace() {
     }
     assert_eq!(shop.starts().len(), 4);
 }
+
+#[test]
+fn a_restore_over_data_that_is_stored_by_name_can_be_undone() {
+    let Some(shop) = shop() else { return };
+    let database = shop.database(json!({ "mode": "live" }));
+    let create_by_name = || {
+        let node = shop.holder().name();
+        shop.ok("rm test/db");
+        shop.ok("volume delete test/db --delete-data");
+        shop.ok(&format!("volume create db -n test --node {node}"));
+        shop.apply(database.clone()).ok().unwrap();
+        assert_eq!(shop.cluster.cli().json(["volume", "inspect", "test/db", "-o", "json"]).unwrap()["stored_by_id"], false);
+    };
+    create_by_name();
+    shop.wait_rows("");
+    shop.write("1");
+    shop.back_up("");
+    shop.write("2");
+    let restored = shop.ok("volume restore test/db");
+    shop.wait_rows("1");
+    for rows in ["1 2", "1"] {
+        shop.ok("volume restore test/db --undo");
+        shop.wait_rows(rows);
+    }
+    let kept =
+        restored.split([' ', ';']).find_map(|word| word.strip_prefix("test/").filter(|name| name.contains(".before-"))).unwrap();
+    assert!(shop.ok(&format!("volume export test/{kept} -")).contains("1 2 "));
+    let reader = with_volume(worker("reader", Runtime::Process, "sleep 1000"), kept, &shop.path("reader"));
+    for refused in [shop.apply(reader), shop.run(&format!("volume move test/{kept}"))] {
+        assert!(refused.error().unwrap().contains("stored under its former name"));
+    }
+
+    // The location has one owner, so no deletion of the former data can reach the running database.
+    create_by_name();
+    shop.wait_rows("1 2");
+    assert!(!shop.ok("volume list -n test").contains(kept));
+}

@@ -210,7 +210,7 @@ impl Tx<'_> {
         let fresh = self.fresh_volume_id(volume.id);
         // If the node cannot say whether the data is there, the volume keeps its place, and with it that data.
         let keeps_place = (loss == Loss::Unknown && node.is_some()) || !volume.used || (!volume.stored_by_id && node.is_some());
-        let id = if keeps_place { volume.id } else { fresh };
+        let (id, stored_by_id) = if keeps_place { (volume.id, volume.stored_by_id) } else { (fresh, true) };
         if !keeps_place {
             self.set_aside(volume, fresh)?;
         }
@@ -218,7 +218,7 @@ impl Tx<'_> {
         let lineage = Lineage { reset_at: Some(self.at), began_empty: true, successors, ..Lineage::begin(fresh, self.at) };
         let backups = volume.backups.clone().map(|record| BackupRecord { success_at: None, newest: None, ..record });
         // The time stays, so that no failed start appears to have bound the volume.
-        let empty = Volume { id, node, used: false, lineage, backups, version: self.revision, ..volume.clone() };
+        let empty = Volume { id, node, stored_by_id, used: false, lineage, backups, version: self.revision, ..volume.clone() };
         self.put(Row::Volume(Arc::new(empty)));
         let message = format!("volume '{}' starts empty, as a user requested", volume.name);
         self.event(deployment.id, EventLevel::Warning, EventKind::RestartRequested, EventSubject::NONE, message);

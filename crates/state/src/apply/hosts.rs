@@ -168,7 +168,9 @@ impl Tx<'_> {
     /// Creates a volume. A request with a node asks for existing data, so it continues a deleted volume of the same name.
     pub(super) fn create_or_continue_volume(&mut self, request: &CreateVolume) -> CommandResult {
         let deleted = request.node.and_then(|node| self.state.deleted_volume_on(node, &request.namespace, &request.name));
-        let Some(id) = deleted.map(|volume| volume.id) else { return self.create_volume(request) };
+        let Some(id) = deleted.map(|volume| volume.id) else {
+            return self.create_volume(request).inspect(|_| self.take_over_kept_data(request.id));
+        };
         let reply = self.create_volume(&CreateVolume { id, ..request.clone() })?;
         if let Some(created) = self.state.volume(id).cloned() {
             // If the data is gone after all, `used` blocks the start.

@@ -27,6 +27,7 @@ impl Tx<'_> {
             return Err(reason!(VolumeChanged, volume = full_name(namespace, &copy.name)));
         }
         let lineage = self.lineage_after(transfer, copy.new, old.as_deref());
+        let stored_by_id = self.state.volume(copy.new).is_none_or(|adopted| adopted.stored_by_id);
         if self.state.volume(copy.new).is_some() {
             self.delete(RowKey::Volume(copy.new));
         }
@@ -38,7 +39,7 @@ impl Tx<'_> {
         }
         if let Some(model) = old.or_else(|| self.state.volume(copy.new).cloned()) {
             let (id, node) = (copy.new, Some(transfer.node));
-            self.put_volume(Volume { id, node, stored_by_id: true, used: true, lineage, ..Volume::clone(&model) });
+            self.put_volume(Volume { id, node, stored_by_id, used: true, lineage, ..Volume::clone(&model) });
         }
         Ok(kept_as)
     }
@@ -68,6 +69,9 @@ impl Tx<'_> {
                 Lineage { content: *content, since, reset_at, ..Lineage::default().with_successor(*successor) }
             }
             // Restored data lacks the writes after its backup, so it must not displace the later backups.
+            (TransferWork::Restore { backup, .. }, ..) => {
+                Lineage { reset_at, restored_from: Some(backup.clone()), ..Lineage::begin(id, self.at) }
+            }
             _ => Lineage { reset_at, ..Lineage::begin(id, self.at) },
         }
     }
@@ -75,8 +79,8 @@ impl Tx<'_> {
     /// Frees the name of a volume for `successor`. Returns the name under which its data stays.
     pub(super) fn set_aside(&mut self, old: &Volume, successor: VolumeId) -> Result<Option<Name>, RefusalReason> {
         self.delete(RowKey::Volume(old.id));
-        // Data that is stored by name cannot be found under another one. It stays on its node, as after a deletion.
-        if old.node.is_none() || !old.stored_by_id {
+        // Only the lineage leads to data that is stored by name. Without it, that data stays on its node, as after a deletion.
+        if old.node.is_none() || !(old.stored_by_id || self.state.has(Feature::VolumeLineage)) {
             return Ok(None);
         }
         let (mut suffix, mut lineage) = (successor, Lineage::default());
@@ -89,6 +93,17 @@ impl Tx<'_> {
         let name = name.ok_or_else(|| RefusalReason::exists(Table::Volume, text))?;
         self.put_volume(Volume { name: name.clone(), backups: None, retention: None, lineage, ..old.clone() });
         Ok(Some(name))
+    }
+
+    /// Gives a new volume the data of the replaced one at its location, because the deletion of one would destroy both.
+    pub(super) fn take_over_kept_data(&mut self, id: VolumeId) {
+        let Some(new) = self.state.volume(id).cloned() else { return };
+        let Some(kept) = new.node.and_then(|node| self.state.kept_by_name(node, &new.namespace, &new.name)).cloned() else {
+            return;
+        };
+        self.delete(RowKey::Volume(kept.id));
+        let lineage = Lineage { successors: kept.lineage.successors.clone(), ..new.lineage.clone() };
+        self.put_volume(Volume { used: kept.used, lineage, ..Volume::clone(&new) });
     }
 
     /// The leader marks the sources of a transfer as replaced before its last entry. After a failure, they start despite that mark.

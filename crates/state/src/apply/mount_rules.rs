@@ -33,6 +33,8 @@ impl Tx<'_> {
         {
             return Err(reason!(MountOfRemoteVolume, deployment, volume = remote.name));
         }
+        let mounted = mount.volume_of_slot(0).and_then(|name| state.volume_named(&spec.namespace, &name));
+        mounted.map_or(Ok(()), |volume| volume.check_own_place())?;
         let is_switched = |old: &&MountSpec| old.source == mount.source && old.per_replica != mount.per_replica;
         let current = state.deployment_named(&spec.namespace, &spec.name);
         let old = current.and_then(|current| volumes(&current.spec).find(is_switched)).and_then(|old| old.volume_of_slot(0));

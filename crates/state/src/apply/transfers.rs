@@ -30,6 +30,7 @@ impl State {
         if found.is_some_and(|found| found.driver != VolumeDriver::Local) {
             return Err(reason!(VolumeNotLocal, volume));
         }
+        found.map_or(Ok(()), |found| found.check_own_place())?;
         let holder = |name: &Name| self.volume_named(namespace, name).and_then(|volume| volume.node);
         let mut names = BTreeSet::from([name.clone()]);
         match (work, holder(name)) {

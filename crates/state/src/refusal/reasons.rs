@@ -371,6 +371,9 @@ reasons! {
         "this cluster is a drill, and writes nothing to backup target '{target}'; run the command in the real cluster";
     1145 NodeOfRealCluster { node } Invalid
         "this control node belongs to a drill, and node '{node}' to the real cluster; check the addresses of its control nodes";
+    1146 CopyHasFormerName { volume, former } Invalid
+        "the data of volume '{volume}' is stored under its former name; copy it with `ring volume export` and `ring volume import`, \
+         or select it with `ring volume adopt {former}`";
 
     1200 ImageMissing { namespace, image } NotFound
         "namespace '{namespace}' has no image '{image}'; see `ring image list -n {namespace}`";
