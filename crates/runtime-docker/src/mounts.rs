@@ -98,7 +98,9 @@ pub(crate) async fn ensure_volumes(client: &Client, config: &DockerConfig, workl
 /// The engine creates each missing volume of a container, so the driver has to check them first.
 async fn check_existing_data(client: &Client, config: &DockerConfig, workload: &Workload) -> Result<(), RuntimeError> {
     let engine = config.engine.kind();
-    let cause = format!("`{engine} volume prune` or `{engine} system prune` deleted it, or the disk of {engine} is not mounted");
+    let cause = format!(
+        "`{engine} volume prune` or `{engine} system prune` deleted it, the host is new, or the disk of {engine} is not mounted"
+    );
     for (destination, name) in &workload.data.slot_volumes {
         if !(anonymous::is_anonymous(config, name) && volumes::exists(client, name).await?) {
             return Err(workload.missing_slot_volume(destination, name, &cause));

@@ -2,8 +2,9 @@
 
 use std::fs;
 
+use ring_testkit::volumes::with_volume;
 use ring_testkit::wait;
-use ring_testkit::work::IN_TIME;
+use ring_testkit::work::{IN_TIME, Runtime, worker};
 use serde_json::json;
 
 use super::shop::{Shop, hinted};
@@ -37,6 +38,8 @@ fn the_backups_of_empty_data_leave_those_of_the_lost_data() {
     shop.wait_rows("");
     shop.back_up("");
     shop.ok(&format!("volume restore test/db --backup {good}"));
+    shop.wait_rows("1 2");
+    assert!(shop.ok("volume restore test/db").contains(&good[..8]), "the newest backup has the discarded data");
     shop.wait_rows("1 2");
 
     shop.ok(&format!("backup delete test/db {}", live[1]));
@@ -114,4 +117,83 @@ fn a_frozen_instance_continues_when_its_agent_dies() {
     agent.kill9().unwrap();
     assert!(fs::read_to_string(&record).unwrap().contains("process"), "the pause has ended before the crash");
     wait::eventually(IN_TIME, "an answer without an agent", || shop.ask("?").map(Some)).unwrap();
+}
+
+#[test]
+fn each_command_that_starts_a_new_volume_names_its_backups() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    let plain = worker("member", Runtime::Process, "exec sleep 100000");
+    let mut member = with_volume(plain.clone(), "part", &shop.path("part"));
+    member["volumes"][0]["per_replica"] = json!(true);
+    let release = |one| shop.ok(&shop.apply_line(one).replace("--detach", "--wait --release members"));
+    let assert_warns = |line: &str| {
+        shop.ok("volume delete test/part-0 --force");
+        let output = shop.ok(line).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(output.contains("'test/part-0' starts empty, although it has a backup"), "{line}: {output}");
+        shop.ok("deployment wait test/member");
+    };
+    release(member);
+    shop.ok("backup create test/part-0 --target disk --mode live");
+    release(plain.clone());
+    assert_warns("release rollback test/members --yes --wait");
+    release(plain);
+    assert_warns("deployment rollback test/member");
+    shop.ok("stop test/member");
+    assert_warns("start test/member");
+    shop.ok("stop test/member");
+    shop.ok("scale test/member=0");
+    assert_warns("scale test/member=1");
+}
+
+#[test]
+fn no_backup_succeeds_in_an_empty_mount_point() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    let commands = ["backup create test/db", "backup cluster --target disk", "backup list test/db"];
+    let run_all = || drop(commands.map(|line| shop.ok(line)));
+    run_all();
+    fs::rename(shop.path("target"), shop.path("unmounted")).unwrap();
+    fs::create_dir(shop.path("target")).unwrap();
+    for line in commands {
+        let error = shop.run(line).error().unwrap();
+        assert!(error.contains("seems not to be mounted"), "{line}: {error}");
+    }
+    assert_eq!(fs::read_dir(shop.path("target")).unwrap().count(), 0);
+    fs::write(shop.path("target/.ring-target"), "").unwrap();
+    run_all();
+}
+
+#[test]
+fn a_second_policy_for_a_volume_gets_a_warning() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    let mut reader = with_volume(worker("reader", Runtime::Process, "exec sleep 100000"), "db", &shop.path("reader"));
+    reader["volumes"][0]["backup"] = json!({ "target": "disk", "mode": "live" });
+    assert!(!shop.ok(&shop.apply_line(reader.clone())).contains("another backup policy"));
+    reader["volumes"][0]["backup"]["keep"] = json!({ "last": 1 });
+    assert!(shop.ok(&shop.apply_line(reader)).contains("only that of 'reader' applies"));
+}
+
+#[test]
+fn a_recovery_finds_the_current_data_in_a_former_target() {
+    let Some(shop) = Shop::start(2, json!({ "mode": "live" })) else { return };
+    let empty = shop.back_up("");
+    shop.write("1");
+    shop.back_up("");
+    shop.ok(&format!("volume restore test/db --backup {empty}"));
+    shop.wait_rows("");
+    shop.back_up("");
+    shop.ok("volume restore test/db --undo");
+    shop.wait_rows("1");
+    fs::create_dir(shop.path("new")).unwrap();
+    shop.ok(&format!("backup target create new --path {}", shop.path("new").display()));
+    let mut database = shop.database(json!({ "mode": "live" }));
+    database["volumes"][0]["backup"]["target"] = json!("new");
+    shop.apply(database).ok().unwrap();
+    fs::rename(shop.path("target"), shop.path("away")).unwrap();
+    assert!(shop.ok("backup list test/db").contains("an omitted target can have a newer backup"));
+    fs::rename(shop.path("away"), shop.path("target")).unwrap();
+    shop.lose_host();
+    assert!(shop.run("volume restore --lost --yes").error().unwrap().contains("test/cache: no backup"));
+    shop.wait_output("deployment inspect test/db", "--empty");
+    shop.ok("start test/db --empty");
+    shop.wait_rows("1");
 }

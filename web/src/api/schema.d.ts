@@ -89,6 +89,7 @@ export interface components {
             earlier?: boolean;
             id: string;
             mode?: components["schemas"]["BackupMode"] | null;
+            preferred?: boolean;
             size_bytes: number;
             target: string;
         };
@@ -1594,6 +1595,9 @@ export interface components {
         };
         ScaleDeployment: {
             replicas: number;
+        };
+        ScaledDeployment: components["schemas"]["Deployment"] & {
+            warnings?: string[];
         };
         Schedule: {
             cron: string;

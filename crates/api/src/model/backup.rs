@@ -52,6 +52,9 @@ pub struct Backup {
     /// The volume now has other data, or none. No retention deletes such a backup.
     #[serde(default)]
     pub earlier: bool,
+    /// A restore without an id takes this backup. Older releases take the newest one.
+    #[serde(default)]
+    pub preferred: bool,
 }
 
 /// The request of `POST /backups/{namespace}/{name}/delete`.
@@ -96,7 +99,7 @@ pub struct CreateBackup {
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RestoreVolume {
-    /// The default is the target of the volume, or the only target.
+    /// The default is all targets that answer.
     pub target: Option<String>,
     /// An id or its beginning. The default is the newest backup.
     pub backup: Option<String>,

@@ -42,6 +42,25 @@ pub struct ScaleDeployment {
     pub replicas: u32,
 }
 
+/// Reply to `POST /deployments/{id}/scale`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ScaledDeployment {
+    /// The deployment after the change.
+    #[serde(flatten)]
+    pub deployment: Deployment,
+    /// Names each new volume that starts empty although it has backups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl ScaledDeployment {
+    /// A reply with these warnings.
+    pub fn new(deployment: Deployment, warnings: Vec<String>) -> Self {
+        Self { deployment, warnings }
+    }
+}
+
 /// Request to start a stopped worker, or slots that wait for their data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

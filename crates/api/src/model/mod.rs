@@ -51,7 +51,8 @@ pub use cluster::{
     MemberRole, Node, NodeCounts, NodeGpus, NodePatch, TransferLeader,
 };
 pub use deployment::{
-    Deployment, DeploymentDetails, ListedDeployment, Network, PreviousVersion, RolloutPhase, ScaleDeployment, StartDeployment,
+    Deployment, DeploymentDetails, ListedDeployment, Network, PreviousVersion, RolloutPhase, ScaleDeployment, ScaledDeployment,
+    StartDeployment,
 };
 pub use disk::{NodeDisk, PruneImages, PrunedImage, PrunedImages};
 pub use dns_zone::{CreateDnsZone, DnsZone};

@@ -56,6 +56,7 @@ mod stop_order;
 pub(crate) mod token;
 mod transfer_wait;
 pub(crate) mod trust;
+mod unread_targets;
 pub(crate) mod user;
 mod volume;
 mod volume_name;

@@ -156,7 +156,10 @@ fn lost_subject(node: &Node, details: &[NodeDetails]) -> Result<String, CliError
         return Ok(format!("the {} instances of {}", runtimes.join(" and "), node.name));
     }
     let message = format!("node '{}' is not unreachable, and none of its runtimes is recorded as down", node.name);
-    let hint = Some(format!("drain it with: ring node drain {0}, or remove it with: ring node remove {0}", node.name));
+    let hint = Some(format!(
+        "if it has just failed, try again in some seconds; otherwise run: ring node drain {0}, or: ring node remove {0}",
+        node.name
+    ));
     Err(CliError::Failed { message, details: Vec::new(), hint })
 }
 

@@ -55,7 +55,7 @@ async fn promote_deployment(
     Id(id): Id<DeploymentId>,
 ) -> Result<Json<ApplyReply>> {
     check_access(&app, &caller, id).await?;
-    commit_deployments(&app, &request, Command::PromoteDeployment { id }).await
+    commit_deployments(&app, &caller, &request, Command::PromoteDeployment { id }).await
 }
 
 /// The recent requests, errors and latency of each route in the visible namespaces. An election resets them.

@@ -9,6 +9,7 @@ use utoipa_axum::routes;
 
 use super::apply::apply_outcome;
 use super::deployments::check_access;
+use super::volumes::warnings::unused_backups;
 use super::{data_warnings, removals};
 use crate::App;
 use crate::auth::Caller;
@@ -74,17 +75,28 @@ pub(super) async fn replace(
     check_access(app, caller, id).await?;
     let successor = DeploymentId(request.derive_id("successor").0);
     let rollout_deadline = Some(app.rollout_deadline);
-    commit_deployments(app, &request, command(ReplaceDeployment { id, successor, rollout_deadline })).await
+    commit_deployments(app, caller, &request, command(ReplaceDeployment { id, successor, rollout_deadline })).await
 }
 
 /// Commits a command that creates or restores deployments, and returns them.
-pub(super) async fn commit_deployments(app: &App, request: &RequestContext, command: Command) -> Result<Json<ApplyReply>> {
+pub(super) async fn commit_deployments(
+    app: &App,
+    caller: &Caller,
+    request: &RequestContext,
+    command: Command,
+) -> Result<Json<ApplyReply>> {
     let before = app.store.local_state();
     let (done, state) = app.commit_and_read(request, command).await?;
     let Reply::Deployments(outcomes) = &done.reply else {
         return Err(ApiError::internal(format!("unexpected reply to a deployment command: {:?}", done.reply)));
     };
-    Ok(Json(ApplyReply { deployments: applied(&before, &state, outcomes), outdated: Vec::new(), revision: done.revision.0 }))
+    let mut deployments = applied(&before, &state, outcomes);
+    for one in deployments.iter_mut().filter(|one| one.outcome != ApplyOutcome::Unchanged) {
+        if let Some(started) = state.deployment(one.id).filter(|found| !found.stopped) {
+            one.warnings.extend(unused_backups(app, caller, &before, &started.spec).await);
+        }
+    }
+    Ok(Json(ApplyReply { deployments, outdated: Vec::new(), revision: done.revision.0 }))
 }
 
 /// The results of a command without a manifest. Deployments that no longer exist are omitted.

@@ -9,6 +9,7 @@ use utoipa_axum::routes;
 
 use super::deployments::find;
 use super::feasibility::too_few_nodes;
+use super::volumes::warnings::unused_backups;
 use crate::auth::Caller;
 use crate::body::{Body, Id, Json};
 use crate::commit::RequestContext;
@@ -23,23 +24,29 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
 /// Changes the number of instances of a worker without autoscaling, and replaces none. The id must be its current version.
 #[utoipa::path(post, path = "/deployments/{id}/scale", tag = "deployments", request_body = model::ScaleDeployment,
     params(("id" = String, Path), ("idempotency-key" = Option<String>, Header)),
-    responses((status = 200, body = model::Deployment)))]
+    responses((status = 200, body = model::ScaledDeployment)))]
 async fn scale_deployment(
     Shared(app): Shared<App>,
     caller: Caller,
     request: RequestContext,
     Id(id): Id<DeploymentId>,
     Body(body): Body<model::ScaleDeployment>,
-) -> Result<Json<ObjectReply<model::Deployment>>> {
+) -> Result<Json<ObjectReply<model::ScaledDeployment>>> {
     let (state, replicas) = (app.store.read().await?, body.replicas);
     let spec = find(&state, &caller, id)?.spec.clone();
+    let mut warnings = Vec::new();
     // The commit rejects jobs, autoscaling and `replicas: all`, and returns the first result of a repeated request.
     if spec.kind == Kind::Worker && spec.autoscale.is_none() && !spec.every_node && state.past_request(request.0).is_none() {
-        check(&app, &state, &Specification { replicas, ..Specification::clone(&spec) })?;
+        let wanted = Specification { replicas, ..Specification::clone(&spec) };
+        check(&app, &state, &wanted)?;
+        warnings = unused_backups(&app, &caller, &state, &wanted).await;
     }
     let (done, state) = app.commit_and_read(&request, Command::ScaleDeployment { id, replicas }).await?;
     let scaled = find(&state, &caller, id)?;
-    Ok(Json(ObjectReply { object: view::deployment(&state, &scaled), revision: done.revision.0 }))
+    Ok(Json(ObjectReply {
+        object: model::ScaledDeployment::new(view::deployment(&state, &scaled), warnings),
+        revision: done.revision.0,
+    }))
 }
 
 /// Applies the rules for manifests.

@@ -74,7 +74,7 @@ async fn run_schedule(
     let job = find(&view.state, &caller, id)?;
     check_run(&app, &view.state, &job, &body)?;
     let run = RunSchedule { id, run: DeploymentId(request.derive_id("run").0), environment: body.environment };
-    commit_deployments(&app, &request, Command::RunSchedule(run)).await
+    commit_deployments(&app, &caller, &request, Command::RunSchedule(run)).await
 }
 
 /// Checks the job with the additional variables like a manifest.

@@ -36,7 +36,7 @@ async fn stop_deployment(
     Id(id): Id<DeploymentId>,
 ) -> Result<Json<ApplyReply>> {
     check_access(&app, &caller, id).await?;
-    commit_deployments(&app, &request, Command::StopDeployment { id }).await
+    commit_deployments(&app, &caller, &request, Command::StopDeployment { id }).await
 }
 
 /// Starts a stopped worker. With `empty`, slots of a worker or job that wait for their data start without it.
@@ -70,7 +70,7 @@ async fn start_deployment(
     let asks = body.empty && state.has(Feature::VolumeLineage);
     let (missing, intact) = if asks { warnings::find_data(&app, &state, &deployment).await } else { Default::default() };
     let command = Command::StartDeployment { id, empty: body.empty, slot: body.slot, missing, intact };
-    let mut reply = commit_deployments(&app, &request, command).await?;
+    let mut reply = commit_deployments(&app, &caller, &request, command).await?;
     if let Some(applied) = reply.0.deployments.first_mut().filter(|_| asks) {
         applied.warnings.extend(warnings::emptied(&state, &app.store.local_state(), &deployment.spec));
     }

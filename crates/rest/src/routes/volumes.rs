@@ -3,12 +3,15 @@
 mod archives;
 mod backups;
 mod catalogue;
+mod choice;
 mod destination;
 mod lookup;
 mod restores;
 mod targets;
 mod transfers;
 pub(super) mod warnings;
+
+use std::time::Duration;
 
 use ring_api::errors::ErrorCode;
 use ring_api::model::{self, CreateVolume};
@@ -17,7 +20,7 @@ use ring_ca::ids;
 use ring_dispatcher::AgentRequestError;
 use ring_state::{Command, HostCommand, State, Volume};
 use ring_store::Committed;
-use ring_types::{Name, Rule, Violation, VolumeDriver, VolumeId, is_export};
+use ring_types::{Goal, InstanceState, Name, Rule, Violation, VolumeDriver, VolumeId, is_export};
 use ring_volumes::volume_data;
 use utoipa_axum::router::UtoipaMethodRouter;
 
@@ -88,6 +91,7 @@ impl Served for model::Volume {
             }
             return change.commit(Command::DeleteVolume { id, force }).await;
         }
+        let _ = tokio::time::timeout(REMOVAL_TIME, wait_for_removals(&change.app, id)).await;
         // The commit cannot undo the deletion of data, so the checks before it need the current state.
         let current = StateView::current(&change.app).await?.state;
         // A repeated request can find no volume, because the first attempt deleted it with its data.
@@ -135,6 +139,19 @@ fn violations(body: &CreateVolume) -> Vec<Violation> {
     found
 }
 
+const REMOVAL_TIME: Duration = Duration::from_secs(10);
+
+/// An engine keeps a volume until the agent has also removed its ended containers.
+async fn wait_for_removals(app: &App, id: VolumeId) {
+    let is_removing = |state: State| {
+        let users = state.volume(id).into_iter().flat_map(|volume| state.volume_mounts(&volume.namespace, &volume.name));
+        users.flat_map(|user| user.instances(&state)).any(|one| one.state == InstanceState::Exited && one.goal == Goal::Remove)
+    };
+    while is_removing(app.store.local_state()) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
 /// Deletes the data of a volume on its node.
 async fn delete_data(app: &App, state: &State, volume: &Volume) -> Result<()> {
     let name = subject(volume);
@@ -149,7 +166,9 @@ async fn delete_data(app: &App, state: &State, volume: &Volume) -> Result<()> {
     }
     reject_while_stopping(&name, state.deployments_mounting(volume))?;
     let former = volume.lineage.former_name.as_ref().and_then(|former| state.volume_named(&volume.namespace, former));
-    if let Some(former) = former.filter(|former| former.lineage.is_outdated) {
+    // An agent from before cluster version 4 stores each volume by name.
+    let has_same_place = |former: &Volume| !former.stored_by_id && !volume.stored_by_id && former.node == volume.node;
+    if let Some(former) = former.filter(|former| former.lineage.is_outdated || has_same_place(former)) {
         let message =
             format!("{name} can be the current data; run `ring volume adopt {}/{}` first", former.namespace, former.name);
         return Err(ApiError::new(ErrorCode::ObjectConflict, message));

@@ -118,6 +118,7 @@ fn print_recovery_steps(join_commands: &[String], is_drill: bool) {
     if is_drill {
         print_note("This is a drill. Nothing runs until you name it in `ring start`, and nothing is written to backup targets.");
     }
+    print_note("If a backup target is a folder, mount its disk on each new host first.");
     print_note("Next step: ring server start");
     if !join_commands.is_empty() {
         print_note("Then run one of these commands on each other host. It gets the name, labels and roles of a former one:");
@@ -126,7 +127,7 @@ fn print_recovery_steps(join_commands: &[String], is_drill: bool) {
         // The cluster exists, and `ring cluster token create --replace` gives the same commands.
         let _ = print_data(command);
     }
-    print_note("Then log in with `ring login`, and restore the data: ring volume restore --lost");
+    print_note("Then run the `ring login` command that the server prints, and restore the data: ring volume restore --lost");
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "the signature that map_err requires")]

@@ -11,6 +11,7 @@ use ring_types::BackupMode;
 
 use super::resource::Purpose;
 use super::transfer_wait::WaitArgs;
+use super::unread_targets::warn_of_unread;
 use super::volume_name::VolumeArg;
 use crate::completion::{NamesOf, names};
 use crate::error::CliError;
@@ -57,7 +58,7 @@ pub(crate) enum BackupCommand {
 struct Repository {
     #[command(flatten)]
     volume: VolumeArg,
-    /// Backup target [default: the target of the volume, or the only target]
+    /// Backup target [default: the target of the volume, or the only target; for a list, all that answer]
     #[arg(long)]
     target: Option<String>,
 }
@@ -120,8 +121,10 @@ pub(crate) async fn run(client: &Client, command: BackupCommand) -> Result<Reply
         }
         BackupCommand::List(List { repository, node, output }) => {
             let (namespace, name) = repository.volume.names(client, Purpose::Use).await?;
-            let backups = client.backups(&namespace, &name, repository.target.as_deref(), node.as_deref()).await?;
-            let warning = backups.is_empty().then(|| format!("the target has no backup of volume {namespace}/{name}"));
+            let (target, node) = (repository.target.as_deref(), node.as_deref());
+            let list = client.backups(&namespace, &name, target, node);
+            let backups = warn_of_unread(client, (&namespace, &name), (target, node), list).await?;
+            let warning = backups.is_empty().then(|| format!("found no backup of volume {namespace}/{name}"));
             Ok(Reply::view(ListView(backups), output.format()).warn(warning))
         }
         BackupCommand::Delete(Delete { repository, backups, node, force }) => {

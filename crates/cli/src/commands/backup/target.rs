@@ -15,7 +15,7 @@ use crate::output::Reply;
 pub(crate) enum TargetCommand {
     /// Add an S3-compatible bucket or a folder as a target
     ///
-    /// A folder must exist on each host that writes or reads backups. Use the mount of a file server, because a folder on the
+    /// A folder must exist on each host that writes or reads backups. Use one below the mount of a file server, because one on the
     /// disk of a host is lost together with that host.
     Create(Create),
     /// List targets, with the last snapshot of the cluster
@@ -80,6 +80,11 @@ async fn create(client: &Client, Create { name, location, replace }: Create) -> 
     (request.name, request.replace, request.path) = (name.to_string(), replace, location.path);
     (request.endpoint, request.bucket, request.prefix) = (location.endpoint, location.bucket, location.prefix);
     let place = client.create_backup_target(&request).await?.location;
+    if request.path.is_some() {
+        crate::output::print_note(
+            "if this folder is a mount point, use one below it, because a new host would write to its own disk without the mount",
+        );
+    }
     if replace {
         return Ok(Reply::line(format!("backup target {name} set to {place}")));
     }

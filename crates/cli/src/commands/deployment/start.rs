@@ -75,7 +75,7 @@ async fn start(client: &Client, args: &Start, reference: &str) -> Result<WaitTar
         (true, None) if args.empty => format!("the waiting slots of deployment {name} start without their data"),
         (true, None) => format!("deployment {name} starts"),
     })?;
-    reply.deployments.iter().flat_map(|one| &one.warnings).filter(|_| args.empty).for_each(|warning| print_warning(warning));
+    reply.deployments.iter().flat_map(|one| &one.warnings).for_each(|warning| print_warning(warning));
     Ok((deployment.id, name))
 }
 

@@ -14,6 +14,7 @@ use crate::commands::namespaced::{NamespaceArg, namespace_warnings};
 use crate::commands::resource::Purpose;
 use crate::commands::token::confirm;
 use crate::commands::transfer_wait::{WaitArgs, interruptible, report, wait_for_end};
+use crate::commands::unread_targets::warn_of_unread;
 use crate::commands::volume_name::{VolumeArg, parse_names};
 use crate::completion::{NamesOf, names};
 use crate::error::{CliError, Exit};
@@ -29,10 +30,10 @@ pub(crate) struct Restore {
     volume: Option<String>,
     #[command(flatten)]
     scope: NamespaceArg,
-    /// Id of the backup, or a unique prefix of the id [default: the newest backup]
+    /// Id of the backup, or a unique prefix of the id [default: the newest backup of the current data]
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     backup: Option<String>,
-    /// Backup target [default: the target of the volume, or the only target]
+    /// Backup target [default: all targets that answer]
     #[arg(long)]
     target: Option<String>,
     /// Restore to a new volume, NAME or NAMESPACE/NAME; required for a dump, which becomes the file `dump`
@@ -79,7 +80,10 @@ pub(super) async fn run(client: &Client, args: Restore) -> Result<Reply, CliErro
     if let Some((other, to)) = to {
         (request.to_namespace, request.to) = (other.filter(|other| *other != namespace).map(Into::into), Some(to.into()));
     }
-    let transfer = client.restore_volume(&namespace, &name, &request).await?;
+    let (start, place) =
+        (client.restore_volume(&namespace, &name, &request), (request.target.as_deref(), request.node.as_deref()));
+    let transfer =
+        if request.backup.is_some() { start.await? } else { warn_of_unread(client, (&namespace, &name), place, start).await? };
     crate::commands::nested_volumes::warn_in_command(client, &namespace, &name).await;
     args.wait.follow(client, transfer).await
 }
@@ -99,9 +103,16 @@ async fn select_backup(client: &Client, args: &Restore, status: &VolumeStatus, n
     if status.unconfirmed {
         return Err("its node does not answer; if it will not return, run: ring node lost NODE".to_owned());
     }
-    let listed = client.backups(namespace, name, args.target.as_deref(), args.node.as_deref()).await;
-    let mut all = listed.map_err(|error| error.to_string())?;
-    let newest = all.pop().ok_or("no backup")?;
+    let (target, node) = (args.target.as_deref(), args.node.as_deref());
+    let listed = warn_of_unread(client, (namespace, name), (target, node), client.backups(namespace, name, target, node)).await;
+    let all = listed.map_err(|error| error.to_string())?;
+    let newest = all.iter().max_by_key(|one| one.preferred).cloned().ok_or_else(|| {
+        let known = status
+            .backup
+            .as_ref()
+            .map(|own| format!(" in target '{}'; for a folder, mount its disk, or name another --node", own.target));
+        format!("no backup{}", known.unwrap_or_default())
+    })?;
     if newest.mode == Some(BackupMode::Dump) {
         let command = format!("ring volume restore {namespace}/{name} --backup {} --to {name}-dump", short_backup_id(&newest.id));
         return Err(format!("its backup is a dump, which you load after an empty start; get the file with: {command}"));
@@ -112,10 +123,7 @@ async fn select_backup(client: &Client, args: &Restore, status: &VolumeStatus, n
             "the newest backup is a live copy, unlike those of the policy",
             all.iter().rfind(|one| is_unsafe && one.mode == status.backup_mode),
         ),
-        (
-            "its data before an empty start, import or restore has backups too",
-            all.iter().rfind(|one| one.content != newest.content),
-        ),
+        ("other data that the volume once had has backups too", all.iter().rfind(|one| one.content != newest.content)),
     ];
     for (cause, other) in others.into_iter().filter_map(|(cause, other)| Some((cause, other?))) {
         let (id, time) = (short_backup_id(&other.id), format_time(other.created_at));

@@ -1,7 +1,8 @@
 //! The rollback and the abort of a release. Both restore a stored release, so they need the rights for an apply of its contents.
 
 use axum::extract::State as Shared;
-use ring_api::model::{self, ReleaseReply};
+use futures::future::join_all;
+use ring_api::model::{self, ReleaseObject, ReleaseReply};
 use ring_state::{AbortRelease, Release, ReleaseCommand, ReleaseMember, ReleasePreview, ReleaseTarget, RollbackRelease, State};
 use ring_store::Committed;
 use ring_types::{DeploymentId, ReleasePolicy, Rule};
@@ -14,6 +15,7 @@ use crate::auth::{self, Caller, Resource, Verb};
 use crate::body::{Body, Json};
 use crate::commit::RequestContext;
 use crate::error::{ApiError, Result};
+use crate::routes::volumes::warnings::unused_backups;
 use crate::{App, clock};
 
 /// The routes of this file, grouped by path.
@@ -100,7 +102,17 @@ impl Restore {
         let newest = history.newest(state)?;
         let preview = state.preview_release(command.clone(), clock::now())?;
         self.check(&command, &preview)?;
-        let changes = restored::changes(state, newest, &preview, caller);
+        let mut changes = restored::changes(state, newest, &preview, caller);
+        let members = restored::release(&preview).into_iter().flat_map(|release| &release.members).filter(|one| !one.runs_once());
+        let checks: Vec<_> =
+            members.map(async |one| (&one.spec.name, unused_backups(app, caller, state, &one.spec).await)).collect();
+        for (name, warnings) in join_all(checks).await {
+            if let Some(change) =
+                changes.iter_mut().find(|one| one.object == ReleaseObject::Deployment && one.name == name.as_str())
+            {
+                change.warnings.extend(warnings);
+            }
+        }
         let mut reply = ReleaseReply::default();
         if *dry_run {
             (reply.from, reply.revision) = (newest.number, state.revision().0);

@@ -12,6 +12,7 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
 use super::catalogue::{list, select_target};
+use super::choice::Choice;
 use super::destination::NewTransfer;
 use super::lookup::{VolumeName, cluster, holder, subject, unsuitable};
 use super::transfers::find;
@@ -26,7 +27,7 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter<App>> {
     vec![routes!(list_backups, create_backup), routes!(delete_backups), routes!(get_backup_key)]
 }
 
-/// Lists the backups of a volume, the oldest first. A node reads them from the target.
+/// Lists the backups of a volume, the oldest first. A node reads them from `target`, or from all targets that answer.
 #[utoipa::path(get, path = "/backups/{namespace}/{name}", tag = "backups",
     params(("namespace" = String, Path), ("name" = String, Path), ("target" = Option<String>, Query),
         ("node" = Option<String>, Query)),
@@ -39,9 +40,8 @@ async fn list_backups(
     volume: VolumeName,
     Query(query): Query,
 ) -> Result<Json<Vec<Backup>>> {
-    let target = select_target(&state, &volume, query::value(&query, "target").as_deref())?;
-    let listed = list(&app, &caller, &state, &volume, target, query::value(&query, "node").as_deref()).await?;
-    Ok(Json(listed.backups.iter().map(|one| listed.view(&state, one)).collect()))
+    let [target, node] = ["target", "node"].map(|name| query::value(&query, name));
+    Ok(Json(Choice::read(&app, &caller, &state, &volume, (target.as_deref(), node.as_deref())).await?.view(&state)))
 }
 
 /// Starts a backup. With another target or mode than in the policy of the volume, it deletes no older backup.

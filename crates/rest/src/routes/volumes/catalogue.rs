@@ -19,7 +19,7 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct Listed<'a> {
     volume: &'a VolumeName,
-    target: &'a BackupTarget,
+    pub(super) target: &'a BackupTarget,
     /// The node that has read the target.
     pub(super) reader: NodeId,
     /// The oldest first.
@@ -73,7 +73,7 @@ pub(super) fn select_target<'a>(
         (Some(only), None) => Ok(only),
         (None, _) => Err(unsuitable("the cluster has no backup target; create one with `ring backup target create`".to_owned())),
         _ => Err(unsuitable(format!(
-            "volume '{namespace}/{name}' has no backup target, and the cluster has several; add --target"
+            "volume '{namespace}/{name}' has no backup policy and no known backup, and the cluster has several targets; add --target"
         ))),
     }
 }

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use super::catalogue::{Listed, list, select_target};
+use super::choice::Choice;
 use super::destination::{NewTransfer, select_runtime, transfer_id};
 use super::lookup::{VolumeName, cluster, unsuitable};
 use super::transfers::find;
@@ -63,11 +63,11 @@ async fn restore_volume(
         let message = format!("'{name}' is the volume itself: choose another name, or remove --to to replace it");
         return Err(ApiError::violation("to", "volume.to", Rule::Duplicate, message));
     }
-    let target = select_target(&state, &volume, body.target.as_deref())?;
-    let listed = list(&app, &caller, &state, &volume, target, body.node.as_deref()).await?;
-    let backup = listed.select(&state, body.backup.as_deref())?;
+    let choice = Choice::read(&app, &caller, &state, &volume, (body.target.as_deref(), body.node.as_deref())).await?;
+    let (listed, backup) = choice.select(&state, body.backup.as_deref())?;
+    let target = listed.target;
     if body.backup.is_none() {
-        check_newest_is_meant(&app, &state, (&volume, &listed), backup)?;
+        check_newest_is_meant(&app, &state, (&volume, &choice), backup)?;
     }
     // A job can mount the new volume already, to load the dump.
     let mut users = state.volume_mounts(namespace, name).filter(|user| user.is_current());
@@ -104,13 +104,15 @@ async fn restore_volume(
 fn check_newest_is_meant(
     app: &App,
     state: &State,
-    (VolumeName(namespace, name), listed): (&VolumeName, &Listed<'_>),
+    (VolumeName(namespace, name), choice): (&VolumeName, &Choice<'_>),
     newest: &StoredBackup,
 ) -> Result<()> {
     let Some(volume) = state.volume_named(namespace, name).filter(|volume| volume.lineage.began_empty) else { return Ok(()) };
     let began_at = volume.lineage.reset_at.unwrap_or(volume.created_at);
     let is_recent = app.store.now() < began_at + DOUBT_TIME && newest.content() == volume.lineage.content;
-    let Some(earlier) = listed.backups.iter().rfind(|one| is_recent && listed.is_earlier(state, one)) else { return Ok(()) };
+    let Some((_, earlier)) = choice.all().into_iter().rfind(|(listed, one)| is_recent && listed.is_earlier(state, one)) else {
+        return Ok(());
+    };
     Err(unsuitable(format!(
         "volume '{namespace}/{name}' started empty at {}; add --backup {:.8} for the data before that, or --backup {:.8} for the \
          newest backup",

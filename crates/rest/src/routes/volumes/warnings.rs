@@ -40,9 +40,10 @@ pub(crate) async fn unused_backups(app: &App, caller: &Caller, state: &State, sp
     let copies: Vec<_> =
         restored.map(|(_, name)| check_hosts(app, state, VolumeName(spec.namespace.clone(), name.clone()))).collect();
     let new = new.into_iter().flat_map(|(mount, name)| {
-        let targets =
-            state.backup_targets().filter(|one| mount.backup.as_ref().is_none_or(|own| own.target == one.name.as_str()));
-        targets.map(move |target| (VolumeName(spec.namespace.clone(), name.clone()), &**target, mount.backup.is_some()))
+        state.backup_targets().map(move |target| {
+            let is_own = mount.backup.as_ref().is_some_and(|own| own.target == target.name.as_str());
+            (VolumeName(spec.namespace.clone(), name.clone()), &**target, is_own)
+        })
     });
     let checks: Vec<_> = new.map(|one| check_target(app, caller, state, one)).collect();
     let (copies, backups) = tokio::join!(join_all(copies), join_all(checks));
@@ -101,7 +102,21 @@ pub(crate) fn after_apply<'a>(
     let replaced = mounted.map(|(_, name)| name).find(is_later);
     let skipped =
         replaced.map(|name| format!("this job ran before volume '{name}' got other data; to run it again, add --rerun"));
-    delayed.chain(skipped).collect()
+    let rivals = local_mounts(spec).filter_map(|(mount, name)| rival_policy(after, spec, mount, &name));
+    delayed.chain(rivals).chain(skipped).collect()
+}
+
+fn rival_policy(after: &State, spec: &Specification, mount: &MountSpec, volume: &Name) -> Option<String> {
+    let own = mount.backup.as_ref()?;
+    let mut others =
+        after.volume_users(&spec.namespace, volume).filter(|user| user.is_current() && user.deployment.run.is_none());
+    let other =
+        others.find(|user| user.deployment.spec.name != spec.name && user.mount.backup.as_ref().is_some_and(|one| one != own))?;
+    let (other, winner) = (&other.deployment.spec.name, &after.backup_policy(&spec.namespace, volume)?.0.spec.name);
+    Some(format!(
+        "deployment '{other}' has another backup policy for volume '{volume}'; only that of '{winner}' applies, and its retention \
+         deletes the backups of both; remove one policy"
+    ))
 }
 
 /// Asks the nodes of a deployment about its named volumes. Returns the missing ones and the intact ones.

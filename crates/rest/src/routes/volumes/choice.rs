@@ -1,0 +1,91 @@
+//! Finds the backups of a volume in all targets, and the one that a restore takes.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use ring_api::model::Backup;
+use ring_state::State;
+use ring_types::StoredBackup;
+use tokio::time::timeout;
+
+use super::catalogue::{Listed, list, select_target};
+use super::lookup::{VolumeName, unsuitable};
+use crate::App;
+use crate::auth::Caller;
+use crate::error::Result;
+
+/// A target that the volume does not use must not hold up its recovery.
+const OTHER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The lists of the targets that have answered. It is never empty, and begins with the target of the volume.
+pub(super) struct Choice<'a> {
+    volume: &'a VolumeName,
+    lists: Vec<Listed<'a>>,
+}
+
+impl<'a> Choice<'a> {
+    /// Without `target`, it also reads the other targets, because a policy can have changed since the last backup.
+    pub(super) async fn read(
+        app: &App,
+        caller: &Caller,
+        state: &'a State,
+        volume: &'a VolumeName,
+        (target, node): (Option<&str>, Option<&str>),
+    ) -> Result<Self> {
+        let own = match select_target(state, volume, target) {
+            Err(_) if target.is_none() && state.backup_targets().next().is_some() => None,
+            own => Some(own?),
+        };
+        let others = state.backup_targets().filter(|one| target.is_none() && own.is_none_or(|own| own.name != one.name));
+        let places = own.map(|own| (own, Duration::MAX)).into_iter().chain(others.map(|one| (&**one, OTHER_TIMEOUT)));
+        let reads: Vec<_> = places.map(|(place, limit)| timeout(limit, list(app, caller, state, volume, place, node))).collect();
+        let (mut lists, mut failure) = (Vec::new(), None);
+        for answer in join_all(reads).await {
+            match answer
+                .unwrap_or_else(|_| Err(unsuitable("a backup target does not answer; select one with --target".to_owned())))
+            {
+                Ok(listed) => lists.push(listed),
+                Err(error) if own.is_some() && lists.is_empty() => return Err(error),
+                Err(error) => failure = Some(error),
+            }
+        }
+        let is_unknown = own.is_none() && lists.iter().all(|listed| listed.backups.is_empty());
+        failure.filter(|_| is_unknown).map_or(Ok(Self { volume, lists }), Err)
+    }
+
+    /// The oldest first. Two targets can have the same backup.
+    pub(super) fn all(&self) -> Vec<(&Listed<'a>, &StoredBackup)> {
+        let (all, mut ids) =
+            (self.lists.iter().flat_map(|listed| listed.backups.iter().map(move |one| (listed, one))), BTreeSet::new());
+        let mut all: Vec<_> = all.filter(|(_, one)| ids.insert(&one.id)).collect();
+        all.sort_by_key(|(_, one)| one.time);
+        all
+    }
+
+    /// The newest backup of the current data, or else of the data from which it was restored. A newer one can have discarded data.
+    fn preferred(&self, state: &State) -> Option<(&Listed<'a>, &StoredBackup)> {
+        let all = self.all();
+        let source = state.volume_named(&self.volume.0, &self.volume.1).and_then(|volume| volume.lineage.restored_from.as_ref());
+        let origin = all.iter().find(|(_, one)| Some(&one.id) == source).map(|(_, one)| one.content());
+        all.into_iter().max_by_key(|(listed, one)| (!listed.is_earlier(state, one), Some(one.content()) == origin))
+    }
+
+    /// Finds a backup by the beginning of its id, or the preferred one.
+    pub(super) fn select(&self, state: &State, id: Option<&str>) -> Result<(&Listed<'a>, &StoredBackup)> {
+        let id = id.or_else(|| self.preferred(state).map(|(_, one)| one.id.as_str()));
+        let has_id = |listed: &&Listed<'_>| listed.backups.iter().any(|one| id.is_some_and(|id| one.id.starts_with(id)));
+        let listed = self.lists.iter().find(has_id).unwrap_or(&self.lists[0]);
+        Ok((listed, listed.select(state, id)?))
+    }
+
+    pub(super) fn view(&self, state: &State) -> Vec<Backup> {
+        let preferred = self.preferred(state).map(|(_, one)| &one.id);
+        let view = |(listed, one): (&Listed<'_>, &StoredBackup)| {
+            let mut backup = listed.view(state, one);
+            backup.preferred = Some(&one.id) == preferred;
+            backup
+        };
+        self.all().into_iter().map(view).collect()
+    }
+}
