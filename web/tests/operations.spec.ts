@@ -270,6 +270,23 @@ test("a failed backup is a problem, and an earlier one can be restored", async (
   await eventually(async () => expect(run("cat state")).toBe("saved\n"));
 });
 
+test("a scale names a new volume that has backups", async ({ page }) => {
+  const volumes = [{ type: "volume", source: "part", destination: `${cluster.directory}/part`, per_replica: true }];
+  await apply(cluster, { parts: { volumes, replicas: 0, placement: { nodes: ["node-1"] } } });
+  cluster.command(["volume", "restore", "shop/orders", "--to", "part-0"]);
+  cluster.command(["backup", "create", "shop/part-0", "--target", "nas", "--mode", "live"]);
+  cluster.command(["volume", "delete", "shop/part-0", "--delete-data"]);
+  await open(page, cluster, "deployments/shop/parts");
+  await button(page, "Scale shop/parts").click();
+  await page.locator("dialog input").fill("1");
+  await button(page, "Scale").click();
+  await expect(page.locator("dialog")).toContainText("starts empty, although it has a backup");
+  await review(page, "scale-warning");
+  await button(page, "Close").click();
+  cluster.command(["rm", "shop/parts"]);
+  cluster.command(["volume", "delete", "shop/part-0", "--delete-data"]);
+});
+
 test("a drain empties a node, and a rejected action shows its reason", async ({ page }) => {
   await open(page, cluster, "nodes/node-3");
   await button(page, "Drain node-3").click();

@@ -77,10 +77,17 @@ function usePreview({ preview }: Props) {
   return { shown, load };
 }
 
+/** The warnings in the reply to an action, also those of its deployments. */
+function warningsOf(reply: unknown): string[] {
+  const { warnings = [], deployments } = (reply ?? {}) as { warnings?: string[]; deployments?: unknown };
+  return Array.isArray(deployments) ? [...warnings, ...deployments.flatMap(warningsOf)] : warnings;
+}
+
 function Confirmation({ action }: { action: Props }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const { shown, load } = usePreview(action);
-  const run = action.run ?? shown?.run;
+  const [warnings, setWarnings] = useState<string[]>([]);
+  const run = warnings.length ? undefined : (action.run ?? shown?.run);
   useLayoutEffect(() => {
     dialog.current?.showModal();
     void load(dialog.current?.querySelector("form"));
@@ -93,12 +100,18 @@ function Confirmation({ action }: { action: Props }) {
   };
   const { busy, error, submit } = useSubmit(async (form) => {
     if (!run) return;
-    await run(form).catch((failure) => {
+    const reply = await run(form).catch((failure) => {
       if (!dialog.current) toast.set(`${action.label} failed: ${messageOf(failure)}`);
       throw failure;
     });
-    close();
-    toast.set(action.done);
+    const found = warningsOf(reply);
+    // A warning can contain a command to copy, so it stays until the user closes it.
+    if (found.length && dialog.current) {
+      setWarnings(found);
+    } else {
+      close();
+      toast.set([action.done, ...found].join("; "));
+    }
     reloadResources();
   });
   return (
@@ -118,10 +131,13 @@ function Confirmation({ action }: { action: Props }) {
         </p>
         {action.children}
         {action.preview && (shown ? shown.view : <Loading />)}
+        {warnings.map((text) => (
+          <Notice key={text} tone="warn" title={`${action.done}, with a warning`} text={text} />
+        ))}
         {error && <Notice tone="bad" title="The action failed" text={error} />}
         <div class="inline end">
           <button type="button" onClick={close}>
-            {busy || (shown && !run) ? "Close" : (action.dismiss ?? "Cancel")}
+            {busy || warnings.length || (shown && !run) ? "Close" : (action.dismiss ?? "Cancel")}
           </button>
           {run && (
             <button type="submit" class={action.danger ? "danger" : "primary"} aria-disabled={busy}>

@@ -19,7 +19,7 @@ export function Backups({ volume, targets, watch }: { volume: VolumeName; target
   const backups = useResource<Api["Backup"][]>(shown && `/backups/${fullName(volume)}?${query}`, { watch });
   const tools = (
     <>
-      {targets.length > 1 && <Select name="target" label="Backup target" all="Target of the volume" options={targets} />}
+      {targets.length > 1 && <Select name="target" label="Backup target" all="All targets" options={targets} />}
       <button type="button" aria-expanded={shown} onClick={() => setShown(!shown)}>
         {shown ? "Hide" : "Show"} backups
       </button>
