@@ -210,12 +210,19 @@ fn dump(database: &Database) -> Result<()> {
     ensure!(refused.error()?.contains("--to"), "{refused:?}");
     ensure!(started()? == start, "a new policy must restart nothing");
 
-    cluster.ring("volume restore test/bank --to dumped")?;
     let copy = Bank::new(&database.lab, "loaded", 5434);
     cluster.wait_status(&cluster.apply_one(copy.worker()?)?, "running")?;
     copy.query("SELECT 1")?;
-    let file = cluster.volume_dir("dumped")?.join("dump");
-    cluster.ring(&format!("deployment exec test/loaded -- psql --set ON_ERROR_STOP=1 --file {}", file.display()))?;
+    let (_, section) = include_str!("../../../docs/how-to/backups.md").split_once("### Load a dump").unwrap();
+    let recipe = section.split("```").nth(1).unwrap().trim_start_matches("sh").replace(" -U postgres shop", "");
+    let recipe = recipe.replace("shop/db-data", "test/bank").replace("shop/db ", "test/loaded ").replace("shop/", "test/");
+    let shell = cluster.cli().clone().binary("sh".as_ref()).in_dir(database.lab.dir());
+    let ring = ring_testkit::cli::binary()?;
+    let run = |script: &str| shell.run(["-c", &format!("ring() {{ '{}' \"$@\"; }}; {script}", ring.display())]);
+    // The second load must not stumble over the first one, and one that breaks off must change nothing.
+    run(&recipe)?.ok()?;
+    run(&recipe)?.ok()?;
+    run(&format!("sed -i '/^COPY /,$d' load.sql; {}", recipe.lines().last().unwrap()))?.ok()?;
     ensure!(copy.payments()? >= payments);
     copy.check_balances()
 }
