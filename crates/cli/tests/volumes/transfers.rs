@@ -83,7 +83,7 @@ fn a_restore_names_the_former_data_and_stays_in_the_selected_namespace() {
     assert_eq!(bodies(&stub, "POST"), [json!({ "backup": "0123" })]);
     run_in(&home, &stub, "context set-namespace test", 0);
     run_in(&home, &stub, "volume restore data", 4);
-    assert_eq!(stub.seen().pop().unwrap().path, "/backups/test/data/restore");
+    assert_eq!(stub.seen().iter().rfind(|one| one.method == "POST").unwrap().path, "/backups/test/data/restore");
 }
 
 #[test]
