@@ -2,7 +2,7 @@
 //!
 //! The format allows any cuts. A gear hash needs one table lookup for each byte, and is thus faster than restic's Rabin hash.
 
-use sha2::{Digest, Sha256};
+use crate::objects::sha256;
 
 const MIN_CHUNK: usize = 512 << 10;
 pub(crate) const MAX_CHUNK: usize = 4 << 20;
@@ -15,7 +15,7 @@ impl Chunker {
     /// The cuts depend on a secret, so that chunk sizes do not identify known files.
     pub(crate) fn new(secret: &[u8]) -> Self {
         Self(std::array::from_fn(|byte| {
-            let digest = Sha256::digest([b"chunker", secret, &[byte as u8]].concat());
+            let digest = sha256(&[b"chunker", secret, &[byte as u8]].concat());
             u64::from_le_bytes(std::array::from_fn(|position| digest[position]))
         }))
     }

@@ -4,9 +4,9 @@ use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use rustic_core::{FileType, Id};
-use sha2::{Digest, Sha256};
 
 use crate::control::{Progress, locked};
 use crate::error::{Error, Result, retry_damage};
@@ -15,8 +15,15 @@ use crate::storage::Storage;
 /// In bytes. Holds the trees of about half a million files.
 const TREE_CACHE: usize = 32 << 20;
 
+/// Unlike the crate sha2, aws-lc has vector code for processors without SHA instructions, such as Xeons before Ice Lake.
+pub(crate) fn sha256(data: &[u8]) -> [u8; 32] {
+    let mut bytes = [0; 32];
+    bytes.copy_from_slice(digest(&SHA256, data).as_ref());
+    bytes
+}
+
 pub(crate) fn hash(data: &[u8]) -> Id {
-    Id::new(Sha256::digest(data).into())
+    Id::new(sha256(data))
 }
 
 pub(crate) struct Objects {

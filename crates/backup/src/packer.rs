@@ -9,7 +9,6 @@ use bytes::Bytes;
 use rustic_core::repofile::{BlobType, IndexPack, Node, Tree};
 use rustic_core::{DataId, FileType, Id, TreeId};
 use serde_json::json;
-use sha2::{Digest, Sha256};
 
 use crate::chunker::{Chunker, MAX_CHUNK};
 use crate::control::Jobs;
@@ -17,6 +16,7 @@ use crate::error::{Error, Result};
 use crate::index::Index;
 use crate::indexer::Indexer;
 use crate::key::Unlocked;
+use crate::objects::sha256;
 use crate::storage::MAX_OBJECT;
 
 /// In bytes before compression.
@@ -85,7 +85,7 @@ impl Packer {
     }
 
     fn add(&mut self, kind: BlobType, data: &[u8]) -> Result<Id> {
-        let digest = Sha256::digest(data).into();
+        let digest = sha256(data);
         let id = Id::new(digest);
         if !self.index.can_reuse(kind, id) && self.pending.insert((kind, id)) {
             let batch = &mut self.batches[kind as usize];
