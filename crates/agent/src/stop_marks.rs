@@ -2,12 +2,13 @@
 //!
 //! Units of systemd create an empty file `start.*` when the host or the engine runs, and a file `stop.*` before it stops. An exit
 //! after a start mark and before the next stop mark is therefore the own end of the program.
+//! A step of the clock can change this order, so a further stop mark names the containers that still ran.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ring_types::Timestamp;
+use ring_types::{InstanceId, Timestamp};
 
 /// The number of marks that stay in a folder.
 const KEPT: usize = 100;
@@ -51,6 +52,13 @@ impl StopMarks {
         let dir = Some(watched.dir(&self.agent_dir)).filter(|_| at < self.opened_at)?;
         let all = tokio::task::spawn_blocking(move || marks(&dir)).await.ok()?;
         all.into_iter().rev().find(|(time, ..)| *time <= at).map(|(_, is_stop, _)| !is_stop)
+    }
+
+    /// Whether the container of an instance still ran at a stop that ends containers.
+    pub(crate) async fn names(&self, watched: Watched, instance: InstanceId) -> bool {
+        let (dir, id) = (watched.dir(&self.agent_dir), instance.to_string());
+        let search = move || marks(&dir).iter().any(|(.., path)| fs::read_to_string(path).is_ok_and(|text| text.contains(&id)));
+        tokio::task::spawn_blocking(search).await.unwrap_or(false)
     }
 }
 

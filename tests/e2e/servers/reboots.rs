@@ -10,6 +10,9 @@ use super::{
     wait_ready, wait_shop, wait_status,
 };
 
+/// Gives the stop marks the times that they have if the clock is set back during the stop. A container cannot set the clock.
+const STEP_BACK: &str = "touch -d '1 hour' $(find /var/lib/ring -path '*/stop-marks/*/stop.*')";
+
 #[test]
 fn each_of_three_servers_reboots_under_load() {
     let Some(Servers { all, .. }) = &Servers::start("reboots", ServerKind::Container, 3, None) else { return };
@@ -101,15 +104,16 @@ fn an_interrupted_job_is_never_completed() {
     start_jobs(server, &[("early", Runtime::Docker), ("late", Runtime::Docker)]);
     server.ok("systemctl stop ring-server").unwrap();
     finish(server, "early");
-    server.ok("systemctl restart docker && systemctl start ring-server").unwrap();
+    server.ok(&format!("systemctl restart docker && {STEP_BACK} && systemctl start ring-server")).unwrap();
     assert_eq!([result(server, "early"), result(server, "late")], [completed.clone(), json!(["failed", "engine_restarted", 0])]);
 
     let jobs = [("own-a", Runtime::Docker), ("own-b", Runtime::Process), ("cut-a", Runtime::Docker), ("cut-b", Runtime::Process)];
     start_jobs(server, &jobs);
-    server.ok("systemctl stop ring-server").unwrap();
+    server.ok("systemctl disable --now ring-server").unwrap();
     finish(server, "own-a");
     finish(server, "own-b");
     server.reboot().unwrap();
+    server.ok(&format!("{STEP_BACK} && systemctl enable --now ring-server")).unwrap();
     let interrupted = json!(["failed", "host_shutdown", 0]);
     assert_eq!(jobs.map(|(name, _)| result(server, name)), [completed.clone(), completed, interrupted.clone(), interrupted]);
 

@@ -100,13 +100,14 @@ impl InstanceTask {
         let signalled = self.while_reporting(runtime.was_signalled(instance)).await;
         let engine_has_stopped = self.while_reporting(runtime.has_stopped_since(finished_at)).await;
         let marks = &self.context.stop_marks;
+        let (by_host, by_engine) = (marks.names(Watched::Host, instance).await, marks.names(Watched::Engine, instance).await);
         Evidence {
             is_shutting_down: self.context.host_shutdown.is_cancelled(),
             has_rebooted: false,
             signalled,
-            engine_has_stopped,
-            host_ran: marks.ran_at(Watched::Host, finished_at).await,
-            engine_ran: marks.ran_at(Watched::Engine, finished_at).await,
+            engine_has_stopped: engine_has_stopped || by_engine,
+            host_ran: if by_host { Some(false) } else { marks.ran_at(Watched::Host, finished_at).await },
+            engine_ran: if by_engine { Some(false) } else { marks.ran_at(Watched::Engine, finished_at).await },
         }
     }
 }

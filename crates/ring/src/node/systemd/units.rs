@@ -24,6 +24,10 @@ const OTHER_MOUNTS: [&str; 8] =
 const START_MARK: &str = "mktemp start.XXXXXX >/dev/null";
 /// Without its stop mark, no start mark proves anything.
 const STOP_MARK: &str = "mktemp stop.XXXXXX >/dev/null || rm -f start.*";
+const HOST_STOPS: &str = "systemctl is-system-running | grep -qx stopping";
+/// A user can also stop the unit alone, and Docker then has no job.
+const ENGINE_STOPS: &str = "systemctl list-jobs --no-legend docker.service | grep -q docker \
+    && timeout 5 docker info --format {{.LiveRestoreEnabled}} | grep -qx false";
 
 struct Unit {
     name: String,
@@ -62,11 +66,11 @@ fn mark_unit(watched: Watched, agent_dir: &Path) -> Option<Unit> {
     let dir = watched.dir(agent_dir);
     dir.try_exists().is_ok_and(|exists| exists || std::fs::create_dir_all(&dir).is_ok()).then_some(())?;
     let (subject, stop, extra): (_, _, &[&str]) = match watched {
-        Watched::Host => ("host", STOP_MARK.to_owned(), &[]),
+        Watched::Host => ("host", format!("{STOP_MARK}; {}", list_containers(HOST_STOPS, &["podman", "docker"])), &[]),
         // Docker is no longer active if a signal has ended it. It has then stopped its containers before this mark.
         Watched::Engine => (
             "engine",
-            format!("systemctl --quiet is-active docker.service && {STOP_MARK}"),
+            format!("systemctl --quiet is-active docker.service && {STOP_MARK}; {}", list_containers(ENGINE_STOPS, &["docker"])),
             &["Requisite=docker.service", "PartOf=docker.service"],
         ),
     };
@@ -78,6 +82,12 @@ fn mark_unit(watched: Watched, agent_dir: &Path) -> Option<Unit> {
     ];
     let properties = own.into_iter().chain(extra.iter().map(|property| (*property).to_owned())).collect();
     Some(Unit { name: unit_name(subject, &dir), properties, script: START_MARK })
+}
+
+/// The script that writes the labels of the running containers to a further stop mark. The first one must keep its earlier time.
+fn list_containers(condition: &str, engines: &[&str]) -> String {
+    let lists: Vec<_> = engines.iter().map(|engine| format!("timeout 5 {engine} ps --format {{{{.Labels}}}}")).collect();
+    format!("{condition} && ({}) >`mktemp stop.XXXXXX` 2>/dev/null; true", lists.join("; "))
 }
 
 fn disk_units(service: &str) -> Vec<Unit> {
