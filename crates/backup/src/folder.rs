@@ -61,12 +61,9 @@ impl Storage for Folder {
                     .create(folder)
                     .or_else(|error| if folder.is_dir() { Ok(()) } else { Err(error) })?;
             }
-            let temporary = path.with_file_name(format!(".tmp-{:x}", rand::random::<u64>()));
-            let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
-            let written = file.write_all(&data).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
-            written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+            replace(path, &data)?;
             // Another writer can have created a parent without syncing it yet.
-            folders.iter().try_for_each(|folder| File::open(folder)?.sync_all())
+            folders.iter().skip(1).try_for_each(|folder| File::open(folder)?.sync_all())
         })
     }
 
@@ -102,6 +99,15 @@ impl Storage for Folder {
     fn with_progress(&self, progress: Arc<Progress>) -> Box<dyn Storage> {
         Box::new(Self { root: self.root.clone(), progress })
     }
+}
+
+/// Writes a file completely or not at all, and syncs it and its folder.
+pub(crate) fn replace(path: &Path, data: &[u8]) -> io::Result<()> {
+    let temporary = path.with_file_name(format!(".tmp-{:x}", rand::random::<u64>()));
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
+    let written = file.write_all(data).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
+    written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+    File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
 fn entries(path: &Path) -> io::Result<Vec<DirEntry>> {

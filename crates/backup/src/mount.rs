@@ -1,7 +1,6 @@
 //! Notices a target folder whose disk is not mounted. A backup would otherwise succeed in the empty mount point.
 
-use std::fs::{self, File};
-use std::io::Write as _;
+use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
@@ -10,10 +9,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::control::Progress;
 use crate::error::{Context as _, Error, Result};
+use crate::folder::replace;
 use crate::target::Target;
 
 const MARK: &str = ".ring-target";
 const MARK_TEXT: &str = "This folder is a backup target of ring.\n";
+/// The mark, and the folders of the repositories, which earlier releases create without it.
+const CONTENTS: [&str; 3] = [MARK, "volumes", "cluster"];
+/// Whether these have their own partition differs between installations, so it says nothing about another host.
+const SYSTEM_FOLDERS: [&str; 5] = ["/home", "/opt", "/tmp", "/usr", "/var"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
@@ -39,13 +43,15 @@ impl KnownFolders {
     }
 
     /// Fails if the folder of a target lacks its disk. The first write marks the folder.
-    pub fn check(&self, target: &Target, access: Access, progress: &Progress) -> Result<()> {
-        let (Target::Folder(root), known) = (target.clone(), self.clone()) else { return Ok(()) };
+    ///
+    /// Returns the depth of the mount that other hosts should have too. `elsewhere` is the highest result of any host.
+    pub fn check(&self, target: &Target, access: Access, elsewhere: u32, progress: &Progress) -> Result<u32> {
+        let (Target::Folder(root), known) = (target.clone(), self.clone()) else { return Ok(0) };
         // A network mount can hang.
-        progress.detach(move || known.check_folder(&root, access))
+        progress.detach(move || known.check_folder(&root, access, elsewhere as usize))
     }
 
-    fn check_folder(&self, root: &Path, access: Access) -> Result<()> {
+    fn check_folder(&self, root: &Path, access: Access, elsewhere: usize) -> Result<u32> {
         // This also starts an automatic mount.
         fs::read_dir(root).at("open the target folder", root)?;
         let key = u128::from_be_bytes(Md5::digest(root.components().collect::<PathBuf>().as_os_str().as_bytes()).into());
@@ -57,10 +63,14 @@ impl KnownFolders {
         let mut now = Sight { depth, has_mark: mark.try_exists().at("read", &mark)? };
         // Only a user leaves the mark empty. One with text can be from a backup into the bare mount point.
         let is_accepted = mark.metadata().is_ok_and(|file| file.len() == 0);
-        if !is_accepted && (now.depth < before.depth.max(wanted) || (before.has_mark && !now.has_mark)) {
+        let has_lost = now.depth < before.depth.max(wanted) || (before.has_mark && !now.has_mark);
+        // The server of a shared folder needs no mount, but it sees the backups of its clients.
+        let never_had = now.depth < elsewhere && !CONTENTS.iter().any(|name| root.join(name).exists());
+        if !is_accepted && (has_lost || never_had) {
+            let others = if has_lost { "" } else { ", unlike on another host" };
             let (root, mark) = (root.display(), mark.display());
             return Err(Error::new(format!(
-                "the disk of the target folder {root} seems not to be mounted: mount it, or accept the folder as it is with \
+                "the disk of the target folder {root} seems not to be mounted{others}: mount it, or accept the folder as it is with \
                  `truncate -s 0 {mark}` on that host"
             )));
         }
@@ -73,16 +83,9 @@ impl KnownFolders {
             let _ = fs::create_dir(&self.0);
             let _ = replace(&record, &serde_json::to_vec(&now).unwrap_or_default());
         }
-        Ok(())
+        let is_system = depth == 1 && SYSTEM_FOLDERS.iter().any(|folder| real.starts_with(folder));
+        Ok(if is_system { 0 } else { depth as u32 })
     }
-}
-
-fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let temporary = path.with_file_name(format!(".tmp-{:x}", rand::random::<u64>()));
-    let mut file = File::create(&temporary)?;
-    let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
-    written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
 /// Reads a table in the format of fstab. The root has the depth 0.
@@ -104,14 +107,23 @@ mod tests {
     }
 
     #[test]
+    fn only_a_folder_without_backups_needs_the_mount_of_other_hosts() {
+        let dir = tempfile::tempdir().unwrap();
+        let check = || KnownFolders::in_data_dir(dir.path()).check_folder(dir.path(), Access::Write, 99);
+        assert!(check().unwrap_err().to_string().contains("unlike on another host"));
+        fs::create_dir(dir.path().join("volumes")).unwrap();
+        check().unwrap();
+    }
+
+    #[test]
     fn a_mark_in_the_bare_mount_point_does_not_replace_the_mount() {
         let dir = tempfile::tempdir().unwrap();
         let known = KnownFolders::in_data_dir(dir.path());
-        known.check_folder(dir.path(), Access::Write).unwrap();
+        known.check_folder(dir.path(), Access::Write, 0).unwrap();
         let record = fs::read_dir(&known.0).unwrap().next().unwrap().unwrap().path();
         fs::write(record, serde_json::to_vec(&Sight { depth: 99, has_mark: false }).unwrap()).unwrap();
-        assert!(known.check_folder(dir.path(), Access::Write).unwrap_err().to_string().contains("not to be mounted"));
+        assert!(known.check_folder(dir.path(), Access::Write, 0).unwrap_err().to_string().contains("not to be mounted"));
         fs::write(dir.path().join(MARK), "").unwrap();
-        known.check_folder(dir.path(), Access::Write).unwrap();
+        known.check_folder(dir.path(), Access::Write, 0).unwrap();
     }
 }

@@ -10,7 +10,7 @@ message! {
     BackupPolicy => BackupPolicy { target, schedule, timezone, mode, command, max_pause, keep }
     Retention => Retention { last, hourly, daily, weekly, monthly }
     BackupTarget => BackupTarget {
-        name, location, sealed, suspended, snapshot_plan, snapshot_requested, snapshots, created_at, version; options
+        name, location, sealed, suspended, snapshot_plan, snapshot_requested, snapshots, created_at, version, mount_depth; options
     }
     BucketOptions => BucketOptions { authority, virtual_hosts }
     Lineage => Lineage { content, since, reset_at, began_empty, successors, former_name, is_marked, is_outdated, restored_from }
@@ -80,6 +80,7 @@ oneof! {
             RecordSnapshot { name, request, error },
             NoteLate { name, volume },
             NoteDeleted { name, volume, backup, before },
+            NoteMount { name, location, depth },
         }
         tuples {}
     }

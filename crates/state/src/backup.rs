@@ -19,6 +19,8 @@ pub struct BackupTarget {
     pub sealed: Vec<u8>,
     /// Requires cluster version 6.
     pub options: BucketOptions,
+    /// The number of components of the deepest mount point that any host has had for the folder. Requires cluster version 6.
+    pub mount_depth: u32,
     /// The cluster was restored, and the former one may still write to the target.
     pub suspended: bool,
     pub snapshot_plan: Option<SnapshotPlan>,
@@ -105,6 +107,12 @@ pub enum BackupCommand {
         backup: String,
         before: Option<Timestamp>,
     },
+    /// Raises [`BackupTarget::mount_depth`], if the target still has this location.
+    NoteMount {
+        name: Name,
+        location: BackupLocation,
+        depth: u32,
+    },
 }
 
 impl BackupCommand {
@@ -117,6 +125,7 @@ impl BackupCommand {
         | Self::StopSnapshots { name }
         | Self::RecordSnapshot { name, .. }
         | Self::NoteLate { name, .. }
+        | Self::NoteMount { name, .. }
         | Self::NoteDeleted { name, .. }) = self;
         name
     }

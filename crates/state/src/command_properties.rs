@@ -235,7 +235,7 @@ impl BackupCommand {
         let objects = Global("backup-target", self.target().as_str(), &"");
         let feature = match self {
             Self::PutTarget { options: Some(_), .. } => Feature::BucketOptions,
-            Self::NoteDeleted { .. } => Feature::VolumeLineage,
+            Self::NoteDeleted { .. } | Self::NoteMount { .. } => Feature::VolumeLineage,
             _ => Feature::Backups,
         };
         Properties { feature: Some(feature), access: Unchanged, rejection: Anytime, objects }

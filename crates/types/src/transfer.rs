@@ -76,6 +76,8 @@ pub enum VolumeNote {
     Backup(StoredBackup),
     /// Precedes an error that a damaged repository has caused.
     Damage,
+    /// The folder of the target is on a mount that the cluster does not know yet. `depth` counts the components of its path.
+    Mount { depth: u32 },
 }
 
 /// The input of the source of a move that requests a pass while instances still write.

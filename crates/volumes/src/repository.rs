@@ -70,7 +70,7 @@ impl Cluster {
         let path = BackupLocation::volume_repository(namespace, name);
         let password = self.secret.backup_password(&path);
         let (location, options) = (Some(target.location.to_wire()), Some(target.options.to_wire()));
-        Ok(BackupRepository { location, options, path, password, access_key, secret_key })
+        Ok(BackupRepository { location, options, path, password, access_key, secret_key, mount_depth: target.mount_depth })
     }
 
     /// The backups of a volume, the oldest first. A node reads them, because a folder need not exist on control nodes.

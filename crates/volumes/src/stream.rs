@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use ring_dispatcher::{AgentRequestError, RunningExec};
+use ring_proto::Wire as _;
 use ring_proto::agent::v1::exec_input::Event as Input;
 use ring_proto::agent::v1::exec_output::Event as Output;
 use ring_proto::agent::v1::volume_stream::Work;
 use ring_proto::agent::v1::{ExecStart, VolumeData, VolumeStream};
 use ring_state::{State, Transfer, Volume, VolumeCopy};
-use ring_types::{NodeId, VolumeId, VolumeNote};
+use ring_types::{BackupLocation, NodeId, VolumeId, VolumeNote};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::{Cluster, Result};
@@ -57,6 +58,8 @@ pub(crate) struct Stream {
     node: String,
     exec: RunningExec,
     unconfirmed: u32,
+    /// The target of a backup or a list.
+    target: Option<(Cluster, BackupLocation)>,
     pub(crate) has_succeeded: bool,
 }
 
@@ -69,10 +72,16 @@ pub(crate) enum Event {
 
 impl Stream {
     pub(crate) async fn open(cluster: &Cluster, node: NodeId, volume: VolumeData, work: Work) -> Result<Self> {
+        let repository = match &work {
+            Work::Backup(backup) => backup.repository.as_ref(),
+            Work::List(repository) => Some(repository),
+            _ => None,
+        };
+        let target = repository.and_then(|one| Some((cluster.clone(), BackupLocation::from_wire(one.location.clone()?).ok()?)));
         let (request, name, deadline) = (stream_request(volume, work), cluster.node_name(node), Instant::now() + CONNECT_TIMEOUT);
         loop {
             match Box::pin(cluster.execs.run(node, request.clone())).await {
-                Ok(exec) => return Ok(Self { node: name, exec, unconfirmed: 0, has_succeeded: false }),
+                Ok(exec) => return Ok(Self { node: name, exec, unconfirmed: 0, target, has_succeeded: false }),
                 Err(AgentRequestError::NotConnected) if Instant::now() < deadline => sleep(CONNECT_PAUSE).await,
                 Err(error) => return Err(describe(&name, error)),
             }
@@ -109,6 +118,9 @@ impl Stream {
         while !self.has_succeeded {
             if let Event::Note(note) = self.next().await? {
                 self.confirm().await?;
+                if let (VolumeNote::Mount { depth }, Some((cluster, location))) = (&note, &self.target) {
+                    Box::pin(cluster.note_mount(location, *depth)).await;
+                }
                 return Ok(Some(note));
             }
         }

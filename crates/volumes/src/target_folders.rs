@@ -1,10 +1,12 @@
-//! Lets each host look at the folders of targets early, so that it notices a missing mount even at its first backup.
+//! Lets each host look at the folders of targets early, and records their mounts, so that even a first backup notices a missing one.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ring_backup::{Access, KnownFolders, Progress, Target};
-use ring_types::{BackupLocation, Name};
+use ring_state::BackupCommand;
+use ring_types::{BackupLocation, Feature, Name};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -23,13 +25,11 @@ pub(crate) async fn survey(cluster: Cluster, folders: KnownFolders) {
         let (state, leads) = (cluster.store.local_state(), leadership.borrow().is_me);
         for target in state.backup_targets() {
             let BackupLocation::Folder { path } = &target.location else { continue };
-            if seen.insert((path.clone(), None)) {
-                let (folders, folder) = (folders.clone(), Target::Folder(path.into()));
-                // The stop of the node would wait for a blocking task on a mount that hangs.
-                std::thread::spawn(move || folders.check(&folder, Access::Read, &Progress::default()));
+            if seen.insert((path.clone(), target.created_at, None)) {
+                tasks.spawn(look(cluster.clone(), folders.clone(), path.clone()));
             }
             for node in state.nodes().filter(|node| leads && keeps_marks(&state, node)).map(|node| node.id) {
-                if seen.insert((path.clone(), Some(node))) {
+                if seen.insert((path.clone(), target.created_at, Some(node))) {
                     tasks.spawn(ask(cluster.clone(), node, target.name.clone()));
                 }
             }
@@ -37,7 +37,29 @@ pub(crate) async fn survey(cluster: Cluster, folders: KnownFolders) {
     }
 }
 
+async fn look(cluster: Cluster, folders: KnownFolders, path: String) {
+    let (folder, (sender, result)) = (Target::Folder(path.clone().into()), oneshot::channel());
+    // The stop of the node would wait for a blocking task on a mount that hangs.
+    std::thread::spawn(move || sender.send(folders.check(&folder, Access::Read, 0, &Progress::default()).ok()));
+    if let Ok(Some(depth)) = result.await {
+        cluster.note_mount(&BackupLocation::Folder { path }, depth).await;
+    }
+}
+
 /// The agent checks the folder before each list, so the name of the volume is arbitrary.
 async fn ask(cluster: Cluster, node: ring_types::NodeId, target: Name) {
     let _ = timeout(TIMEOUT, Box::pin(cluster.list_backups(node, target.as_str(), &target, &target))).await;
+}
+
+impl Cluster {
+    /// Errors do not matter, because a host reports its mount at each use of the folder until the state has it.
+    pub(crate) async fn note_mount(&self, location: &BackupLocation, depth: u32) {
+        let state = self.store.local_state();
+        for target in state.backup_targets() {
+            if target.location == *location && target.mount_depth < depth && state.has(Feature::VolumeLineage) {
+                let _ =
+                    self.propose(BackupCommand::NoteMount { name: target.name.clone(), location: location.clone(), depth }).await;
+            }
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! Which backups stay, and how a backup that hangs ends.
 
 use std::fs;
+use std::process::Command;
 
 use ring_testkit::volumes::with_volume;
 use ring_testkit::wait;
@@ -160,6 +161,28 @@ fn no_backup_succeeds_in_an_empty_mount_point() {
     assert_eq!(fs::read_dir(shop.path("target")).unwrap().count(), 0);
     fs::write(shop.path("target/.ring-target"), "").unwrap();
     run_all();
+}
+
+#[test]
+fn a_new_host_needs_the_mount_that_another_host_had() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    let (disk, target) = (tempfile::tempdir_in("/dev/shm").unwrap(), shop.path("target"));
+    let mount = || fs::remove_dir(&target).and_then(|()| std::os::unix::fs::symlink(disk.path(), &target)).unwrap();
+    mount();
+    shop.back_up("");
+    fs::remove_file(&target).unwrap();
+    fs::create_dir(&target).unwrap();
+    // Without its records, a host knows as little as a new one.
+    let mut forget = Command::new("find");
+    forget.args([shop.holder().data_dir(), shop.cluster.control(0).data_dir()]);
+    assert!(forget.args(["-ignore_readdir_race", "-path", "*/backup-folders/*", "-delete"]).status().unwrap().success());
+    for line in ["backup create test/db", "backup cluster --target disk", "backup list test/db"] {
+        let error = shop.run(line).error().unwrap();
+        assert!(error.contains("not to be mounted, unlike on another host"), "{line}: {error}");
+    }
+    mount();
+    shop.back_up("");
+    assert_eq!(shop.backups().len(), 2);
 }
 
 #[test]

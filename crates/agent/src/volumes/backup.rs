@@ -94,7 +94,10 @@ fn location(place: &BackupRepository) -> Result<BackupLocation> {
 
 fn mounted_target(job: &Job, place: &BackupRepository, access: Access) -> Result<Target> {
     let target = target(place)?;
-    job.context.volumes.target_folders.check(&target, access, &job.progress)?;
+    let depth = job.context.volumes.target_folders.check(&target, access, place.mount_depth, &job.progress)?;
+    if depth > place.mount_depth {
+        job.note(&VolumeNote::Mount { depth })?;
+    }
     Ok(target)
 }
 

@@ -36,7 +36,7 @@ names! {
     release(ReleaseCommand) { Apply, Rollback, Abort, Promote, Advance, End }
     transfer(TransferCommand) { Start, Advance, Report, NoteStored, Fail, NoteClean, Forget }
     work(TransferWork) { Move, Import, Backup, Restore, Adopt }
-    backup(BackupCommand) { PutTarget, DeleteTarget, ResumeTarget, RequestSnapshot, StopSnapshots, RecordSnapshot, NoteLate, NoteDeleted }
+    backup(BackupCommand) { PutTarget, DeleteTarget, ResumeTarget, RequestSnapshot, StopSnapshots, RecordSnapshot, NoteLate, NoteDeleted, NoteMount }
     image(ImageCommand) { Push, Delete }
     trust(TrustCommand) { Put, Delete, Issue }
     plain(PlainCommand) { Put, Delete }

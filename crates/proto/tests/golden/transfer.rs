@@ -61,6 +61,7 @@ pub(crate) fn commands() -> Vec<TransferCommand> {
 pub(crate) fn backup_commands() -> Vec<BackupCommand> {
     let (name, location) = (|| name("offsite"), BackupLocation::Folder { path: "/mnt".into() });
     vec![
+        BackupCommand::NoteMount { name: name(), location: location.clone(), depth: 2 },
         BackupCommand::PutTarget { name: name(), location, sealed: vec![1], replace: true, options: None },
         BackupCommand::DeleteTarget { name: name(), force: true },
         BackupCommand::ResumeTarget { name: name() },
@@ -115,6 +116,7 @@ pub(crate) fn rows() -> Vec<Row> {
         created_at: AT,
         version,
         options: ring_types::BucketOptions::default(),
+        mount_depth: 0,
     };
     vec![Row::Transfer(Arc::new(transfer)), Row::BackupTarget(Arc::new(target))]
 }

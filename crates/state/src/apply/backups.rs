@@ -78,6 +78,11 @@ impl Tx<'_> {
                 "late"
             }),
             BackupCommand::NoteDeleted { volume, backup, before, .. } => self.note_deleted(name, *volume, backup, *before),
+            BackupCommand::NoteMount { location, depth, .. } => {
+                if let Some(target) = found.ok().filter(|target| target.location == *location && target.mount_depth < *depth) {
+                    self.put_target(BackupTarget { mount_depth: *depth, ..target });
+                }
+            }
         }
         Ok(Reply::Done)
     }
@@ -142,6 +147,7 @@ impl Tx<'_> {
             location: BackupLocation::Folder { path: String::new() },
             sealed: Vec::new(),
             options: BucketOptions::default(),
+            mount_depth: 0,
             suspended: self.state.drill().is_some(),
             snapshot_plan: None,
             snapshot_requested: None,
@@ -155,7 +161,7 @@ impl Tx<'_> {
             for volume in self.state.volumes().filter(is_stored_there).cloned().collect::<Vec<_>>() {
                 self.put_volume(Volume { backups: None, ..Volume::clone(&volume) });
             }
-            target.snapshots = None;
+            (target.snapshots, target.mount_depth) = (None, 0);
         }
         self.put_target(BackupTarget { location: location.clone(), sealed: sealed.to_vec(), options, ..target });
     }

@@ -80,11 +80,6 @@ async fn create(client: &Client, Create { name, location, replace }: Create) -> 
     (request.name, request.replace, request.path) = (name.to_string(), replace, location.path);
     (request.endpoint, request.bucket, request.prefix) = (location.endpoint, location.bucket, location.prefix);
     let place = client.create_backup_target(&request).await?.location;
-    if request.path.is_some() {
-        crate::output::print_note(
-            "if this folder is a mount point, use one below it, because a new host would write to its own disk without the mount",
-        );
-    }
     if replace {
         return Ok(Reply::line(format!("backup target {name} set to {place}")));
     }
