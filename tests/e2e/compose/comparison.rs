@@ -61,8 +61,9 @@ fn five_projects_answer_as_with_docker_compose() {
             the_database_of_compose_moves_to_the_cluster(&original);
         }
     };
+    let count = std::env::var("RING_COMPOSE_PROJECTS").map_or(PROJECTS.len(), |count| count.parse().unwrap());
     thread::scope(|scope| {
-        for (project, steps) in &PROJECTS {
+        for (project, steps) in &PROJECTS[..count] {
             thread::Builder::new().name(project.name.to_owned()).spawn_scoped(scope, || compare(project, steps)).unwrap();
         }
     });
