@@ -14,8 +14,9 @@ use crate::target::Target;
 
 const MARK: &str = ".ring-target";
 const MARK_TEXT: &str = "This folder is a backup target of ring.\n";
-/// The mark, and the folders of the repositories, which earlier releases create without it.
-const CONTENTS: [&str; 3] = [MARK, "volumes", "cluster"];
+/// Precedes the highest mount depth of the hosts that have written to the folder.
+const DEPTH_LABEL: &str = "Mount depth: ";
+const REPOSITORIES: [&str; 2] = ["volumes", "cluster"];
 /// Whether these have their own partition differs between installations, so it says nothing about another host.
 const SYSTEM_FOLDERS: [&str; 5] = ["/home", "/opt", "/tmp", "/usr", "/var"];
 
@@ -64,8 +65,9 @@ impl KnownFolders {
         // Only a user leaves the mark empty. One with text can be from a backup into the bare mount point.
         let is_accepted = mark.metadata().is_ok_and(|file| file.len() == 0);
         let has_lost = now.depth < before.depth.max(wanted) || (before.has_mark && !now.has_mark);
-        // The server of a shared folder needs no mount, but it sees the backups of its clients.
-        let never_had = now.depth < elsewhere && !CONTENTS.iter().any(|name| root.join(name).exists());
+        // The server of a shared folder needs no mount, but it sees the mark of its clients.
+        let written = depth_of_writers(root);
+        let never_had = written.is_some_and(|written| written.max(depth) < elsewhere);
         if !is_accepted && (has_lost || never_had) {
             let others = if has_lost { "" } else { ", unlike on another host" };
             let (root, mark) = (root.display(), mark.display());
@@ -74,8 +76,9 @@ impl KnownFolders {
                  `truncate -s 0 {mark}` on that host"
             )));
         }
-        if access == Access::Write && !now.has_mark {
-            replace(&mark, MARK_TEXT.as_bytes()).at("write", &mark)?;
+        if access == Access::Write && !is_accepted && (!now.has_mark || written.is_some_and(|written| written < depth)) {
+            let text = written.map_or_else(|| MARK_TEXT.to_owned(), |_| format!("{MARK_TEXT}{DEPTH_LABEL}{depth}\n"));
+            replace(&mark, text.as_bytes()).at("write", &mark)?;
             now.has_mark = true;
         }
         if now != before {
@@ -86,6 +89,13 @@ impl KnownFolders {
         let is_system = depth == 1 && SYSTEM_FOLDERS.iter().any(|folder| real.starts_with(folder));
         Ok(if is_system { 0 } else { depth as u32 })
     }
+}
+
+/// None for the backups of an earlier release, whose folder stays accepted.
+fn depth_of_writers(root: &Path) -> Option<usize> {
+    let text = fs::read_to_string(root.join(MARK)).unwrap_or_default();
+    let depth = text.split_once(DEPTH_LABEL).and_then(|(_, depth)| depth.trim().parse().ok());
+    depth.or_else(|| REPOSITORIES.iter().all(|name| !root.join(name).exists()).then_some(0))
 }
 
 /// Reads a table in the format of fstab. The root has the depth 0.
@@ -107,12 +117,23 @@ mod tests {
     }
 
     #[test]
-    fn only_a_folder_without_backups_needs_the_mount_of_other_hosts() {
+    fn the_backups_of_an_earlier_release_need_no_mount() {
         let dir = tempfile::tempdir().unwrap();
         let check = || KnownFolders::in_data_dir(dir.path()).check_folder(dir.path(), Access::Write, 99);
         assert!(check().unwrap_err().to_string().contains("unlike on another host"));
         fs::create_dir(dir.path().join("volumes")).unwrap();
         check().unwrap();
+    }
+
+    #[test]
+    fn only_the_mark_of_a_host_with_the_mount_replaces_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let check = |elsewhere| KnownFolders::in_data_dir(dir.path()).check_folder(dir.path(), Access::Write, elsewhere);
+        check(0).unwrap();
+        fs::create_dir(dir.path().join("volumes")).unwrap();
+        assert!(check(99).unwrap_err().to_string().contains("unlike on another host"));
+        fs::write(dir.path().join(MARK), format!("{MARK_TEXT}{DEPTH_LABEL}99\n")).unwrap();
+        check(99).unwrap();
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, Result};
 use crate::run::Run;
 use crate::stream::volume_data;
 
-const SURVEY_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Whether a node can be asked about marks now.
 pub fn keeps_marks(state: &State, node: &Node) -> bool {

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
-use crate::marks::keeps_marks;
+use crate::marks::{SURVEY_TIMEOUT, keeps_marks};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -52,6 +52,15 @@ async fn ask(cluster: Cluster, node: ring_types::NodeId, target: Name) {
 }
 
 impl Cluster {
+    /// Asks all agents for their mounts of a new folder, so that a backup that follows at once knows them.
+    pub async fn survey_folder(&self, target: &Name) {
+        let state = self.store.local_state();
+        let nodes = state.nodes().filter(|node| keeps_marks(&state, node));
+        let tasks: JoinSet<()> = nodes.map(|node| ask(self.clone(), node.id, target.clone())).collect();
+        // The leader asks a slow node again.
+        let _ = timeout(SURVEY_TIMEOUT, tasks.join_all()).await;
+    }
+
     /// Errors do not matter, because a host reports its mount at each use of the folder until the state has it.
     pub(crate) async fn note_mount(&self, location: &BackupLocation, depth: u32) {
         let state = self.store.local_state();

@@ -10,6 +10,7 @@ use ring_volumes::{BucketKeys, verify_target};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
+use super::lookup::cluster;
 use super::lookup::unsuitable;
 use crate::App;
 use crate::body::{Body, Id, Json};
@@ -50,13 +51,19 @@ async fn create_backup_target(
     let (location, keys) = location(body)?;
     let sealed = keys.seal(&app.secret, &name)?;
     // A folder has to exist only on the nodes that use it.
-    if matches!(location, BackupLocation::Bucket { .. }) {
+    let is_folder = matches!(location, BackupLocation::Folder { .. });
+    if !is_folder {
         verify_target(location.clone(), options.clone(), keys)
             .await
             .map_err(|error| unsuitable(format!("backup target '{name}': {error}")))?;
     }
     let options = Some(options).filter(|options| *options != BucketOptions::default());
-    commit(&app, &request, BackupCommand::PutTarget { name, location, sealed, replace, options }).await
+    let target =
+        commit(&app, &request, BackupCommand::PutTarget { name: name.clone(), location, sealed, replace, options }).await?;
+    if is_folder {
+        cluster(&app).survey_folder(&name).await;
+    }
+    Ok(target)
 }
 
 /// Deletes a backup target. Its backups stay.
