@@ -49,7 +49,7 @@ fn relieve(runtimes: &[Arc<dyn Runtime>], instances: &Instances) {
     let Some(shortage) = Shortage::read() else { return };
     let Some(MemoryUser { instance, bytes, kill }) = choose(users, &requests, shortage.host_memory) else {
         tracing::warn!(
-            "this host stalls for lack of memory, but no instance is the cause: check its other programs and the requests"
+            "this host stalls for lack of memory, but no instance is the cause: check other programs, `df -t tmpfs` and the requests"
         );
         return;
     };
