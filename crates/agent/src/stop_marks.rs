@@ -54,6 +54,13 @@ impl StopMarks {
         all.into_iter().rev().find(|(time, ..)| *time <= at).map(|(_, is_stop, _)| !is_stop)
     }
 
+    /// Whether the engine had `live-restore` at its last stop before `at`.
+    pub(crate) async fn had_live_restore(&self, at: Timestamp) -> bool {
+        let dir = Watched::Engine.dir(&self.agent_dir);
+        let last = move || fs::read_to_string(marks(&dir).into_iter().rfind(|(time, ..)| *time <= at)?.2).ok();
+        tokio::task::spawn_blocking(last).await.ok().flatten().is_some_and(|text| text.trim() == "live-restore=true")
+    }
+
     /// Whether the container of an instance still ran at a stop that ends containers.
     pub(crate) async fn names(&self, watched: Watched, instance: InstanceId) -> bool {
         let (dir, id) = (watched.dir(&self.agent_dir), instance.to_string());

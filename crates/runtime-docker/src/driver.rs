@@ -161,6 +161,10 @@ impl Runtime for DockerRuntime {
         self.kind() == RuntimeKind::Docker && interruptions::has_stopped_since(&self.containers, finished_at).await
     }
 
+    async fn has_live_restore(&self) -> bool {
+        interruptions::has_live_restore(&self.containers).await
+    }
+
     async fn was_signalled(&self, instance: InstanceId) -> Option<bool> {
         let container = self.containers.inspect(instance).await.ok()??;
         if self.kind() == RuntimeKind::Podman {

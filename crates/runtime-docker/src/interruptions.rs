@@ -42,28 +42,41 @@ pub(crate) async fn has_stopped_since(containers: &Containers, finished_at: Time
 /// With `live-restore`, a stop of the engine ends no container. The option must be known from before and after the exit, because a
 /// restart is also the way to change it.
 async fn kept_containers(containers: &Containers, finished_at: Timestamp) -> bool {
-    if containers.probe_cache.live_restore_since().is_none_or(|since| since > finished_at) {
-        return false;
-    }
+    containers.probe_cache.live_restore_since().is_some_and(|since| since <= finished_at) && has_live_restore(containers).await
+}
+
+pub(crate) async fn has_live_restore(containers: &Containers) -> bool {
     let info = containers.client.request(|docker| async move { docker.info().await }).await;
     matches!(info, Ok(Ok(info)) if info.live_restore_enabled == Some(true))
 }
 
 /// Searches the recent events of the engine for `docker stop` and `docker kill`. The engine keeps few events, and none across a
-/// restart, so only a found one is certain.
+/// restart, so its file decides when the event of the exit is gone.
 pub(crate) async fn was_signalled(containers: &Containers, container: &ContainerInspectResponse) -> bool {
     let own = container.config.as_ref().and_then(|config| config.stop_signal.as_deref());
     let own = own.and_then(|name| name.parse().ok().or_else(|| Some(ring_types::signal(name)?.0)));
-    let filters = [("container", container.id.clone().unwrap_or_default()), ("event", "kill".to_owned())];
-    let filters: HashMap<_, _> = filters.into_iter().map(|(name, value)| (name.to_owned(), vec![value])).collect();
+    let filters = HashMap::from([
+        ("container".to_owned(), vec![container.id.clone().unwrap_or_default()]),
+        ("event".to_owned(), vec!["kill".to_owned(), "die".to_owned()]),
+    ]);
     let until = Duration::from_millis(now().0.unsigned_abs());
     let until = Some(format!("{}.{:09}", until.as_secs(), until.subsec_nanos()));
     let options = EventsOptions { since: Some("1".to_owned()), until, filters: Some(filters) };
     let events =
         containers.client.request(|docker| async move { docker.events(Some(options)).try_collect::<Vec<_>>().await }).await;
-    let events = events.into_iter().flatten().flatten();
-    let mut signals = events.filter_map(|event| event.actor?.attributes?.get("signal")?.parse::<i32>().ok());
+    let events: Vec<_> = events.into_iter().flatten().flatten().collect();
+    if events.is_empty() {
+        return was_stopped_by_hand(containers, container).await == Some(true);
+    }
+    let mut signals = events.into_iter().filter_map(|event| event.actor?.attributes?.get("signal")?.parse::<i32>().ok());
     signals.any(|signal| STOP_SIGNALS.contains(&signal) || Some(signal) == own)
+}
+
+/// Docker stores this flag for the policy `unless-stopped`, at each `docker stop` and `docker kill`. Its API does not show it.
+async fn was_stopped_by_hand(containers: &Containers, container: &ContainerInspectResponse) -> Option<bool> {
+    let info = containers.client.request(|docker| async move { docker.info().await }).await.ok()?.ok()?;
+    let file = format!("{}/containers/{}/config.v2.json", info.docker_root_dir?, container.id.as_deref()?);
+    serde_json::from_slice::<serde_json::Value>(&tokio::fs::read(file).await.ok()?).ok()?["HasBeenManuallyStopped"].as_bool()
 }
 
 /// Searches the events of Podman for `podman stop` and `podman kill`. They name no signal, so each one counts.

@@ -122,6 +122,11 @@ pub trait Runtime: Send + Sync + 'static {
         false
     }
 
+    /// Whether the engine now runs with the option that keeps its instances through its stop and its start.
+    async fn has_live_restore(&self) -> bool {
+        false
+    }
+
     /// Whether another program has sent a stop signal to an instance that has exited. None if the runtime cannot know.
     async fn was_signalled(&self, instance: InstanceId) -> Option<bool> {
         let _ = instance;

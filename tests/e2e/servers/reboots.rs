@@ -101,11 +101,12 @@ fn an_interrupted_job_is_never_completed() {
     assert_eq!(result(server, "engine"), json!(["failed", "engine_restarted", 0]));
 
     // The agent sees none of the following ends.
-    start_jobs(server, &[("early", Runtime::Docker), ("late", Runtime::Docker)]);
-    server.ok("systemctl stop ring-server").unwrap();
+    start_jobs(server, &[("early", Runtime::Docker), ("late", Runtime::Docker), ("by-hand", Runtime::Docker)]);
+    server.ok("systemctl stop ring-server && docker stop $(docker ps -q --filter name=by-hand)").unwrap();
     finish(server, "early");
     server.ok(&format!("systemctl restart docker && {STEP_BACK} && systemctl start ring-server")).unwrap();
     assert_eq!([result(server, "early"), result(server, "late")], [completed.clone(), json!(["failed", "engine_restarted", 0])]);
+    assert_eq!(result(server, "by-hand"), json!(["failed", "interrupted", 0]));
 
     let jobs = [("own-a", Runtime::Docker), ("own-b", Runtime::Process), ("cut-a", Runtime::Docker), ("cut-b", Runtime::Process)];
     start_jobs(server, &jobs);
@@ -144,7 +145,12 @@ fn a_shutdown_stops_dependents_first_with_their_signals() {
     ];
     apply(server, chain.into_iter().chain([stubborn]));
     wait_status(server, "web", "running");
-    start_jobs(server, &[("survivor", Runtime::Docker), ("backup", Runtime::Process)]);
+    start_jobs(server, &[("survivor", Runtime::Docker), ("unseen", Runtime::Docker), ("backup", Runtime::Process)]);
+
+    server.ok("systemctl stop ring-server && systemctl stop docker.socket docker").unwrap();
+    finish(server, "unseen");
+    server.ok("systemctl start docker ring-server").unwrap();
+    assert_eq!(result(server, "unseen"), json!(["completed", null, 0]));
 
     server.ok("systemctl restart ring-server && systemctl restart docker && test ! -e /srv/disk/stops").unwrap();
     finish(server, "survivor");

@@ -98,7 +98,11 @@ impl InstanceTask {
     async fn collect_evidence(&mut self, runtime: &dyn Runtime, finished_at: Timestamp) -> Evidence {
         let instance = self.instance;
         let signalled = self.while_reporting(runtime.was_signalled(instance)).await;
-        let engine_has_stopped = self.while_reporting(runtime.has_stopped_since(finished_at)).await;
+        let mut engine_has_stopped = self.while_reporting(runtime.has_stopped_since(finished_at)).await;
+        if engine_has_stopped && self.context.stop_marks.had_live_restore(finished_at).await {
+            // A start without the option ends the containers that the stop has kept.
+            engine_has_stopped = !self.while_reporting(runtime.has_live_restore()).await;
+        }
         let marks = &self.context.stop_marks;
         let (by_host, by_engine) = (marks.names(Watched::Host, instance).await, marks.names(Watched::Engine, instance).await);
         Evidence {

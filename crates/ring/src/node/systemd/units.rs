@@ -25,9 +25,9 @@ const START_MARK: &str = "mktemp start.XXXXXX >/dev/null";
 /// Without its stop mark, no start mark proves anything.
 const STOP_MARK: &str = "mktemp stop.XXXXXX >/dev/null || rm -f start.*";
 const HOST_STOPS: &str = "systemctl is-system-running | grep -qx stopping";
-/// A user can also stop the unit alone, and Docker then has no job.
+/// A user can also stop the unit alone, and Docker then has no job. With `live-restore`, the mark of `tee` is the last one.
 const ENGINE_STOPS: &str = "systemctl list-jobs --no-legend docker.service | grep -q docker \
-    && timeout 5 docker info --format {{.LiveRestoreEnabled}} | grep -qx false";
+    && timeout 5 docker info --format live-restore={{.LiveRestoreEnabled}} | tee `mktemp stop.XXXXXX` | grep -q =false";
 
 struct Unit {
     name: String,
