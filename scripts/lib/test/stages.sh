@@ -36,6 +36,7 @@ lab='package(ring-tests) & test(/^(e2e|faults|cluster::memory)::/) | binary(/^(r
 lab+=' | binary(=image) & test(/^engines::/) | package(ring-benches) & test(/^etcd::/)'
 lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades | $containerd)"
 default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines | $containerd)"
+lab_second='test(/^e2e::(compose|databases|broken_engine|hung_services|ingress|network|volumes::(etcd|moves))::/)'
 long='test(random_histories) | package(ring-tests) & test(/^cluster::/) - test(/^cluster::(api|ci|jobs|joining|rollouts|single_host)::/)'
 
 prepare_machine() {
@@ -93,7 +94,13 @@ run_stage() {
                 run_tests default "$default"
             fi
             ;;
-        lab) run_tests lab "$lab" ;;
+        lab)
+            case "${RING_LAB_PART-}" in
+                1) run_tests lab "($lab) - $lab_second" ;;
+                2) run_tests lab-2 "($lab) & $lab_second" ;;
+                *) run_tests lab "$lab" ;;
+            esac
+            ;;
         upgrades) run_tests upgrades "$upgrades" ;;
         dashboard) step dashboard scripts/test-dashboard ;;
         api) step ring-api scripts/check-api ;;
