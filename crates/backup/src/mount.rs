@@ -69,11 +69,17 @@ impl KnownFolders {
         let written = depth_of_writers(root);
         let never_had = written.is_some_and(|written| written.max(depth) < elsewhere);
         if !is_accepted && (has_lost || never_had) {
-            let others = if has_lost { "" } else { ", unlike on another host" };
+            let cause = if before.has_mark && depth > before.depth && depth >= wanted.max(elsewhere) {
+                "hides earlier backups in its mount point: unmount it and move them to it, with their hidden files"
+            } else if has_lost {
+                "seems not to be mounted: mount it"
+            } else {
+                "seems not to be mounted, unlike on another host: mount it"
+            };
             let (root, mark) = (root.display(), mark.display());
             return Err(Error::new(format!(
-                "the disk of the target folder {root} seems not to be mounted{others}: mount it, or accept the folder as it is with \
-                 `truncate -s 0 {mark}` on that host"
+                "the disk of the target folder {root} {cause}, or accept the folder as it is with `truncate -s 0 {mark}` on the \
+                 host that reports this"
             )));
         }
         if access == Access::Write && !is_accepted && (!now.has_mark || written.is_some_and(|written| written < depth)) {

@@ -8,7 +8,7 @@ use ring_proto::agent::v1::volume_stream::{Backup, Restore, Work};
 use ring_proto::agent::v1::{NewData, VolumeData};
 use ring_state::TransferCommand;
 use ring_types::TransferPhase::{Final, Stopping, Succeeded};
-use ring_types::{BackupPolicy, Feature, Name, Retention, RuntimeKind, Span, VolumeNote};
+use ring_types::{BackupLocation, BackupPolicy, Feature, Name, Retention, RuntimeKind, Span, VolumeNote};
 
 use crate::cluster::Result;
 use crate::run::Run;
@@ -22,7 +22,13 @@ pub(crate) async fn back_up(run: &Run, policy: &BackupPolicy, deployment: &str, 
         policy.keep = Retention::default();
     }
     let limit = policy.max_pause.map_or(Duration::ZERO, Span::duration) + SILENCE_LIMIT;
+    let folder = state.backup_target(&policy.target).filter(|target| matches!(target.location, BackupLocation::Folder { .. }));
     for copy in &run.transfer.volumes {
+        let record = copy.old.and_then(|id| state.volume(id)?.backups.as_ref());
+        let is_first = record.is_none_or(|record| record.target != policy.target || record.success_at.is_none());
+        if let Some(folder) = folder.filter(|folder| is_first && folder.mount_depth == 0) {
+            run.cluster.survey_folder(&folder.name).await;
+        }
         let repository = Some(run.cluster.repository(&policy.target, &run.transfer.namespace, &copy.name)?);
         let content = copy.old.and_then(|id| state.volume(id)?.lineage.content).map(|id| id.to_string()).unwrap_or_default();
         let backup =

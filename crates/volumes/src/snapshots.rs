@@ -40,7 +40,8 @@ fn store(
     progress: Arc<Progress>,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let place = BucketKeys::open(&cluster.secret, target)?.for_location(target.location.clone(), target.options.clone());
-    let depth = folders.check(&place, Access::Write, target.mount_depth, &progress)?;
+    let depth =
+        folders.check(&place, Access::Write, target.mount_depth, &progress).map_err(|error| format!("on the leader, {error}"))?;
     tokio::runtime::Handle::current().block_on(cluster.note_mount(&target.location, depth));
     let path = BackupLocation::CLUSTER_REPOSITORY;
     let mut repository = Repository::open_or_create(&place, path, &cluster.secret.backup_password(path), progress)?;

@@ -14,17 +14,24 @@ use crate::cluster::Cluster;
 use crate::marks::{SURVEY_TIMEOUT, keeps_marks};
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// A user can mount the disk later, so the hosts look again after this many intervals, until one of them has a mount.
+const REPETITION: u64 = 60;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs on each control node. Errors do not matter, because a folder has to exist only on the hosts that use it.
 pub(crate) async fn survey(cluster: Cluster, folders: KnownFolders) {
     let (mut seen, mut tasks, leadership) = (BTreeSet::new(), JoinSet::new(), cluster.store.leadership());
-    loop {
+    for round in 1..u64::MAX {
         sleep(INTERVAL).await;
         while tasks.try_join_next().is_some() {}
+        // Each look at a mount that hangs would cost a further thread.
+        let is_idle = tasks.is_empty();
         let (state, leads) = (cluster.store.local_state(), leadership.borrow().is_me);
         for target in state.backup_targets() {
             let BackupLocation::Folder { path } = &target.location else { continue };
+            if round % REPETITION == 0 && target.mount_depth == 0 && is_idle {
+                seen.retain(|(other, _, _)| other != path);
+            }
             if seen.insert((path.clone(), target.created_at, None)) {
                 tasks.spawn(look(cluster.clone(), folders.clone(), path.clone()));
             }
@@ -52,7 +59,7 @@ async fn ask(cluster: Cluster, node: ring_types::NodeId, target: Name) {
 }
 
 impl Cluster {
-    /// Asks all agents for their mounts of a new folder, so that a backup that follows at once knows them.
+    /// Asks all agents for their mounts of a folder, so that a backup that follows at once knows them.
     pub async fn survey_folder(&self, target: &Name) {
         let state = self.store.local_state();
         let nodes = state.nodes().filter(|node| keeps_marks(&state, node));

@@ -186,6 +186,19 @@ fn a_new_host_needs_the_mount_that_another_host_had() {
 }
 
 #[test]
+fn a_later_mount_names_the_backups_that_it_hides() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    let (disk, target, hidden) = (tempfile::tempdir_in("/dev/shm").unwrap(), shop.path("target"), shop.path("hidden"));
+    let first = shop.back_up("");
+    fs::rename(&target, &hidden).unwrap();
+    std::os::unix::fs::symlink(disk.path(), &target).unwrap();
+    assert!(shop.run("backup create test/db").error().unwrap().contains("hides earlier backups"));
+    assert!(Command::new("cp").arg("-aT").args([&hidden, disk.path()]).status().unwrap().success());
+    let second = shop.back_up("");
+    assert_eq!(shop.backups(), [first, second]);
+}
+
+#[test]
 fn a_second_policy_for_a_volume_gets_a_warning() {
     let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
     let mut reader = with_volume(worker("reader", Runtime::Process, "exec sleep 100000"), "db", &shop.path("reader"));

@@ -10,8 +10,7 @@ use ring_volumes::{BucketKeys, verify_target};
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use super::lookup::cluster;
-use super::lookup::unsuitable;
+use super::lookup::{cluster, unsuitable};
 use crate::App;
 use crate::body::{Body, Id, Json};
 use crate::commit::{RequestContext, parse_name};
