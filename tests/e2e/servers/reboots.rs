@@ -149,7 +149,8 @@ fn a_shutdown_stops_dependents_first_with_their_signals() {
 
     server.ok("systemctl stop ring-server && systemctl stop docker.socket docker").unwrap();
     finish(server, "unseen");
-    server.ok("systemctl start docker ring-server").unwrap();
+    // The unit of Docker allows only three starts in a minute.
+    server.ok("systemctl start docker ring-server && systemctl reset-failed docker").unwrap();
     assert_eq!(result(server, "unseen"), json!(["completed", null, 0]));
 
     server.ok("systemctl restart ring-server && systemctl restart docker && test ! -e /srv/disk/stops").unwrap();
