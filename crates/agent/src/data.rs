@@ -2,6 +2,7 @@
 
 pub(crate) mod file;
 pub(crate) mod folders;
+mod mount_points;
 mod new_folders;
 pub(crate) mod storage;
 

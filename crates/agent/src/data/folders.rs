@@ -1,7 +1,8 @@
 //! Detects a host folder whose disk is not mounted, without writing to the folder.
 //!
 //! The agent remembers the identity of each data folder at each start. A mount point without its disk is empty and is another
-//! directory. A folder that the program has emptied is the same directory, and a restored one is not empty.
+//! directory. A folder that the program has emptied is the same directory, and a restored one is not empty. [`MountPoints`] also
+//! finds a missing disk whose mount point has files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,6 +16,7 @@ use ring_types::{Kind, MountSpec, Permission, Specification, StartFailure, Times
 use serde::{Deserialize, Serialize};
 
 use super::file::SavedValue;
+use super::mount_points::{MountPoints, NO_DISK, is_in_memory};
 use crate::path_resolver::{PathResolver, TIMEOUT};
 
 /// Number of remembered folders. A new one replaces the one that was not used for the longest time.
@@ -26,6 +28,7 @@ pub(crate) struct Folders {
     /// read-only or shared folder by its path alone.
     known: SavedValue<BTreeMap<String, KnownFolder>>,
     reader: PathResolver<Folder>,
+    mount_points: MountPoints,
 }
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -49,11 +52,32 @@ struct Identity {
 struct Folder {
     identity: Identity,
     is_empty: bool,
+    is_in_memory: bool,
 }
 
 impl Folders {
     pub(crate) fn open(data_dir: &Path) -> Self {
-        Self { known: SavedValue::open(data_dir.join("folders.json")), reader: PathResolver::new(read, TIMEOUT) }
+        Self {
+            known: SavedValue::open(data_dir.join("folders.json")),
+            reader: PathResolver::new(read, TIMEOUT),
+            mount_points: MountPoints::open(data_dir),
+        }
+    }
+
+    /// Fails if a folder is below the mount point of a missing disk. It precedes the creation of folders, which would fill that one.
+    pub(crate) async fn check_disks(&self, workload: &Workload, slot: u32) -> Result<(), RuntimeError> {
+        for volume in workload.spec.volumes.iter().filter(|volume| is_watched(volume)) {
+            let Some(point) = self.mount_points.find_missing(&volume.source).await else { continue };
+            let last = self.known.lock().get(&key(&workload.spec, slot, volume)).map(|known| known.identity);
+            let is_used = volume.is_data_folder() && workload.data.used.contains(&volume.destination);
+            // A user has given up the data of a known slot that is unused again. Its later starts find the same directory.
+            let starts_empty = last.is_some() && !is_used && volume.is_data_folder() && workload.spec.kind == Kind::Worker;
+            let now = self.reader.resolve(Path::new(&volume.source)).await.ok().map(|folder| folder.identity);
+            if !starts_empty && (last.is_none() || last != now) {
+                return Err(missing_disk(workload, volume, &point, is_used));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the used folders of a workload have their data, and remembers its folders for the next start.
@@ -82,7 +106,7 @@ impl Folders {
             // The runtime reports a missing folder.
             let Ok(folder) = self.reader.resolve(Path::new(&volume.source)).await else { continue };
             let known = self.known.lock().get(&volume.source).copied();
-            if known.is_some_and(|known| lacks_disk(known, folder)) {
+            if known.is_some_and(|known| lacks_disk(known, folder)) && !is_emptied_at_boot(volume, folder) {
                 return Err(replaced_input(workload, volume));
             }
             found.push((volume.source.clone(), folder));
@@ -95,7 +119,9 @@ impl Folders {
     pub(crate) async fn adopt(&self, spec: &Specification, slot: u32) {
         let mut found = Vec::new();
         for volume in spec.volumes.iter().filter(|volume| is_watched(volume)) {
-            let key = if is_input(volume) { volume.source.clone() } else { key(spec, slot, volume) };
+            // The instance runs already, so only the mount point that this call remembers matters.
+            self.mount_points.find_missing(&volume.source).await;
+            let key = key(spec, slot, volume);
             let is_known = self.known.lock().contains_key(&key);
             if !is_known && let Ok(folder) = self.reader.resolve(Path::new(&volume.source)).await {
                 found.push((key, folder));
@@ -116,7 +142,7 @@ impl Folders {
         if found.is_empty() {
             return;
         }
-        for (key, Folder { identity, is_empty }) in found {
+        for (key, Folder { identity, is_empty, .. }) in found {
             let mut known = self.known.lock();
             known.insert(key, KnownFolder { identity, used_at: now(), had_content: !is_empty });
             if known.len() > MAX_FOLDERS
@@ -147,6 +173,21 @@ fn lacks_disk(known: KnownFolder, now: Folder) -> bool {
     now.is_empty && known.identity != now.identity && (known.had_content || has_moved)
 }
 
+fn is_emptied_at_boot(volume: &MountSpec, folder: Folder) -> bool {
+    volume.create && (folder.is_in_memory || Path::new(&volume.source).starts_with("/tmp"))
+}
+
+fn missing_disk(workload: &Workload, volume: &MountSpec, point: &Path, is_used: bool) -> RuntimeError {
+    let (what, file, point) = (describe(volume), point.join(NO_DISK), point.display());
+    let acceptance = format!("if that path is no mount point any more, create the file '{}'", file.display());
+    if is_used {
+        return workload.missing_data(&what, &format!("its disk is not mounted at '{point}' (mount it; {acceptance})"));
+    }
+    let node = &workload.data.node;
+    let message = format!("the disk of {what} is not mounted at '{point}' on node '{node}': mount it; {acceptance}");
+    RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
+}
+
 fn replaced_input(workload: &Workload, volume: &MountSpec) -> RuntimeError {
     let message = format!(
         "{} is empty and new on node '{}': probably its disk is not mounted; mount it, or create a file in the folder to accept it",
@@ -157,7 +198,7 @@ fn replaced_input(workload: &Workload, volume: &MountSpec) -> RuntimeError {
 }
 
 fn key(spec: &Specification, slot: u32, volume: &MountSpec) -> String {
-    format!("{}/{}/{slot} {}", spec.namespace, spec.name, volume.source)
+    if is_input(volume) { volume.source.clone() } else { format!("{}/{}/{slot} {}", spec.namespace, spec.name, volume.source) }
 }
 
 fn describe(volume: &MountSpec) -> String {
@@ -183,5 +224,6 @@ fn read(path: &Path) -> io::Result<Folder> {
     // A new ext4 file system contains `lost+found`. A file, and a folder that the agent may not list, count as not empty.
     let is_empty =
         fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(|e| e.file_name() == "lost+found")));
-    Ok(Folder { identity: Identity { file_system, inode: metadata.ino(), created: metadata.created().ok() }, is_empty })
+    let identity = Identity { file_system, inode: metadata.ino(), created: metadata.created().ok() };
+    Ok(Folder { identity, is_empty, is_in_memory: is_in_memory(path) })
 }

@@ -135,6 +135,7 @@ pub(super) async fn prepare(
     assignment: &Assignment,
     (images, current_uploads): (&StoredImages, &BTreeSet<String>),
 ) -> Result<(Prepared, AnonymousVolumes), RuntimeError> {
+    context.folders.check_disks(assigned, assignment.slot).await?;
     create_folders(context, assigned).await?;
     let checked = context.rules.check_workload(assigned.clone(), &context.path_resolver).await?;
     context.folders.check(assigned, assignment.slot).await?;
