@@ -27,6 +27,18 @@ pub struct KnownNode {
 }
 
 impl KnownNode {
+    /// The problem and the next step, if the data directory has the data of another cluster now.
+    pub fn other_cluster(&self, paths: &Paths, found: ClusterId) -> Option<String> {
+        (found != self.cluster).then(|| {
+            format!(
+                "{} has the data of cluster {found} instead of {}: mount the right disk, or delete {} to accept this data",
+                paths.data_dir.display(),
+                self.cluster,
+                Self::file(paths).display()
+            )
+        })
+    }
+
     /// The file for the data directory of these paths.
     pub fn file(paths: &Paths) -> PathBuf {
         // FNV-1a. The hash must stay the same in all releases.

@@ -75,13 +75,8 @@ fn examine(paths: &Paths, known: Option<&KnownNode>) -> Result<Found> {
         return Ok(Found::Unusable(format!("{dir} is read-only: check its disk, and mount it with write access")));
     }
     // The mount point can contain the cluster that an earlier release has created there by accident.
-    if let Some(known) = known.filter(|known| known.cluster != record.cluster && systemd::supervises()) {
-        return Ok(Found::Unusable(format!(
-            "{dir} has the data of cluster {} instead of {}: mount the right disk, or delete {} to accept this data",
-            record.cluster,
-            known.cluster,
-            file.display()
-        )));
+    if let Some(problem) = known.filter(|_| systemd::supervises()).and_then(|known| known.other_cluster(paths, record.cluster)) {
+        return Ok(Found::Unusable(problem));
     }
     Ok(Found::Ready(open, Box::new(record)))
 }
@@ -92,9 +87,10 @@ pub(super) fn create(paths: &Paths) -> Result<PathBuf> {
         && !known.was_deleted(&paths.data_dir)
         && !ring_server::node::has_joined(&paths.data_dir)?
     {
-        let (dir, name) = (paths.data_dir.display(), known.name);
+        let (dir, name, file) = (paths.data_dir.display(), known.name, KnownNode::file(paths));
         print_note(&format!(
-            "warning: {dir} had the data of '{name}' before; if its disk is only not mounted, stop ring and mount it"
+            "warning: {dir} had the data of '{name}' before; if its disk is only not mounted, stop ring, mount it, and delete {}",
+            file.display()
         ));
     }
     hold(&paths.data_dir)

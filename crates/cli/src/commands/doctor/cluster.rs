@@ -31,6 +31,9 @@ pub(super) async fn check_cluster(context: &Context, node: &Paths) -> Vec<Check>
                 let next = "to log in, run the `ring login` command that the control node prints at its start";
                 return vec![Check::ok(NAME, format!("{} answers with HTTPS; {next}", target.hosts))];
             }
+            CliError::Api(ClientError::Unreachable(_)) if super::service::missing_disk(node).is_some() => {
+                format!("{error}; repair the data directory first")
+            }
             CliError::Api(ClientError::Unreachable(_)) => format!("{error}; {}", next_step(&KeyLocation::find(node))),
             _ => with_hint(&error),
         };

@@ -9,11 +9,19 @@ use super::check::Check;
 
 /// The failure of the data directory, if it lacks the identity that it has had.
 pub(super) fn missing_disk(paths: &Paths) -> Option<Check> {
-    let is_missing = paths.data_dir.join("identity/host.json").try_exists().is_ok_and(|exists| !exists);
+    let identity = paths.data_dir.join("identity/host.json");
+    let is_missing = identity.try_exists().is_ok_and(|exists| !exists);
     let Some(known) = KnownNode::load(paths).ok()? else {
         let elsewhere = KnownNode::elsewhere(paths).filter(|_| is_missing && has_service());
         return elsewhere.map(|detail| Check::failed("data directory", detail));
     };
+    let record: serde_json::Value = serde_json::from_slice(&std::fs::read(identity).unwrap_or_default()).unwrap_or_default();
+    if let Ok(cluster) = serde_json::from_value(record["cluster"].clone()) {
+        return known
+            .other_cluster(paths, cluster)
+            .filter(|_| has_service())
+            .map(|detail| Check::failed("data directory", detail));
+    }
     (is_missing && !known.was_deleted(&paths.data_dir)).then(|| {
         let (dir, file) = (paths.data_dir.display(), KnownNode::file(paths));
         let detail = format!(
