@@ -3,7 +3,7 @@
 use ring_testkit::eventually;
 use ring_testkit::lab::{Server, ServerKind};
 use ring_testkit::work::{self, Runtime};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{SOON, Servers, apply, found, install, join, wait_for, wait_ready, wait_status};
 
@@ -26,6 +26,7 @@ fn withhold_disk(server: &Server, unit: &str) {
     assert!(server.ok(&format!("systemctl status {unit}; true")).unwrap().contains("waiting for the disk"));
     let doctor = server.run("ring doctor").unwrap();
     assert!(!doctor.success() && doctor.stdout.contains("mount its disk"), "{}", doctor.stdout);
+    assert!(!doctor.stdout.contains("start a node"), "{}", doctor.stdout);
     let by_hand = server.run("ring server start").unwrap();
     assert!(!by_hand.success() && by_hand.stderr.contains("mount its disk"), "{}", by_hand.stderr);
     assert_eq!(server.ok("ls -A /var/lib/ring").unwrap(), "");
@@ -37,6 +38,51 @@ fn withhold_disk(server: &Server, unit: &str) {
     wait_journal(server, unit, "is read-only");
     assert_eq!(checksums(server), before);
     server.ok("mount -o remount,bind,rw /var/lib/ring").unwrap();
+}
+
+fn with_folder(mut workload: Value, agent: &Server, source: &str, is_shared: bool) -> Value {
+    workload["volumes"] =
+        json!([{ "type": "bind", "source": source, "destination": "/data", "create": true, "shared": is_shared }]);
+    workload["stop_grace"] = "1s".into();
+    work::on(workload, agent.name())
+}
+
+/// The disk of the writer hides an old copy of its data.
+fn start_with_folders(control: &Server, agent: &Server) {
+    agent.ok("mkdir /data /srv/data && echo old >/srv/data/starts && mount --bind /data /srv/data").unwrap();
+    let worker = |name| work::worker(name, Runtime::Docker, "echo start >>/data/starts; exec sleep 9999");
+    agent.ok("mkdir /tmp/cache && touch /tmp/cache/entry").unwrap();
+    let writer = with_folder(worker("writer"), agent, "/srv/data", false);
+    apply(control, [writer, with_folder(worker("cache"), agent, "/tmp/cache", true)]);
+}
+
+fn no_instance_uses_a_bare_mount_point(control: &Server, agent: &Server) {
+    let late = work::worker("late", Runtime::Docker, "exec sleep 9999");
+    apply(control, [with_folder(late, agent, "/srv/data/new", true)]);
+    for name in ["writer", "late"] {
+        wait_for(control, name, "a wait for its disk", |worker| {
+            worker["message"].as_str().is_some_and(|text| text.contains("not mounted at '/srv/data'"))
+        });
+    }
+    assert_eq!(agent.ok("ls -A /srv/data; cat /srv/data/starts").unwrap(), "starts\nold");
+    agent.ok("mount --bind /data /srv/data").unwrap();
+    for name in ["writer", "late", "cache"] {
+        wait_status(control, name, "running");
+    }
+    let starts = || Ok((agent.ok("cat /data/starts; ls /data")? == "start\nstart\nnew\nstarts").then_some(()));
+    eventually(SOON, "a second start on the disk", starts).unwrap();
+}
+
+fn the_hint_of_an_accidental_init_brings_the_node_back(control: &Server) {
+    control.ok("systemctl stop ring-server && mkdir /bare && mount --bind /bare /var/lib/ring").unwrap();
+    let init = format!("ring cluster init --advertise {} >init.log 2>&1 &", control.ip());
+    control
+        .ok(&format!("{init} until grep -q 'for a node' init.log; do kill -0 $! || exit; sleep 0.2; done; kill $!; wait"))
+        .unwrap();
+    control.ok("umount --lazy /var/lib/ring").unwrap();
+    assert!(control.run("ring doctor").unwrap().stdout.contains("has the data of cluster"));
+    control.ok("rm $(sed -n 's/.*mount it, and delete //p' init.log) && systemctl start ring-server").unwrap();
+    wait_ready(control, control);
 }
 
 #[test]
@@ -62,7 +108,8 @@ fn a_node_waits_for_its_disk_and_keeps_every_byte() {
         keeper
     };
     apply(control, [reader, keeper(control), keeper(agent)]);
-    for name in ["reader", control.name(), agent.name()] {
+    start_with_folders(control, agent);
+    for name in ["reader", "writer", "cache", control.name(), agent.name()] {
         wait_status(control, name, "running");
     }
 
@@ -80,6 +127,7 @@ fn a_node_waits_for_its_disk_and_keeps_every_byte() {
     });
     agent.ok("mount --bind /input /srv/input").unwrap();
     wait_status(control, "reader", "running");
+    no_instance_uses_a_bare_mount_point(control, agent);
 
     // Another disk hides the directory of the running node. It has files with the names of RocksDB.
     control
@@ -89,6 +137,8 @@ fn a_node_waits_for_its_disk_and_keeps_every_byte() {
     assert_eq!(control.ok("find /other -type f; umount /var/lib/ring").unwrap(), "/other/store/db/000001.sst");
     wait_ready(control, control);
     wait_status(control, control.name(), "running");
+
+    the_hint_of_an_accidental_init_brings_the_node_back(control);
 
     // A password for a first start has stayed in the settings, and the data directory gets a typing error.
     control.write("/etc/ring/ring.env", "RING_ADMIN_PASSWORD=a-long-password\nRING_DATA_DIR=/var/lib/rnig").unwrap();
