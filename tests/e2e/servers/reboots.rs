@@ -120,11 +120,24 @@ fn an_interrupted_job_is_never_completed() {
 
     let jobs = [("power-a", Runtime::Docker), ("power-b", Runtime::Process)];
     start_jobs(server, &jobs);
+    server.write("/etc/ring/config.toml", "[server.agent]\ndrain_on_stop = \"2m\"").unwrap();
     server.cut_power().unwrap();
     server.boot().unwrap();
     for (name, _) in jobs {
         assert_eq!(result(server, name), json!(["failed", "host_restarted", null]));
     }
+    a_job_can_finish_during_the_drain_of_a_shutdown(server);
+}
+
+fn a_job_can_finish_during_the_drain_of_a_shutdown(server: &Server) {
+    start_jobs(server, &[("draining", Runtime::Docker)]);
+    // This unit stops after the mark of the host, and leaves the other marks some time.
+    server.write("finish.sh", "sleep 3; pkill -USR1 -of '^sh -c : draining;'").unwrap();
+    let unit = "systemd-run --remain-after-exit -p 'ExecStop=sh /root/finish.sh' -p Before=$(basename /run/systemd/transient/ring-host-*)";
+    eventually(SOON, "the marks", || server.ok("ls /run/systemd/transient/ring-engine-*").map(Some)).unwrap();
+    server.ok(&format!("{unit} true")).unwrap();
+    server.reboot().unwrap();
+    assert_eq!(result(server, "draining"), json!(["completed", null, 0]));
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub(in crate::node) async fn keep_units(agent_dir: PathBuf, uses_system_docker: 
     loop {
         let has_docker = uses_system_docker && Path::new("/run/systemd/units/invocation:docker.service").is_symlink();
         let marks = [Some(Watched::Host), has_docker.then_some(Watched::Engine)].into_iter().flatten();
-        for unit in marks.filter_map(|watched| mark_unit(watched, &agent_dir)).chain(disk_units(&service)) {
+        for unit in marks.filter_map(|watched| mark_unit(watched, &agent_dir, &service)).chain(disk_units(&service)) {
             let exists = Path::new("/run/systemd/transient").join(&unit.name).exists();
             if !exists
                 && let Err(cause) = start(&unit).await
@@ -62,7 +62,7 @@ fn own_unit() -> Option<String> {
     names.find(|name| name.ends_with(".service")).filter(|_| rustix::process::geteuid().is_root()).map(str::to_owned)
 }
 
-fn mark_unit(watched: Watched, agent_dir: &Path) -> Option<Unit> {
+fn mark_unit(watched: Watched, agent_dir: &Path, service: &str) -> Option<Unit> {
     let dir = watched.dir(agent_dir);
     dir.try_exists().is_ok_and(|exists| exists || std::fs::create_dir_all(&dir).is_ok()).then_some(())?;
     let (subject, stop, extra): (_, _, &[&str]) = match watched {
@@ -80,7 +80,9 @@ fn mark_unit(watched: Watched, agent_dir: &Path) -> Option<Unit> {
         format!("ExecStop=/bin/sh -c \"{stop}\""),
         "After=docker.service network.target".to_owned(),
     ];
-    let properties = own.into_iter().chain(extra.iter().map(|property| (*property).to_owned())).collect();
+    // Docker runs until the service has stopped, and jobs can finish during that time.
+    let order = (watched == Watched::Engine).then(|| format!("Before={service}"));
+    let properties = own.into_iter().chain(order).chain(extra.iter().map(|property| (*property).to_owned())).collect();
     Some(Unit { name: unit_name(subject, &dir), properties, script: START_MARK })
 }
 
