@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     SOON, Servers, apply, database, database_client, deploy_shop, found, install, join, polite_job, result, ring, under_requests,
-    wait_ready, wait_shop, wait_status,
+    wait_for, wait_ready, wait_shop, wait_status,
 };
 
 /// Gives the stop marks the times that they have if the clock is set back during the stop. A container cannot set the clock.
@@ -97,8 +97,15 @@ fn an_interrupted_job_is_never_completed() {
     start_jobs(server, &[("stopped", Runtime::Docker), ("engine", Runtime::Docker)]);
     server.ok("docker stop $(docker ps -q --filter name=stopped)").unwrap();
     assert_eq!(result(server, "stopped"), json!(["failed", "interrupted", 0]));
+    let mut strict = work::worker("strict", Runtime::Docker, "trap exit TERM; sleep 9999 & wait");
+    strict["restart"] = json!({ "max": 0 });
+    apply(server, [strict]);
+    let first = wait_status(server, "strict", "running")["instances"][0]["id"].clone();
     server.ok("systemctl restart docker").unwrap();
     assert_eq!(result(server, "engine"), json!(["failed", "engine_restarted", 0]));
+    let is_replaced = |instance: &Value| instance["id"] != first && instance["status"] == "running";
+    wait_for(server, "strict", "a replacement", |worker| worker["instances"].as_array().unwrap().iter().any(is_replaced));
+    server.ok(&format!("ring rm {NAMESPACE}/strict")).unwrap();
 
     // The agent sees none of the following ends.
     start_jobs(server, &[("early", Runtime::Docker), ("late", Runtime::Docker), ("by-hand", Runtime::Docker)]);

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ring_runtime::{Observed, Runtime, now};
-use ring_types::{ExitOutcome, Interruption, Span, Timestamp, UnknownExit};
+use ring_types::{ExitOutcome, Feature, Interruption, Span, Timestamp, UnknownExit};
 
 use super::InstanceTask;
 use crate::last_heartbeat::since_boot;
@@ -80,11 +80,14 @@ impl InstanceTask {
             *outcome = ExitOutcome::Unknown(UnknownExit::HostRestarted);
             return;
         }
-        // Other workers restart after each exit, and only a shutdown does not count as their crash.
+        // Other workers restart after each exit, and only a stop of the host or the engine does not count as their crash.
         if has_rebooted || self.is_job() || self.record.as_ref().is_none_or(|record| record.may_end) {
             let evidence = self.collect_evidence(runtime, *finished_at).await;
             let signalled = evidence.signalled.filter(|signalled| !(*signalled && is_requested));
             self.run_state.interruption = Evidence { has_rebooted, signalled, ..evidence }.cause();
+        } else if self.context.cluster_version().has(Feature::Interruptions) {
+            let has_stopped = self.while_reporting(runtime.has_stopped_since(*finished_at)).await;
+            self.run_state.interruption = has_stopped.then_some(Interruption::EngineRestart);
         }
     }
 

@@ -69,7 +69,7 @@ pub(super) fn crash(planner: &DeploymentPlanner<'_, '_>, view: &InstanceView<'_>
         Some(ExitOutcome::NotStarted { .. }) | None => None,
         // The host caused these ends, not the program.
         Some(ExitOutcome::Unknown(reason)) if !matches!(reason, UnknownExit::InstanceVanished | UnknownExit::VmLost) => None,
-        Some(_) if view.interruption() == Some(Interruption::HostShutdown) => None,
+        Some(_) if matches!(view.interruption(), Some(Interruption::HostShutdown | Interruption::EngineRestart)) => None,
         Some(outcome) => Some(Crash { outcome: outcome.clone(), interruption: view.interruption(), check }),
     }
 }

@@ -63,11 +63,13 @@ fn an_interrupted_job_uses_a_retry() {
 }
 
 #[test]
-fn a_shutdown_neither_finishes_nor_crashes_a_worker() {
-    let mut world = World::with_agents(1, ring_state::SUPPORTED_VERSION);
-    let (id, instance) = start(&mut world, Specification { restart_on: RestartOn::Never, ..worker("w", 1) });
-    interrupt(&mut world, instance, ExitOutcome::Code(0), Interruption::HostShutdown);
-    assert_eq!((world.live(id).len(), world.deployment(id).restart_count), (1, 0));
+fn a_stop_of_host_or_engine_neither_finishes_nor_crashes_a_worker() {
+    for cause in [Interruption::HostShutdown, Interruption::EngineRestart] {
+        let mut world = World::with_agents(1, ring_state::SUPPORTED_VERSION);
+        let (id, instance) = start(&mut world, Specification { restart_on: RestartOn::Never, ..worker("w", 1) });
+        interrupt(&mut world, instance, ExitOutcome::Code(0), cause);
+        assert_eq!((world.live(id).len(), world.deployment(id).restart_count), (1, 0));
+    }
 }
 
 #[test]
