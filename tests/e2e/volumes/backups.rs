@@ -204,7 +204,9 @@ fn dump(database: &Database) -> Result<()> {
     let error = cluster.cli().line("backup create test/bank")?.error()?;
     ensure!(error.contains("does not exist"), "the error must quote the command: {error}");
     ensure!(cluster.backups("bank")? == backups, "a failed dump must leave no backup");
-    set_policy(database, json!({ "target": TARGET, "mode": "dump", "command": ["pg_dump", "--clean", "--if-exists"] }))?;
+    // Docker closes the output two seconds after the end of a command.
+    let late = "echo '-- begin'; (sleep 3; pg_dump --clean --if-exists) &";
+    set_policy(database, json!({ "target": TARGET, "mode": "dump", "command": ["sh", "-c", late] }))?;
     cluster.ring("backup create test/bank")?;
     let refused = cluster.cli().line("volume restore test/bank")?;
     ensure!(refused.error()?.contains("--to"), "{refused:?}");
