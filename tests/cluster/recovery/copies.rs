@@ -68,6 +68,10 @@ fn a_snapshot_from_before_a_move_never_starts_the_old_copy() {
     destination.start().unwrap();
     shop.wait_output(&format!("backup list test/db --node {} -o json", destination.name()), "[");
     shop.cluster.wait_agents().unwrap();
+    for line in ["start test/db --empty", "volume restore test/db"] {
+        let error = shop.run(line).error().unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(error.contains(&format!("node '{}' has the current copy", destination.name())), "{line}: {error}");
+    }
     let adopted = shop.ok("volume adopt");
     assert_eq!(shop.wait_rows("1 2"), "c1 c2");
     assert_eq!(shop.starts(), ["", "1", "1 2"]);

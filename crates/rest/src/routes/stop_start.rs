@@ -68,7 +68,8 @@ async fn start_deployment(
         return Err(ApiError::invalid(violations));
     }
     let asks = body.empty && state.has(Feature::VolumeLineage);
-    let (missing, intact) = if asks { warnings::find_data(&app, &state, &deployment).await } else { Default::default() };
+    let (missing, intact) =
+        if asks { warnings::find_data(&app, &state, &deployment, body.slot).await? } else { Default::default() };
     let command = Command::StartDeployment { id, empty: body.empty, slot: body.slot, missing, intact };
     let mut reply = commit_deployments(&app, &caller, &request, command).await?;
     if let Some(applied) = reply.0.deployments.first_mut().filter(|_| asks) {

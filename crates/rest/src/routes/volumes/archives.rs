@@ -90,6 +90,7 @@ async fn import_volume(
     let (authorization, state) = (authorize(&app, &caller)?, app.store.read().await?);
     let requested: Option<RuntimeKind> = query::parse_query_value(&query, "runtime")?;
     let runtime = select_runtime(&app, &caller, &state, (&namespace, &name), requested, None)?;
+    super::restores::check_no_current_copy(&app, &state, &namespace, &name).await?;
     // An upload cannot continue, so a repeated request must not find the transfer of an earlier one.
     let request = RequestContext(ring_ca::ids::random_request_id(), request.1);
     let new = NewTransfer { request: &request, namespace: &namespace, name: &name, work: TransferWork::Import };

@@ -63,6 +63,7 @@ async fn restore_volume(
         let message = format!("'{name}' is the volume itself: choose another name, or remove --to to replace it");
         return Err(ApiError::violation("to", "volume.to", Rule::Duplicate, message));
     }
+    check_no_current_copy(&app, &state, namespace, name).await?;
     let choice = Choice::read(&app, &caller, &state, &volume, (body.target.as_deref(), body.node.as_deref())).await?;
     let (listed, backup) = choice.select(&state, body.backup.as_deref())?;
     let target = listed.target;
@@ -170,6 +171,20 @@ async fn adopt_copy(
     state.draft_transfer(transfer_id(&request), (namespace, name), node, &new.work)?;
     let (state, started) = new.start(&app, node).await?;
     find(&state, &caller, started.id).map(|started| Json(Some(started.0)))
+}
+
+/// Other data would end the problem of an outdated volume, and then nothing would name its current copy.
+pub(super) async fn check_no_current_copy(app: &App, state: &State, namespace: &Name, name: &Name) -> Result<()> {
+    let Some(own) = state.volume_named(namespace, name).filter(|own| own.lineage.is_outdated) else { return Ok(()) };
+    let copies = Copies::find(app, state, &VolumeName(namespace.clone(), name.clone())).await.found;
+    let current = copies.iter().find(|(_, mark)| mark.id != own.id && own.is_outdated_by(state, mark));
+    current.map_or(Ok(()), |(node, _)| {
+        Err(unsuitable(format!(
+            "volume '{namespace}/{name}' is outdated, but its data is not lost, because node '{}' has the current copy; run `ring \
+             volume adopt {namespace}/{name}` first",
+            node_name(state, *node)
+        )))
+    })
 }
 
 /// The copies of one volume name on all hosts.

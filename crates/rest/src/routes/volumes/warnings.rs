@@ -11,9 +11,10 @@ use tokio::time::timeout;
 
 use super::catalogue::list;
 use super::lookup::VolumeName;
-use super::restores::Copies;
+use super::restores::{Copies, check_no_current_copy};
 use crate::App;
 use crate::auth::Caller;
+use crate::error::Result;
 use crate::view::transfer::node_name;
 
 /// An apply must also work while a target is down.
@@ -119,9 +120,21 @@ fn rival_policy(after: &State, spec: &Specification, mount: &MountSpec, volume: 
     ))
 }
 
-/// Asks the nodes of a deployment about its named volumes. Returns the missing ones and the intact ones.
-pub(crate) async fn find_data(app: &App, state: &State, deployment: &Deployment) -> (Vec<VolumeId>, Vec<VolumeId>) {
+/// Asks the nodes about the named volumes of an empty start. Returns the missing ones and the intact ones.
+pub(crate) async fn find_data(
+    app: &App,
+    state: &State,
+    deployment: &Deployment,
+    slot: Option<u32>,
+) -> Result<(Vec<VolumeId>, Vec<VolumeId>)> {
     let spec = &deployment.spec;
+    let is_selected = |mount: &MountSpec, name: &Name| {
+        slot.map_or_else(|| mount.names(name), |slot| mount.volume_of_slot(slot).as_ref() == Some(name))
+    };
+    let selected = state.volumes_in(&spec.namespace).filter(|one| spec.volumes.iter().any(|mount| is_selected(mount, &one.name)));
+    for name in selected.map(|one| one.name.clone()).collect::<Vec<_>>() {
+        check_no_current_copy(app, state, &spec.namespace, &name).await?;
+    }
     let volumes =
         state.volumes_in(&spec.namespace).filter(|one| one.used && spec.volumes.iter().any(|mount| mount.names(&one.name)));
     let ask = async |(node, id, data): (NodeId, VolumeId, _)| {
@@ -132,7 +145,7 @@ pub(crate) async fn find_data(app: &App, state: &State, deployment: &Deployment)
         volumes.filter_map(|one| Some((one.node.filter(|node| !state.is_lost_or_removed(*node))?, one.id, volume_data(one))));
     let answers = join_all(reachable.collect::<Vec<_>>().into_iter().map(ask)).await;
     let with = |has_data| answers.iter().flatten().filter(|answer| answer.1 == has_data).map(|answer| answer.0).collect();
-    (with(false), with(true))
+    Ok((with(false), with(true)))
 }
 
 /// Names the volumes that an empty start has replaced.
@@ -144,7 +157,8 @@ pub(crate) fn emptied(before: &State, after: &State, spec: &Specification) -> Ve
         let kept = after.volume(old.id).filter(|kept| kept.id != new.id);
         let kept = kept.map(|kept| format!("; what is left of its data is in '{namespace}/{}'", kept.name)).unwrap_or_default();
         let backups = if old.backups.is_some() { "; its backups stay" } else { "" };
-        Some(format!("volume '{namespace}/{}' starts empty{kept}{backups}", new.name))
+        let later = if old.lineage.is_outdated { "; a node that does not answer can have a later copy" } else { "" };
+        Some(format!("volume '{namespace}/{}' starts empty{kept}{later}{backups}", new.name))
     });
     describe.collect()
 }
