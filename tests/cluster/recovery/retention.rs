@@ -147,6 +147,20 @@ fn each_command_that_starts_a_new_volume_names_its_backups() {
 }
 
 #[test]
+fn a_volume_that_was_deleted_under_its_worker_never_returns_empty_unannounced() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    shop.write("1");
+    shop.back_up("");
+    shop.ok("volume delete test/db --force");
+    shop.crash_database();
+    shop.wait_output("deployment inspect test/db -o json", "without --node, it starts empty");
+    assert!(shop.ok("volume create db -n test").contains("starts with this empty volume"));
+    shop.wait_rows("");
+    shop.ok("volume restore test/db");
+    shop.wait_rows("1");
+}
+
+#[test]
 fn no_backup_succeeds_in_an_empty_mount_point() {
     let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
     let commands = ["backup create test/db", "backup cluster --target disk", "backup list test/db"];

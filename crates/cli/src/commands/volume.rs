@@ -18,7 +18,7 @@ use super::volume_name::VolumeArg;
 use crate::completion::{NamesOf, names};
 use crate::context::Context;
 use crate::error::CliError;
-use crate::output::{Reply, print_note};
+use crate::output::{Reply, print_note, print_warning};
 use crate::resolve::Named;
 use crate::value_parsers::key_value;
 
@@ -131,6 +131,12 @@ async fn create(context: &Context, client: &Client, args: Create) -> Result<Repl
     let created = client.create::<Volume>(&request).await?.object;
     if let Some(source) = existing_data(&created) {
         print_note(&source);
+    } else if let Some(user) = created.used_by.first().filter(|_| created.driver == VolumeDriver::Local) {
+        let name = created.full_name();
+        print_warning(&format!(
+            "deployment '{user}' starts with this empty volume; for earlier data, run `ring volume adopt {name}` or `ring volume \
+             restore {name}`"
+        ));
     }
     Ok(Reply::line(format!("volume {} created (id {})", created.full_name(), created.id)))
 }

@@ -38,13 +38,17 @@ impl fmt::Display for MissingReference {
             Fault::Key(name, key) => {
                 write!(f, "config '{name}' has no key '{key}' {of}: add the key to the config, or mount another key")
             }
-            Fault::Volume(name, driver) => {
-                let source = if *driver == VolumeDriver::Nfs { " --driver nfs --source SERVER:/PATH" } else { "" };
-                write!(
-                    f,
-                    "volume '{name}' does not exist {of}: create it with `ring volume create {name} -n {namespace}{source}`"
-                )
-            }
+            Fault::Volume(name, VolumeDriver::Nfs) => write!(
+                f,
+                "volume '{name}' does not exist {of}: create it with `ring volume create {name} -n {namespace} --driver nfs \
+                 --source SERVER:/PATH`"
+            ),
+            // An apply creates each local volume, so this one was deleted.
+            Fault::Volume(name, VolumeDriver::Local) => write!(
+                f,
+                "volume '{name}' does not exist {of}: continue with its data with `ring volume create {name} -n {namespace} --node \
+                 NODE`, or with a backup with `ring volume restore {namespace}/{name}`; without --node, it starts empty"
+            ),
             Fault::LocalVolume(name) => {
                 write!(f, "volume '{name}' is a local volume {of} with the driver nfs: remove the driver, or use another volume")
             }
