@@ -64,13 +64,24 @@ pub(crate) fn read_only_file(source: &Path, destination: String) -> Mount {
     Mount { typ: Some(MountType::BIND), source, target: Some(destination), read_only: Some(true), ..Mount::default() }
 }
 
-/// Podman passes `noexec` of `/run` on to a mounted file, and accepts the option `exec` only in the text form of a mount.
-pub(crate) fn allow_execution(host: &mut HostConfig, spec: &Specification) {
-    let is_program = |mount: &mut Mount| {
-        mount.target.as_ref().is_some_and(|target| file_mode(spec, target) & 0o111 != 0 && !target.contains(':'))
+/// Podman accepts some options only in the text form of a mount. `files` are the paths of configs and secrets.
+pub(crate) fn adapt_to_podman(host: &mut HostConfig, spec: &Specification, files: &[PathBuf]) {
+    let mut texts = Vec::new();
+    host.mounts.get_or_insert_default().retain(|mount| text_form(mount, spec, files).map(|text| texts.push(text)).is_none());
+    host.binds = non_empty(texts);
+}
+
+/// None if the mount needs no such option, or has a colon, which that form cannot express.
+fn text_form(mount: &Mount, spec: &Specification, files: &[PathBuf]) -> Option<String> {
+    let (source, target) = mount.source.as_ref().zip(mount.target.as_ref())?;
+    let options = if files.iter().any(|file| file == Path::new(source)) {
+        // With SELinux, `Z` lets this container read the file. Without `exec`, the file inherits `noexec` from `/run`.
+        if file_mode(spec, target) & 0o111 == 0 { "Z" } else { "Z,exec" }
+    } else {
+        mount.volume_options.as_ref()?.no_copy?.then_some("nocopy")?
     };
-    let programs = host.mounts.get_or_insert_default().extract_if(.., is_program);
-    host.binds = non_empty(programs.filter_map(|mount| Some(format!("{}:{}:ro,exec", mount.source?, mount.target?))));
+    let permission = if mount.read_only == Some(true) { "ro" } else { "rw" };
+    (!source.contains(':') && !target.contains(':')).then(|| format!("{source}:{target}:{permission},{options}"))
 }
 
 fn file(workload: &Workload, volume: &MountSpec, files: &[PathBuf]) -> Result<String, RuntimeError> {

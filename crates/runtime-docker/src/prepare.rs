@@ -64,7 +64,7 @@ pub(crate) async fn prepare(containers: &Containers, workload: &Workload) -> Res
     let prepared = image.prepared;
     let mut body = create::container(workload, config.node, mounts);
     if config.engine == Engine::Podman {
-        mounts::allow_execution(body.host_config.get_or_insert_default(), spec);
+        mounts::adapt_to_podman(body.host_config.get_or_insert_default(), spec, &paths);
     }
     let is_rootless = containers.probe_cache.is_rootless() || crate::probe::is_user_socket(&config.address());
     create::set_priority(body.host_config.get_or_insert_default(), Priority::of(&spec.resources), is_rootless);

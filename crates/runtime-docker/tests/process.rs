@@ -54,7 +54,7 @@ async fn an_upload_hides_the_files_of_the_image(daemon: &Daemon) {
     let upload =
         serde_json::from_value(json!({ "image": "ring.internal/upload/app", "file": false, "changes": "merge" })).unwrap();
     let mount = volume(VolumeKind::Volume, "uploaded", Path::new("/bin"), Permission::ReadWrite);
-    Arc::make_mut(&mut job.spec).volumes.push(MountSpec { upload, ..mount });
+    Arc::make_mut(&mut job.spec).volumes.push(MountSpec { upload: Option::clone(&upload), ..mount });
     let runtime = daemon.runtime();
     runtime.prepare(&job).await.unwrap();
     let folder = runtime.volume_folder(&job.stored_volume(Name::new("uploaded").unwrap())).await.unwrap().unwrap();
@@ -63,6 +63,12 @@ async fn an_upload_hides_the_files_of_the_image(daemon: &Daemon) {
     runtime.start(job.instance).await.unwrap();
     assert_eq!(folder.path.read_dir().unwrap().count(), 1);
     finish(&runtime, &job).await;
+
+    let mut job = workload(&["ls", "-A", "/etc"]);
+    let mount = volume(VolumeKind::Volume, "empty", Path::new("/etc"), Permission::ReadWrite);
+    Arc::make_mut(&mut job.spec).volumes.push(MountSpec { upload, ..mount });
+    let files = output_of(&runtime, &job).await;
+    assert!(files.contains(&"hosts".to_owned()) && !files.contains(&"image-tag".to_owned()), "{files:?}");
 }
 
 async fn an_alias_resolves(daemon: &Daemon) {

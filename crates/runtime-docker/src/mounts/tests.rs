@@ -110,3 +110,23 @@ fn a_missing_path_is_reported_with_its_node() {
     assert!(told.contains("'/srv/pages' at '/b'") && told.contains("node 'h1'"), "{told}");
     assert!(missing_path(&workload, "no space left on device", "h1").is_none());
 }
+
+#[test]
+fn podman_gets_the_text_form_for_files_and_for_volumes_without_a_copy() {
+    let mut workload = with(vec![
+        volume(VolumeKind::Bind, "/srv", "/data"),
+        volume(VolumeKind::Secret, "key", "/key"),
+        MountSpec { mode: Some(0o555), ..volume(VolumeKind::Config, "run", "/run.sh") },
+        volume(VolumeKind::Secret, "key", "/a:b"),
+        MountSpec { driver: VolumeDriver::Nfs, ..volume(VolumeKind::Volume, "nas:/media", "/media") },
+    ]);
+    let file = |destination: &str| MountedFile { destination: destination.to_owned(), content: "k".into(), secret: true };
+    workload.files = ["/key", "/run.sh", "/a:b"].map(file).into();
+    let files = ["/f/0", "/f/1", "/f/2"].map(PathBuf::from);
+    let mut host = HostConfig { mounts: mounts(&DockerConfig::default(), &workload, &files).ok(), ..HostConfig::default() };
+    adapt_to_podman(&mut host, &workload.spec, &files);
+    let texts = host.binds.unwrap();
+    assert_eq!(texts[..2], ["/f/0:/key:ro,Z", "/f/1:/run.sh:ro,Z,exec"]);
+    assert!(texts[2].ends_with(":/media:ro,nocopy"), "{texts:?}");
+    assert_eq!(host.mounts.unwrap().into_iter().filter_map(|mount| mount.target).collect::<Vec<_>>(), ["/data", "/a:b"]);
+}
