@@ -1,5 +1,7 @@
 //! Tests of local folders and the data in their volumes.
 
+use std::os::unix::fs::PermissionsExt;
+
 use ring_api::errors::ErrorCode;
 use serde_json::Value;
 
@@ -23,8 +25,6 @@ fn upload(station: &Workstation) -> Value {
 fn a_folder_is_uploaded_while_it_has_content() {
     let station = project(&[]);
     assert!(upload(&station).is_null());
-    station.write("shop/data/.gitkeep", "");
-    assert!(upload(&station).is_null());
     station.write("shop/data/a", "1");
     let first = upload(&station);
     station.cluster().volumes.push("local-data");
@@ -38,6 +38,24 @@ fn a_folder_is_uploaded_while_it_has_content() {
     std::fs::remove_dir_all(station.path("shop/data")).unwrap();
     station.cluster().rejects = Some(("/volumes", ErrorCode::Forbidden));
     assert_eq!(upload(&station), second);
+}
+
+#[test]
+fn an_empty_folder_prepares_only_a_new_volume() {
+    let station = project(&[("shop/data/.gitkeep", "")]);
+    let empty = upload(&station);
+    assert_eq!(empty["changes"], "ignore");
+    std::fs::remove_file(station.path("shop/data/.gitkeep")).unwrap();
+    assert_eq!(upload(&station), empty, "the placeholder is no part of the upload");
+    station.cluster().volumes.push("local-data");
+    std::fs::set_permissions(station.path("shop/data"), PermissionsExt::from_mode(0o700)).unwrap();
+    assert_eq!(upload(&station), empty);
+    station.write("shop/data/a", "1");
+    assert_eq!(upload(&station)["changes"], "merge");
+
+    let deployed = project(&[("shop/data/.gitkeep", "")]);
+    deployed.cluster().volumes.push("local-data");
+    assert!(upload(&deployed).is_null());
 }
 
 #[test]

@@ -19,6 +19,11 @@ use crate::commands::image_progress::{image_error, sent_summary, with_progress};
 use crate::error::CliError;
 use crate::output::{print_note, print_warning};
 
+/// The start of the name of an upload with files.
+const FILES: &str = "upload/";
+/// The same for an empty folder, which gives a new volume only its owner and mode.
+const EMPTY: &str = "empty/";
+
 #[derive(Default)]
 pub(super) struct Uploads {
     /// By path and exclusions, so that all mounts of a folder get the same content.
@@ -42,7 +47,7 @@ impl Uploads {
             let field = if upload.mount.source.is_empty() {
                 uploads.for_plain_mount(upload, earlier).await?
             } else {
-                uploads.for_volume(upload, earlier, deployed).await?
+                uploads.for_volume(upload, earlier.filter(|field| !is_empty_folder(field)), deployed).await?
             };
             fields.push((upload.deployment.clone(), upload.index, field.or_else(|| earlier.cloned())));
         }
@@ -72,10 +77,10 @@ impl Uploads {
             other => other,
         };
         let files = files.map_err(|error| read_error(upload, error))?;
-        Ok(Some(self.add(upload, &name, files, upload.changes.unwrap_or_default())))
+        Ok(Some(self.add(upload, (FILES, &name), files, upload.changes.unwrap_or_default())))
     }
 
-    /// As [`Self::for_plain_mount`], for a named volume.
+    /// As [`Self::for_plain_mount`], for a named volume. `earlier` has files.
     async fn for_volume(
         &mut self,
         upload: &LocalUpload,
@@ -103,7 +108,13 @@ impl Uploads {
         }
         let is_bare = can_keep && has_only_placeholders(&upload.path);
         match self.read(upload).await {
-            Ok(files) if !files.is_empty() && !is_bare => return Ok(Some(self.add(upload, source, files, changes))),
+            Ok(files) if !files.is_empty() && !is_bare => return Ok(Some(self.add(upload, (FILES, source), files, changes))),
+            Ok(_) if !can_keep && earlier.is_none() => {
+                // A new database rejects a folder with any file. With `ignore`, the node adds no list of the uploaded files.
+                let exclude = [&upload.exclude[..], &[".gitkeep".to_owned()]].concat();
+                let folder = Upload::scan(&upload.path, &exclude).await.map_err(|error| read_error(upload, error))?;
+                return Ok(Some(self.add(upload, (EMPTY, source), folder, UploadChanges::Ignore)));
+            }
             Ok(_) | Err(Error::NoSuchPath(_)) => {
                 self.notes.extend(earlier.map(|_| format!("'{path}' is missing or empty, so {stays}")));
             }
@@ -128,8 +139,8 @@ impl Uploads {
         Ok(self.scanned.entry(key).or_insert(files).clone())
     }
 
-    fn add(&mut self, upload: &LocalUpload, name: &str, files: Upload, changes: UploadChanges) -> Value {
-        let (name, digest) = (format!("upload/{}", name_part(name)), files.digest().to_owned());
+    fn add(&mut self, upload: &LocalUpload, (kind, name): (&str, &str), files: Upload, changes: UploadChanges) -> Value {
+        let (name, digest) = (format!("{kind}{}", name_part(name)), files.digest().to_owned());
         let mut field = json!({ "image": format!("{PREFIX}{name}@{digest}"), "changes": changes });
         if files.is_file() {
             field["file"] = true.into();
@@ -157,6 +168,10 @@ fn empty_folder() -> std::io::Result<TempDir> {
     let folder = tempfile::tempdir()?;
     std::fs::set_permissions(&folder, std::fs::Permissions::from_mode(0o755))?;
     Ok(folder)
+}
+
+fn is_empty_folder(field: &Value) -> bool {
+    field["image"].as_str().and_then(|image| image.strip_prefix(PREFIX)).is_some_and(|name| name.starts_with(EMPTY))
 }
 
 fn is_closed(folder: &Path) -> bool {
