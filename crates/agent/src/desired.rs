@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use ring_types::network::ADDRESS_VARIABLE;
+use ring_types::network::{ADDRESS_VARIABLE, HostSuffix};
 use ring_types::{
     DeploymentId, Generation, Goal, InstanceId, InstanceState, Kind, MountSpec, Parallel, Revision, Span, Specification,
 };
@@ -40,9 +40,16 @@ pub struct Assignment {
     pub gpus: Vec<String>,
     /// The address in the cluster network.
     pub network_address: Option<Ipv4Addr>,
+    /// The instance has the host name of its slot.
+    pub host_suffix: Option<HostSuffix>,
 }
 
 impl Assignment {
+    /// None if the runtime selects the name.
+    pub(crate) fn host_name(&self) -> Option<String> {
+        self.spec.member_hostname(self.slot).or_else(|| Some(self.host_suffix?.host_name(&self.spec.name)))
+    }
+
     /// The environment variables that describe the instance.
     pub(crate) fn variables(&self, node: &str) -> Vec<(String, String)> {
         let names = [

@@ -141,6 +141,7 @@ fn assignment(state: &State, instance: &Instance, jobs: &mut BTreeSet<Deployment
         image_digest: state.pinned_image_digest(instance.deployment).map(str::to_owned),
         exact_image: deployment.exact_image,
         hold: instance.hold,
+        host_suffix: instance.host_suffix.map(|suffix| suffix.0),
         gpus: instance.gpus.clone(),
         network_address: instance.network_address.map(u32::from),
         namespace_key: state.namespace(&deployment.spec.namespace).map(|namespace| namespace_key(namespace)),

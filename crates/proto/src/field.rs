@@ -162,8 +162,8 @@ impl<T: Item> Field for Vec<T> {
     }
 }
 
-impl<T: Item> Field for BTreeMap<String, T> {
-    type Form = BTreeMap<String, T::Form>;
+impl<K: Clone + Ord, T: Item> Field for BTreeMap<K, T> {
+    type Form = BTreeMap<K, T::Form>;
 
     fn put(&self) -> Self::Form {
         self.iter().map(|(key, value)| (key.clone(), value.put())).collect()
@@ -241,6 +241,7 @@ scalars! {
     Timestamp as i64: |v| v.0, |v, _| Ok(Self(v));
     Span as u64: |v| v.0, |v, _| Ok(Self(v));
     ring_types::ErrorRate as u32: |v| v.0, |v, _| Ok(Self(v));
+    ring_types::network::HostSuffix as u32: |v| v.0, |v, _| Ok(Self(v));
     Cpu as u64: |v| v.0, |v, _| Ok(Self(v));
     Memory as u64: |v| v.0, |v, _| Ok(Self(v));
     MemberId as u64: |v| v.0, |v, _| Ok(Self(v));

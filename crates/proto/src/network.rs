@@ -17,7 +17,7 @@ message! {
     Peer => NetworkPeer { node, name, block, tunnel, ingress }
     Subnet => NetworkSubnet { prefix, namespace, runtime }
     Service => NetworkService { namespace, name, virtual_ip, allow_from, aliases, stable }
-    Endpoint => NetworkEndpoint { address, namespace, service, instance, slot, ready, wanted, member, routed_ports }
+    Endpoint => NetworkEndpoint { address, namespace, service, instance, slot, ready, wanted, member, routed_ports, host_suffix }
     TunnelStatus => TunnelStatus { device, port, problem, peers }
     PeerStatus => PeerStatus {
         node, name, port, endpoint, last_handshake, outbound, inbound, large_packets, round_trip, received, sent,

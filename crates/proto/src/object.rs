@@ -21,7 +21,7 @@ message! {
         id, spec, created_at, updated_at, status, reason, message, conditions, restart_count, start_failures, parent, replaces,
         deleting, exit, image_digest, placement_failure, rollout, previous, released, scale, registry_password, version,
         schedule, run, order, completed_before, virtual_ip, routed_since, stopped, failed_starts, anonymous_volumes,
-        volume_origin, restarted_digest, exact_image, verdict, untested, skipped; membership
+        volume_origin, restarted_digest, exact_image, verdict, untested, skipped, host_suffixes; membership
     }
     Verdict => Verdict { phase, cause, proven, deadline, round }
     SkippedVersion => SkippedVersion { spec, volume_origin }
@@ -41,7 +41,7 @@ message! {
     Instance => Instance {
         id, deployment, slot, attempt, node, claim, generation, goal, state, address, image_digest, created_at, started_at, exit,
         stop_cause, health, ready_at, running_since, moving, restarts, start_failures, hold, prepared, gpus, version,
-        network_address, volumes, process_ended, stop_requested_at, obstacle, pull, interruption,
+        network_address, volumes, process_ended, stop_requested_at, obstacle, pull, interruption, host_suffix,
     }
     Migration => Move { to, order, until, begun }
     Node => Node {

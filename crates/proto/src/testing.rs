@@ -79,6 +79,7 @@ sample! {
     Timestamp: |s| Self(s.number() as i64);
     Span: |s| Self(s.number());
     ring_types::ErrorRate: |s| Self(s.number() as u32);
+    ring_types::network::HostSuffix: |s| Self(s.number() as u32);
     Cpu: |s| Self(s.number());
     Memory: |s| Self(s.number());
     MemberId: |s| Self(s.number());
@@ -113,9 +114,9 @@ impl<T: Sample> Sample for Vec<T> {
     }
 }
 
-impl<T: Sample> Sample for BTreeMap<String, T> {
+impl<K: Sample + Ord, T: Sample> Sample for BTreeMap<K, T> {
     fn sample(source: &mut Source<'_>) -> Self {
-        (0..source.below(4)).map(|_| (String::sample(source), T::sample(source))).collect()
+        (0..source.below(4)).map(|_| (K::sample(source), T::sample(source))).collect()
     }
 }
 

@@ -14,6 +14,7 @@ mod dns_zones;
 mod empty_start;
 mod every_node;
 mod failed_starts;
+mod host_names;
 mod hosts;
 mod images;
 mod incarnation;

@@ -135,6 +135,7 @@ mod tests {
             obstacle: None,
             pull: None,
             interruption: None,
+            host_suffix: None,
         }
     }
 

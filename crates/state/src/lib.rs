@@ -137,6 +137,8 @@ pub mod limits {
     pub const RELEASES_PER_NAME: usize = 10;
     /// Bytes of the specifications and configs in the releases of one name, with the same rule. Equal configs count once.
     pub const RELEASE_BYTES_PER_NAME: usize = 32 << 20;
+    /// Slots of a deployment that keep their host name while they have no instance. Others return to their first name.
+    pub const SLOTS_WITH_KEPT_NAMES: u32 = 256;
     /// Names of files that a release stores.
     pub const FILES_PER_RELEASE: usize = 64;
 

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use ring_types::ingress::{DnsZone, IngressSettings};
-use ring_types::network::{AddressPlan, Ipv4Net};
+use ring_types::network::{AddressPlan, HostSuffix, Ipv4Net};
 use ring_types::{
     ClusterId, ClusterIncarnation, Condition, DeploymentId, DeploymentStatus, Epoch, ExitStatus, Generation, Goal, Health,
     InstanceId, InstanceState, Interruption, JoinTokenId, MemberId, Name, NodeId, NodeInfo, NodeStatus, Obstacle, PullProgress,
@@ -151,6 +151,8 @@ pub struct Deployment {
     pub untested: bool,
     /// The untested version between `previous` and this one. Requires cluster version 6.
     pub skipped: Option<Arc<SkippedVersion>>,
+    /// The host name of each slot at the deletion of its last instance, unless it was the first name. Requires cluster version 6.
+    pub host_suffixes: BTreeMap<u32, HostSuffix>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }
@@ -219,11 +221,17 @@ pub struct Instance {
     pub pull: Option<Box<PullProgress>>,
     /// See [`crate::InstanceReport::interruption`].
     pub interruption: Option<Interruption>,
+    /// The instance has the host name of its slot. Requires cluster version 6.
+    pub host_suffix: Option<HostSuffix>,
     /// Index of the log entry that last changed the object.
     pub version: Revision,
 }
 
 impl Instance {
+    pub fn effective_host_suffix(&self) -> HostSuffix {
+        self.host_suffix.unwrap_or(HostSuffix::of(self.id))
+    }
+
     /// The instance runs and has passed its readiness checks.
     pub fn is_ready(&self, spec: &Specification) -> bool {
         self.state == InstanceState::Running && !self.process_ended && (!spec.is_gated() || self.ready_at.is_some())

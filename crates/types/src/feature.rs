@@ -181,6 +181,7 @@ features! {
         DumpLimit = "max_pause for a dump";
         BucketOptions = "a certificate authority or virtual hosts for a bucket";
         RestoreModes = "a drill, or a restore without the former hosts";
+        SlotHostNames = "a host name that a slot keeps";
     }
 }
 

@@ -32,10 +32,21 @@ pub const ALL_NAMESPACES: &str = "*";
 /// The environment variable with the address of an instance.
 pub const ADDRESS_VARIABLE: &str = "RING_INSTANCE_ADDRESS";
 
-/// The default host name of a container or micro-VM. It is one valid DNS label, and ends with the last 8 digits of the id.
-pub fn instance_host_name(deployment: &Name, instance: InstanceId) -> String {
-    let name: String = deployment.as_str().chars().take(54).collect();
-    format!("{}-{:08x}", name.replace(['_', '.'], "-"), instance.0.as_u128() as u32)
+/// The 8 digits at the end of the default host name of a container or micro-VM.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct HostSuffix(pub u32);
+
+impl HostSuffix {
+    /// The suffix of an instance that does not continue the name of its slot.
+    pub const fn of(instance: InstanceId) -> Self {
+        Self(instance.0.as_u128() as u32)
+    }
+
+    /// The result is one valid DNS label.
+    pub fn host_name(self, deployment: &Name) -> String {
+        let name: String = deployment.as_str().chars().take(54).collect();
+        format!("{}-{:08x}", name.replace(['_', '.'], "-"), self.0)
+    }
 }
 
 /// The part of a node in the cluster network, as its agent reports it.

@@ -97,6 +97,7 @@ fn assignment(
         slot: message.slot,
         gpus: message.gpus,
         network_address: message.network_address.map(Into::into),
+        host_suffix: message.host_suffix.map(ring_types::network::HostSuffix),
     })
 }
 
@@ -188,6 +189,7 @@ mod tests {
             gpus: Vec::new(),
             network_address: None,
             namespace_key: None,
+            host_suffix: None,
             schedule: String::new(),
         }
     }

@@ -38,6 +38,7 @@ pub(crate) fn assignment(state: InstanceState, goal: Goal) -> Assignment {
         slot: 0,
         gpus: Vec::new(),
         network_address: None,
+        host_suffix: None,
     }
 }
 

@@ -45,7 +45,7 @@ impl InstanceTask {
             },
             gpus: assignment.gpus.clone(),
             network: None,
-            hostname: assignment.spec.member_hostname(assignment.slot),
+            hostname: assignment.host_name(),
         }
     }
 

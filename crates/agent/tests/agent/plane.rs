@@ -235,6 +235,7 @@ impl Plane {
             hold: known.hold,
             gpus: known.gpus.clone(),
             network_address: None,
+            host_suffix: None,
             namespace_key: Some(NAMESPACE_KEY),
             schedule: String::new(),
         }

@@ -7,7 +7,7 @@ use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query};
 use hickory_proto::rr::{self, RecordType};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use ring_types::network::{AddressPlan, Endpoint, LocalNetwork, Service, Subnet, subnet_of};
+use ring_types::network::{AddressPlan, Endpoint, HostSuffix, LocalNetwork, Service, Subnet, subnet_of};
 use ring_types::{InstanceId, Name, RuntimeKind};
 use tempfile::NamedTempFile;
 
@@ -40,6 +40,7 @@ fn add(view: &mut NetworkView, namespace: &str, service: &str, slot: u32, addres
             wanted: false,
             member: false,
             routed_ports: Vec::new(),
+            host_suffix: None,
         },
     );
 }
@@ -191,6 +192,18 @@ fn the_names_that_a_container_announces_resolve_only_in_its_namespace() {
     for name in ["api-0aa00023", docker] {
         assert_eq!(local_reply(&view(), TEST, &query(name, RecordType::A), Transport::Udp), None);
     }
+}
+
+#[test]
+fn the_host_name_of_a_slot_leads_to_the_instance_that_runs() {
+    let mut view = view();
+    for address in [PROD, "10.160.0.35"] {
+        view.endpoints.get_mut(&address.parse().unwrap()).unwrap().host_suffix = Some(HostSuffix(7));
+    }
+    for name in ["api-00000007", "api-0aa00022"] {
+        check(&view, PROD, name, NoError, &[PROD]);
+    }
+    check(&view, PROD, "34.0.160.10.in-addr.arpa", NoError, &["api-00000007.prod.ring.internal."]);
 }
 
 #[test]

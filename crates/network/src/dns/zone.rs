@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
 
 use ring_types::network::{
-    DOMAIN, Endpoint, Ipv4Net, LocalNetwork, NetworkView, Service, instance_host_name, node_address, stand_in_address, subnet_of,
+    DOMAIN, Endpoint, HostSuffix, Ipv4Net, LocalNetwork, NetworkView, Service, node_address, stand_in_address, subnet_of,
 };
 use ring_types::{InstanceId, Name};
 
@@ -122,8 +122,8 @@ pub(super) struct Zone {
     containers: Index,
     /// By `HOST_NAME.NAMESPACE`, and by the reverse name that Docker gives a container for its neighbours.
     announced: HashMap<String, (usize, u32)>,
-    /// The entry and the instance of each address. A virtual IP has no instance.
-    owners: HashMap<Ipv4Addr, (usize, Option<InstanceId>)>,
+    /// The entry and the host name of each address. A virtual IP has no host name.
+    owners: HashMap<Ipv4Addr, (usize, Option<HostSuffix>)>,
 }
 
 impl Zone {
@@ -141,13 +141,24 @@ impl Zone {
             // Most jobs have endpoints without a service.
             let position =
                 *positions.entry((namespace, name)).or_insert_with(|| zone.add(Service::new(namespace.clone(), name.clone())));
-            zone.owners.insert(endpoint.address, (position, Some(endpoint.instance)));
-            let (host, end) = (instance_host_name(name, endpoint.instance), endpoint.instance.0.as_u128() as u32);
+            // An older agent gives each instance its own name, so that name resolves too.
+            let own = HostSuffix::of(endpoint.instance);
+            zone.owners.insert(endpoint.address, (position, Some(endpoint.host_suffix.unwrap_or(own))));
+            let (host, end) = (own.host_name(name), own.0);
             let network = subnet_of(endpoint.address).network();
             for key in [format!("{host}.{namespace}"), format!("{namespace}_{name}_{end:08x}.ring-{namespace}-{network}")] {
                 zone.announced.insert(key.to_ascii_lowercase(), (position, end));
             }
             zone.entries[position].endpoints.push(endpoint.clone());
+        }
+        // A lost instance, or one on hold, shares the name of its slot with the one that runs. The later entry wins.
+        let (active, idle): (Vec<_>, Vec<_>) = view.endpoints.values().partition(|one| one.ready || one.wanted);
+        for endpoint in idle.into_iter().chain(active) {
+            let (namespace, name) = (&endpoint.namespace, &endpoint.service);
+            if let Some(suffix) = endpoint.host_suffix {
+                let key = format!("{}.{namespace}", suffix.host_name(name)).to_ascii_lowercase();
+                zone.announced.insert(key, (positions[&(namespace, name)], HostSuffix::of(endpoint.instance).0));
+            }
         }
         zone
     }
@@ -264,9 +275,9 @@ impl Zone {
             return Lookup::External;
         }
         match self.owners.get(&address) {
-            Some(&(position, instance)) if self.entries[position].allows(client) => {
+            Some(&(position, suffix)) if self.entries[position].allows(client) => {
                 let Service { namespace, name, .. } = &self.entries[position].service;
-                let host = instance.map_or_else(|| format!("vip.{name}"), |id| instance_host_name(name, id));
+                let host = suffix.map_or_else(|| format!("vip.{name}"), |suffix| suffix.host_name(name));
                 Lookup::Pointer(format!("{host}.{namespace}.{DOMAIN}"))
             }
             _ => Lookup::Missing,

@@ -61,6 +61,7 @@ mod tests {
                 wanted: true,
                 member: false,
                 routed_ports: Vec::new(),
+                host_suffix: None,
             };
             view.endpoints.insert(address, endpoint);
         }

@@ -32,6 +32,7 @@ fn view(allow_from: &[&str]) -> NetworkView {
                 wanted: false,
                 member: false,
                 routed_ports: Vec::new(),
+                host_suffix: None,
             },
         );
     }

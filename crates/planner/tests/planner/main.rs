@@ -24,6 +24,7 @@ mod every_node;
 mod gpus;
 mod groups;
 mod health;
+mod host_names;
 mod ingress;
 mod interruptions;
 mod jobs;

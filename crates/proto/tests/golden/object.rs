@@ -262,6 +262,7 @@ pub(crate) fn deployment() -> Deployment {
         verdict: None,
         untested: false,
         skipped: None,
+        host_suffixes: Default::default(),
     }
 }
 
@@ -314,6 +315,7 @@ pub(crate) fn instance() -> Instance {
         obstacle: None,
         pull: None,
         interruption: None,
+        host_suffix: None,
     }
 }
 

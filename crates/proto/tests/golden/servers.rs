@@ -1,11 +1,12 @@
-//! Examples for interruptions, shutdowns and the capacity of nodes.
+//! Examples for interruptions, shutdowns, host names and the capacity of nodes.
 
 use std::sync::Arc;
 
 use ring_state::{
-    Action, Command, Drain, InstanceReport, Node, NodeUpdate, PlacementFailure, PlacementNote, RejectedNodes, RejectionReason,
-    Row,
+    Action, Command, Deployment, Drain, Instance, InstanceReport, Node, NodeUpdate, PlacementFailure, PlacementNote,
+    RejectedNodes, RejectionReason, Row,
 };
+use ring_types::network::HostSuffix;
 use ring_types::{InstanceState, Interruption, NodeInfo, Span};
 
 use crate::{AT, DEPLOYMENT, INSTANCE, LATER, NODE, object};
@@ -26,8 +27,13 @@ pub(crate) fn commands() -> [(&'static str, Command); 3] {
     ]
 }
 
-pub(crate) fn rows() -> [(&'static str, Row); 1] {
+pub(crate) fn rows() -> [(&'static str, Row); 3] {
     let drain = Some(Drain { since: AT, deadline: LATER, until_return: true, shutdown: true, keeps_cordon: true });
     let info = NodeInfo { max_instances: Some(110), ..object::node().info };
-    [("node_shutdown", Row::Node(Arc::new(Node { drain, info, ..object::node() })))]
+    let host_suffixes = [(1, HostSuffix(7))].into();
+    [
+        ("node_shutdown", Row::Node(Arc::new(Node { drain, info, ..object::node() }))),
+        ("deployment_with_host_names", Row::Deployment(Arc::new(Deployment { host_suffixes, ..object::deployment() }))),
+        ("instance_with_host_name", Row::Instance(Arc::new(Instance { host_suffix: Some(HostSuffix(7)), ..object::instance() }))),
+    ]
 }

@@ -11,7 +11,7 @@ use bollard::models::{
 };
 use hyper::Method;
 use ring_runtime::{MountedFile, RuntimeError, Workload};
-use ring_types::network::{INTERFACE, Ipv4Net, gateway_of, instance_host_name, subnet_of};
+use ring_types::network::{HostSuffix, INTERFACE, Ipv4Net, gateway_of, subnet_of};
 use ring_types::{Name, NetworkMode, RuntimeKind};
 use serde_json::json;
 
@@ -58,7 +58,7 @@ pub(crate) fn attach(body: &mut ContainerCreateBody, workload: &Workload) {
     body.networking_config = Some(NetworkingConfig { endpoints_config: Some(HashMap::from([(name.clone(), endpoint)])) });
     body.labels.get_or_insert_default().insert(MTU.to_owned(), attachment.mtu.to_string());
     // The name server of ring does not know the id of the container, which is the default.
-    body.hostname.get_or_insert_with(|| instance_host_name(&workload.spec.name, workload.instance));
+    body.hostname.get_or_insert_with(|| HostSuffix::of(workload.instance).host_name(&workload.spec.name));
     let host = body.host_config.get_or_insert_default();
     host.network_mode = Some(name);
     host.dns = Some(vec![attachment.dns.to_string()]);

@@ -85,7 +85,7 @@ pub(crate) fn hostname(instance: InstanceId, record: &InstanceRecord) -> String 
     if let Some(name) = record.spec.process.hostname.as_ref().or(record.hostname.as_ref()) {
         return name.clone();
     }
-    ring_types::network::instance_host_name(&record.spec.name, instance)
+    ring_types::network::HostSuffix::of(instance).host_name(&record.spec.name)
 }
 
 fn file(record: &InstanceRecord, file: StoredFile) -> SecretFile {

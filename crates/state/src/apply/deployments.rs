@@ -323,6 +323,7 @@ impl Tx<'_> {
             verdict: self.state.has(Feature::Verdicts).then_some(Verdict::open(0)),
             untested,
             skipped,
+            host_suffixes: before.map(|before| before.host_suffixes.clone()).unwrap_or_default(),
             version: self.revision,
         };
         self.emit_status(&deployment, None);

@@ -122,8 +122,12 @@ impl Tx<'_> {
             pull: None,
             version: self.revision,
             interruption: None,
+            host_suffix: self.state.select_host_suffix(deployment, planned.slot, &node, planned.hold),
         };
-        let message = format!("assigned to {}", node.name);
+        // Compose restarts the same container, so its users expect these files.
+        let loses_files = planned.restart && self.state.keeps_host_names(deployment) && !deployment.spec.image.is_empty();
+        let note = if loses_files { "; the restart discards all files outside of volumes" } else { "" };
+        let message = format!("assigned to {}{note}", node.name);
         let place = EventSubject::instance(&instance);
         self.put_instance(instance);
         self.start_migration(deployment);
@@ -346,12 +350,13 @@ impl Tx<'_> {
     }
 
     fn forget_instance(&mut self, id: InstanceId) -> bool {
-        let Some(instance) = self.state.instance(id) else { return false };
-        let cannot_report = self.state.is_lost(instance) && instance.goal == Goal::Remove;
+        let Some(instance) = self.state.instance(id).cloned() else { return false };
+        let cannot_report = self.state.is_lost(&instance) && instance.goal == Goal::Remove;
         if instance.state != InstanceState::Removed && !cannot_report {
             return false;
         }
         self.delete(RowKey::Instance(id));
+        self.keep_host_suffix(&instance);
         true
     }
 

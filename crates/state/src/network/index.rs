@@ -166,5 +166,6 @@ fn endpoint(instance: &Instance, version: &Deployment, is_discoverable: bool) ->
         wanted: is_early && is_discoverable && instance.goal == Goal::Run && crate::may_start(instance),
         member: spec.has_replica_volumes() && crate::may_run(instance),
         routed_ports: crate::ingress::routed_ports(spec),
+        host_suffix: instance.host_suffix,
     })
 }

@@ -146,5 +146,6 @@ pub(crate) fn assignment(view: &State, instance: &Instance) -> Option<Assignment
         slot: instance.slot,
         gpus: instance.gpus.clone(),
         network_address: instance.network_address,
+        host_suffix: instance.host_suffix,
     })
 }

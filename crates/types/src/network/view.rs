@@ -86,6 +86,9 @@ pub struct Endpoint {
     /// The TCP ports of its routes.
     #[serde(default)]
     pub routed_ports: Vec<u16>,
+    /// The instance has the host name of its slot.
+    #[serde(default)]
+    pub host_suffix: Option<super::HostSuffix>,
 }
 
 /// One entry of a view.
