@@ -2,6 +2,7 @@
 
 mod checkout;
 mod comparison;
+mod identity;
 mod projects;
 mod tutorial;
 
