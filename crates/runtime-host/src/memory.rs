@@ -10,13 +10,28 @@ use rustix::process::{Signal, kill_process};
 use crate::proc::{self, ProcessId};
 
 const UNIFIED_FIELDS: [&str; 2] = ["anon", "shmem"];
+/// The bytes that are free before the other processes of an instance get their signal.
+const FIRST_FREED: u64 = 16 << 20;
 
 /// Describes an instance by its group of cgroup v2. None without the memory controller, and before Linux 5.14.
 ///
 /// Prefer it to [`user`]: the kernel allocates for each opened file, so a search through all processes takes long in a stall.
 pub fn group_user(instance: InstanceId, dir: &Path) -> Option<MemoryUser> {
-    let (bytes, file) = (read_stat(dir, UNIFIED_FIELDS)?, dir.join("cgroup.kill"));
-    file.exists().then(|| MemoryUser { instance, bytes, kill: Box::new(move || fs::write(file, "1").is_ok()) })
+    let (bytes, dir) = (read_stat(dir, UNIFIED_FIELDS)?, dir.to_owned());
+    dir.join("cgroup.kill").exists().then(|| MemoryUser { instance, bytes, kill: Box::new(move || kill_group(&dir, bytes)) })
+}
+
+/// A lower limit makes the kernel kill the first process itself. It kills nothing else until its own victim has freed its memory.
+/// After an ordinary signal, it overlooks the dying process, and takes the next largest one, such as a database.
+fn kill_group(dir: &Path, bytes: u64) -> bool {
+    let write = |file: &str, text: &str| fs::write(dir.join(file), text).is_ok();
+    // A frozen main process cannot see the end of a child, and exit with 0.
+    let is_limited = write("cgroup.freeze", "1") && write("memory.max", &bytes.saturating_sub(FIRST_FREED).to_string());
+    // The group disappears with its last process.
+    let is_killed = write("cgroup.kill", "1") || (is_limited && !dir.exists());
+    // An engine does not delete a paused container.
+    write("cgroup.freeze", "0");
+    is_killed
 }
 
 /// Describes an instance with these processes. Its own control group, if it has one, has `group` in its name.

@@ -173,7 +173,8 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let journal = self.run("journalctl --no-pager --quiet --output short-precise -n 60 -u 'ring-*'");
+            let journal =
+                self.run("journalctl --no-pager --quiet --output short-precise -n 60 -u 'ring-*'; journalctl -k -q -g Killed");
             crate::report::line(&format!("journal of {}:\n{}", self.name, journal.map(|done| done.stdout).unwrap_or_default()));
         }
         // The lab ends the remaining processes after an error.
