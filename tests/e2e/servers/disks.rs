@@ -71,6 +71,14 @@ fn no_instance_uses_a_bare_mount_point(control: &Server, agent: &Server) {
     }
     let starts = || Ok((agent.ok("cat /data/starts; ls /data")? == "start\nstart\nnew\nstarts").then_some(()));
     eventually(SOON, "a second start on the disk", starts).unwrap();
+
+    agent.ok("cp -r /data /copy && mount --bind /copy /srv/data && docker kill $(docker ps -q --filter name=writer)").unwrap();
+    wait_for(control, "writer", "a wait for its own disk", |worker| {
+        worker["message"].as_str().is_some_and(|text| text.contains("create the file '/srv/data/.ring-accept'"))
+    });
+    assert_eq!(agent.ok("wc -l </copy/starts; touch /srv/data/.ring-accept").unwrap(), "2");
+    let starts = || Ok((agent.ok("wc -l </copy/starts; ls -A /copy")? == "3\nnew\nstarts").then_some(()));
+    eventually(SOON, "a start on the accepted disk", starts).unwrap();
 }
 
 fn the_hint_of_an_accidental_init_brings_the_node_back(control: &Server) {

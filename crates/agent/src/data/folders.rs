@@ -16,7 +16,7 @@ use ring_types::{Kind, MountSpec, Permission, Specification, StartFailure, Times
 use serde::{Deserialize, Serialize};
 
 use super::file::SavedValue;
-use super::mount_points::{MountPoints, NO_DISK, is_in_memory};
+use super::mount_points::{ACCEPTANCE, Disk, MountPoints, is_in_memory};
 use crate::path_resolver::{PathResolver, TIMEOUT};
 
 /// Number of remembered folders. A new one replaces the one that was not used for the longest time.
@@ -31,12 +31,14 @@ pub(crate) struct Folders {
     mount_points: MountPoints,
 }
 
-#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct KnownFolder {
     identity: Identity,
     used_at: Timestamp,
     #[serde(default)]
     had_content: bool,
+    #[serde(default)]
+    disk: Option<Disk>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,11 +50,12 @@ struct Identity {
     created: Option<SystemTime>,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct Folder {
     identity: Identity,
     is_empty: bool,
     is_in_memory: bool,
+    disk: Option<Disk>,
 }
 
 impl Folders {
@@ -96,7 +99,14 @@ impl Folders {
                         workload.missing_data(&describe(volume), "its disk is not mounted, because the folder is empty and new")
                     );
                 }
-                Ok(folder) => found.push((key, folder)),
+                Ok(folder) => {
+                    if let Some(disk) = folder.disk.as_ref().filter(|_| is_used) {
+                        self.check_same_disk(&key, disk)
+                            .await
+                            .map_err(|cause| workload.missing_data(&describe(volume), &cause))?;
+                    }
+                    found.push((key, folder));
+                }
                 Err(error) if expected.is_some() => return Err(unreadable(workload, volume, &error)),
                 // An engine on another host, or outside of the agent's container, can have the folder. Its driver decides.
                 Err(_) => {}
@@ -105,13 +115,28 @@ impl Folders {
         for volume in workload.spec.volumes.iter().filter(|volume| is_input(volume)) {
             // The runtime reports a missing folder.
             let Ok(folder) = self.reader.resolve(Path::new(&volume.source)).await else { continue };
-            let known = self.known.lock().get(&volume.source).copied();
-            if known.is_some_and(|known| lacks_disk(known, folder)) && !is_emptied_at_boot(volume, folder) {
+            let known = self.known.lock().get(&volume.source).cloned();
+            if known.is_some_and(|known| lacks_disk(&known, &folder)) && !is_emptied_at_boot(volume, &folder) {
                 return Err(replaced_input(workload, volume));
             }
             found.push((volume.source.clone(), folder));
         }
         self.remember(found).await;
+        Ok(())
+    }
+
+    /// Two disks can swap their places at a boot, and only a user can tell that from a restored one.
+    async fn check_same_disk(&self, key: &str, disk: &Disk) -> Result<(), String> {
+        let former = self.known.lock().get(key).and_then(|known| known.disk.clone());
+        let Some(former) = former.filter(|former| disk.has_replaced(former)) else { return Ok(()) };
+        if !self.mount_points.is_accepted(&disk.mount_point).await {
+            let (point, file) = (disk.mount_point.display(), disk.mount_point.join(ACCEPTANCE));
+            return Err(format!(
+                "another disk is mounted at '{point}' (if it has the data, create the file '{}')",
+                file.display()
+            ));
+        }
+        self.known.lock().values_mut().for_each(|known| drop(known.disk.take_if(|disk| *disk == former)));
         Ok(())
     }
 
@@ -142,9 +167,9 @@ impl Folders {
         if found.is_empty() {
             return;
         }
-        for (key, Folder { identity, is_empty, .. }) in found {
+        for (key, Folder { identity, is_empty, disk, .. }) in found {
             let mut known = self.known.lock();
-            known.insert(key, KnownFolder { identity, used_at: now(), had_content: !is_empty });
+            known.insert(key, KnownFolder { identity, used_at: now(), had_content: !is_empty, disk });
             if known.len() > MAX_FOLDERS
                 && let Some(oldest) = known.iter().min_by_key(|(_, folder)| folder.used_at).map(|(key, _)| key.clone())
             {
@@ -168,17 +193,17 @@ fn is_input(volume: &MountSpec) -> bool {
 }
 
 /// A folder that was empty too can simply have been created again, unless it is on another file system now.
-fn lacks_disk(known: KnownFolder, now: Folder) -> bool {
+fn lacks_disk(known: &KnownFolder, now: &Folder) -> bool {
     let has_moved = known.identity.file_system != now.identity.file_system;
     now.is_empty && known.identity != now.identity && (known.had_content || has_moved)
 }
 
-fn is_emptied_at_boot(volume: &MountSpec, folder: Folder) -> bool {
+fn is_emptied_at_boot(volume: &MountSpec, folder: &Folder) -> bool {
     volume.create && (folder.is_in_memory || Path::new(&volume.source).starts_with("/tmp"))
 }
 
 fn missing_disk(workload: &Workload, volume: &MountSpec, point: &Path, is_used: bool) -> RuntimeError {
-    let (what, file, point) = (describe(volume), point.join(NO_DISK), point.display());
+    let (what, file, point) = (describe(volume), point.join(ACCEPTANCE), point.display());
     let acceptance = format!("if that path is no mount point any more, create the file '{}'", file.display());
     if is_used {
         return workload.missing_data(&what, &format!("its disk is not mounted at '{point}' (mount it; {acceptance})"));
@@ -225,5 +250,5 @@ fn read(path: &Path) -> io::Result<Folder> {
     let is_empty =
         fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(|e| e.file_name() == "lost+found")));
     let identity = Identity { file_system, inode: metadata.ino(), created: metadata.created().ok() };
-    Ok(Folder { identity, is_empty, is_in_memory: is_in_memory(path) })
+    Ok(Folder { identity, is_empty, is_in_memory: is_in_memory(path), disk: Disk::of(path) })
 }

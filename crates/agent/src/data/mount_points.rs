@@ -4,14 +4,16 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+use serde::{Deserialize, Serialize};
 
 use super::file::SavedValue;
 use crate::path_resolver::{PathResolver, TIMEOUT};
 
-/// With this file in a mount point, a user says that its disk will not return.
-pub(super) const NO_DISK: &str = ".ring-no-disk";
+/// With this file in a mount point, a user says that its former disk will not return.
+pub(super) const ACCEPTANCE: &str = ".ring-accept";
 /// Further mount points are not remembered.
 const MAX_POINTS: usize = 4096;
 
@@ -30,6 +32,26 @@ struct Location {
     is_disk: bool,
 }
 
+/// The mounted file system of a folder.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Disk {
+    pub(super) mount_point: PathBuf,
+    /// The creation of its top folder. The id of some file systems, such as XFS, changes with the order of the devices.
+    created: SystemTime,
+}
+
+impl Disk {
+    /// None for the root, and for a file system without creation times.
+    pub(super) fn of(folder: &Path) -> Option<Self> {
+        let mount_point = Some(locate(folder).ok()?.mount_point).filter(|point| point.parent().is_some() && point.is_dir())?;
+        Some(Self { created: mount_point.metadata().ok()?.created().ok()?, mount_point })
+    }
+
+    pub(super) fn has_replaced(&self, former: &Self) -> bool {
+        self.mount_point == former.mount_point && self.created != former.created
+    }
+}
+
 impl MountPoints {
     pub(super) fn open(data_dir: &Path) -> Self {
         Self {
@@ -39,13 +61,18 @@ impl MountPoints {
         }
     }
 
+    /// Uses up the file [`ACCEPTANCE`].
+    pub(super) async fn is_accepted(&self, point: &Path) -> bool {
+        self.acceptances.resolve(point).await.is_ok()
+    }
+
     /// Returns the mount point above a folder whose disk is missing. Otherwise it remembers the current one.
     pub(super) async fn find_missing(&self, folder: &str) -> Option<PathBuf> {
         // The later checks of the folder report a file system that hangs.
         let location = self.locator.resolve(Path::new(folder)).await.ok()?;
         let missing: Vec<_> = self.known.lock().iter().filter(|point| location.lacks(point)).cloned().collect();
         for point in missing {
-            if self.acceptances.resolve(&point).await.is_err() {
+            if !self.is_accepted(&point).await {
                 return Some(point);
             }
             self.known.lock().remove(&point);
@@ -68,7 +95,7 @@ impl Location {
 
 /// Deletes the file if the agent may, so that it neither disturbs `initdb` nor accepts the loss of a later disk.
 fn take_acceptance(point: &Path) -> io::Result<()> {
-    let file = point.join(NO_DISK);
+    let file = point.join(ACCEPTANCE);
     std::fs::remove_file(&file).or_else(|_| file.metadata().map(drop))
 }
 
@@ -114,9 +141,9 @@ mod tests {
             assert_eq!(missing(folder).await.as_ref(), Some(&disk), "{folder}");
         }
         assert_eq!((missing("disk-2").await, missing("").await), (None, None));
-        fs::write(disk.join(NO_DISK), "").unwrap();
+        fs::write(disk.join(ACCEPTANCE), "").unwrap();
         assert_eq!((missing("disk/old").await, missing("disk").await), (None, None));
-        assert!(!disk.join(NO_DISK).exists() && !MountPoints::open(&root).known.lock().contains(&disk));
+        assert!(!disk.join(ACCEPTANCE).exists() && !MountPoints::open(&root).known.lock().contains(&disk));
     }
 
     #[test]
