@@ -200,7 +200,10 @@ fn dump(database: &Database) -> Result<()> {
     let cluster = &database.cluster;
     let started = || database.bank.query("SELECT pg_postmaster_start_time()");
     let (start, backups, payments) = (started()?, cluster.backups("bank")?, database.bank.payments()?);
-    set_policy(database, json!({ "target": TARGET, "mode": "dump", "command": ["sh", "-c", "echo part; pg_dump missing"] }))?;
+    set_policy(
+        database,
+        json!({ "target": TARGET, "mode": "dump", "command": ["sh", "-c", "echo part; pg_dump missing | cat"] }),
+    )?;
     let error = cluster.cli().line("backup create test/bank")?.error()?;
     ensure!(error.contains("does not exist"), "the error must quote the command: {error}");
     ensure!(cluster.backups("bank")? == backups, "a failed dump must leave no backup");

@@ -1,5 +1,7 @@
 //! Stores the output of a command as a backup.
 
+mod strict_shell;
+
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -27,7 +29,7 @@ pub(super) async fn start(
     deployment: &str,
     command: Vec<String>,
 ) -> Result<ExecSession> {
-    let request = ExecRequest { command: with_final_wait(command), ..ExecRequest::default() };
+    let request = ExecRequest { command: strict_shell::wrap(command), ..ExecRequest::default() };
     for instance in job.instances.users_of(volume, runtime.kind(), deployment) {
         let start = async {
             // The backup of another volume can hold the instance, and engines then reject a command.
@@ -43,20 +45,6 @@ pub(super) async fn start(
         }
     }
     Err(format!("no running instance of '{deployment}' mounts the volume: start it, or choose another mode").into())
-}
-
-/// Makes a shell wait for its background processes. An engine closes the output soon after the shell has ended, and reports a success.
-fn with_final_wait(mut command: Vec<String>) -> Vec<String> {
-    let program = command.first().and_then(|path| path.rsplit('/').next());
-    let is_shell = matches!(program, Some("sh" | "ash" | "bash" | "dash"));
-    // The arguments of a script file can look like options.
-    let mut options = command.iter().skip(1).take_while(|word| word.starts_with('-') || *word == "pipefail");
-    let option = options.position(|word| word.starts_with('-') && !word.starts_with("--") && word.ends_with('c'));
-    if let Some(script) = option.filter(|_| is_shell).and_then(|at| command.get_mut(at + 2)).filter(|word| !word.starts_with('-'))
-    {
-        script.insert_str(0, "trap wait EXIT; ");
-    }
-    command
 }
 
 pub(super) fn store(job: &Job, session: ExecSession, limit: Span, repository: &mut Repository) -> Result<Draft> {
@@ -119,16 +107,6 @@ fn last_line(errors: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_the_script_of_a_shell_gets_a_final_wait() {
-        let change = |line: &str| with_final_wait(line.split(' ').map(str::to_owned).collect()).join(" ");
-        assert_eq!(change("/bin/sh -ec dump name"), "/bin/sh -ec trap wait EXIT; dump name");
-        assert_eq!(change("bash -o pipefail -c dump"), "bash -o pipefail -c trap wait EXIT; dump");
-        for line in ["pg_dump -c shop", "sh dump.sh -c shop", "sh -c", "sh -c -e dump"] {
-            assert_eq!(change(line), line);
-        }
-    }
 
     #[test]
     fn an_error_shows_one_short_line() {
