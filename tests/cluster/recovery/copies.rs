@@ -151,6 +151,25 @@ fn a_restore_can_be_undone_and_can_fill_another_namespace() {
 }
 
 #[test]
+fn an_undo_never_stops_a_worker_that_cannot_run_beside_the_former_data() {
+    let Some(shop) = shop() else { return };
+    let (first, second) = (shop.holder().name(), shop.other_node().name());
+    let pin = |nodes: &[&str]| {
+        let mut reader = with_volume(worker("reader", Runtime::Process, "exec sleep 1000"), "pinned", &shop.path("pinned"));
+        reader["placement"] = json!({ "nodes": nodes });
+        shop.apply(reader).ok().unwrap();
+        shop.ok("deployment wait test/reader");
+    };
+    pin(&[first]);
+    shop.ok("backup create test/pinned --target disk --mode live");
+    pin(&[first, second]);
+    shop.ok(&format!("volume restore test/pinned --node {second}"));
+    pin(&[second]);
+    let error = shop.run("volume restore test/pinned --undo").error().unwrap();
+    assert!(error.contains(&format!("cannot run on node '{first}'")), "{error}");
+}
+
+#[test]
 fn a_restore_over_data_that_is_stored_by_name_can_be_undone() {
     let Some(shop) = shop() else { return };
     let database = shop.database(json!({ "mode": "live" }));

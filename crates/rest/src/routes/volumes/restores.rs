@@ -9,6 +9,7 @@ use futures::{StreamExt as _, stream};
 use ring_api::errors::ErrorCode;
 use ring_api::model::{AdoptCopy, RestoreVolume, Transfer};
 use ring_api::problem::Problem;
+use ring_planner::transfers::check_destination;
 use ring_state::{Command, HostCommand, State, TransferWork};
 use ring_types::{
     BackupLocation, BackupMode, BackupPolicy, CopyMark, Feature, Kind, Name, NodeId, Rule, Span, StoredBackup, VolumeId,
@@ -111,9 +112,9 @@ fn check_newest_is_meant(
     let Some(volume) = state.volume_named(namespace, name).filter(|volume| volume.lineage.began_empty) else { return Ok(()) };
     let began_at = volume.lineage.reset_at.unwrap_or(volume.created_at);
     let is_recent = app.store.now() < began_at + DOUBT_TIME && newest.content() == volume.lineage.content;
-    let Some((_, earlier)) = choice.all().into_iter().rfind(|(listed, one)| is_recent && listed.is_earlier(state, one)) else {
-        return Ok(());
-    };
+    // A snapshot without a mode is from restic itself.
+    let mut own = choice.all().into_iter().filter(|(_, one)| one.tag::<BackupMode>("mode").is_some());
+    let Some((_, earlier)) = own.rfind(|(listed, one)| is_recent && listed.is_earlier(state, one)) else { return Ok(()) };
     Err(unsuitable(format!(
         "volume '{namespace}/{name}' started empty at {}; add --backup {:.8} for the data before that, or --backup {:.8} for the \
          newest backup",
@@ -168,7 +169,11 @@ async fn adopt_copy(
     };
     let new = NewTransfer { request: &request, namespace, name, work };
     // Nothing else checks a removed node.
-    state.draft_transfer(transfer_id(&request), (namespace, name), node, &new.work)?;
+    let draft = state.draft_transfer(transfer_id(&request), (namespace, name), node, &new.work)?;
+    // A service on an outdated volume is down anyway, and the nodes of its other volumes may still have to change.
+    if state.volume_named(namespace, name).is_some_and(|own| own.used && !own.lineage.is_outdated && own.node != Some(node)) {
+        check_destination(&state, &draft).map_err(unsuitable)?;
+    }
     let (state, started) = new.start(&app, node).await?;
     find(&state, &caller, started.id).map(|started| Json(Some(started.0)))
 }
