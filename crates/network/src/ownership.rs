@@ -29,7 +29,8 @@ impl Ownership {
                 Err(error) => return Err(format!("cannot lock ring0: {error}; allow the agent to create Unix sockets")),
             }
         }
-        let problem = "another node on this host owns ring0: set server.network.enabled = false for one of the nodes";
+        let problem = "another node on this host owns ring0: set server.network.enabled = false for one of the nodes, \
+                       or reboot if this host has run ring with another data directory";
         if self.is_owner() { Ok(()) } else { Err(problem.to_owned()) }
     }
 }

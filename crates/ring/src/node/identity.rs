@@ -89,7 +89,8 @@ pub(super) fn create(paths: &Paths) -> Result<PathBuf> {
     {
         let (dir, name, file) = (paths.data_dir.display(), known.name, KnownNode::file(paths));
         print_note(&format!(
-            "warning: {dir} had the data of '{name}' before; if its disk is only not mounted, stop ring, mount it, and delete {}",
+            "warning: {dir} had the data of '{name}' before; if its disk is only not mounted, stop ring, mount it, and delete {}\n\
+             then start the service and reboot, because the network process of this start keeps running",
             file.display()
         ));
     }
