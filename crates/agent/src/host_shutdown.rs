@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ring_types::{Feature, Goal, InstanceId, Kind, Specification};
+use ring_types::{Feature, Goal, InstanceId, Kind, Prerequisite, Specification};
 use tokio::time::{Instant, sleep};
 
 use crate::context::Context;
@@ -101,5 +101,32 @@ fn needs(user: &Specification, used: &Specification) -> bool {
     let depends = |a: &Specification, b: &Specification| {
         a.namespace == b.namespace && a.depends_on.iter().any(|dependency| dependency.deployment == b.name.as_str())
     };
-    depends(user, used) || (used.every_node && !user.every_node && !depends(used, user))
+    // A migration that has ended no longer says which database it has needed.
+    let follows_job = user.depends_on.iter().any(|dependency| dependency.condition == Prerequisite::Completed);
+    let may_depend = follows_job && user.namespace == used.namespace && used.depends_on.is_empty();
+    depends(user, used) || ((used.every_node || may_depend) && !user.every_node && !depends(used, user))
+}
+
+#[cfg(test)]
+mod tests {
+    use ring_types::{DependencySpec, Name, RuntimeKind};
+
+    use super::*;
+
+    #[test]
+    fn a_database_outlasts_the_dependent_of_its_migration() {
+        let worker = |namespace: &str, name: &str| {
+            Specification::new(
+                Name::new(namespace).unwrap(),
+                Name::new(name).unwrap(),
+                Kind::Worker,
+                RuntimeKind::Docker,
+                "image",
+            )
+        };
+        let depends_on = vec![DependencySpec { deployment: "migrate".to_owned(), condition: Prerequisite::Completed }];
+        let (web, db) = (Specification { depends_on, ..worker("shop", "web") }, worker("shop", "db"));
+        assert!(needs(&web, &db) && !needs(&db, &web));
+        assert!(!needs(&web, &web) && !needs(&web, &worker("blog", "db")));
+    }
 }
