@@ -2,7 +2,7 @@
 
 use ring_testkit::eventually;
 use ring_testkit::lab::{Server, ServerKind};
-use ring_testkit::work::{self, Runtime};
+use ring_testkit::work::{self, NAMESPACE, Runtime};
 use serde_json::{Value, json};
 
 use super::{SOON, Servers, apply, found, install, join, wait_for, wait_ready, wait_status};
@@ -52,7 +52,8 @@ fn start_with_folders(control: &Server, agent: &Server) {
     agent.ok("mkdir /data /srv/data && echo old >/srv/data/starts && mount --bind /data /srv/data").unwrap();
     let worker = |name| work::worker(name, Runtime::Docker, "echo start >>/data/starts; exec sleep 9999");
     agent.ok("mkdir /tmp/cache && touch /tmp/cache/entry").unwrap();
-    let writer = with_folder(worker("writer"), agent, "/srv/data", false);
+    let mut writer = with_folder(worker("writer"), agent, "/srv/data", false);
+    writer["restart"] = json!({ "max_backoff": "2s" });
     apply(control, [writer, with_folder(worker("cache"), agent, "/tmp/cache", true)]);
 }
 
@@ -72,13 +73,21 @@ fn no_instance_uses_a_bare_mount_point(control: &Server, agent: &Server) {
     let starts = || Ok((agent.ok("cat /data/starts; ls /data")? == "start\nstart\nnew\nstarts").then_some(()));
     eventually(SOON, "a second start on the disk", starts).unwrap();
 
-    agent.ok("cp -r /data /copy && mount --bind /copy /srv/data && docker kill $(docker ps -q --filter name=writer)").unwrap();
-    wait_for(control, "writer", "a wait for its own disk", |worker| {
-        worker["message"].as_str().is_some_and(|text| text.contains("create the file '/srv/data/.ring-accept'"))
-    });
+    let restart_after = |change: &str, problem: &str| {
+        agent.ok(&format!("{change} && docker kill $(docker ps -q --filter name=writer)")).unwrap();
+        wait_for(control, "writer", problem, |worker| worker["message"].as_str().is_some_and(|text| text.contains(problem)));
+    };
+    restart_after("cp -r /data /copy && mount --bind /copy /srv/data", "create the file '/srv/data/.ring-accept'");
     assert_eq!(agent.ok("wc -l </copy/starts; touch /srv/data/.ring-accept").unwrap(), "2");
     let starts = || Ok((agent.ok("wc -l </copy/starts; ls -A /copy")? == "3\nnew\nstarts").then_some(()));
     eventually(SOON, "a start on the accepted disk", starts).unwrap();
+
+    // The disk that returns would hide the data since the empty start.
+    restart_after("umount --lazy /srv/data && umount --lazy /srv/data", "not mounted at '/srv/data'");
+    eventually(SOON, "an empty start", || control.ok(&format!("ring start {NAMESPACE}/writer --empty")).map(Some)).unwrap();
+    let starts = || Ok((agent.ok("cat /srv/data/starts")? == "old\nstart").then_some(()));
+    eventually(SOON, "a start without the disk", starts).unwrap();
+    restart_after("mount --bind /copy /srv/data", "another disk is mounted");
 }
 
 fn the_hint_of_an_accidental_init_brings_the_node_back(control: &Server) {

@@ -105,7 +105,8 @@ impl Folders {
                             .await
                             .map_err(|cause| workload.missing_data(&describe(volume), &cause))?;
                     }
-                    found.push((key, folder));
+                    let absent = self.mount_points.find_missing(&volume.source).await.map(Disk::absent);
+                    found.push((key, Folder { disk: absent.or(folder.disk), ..folder }));
                 }
                 Err(error) if expected.is_some() => return Err(unreadable(workload, volume, &error)),
                 // An engine on another host, or outside of the agent's container, can have the folder. Its driver decides.

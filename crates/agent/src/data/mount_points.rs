@@ -47,6 +47,11 @@ impl Disk {
         Some(Self { created: mount_point.metadata().ok()?.created().ok()?, mount_point })
     }
 
+    /// A mount point without a disk. Each later disk replaces it, because that one hides its files.
+    pub(super) const fn absent(mount_point: PathBuf) -> Self {
+        Self { mount_point, created: SystemTime::UNIX_EPOCH }
+    }
+
     pub(super) fn has_replaced(&self, former: &Self) -> bool {
         self.mount_point == former.mount_point && self.created != former.created
     }
