@@ -17,6 +17,7 @@ mod images;
 mod ingress;
 mod known_dir;
 mod logs;
+pub mod mounts;
 mod network;
 pub mod priority;
 mod private;

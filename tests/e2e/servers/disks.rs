@@ -90,6 +90,24 @@ fn no_instance_uses_a_bare_mount_point(control: &Server, agent: &Server) {
     restart_after("mount --bind /copy /srv/data", "another disk is mounted");
 }
 
+fn no_instance_starts_without_a_disk_inside_its_folder(control: &Server, agent: &Server) {
+    agent.ok("mkdir -p /inner /srv/app/db && touch /srv/app/config && mount --bind /inner /srv/app/db").unwrap();
+    let mut app = work::worker("app", Runtime::Docker, "echo start >>/data/db/starts; exec sleep 9999");
+    app["restart"] = json!({ "max_backoff": "2s" });
+    apply(control, [with_folder(app, agent, "/srv/app", false)]);
+    wait_status(control, "app", "running");
+    let restart_after = |change: &str, problem: &str| {
+        agent.ok(&format!("{change} && docker kill $(docker ps -q --filter name=_app_)")).unwrap();
+        wait_for(control, "app", problem, |worker| worker["message"].as_str().is_some_and(|text| text.contains(problem)));
+    };
+    restart_after("umount --lazy /srv/app/db", "not mounted at '/srv/app/db'");
+    assert_eq!(agent.ok("ls -A /srv/app/db; mount --bind /inner /srv/app/db").unwrap(), "");
+    wait_status(control, "app", "running");
+    restart_after("mkdir /swapped && mount --bind /swapped /srv/app/db", "another disk is mounted at '/srv/app/db'");
+    assert_eq!(agent.ok("ls -A /swapped; wc -l </inner/starts; touch /swapped/.ring-accept").unwrap(), "2");
+    wait_status(control, "app", "running");
+}
+
 fn the_hint_of_an_accidental_init_brings_the_node_back(control: &Server) {
     control.ok("systemctl stop ring-server && mkdir /bare && mount --bind /bare /var/lib/ring").unwrap();
     let init = format!("ring cluster init --advertise {} >init.log 2>&1 &", control.ip());
@@ -145,6 +163,7 @@ fn a_node_waits_for_its_disk_and_keeps_every_byte() {
     agent.ok("mount --bind /input /srv/input").unwrap();
     wait_status(control, "reader", "running");
     no_instance_uses_a_bare_mount_point(control, agent);
+    no_instance_starts_without_a_disk_inside_its_folder(control, agent);
 
     // Another disk hides the directory of the running node. It has files with the names of RocksDB.
     control

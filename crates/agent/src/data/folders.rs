@@ -39,6 +39,9 @@ struct KnownFolder {
     had_content: bool,
     #[serde(default)]
     disk: Option<Disk>,
+    /// The disks that were mounted inside the folder.
+    #[serde(default)]
+    inner_disks: Vec<Disk>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -56,6 +59,7 @@ struct Folder {
     is_empty: bool,
     is_in_memory: bool,
     disk: Option<Disk>,
+    inner_disks: Vec<Disk>,
 }
 
 impl Folders {
@@ -88,10 +92,11 @@ impl Folders {
         let mut found = Vec::new();
         for volume in workload.spec.volumes.iter().filter(|volume| volume.is_data_folder()) {
             let is_used = workload.data.used.contains(&volume.destination);
+            let key = key(&workload.spec, slot, volume);
             if !is_used && workload.spec.kind == Kind::Job {
+                self.check_inner_disks(workload, volume, &key).await?;
                 continue;
             }
-            let key = key(&workload.spec, slot, volume);
             let expected = self.known.lock().get(&key).filter(|_| is_used).map(|known| known.identity);
             match self.reader.resolve(Path::new(&volume.source)).await {
                 Ok(folder) if folder.is_empty && expected.is_some_and(|expected| expected != folder.identity) => {
@@ -106,7 +111,8 @@ impl Folders {
                             .map_err(|cause| workload.missing_data(&describe(volume), &cause))?;
                     }
                     let absent = self.mount_points.find_missing(&volume.source).await.map(Disk::absent);
-                    found.push((key, Folder { disk: absent.or(folder.disk), ..folder }));
+                    let inner_disks = self.check_inner_disks(workload, volume, &key).await?;
+                    found.push((key, Folder { disk: absent.or(folder.disk), inner_disks, ..folder }));
                 }
                 Err(error) if expected.is_some() => return Err(unreadable(workload, volume, &error)),
                 // An engine on another host, or outside of the agent's container, can have the folder. Its driver decides.
@@ -120,7 +126,8 @@ impl Folders {
             if known.is_some_and(|known| lacks_disk(&known, &folder)) && !is_emptied_at_boot(volume, &folder) {
                 return Err(replaced_input(workload, volume));
             }
-            found.push((volume.source.clone(), folder));
+            let inner_disks = self.check_inner_disks(workload, volume, &volume.source).await?;
+            found.push((volume.source.clone(), Folder { inner_disks, ..folder }));
         }
         self.remember(found).await;
         Ok(())
@@ -131,14 +138,60 @@ impl Folders {
         let former = self.known.lock().get(key).and_then(|known| known.disk.clone());
         let Some(former) = former.filter(|former| disk.has_replaced(former)) else { return Ok(()) };
         if !self.mount_points.is_accepted(&disk.mount_point).await {
-            let (point, file) = (disk.mount_point.display(), disk.mount_point.join(ACCEPTANCE));
-            return Err(format!(
-                "another disk is mounted at '{point}' (if it has the data, create the file '{}')",
-                file.display()
-            ));
+            return Err(other_disk(&disk.mount_point));
         }
-        self.known.lock().values_mut().for_each(|known| drop(known.disk.take_if(|disk| *disk == former)));
+        self.forget_disk(&former);
         Ok(())
+    }
+
+    /// Fails if a disk inside the folder is missing or replaced. Returns the disks to remember.
+    async fn check_inner_disks(&self, workload: &Workload, volume: &MountSpec, key: &str) -> Result<Vec<Disk>, RuntimeError> {
+        let is_used = volume.is_data_folder() && workload.data.used.contains(&volume.destination);
+        let own = self.known.lock().get(key).map(|known| known.inner_disks.clone());
+        let starts_empty = own.is_some() && !is_used && volume.is_data_folder() && workload.spec.kind == Kind::Worker;
+        let former = own.unwrap_or_else(|| self.inner_disks_of_others(&volume.source));
+        let (mut absent, mut mounted) = (Vec::new(), Vec::new());
+        for disk in former {
+            let point = &disk.mount_point;
+            let bare = Disk::absent(point.clone());
+            if self.mount_points.is_mounted(point).await {
+                mounted.push(disk);
+            } else if disk == bare || starts_empty {
+                // A user has chosen an empty start. The disk that returns would hide the files since then.
+                absent.push(bare);
+            } else if self.mount_points.is_accepted(point).await {
+                self.forget_disk(&disk);
+            } else {
+                return Err(missing_disk(workload, volume, point, is_used));
+            }
+        }
+        let current = match self.reader.resolve(Path::new(&volume.source)).await {
+            Ok(folder) => folder.inner_disks,
+            Err(_) if mounted.is_empty() => Vec::new(),
+            Err(error) => return Err(unreadable(workload, volume, &error)),
+        };
+        for former in mounted.iter().filter(|former| is_used && current.iter().any(|disk| disk.has_replaced(former))) {
+            if !self.mount_points.is_accepted(&former.mount_point).await {
+                return Err(workload.missing_data(&describe(volume), &other_disk(&former.mount_point)));
+            }
+            self.forget_disk(former);
+        }
+        Ok([current, absent].concat())
+    }
+
+    /// What other slots know about a folder. A migration and a renamed worker need these disks too.
+    fn inner_disks_of_others(&self, folder: &str) -> Vec<Disk> {
+        let (known, end) = (self.known.lock(), format!(" {folder}"));
+        let same = known.iter().filter(|(key, _)| *key == folder || key.ends_with(&end)).map(|(_, other)| other);
+        same.max_by_key(|other| other.used_at).map(|other| other.inner_disks.clone()).unwrap_or_default()
+    }
+
+    /// One acceptance counts for all folders, because it uses up its file.
+    fn forget_disk(&self, former: &Disk) {
+        for known in self.known.lock().values_mut() {
+            known.disk.take_if(|disk| disk == former);
+            known.inner_disks.retain(|disk| disk != former);
+        }
     }
 
     /// Remembers the unknown folders of an instance that runs already.
@@ -168,9 +221,9 @@ impl Folders {
         if found.is_empty() {
             return;
         }
-        for (key, Folder { identity, is_empty, disk, .. }) in found {
+        for (key, Folder { identity, is_empty, disk, inner_disks, .. }) in found {
             let mut known = self.known.lock();
-            known.insert(key, KnownFolder { identity, used_at: now(), had_content: !is_empty, disk });
+            known.insert(key, KnownFolder { identity, used_at: now(), had_content: !is_empty, disk, inner_disks });
             if known.len() > MAX_FOLDERS
                 && let Some(oldest) = known.iter().min_by_key(|(_, folder)| folder.used_at).map(|(key, _)| key.clone())
             {
@@ -214,6 +267,11 @@ fn missing_disk(workload: &Workload, volume: &MountSpec, point: &Path, is_used: 
     RuntimeError::new(RuntimeErrorKind::Start(StartFailure::FileSystem), message)
 }
 
+fn other_disk(point: &Path) -> String {
+    let file = point.join(ACCEPTANCE);
+    format!("another disk is mounted at '{}' (if it has the data, create the file '{}')", point.display(), file.display())
+}
+
 fn replaced_input(workload: &Workload, volume: &MountSpec) -> RuntimeError {
     let message = format!(
         "{} is empty and new on node '{}': probably its disk is not mounted; mount it, or create a file in the folder to accept it",
@@ -251,5 +309,5 @@ fn read(path: &Path) -> io::Result<Folder> {
     let is_empty =
         fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(|e| e.file_name() == "lost+found")));
     let identity = Identity { file_system, inode: metadata.ino(), created: metadata.created().ok() };
-    Ok(Folder { identity, is_empty, is_in_memory: is_in_memory(path), disk: Disk::of(path) })
+    Ok(Folder { identity, is_empty, is_in_memory: is_in_memory(path), disk: Disk::of(path), inner_disks: Disk::inside(path) })
 }

@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use ring_runtime::mounts;
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,8 @@ use crate::path_resolver::{PathResolver, TIMEOUT};
 pub(super) const ACCEPTANCE: &str = ".ring-accept";
 /// Further mount points are not remembered.
 const MAX_POINTS: usize = 4096;
+/// Further disks inside one folder are not remembered.
+const MAX_INNER_DISKS: usize = 64;
 
 pub(super) struct MountPoints {
     known: SavedValue<BTreeSet<PathBuf>>,
@@ -37,23 +40,39 @@ struct Location {
 pub(super) struct Disk {
     pub(super) mount_point: PathBuf,
     /// The creation of its top folder. The id of some file systems, such as XFS, changes with the order of the devices.
-    created: SystemTime,
+    created: Option<SystemTime>,
+    /// It replaces `created` for a file server, where only some versions of Linux read that time.
+    #[serde(default)]
+    share: Option<String>,
 }
 
 impl Disk {
-    /// None for the root, and for a file system without creation times.
+    /// None for the root.
     pub(super) fn of(folder: &Path) -> Option<Self> {
         let mount_point = Some(locate(folder).ok()?.mount_point).filter(|point| point.parent().is_some() && point.is_dir())?;
-        Some(Self { created: mount_point.metadata().ok()?.created().ok()?, mount_point })
+        let mount = mounts::current().into_iter().rfind(|mount| mount.path == mount_point);
+        let share = mount.as_ref().and_then(mounts::Mount::share).map(str::to_owned);
+        let created = mount_point.metadata().ok()?.created().ok().filter(|_| share.is_none());
+        Some(Self { mount_point, created, share })
+    }
+
+    /// The disks that are mounted inside a folder. Programs mount the root to watch the host, and need no data of it.
+    pub(super) fn inside(folder: &Path) -> Vec<Self> {
+        let Some(folder) = folder.canonicalize().ok().filter(|folder| folder.parent().is_some()) else { return Vec::new() };
+        let disks = mounts::current().into_iter().filter(|mount| mount.is_disk() && mount.path.starts_with(&folder));
+        let points: BTreeSet<_> = disks.map(|mount| mount.path).filter(|point| *point != folder).collect();
+        // A later mount further up can hide a listed one.
+        let visible = points.into_iter().filter_map(|point| Self::of(&point).filter(|disk| disk.mount_point == point));
+        visible.take(MAX_INNER_DISKS).collect()
     }
 
     /// A mount point without a disk. Each later disk replaces it, because that one hides its files.
     pub(super) const fn absent(mount_point: PathBuf) -> Self {
-        Self { mount_point, created: SystemTime::UNIX_EPOCH }
+        Self { mount_point, created: Some(SystemTime::UNIX_EPOCH), share: None }
     }
 
     pub(super) fn has_replaced(&self, former: &Self) -> bool {
-        self.mount_point == former.mount_point && self.created != former.created
+        self.mount_point == former.mount_point && self != former
     }
 }
 
@@ -69,6 +88,11 @@ impl MountPoints {
     /// Uses up the file [`ACCEPTANCE`].
     pub(super) async fn is_accepted(&self, point: &Path) -> bool {
         self.acceptances.resolve(point).await.is_ok()
+    }
+
+    /// Whether the disk of a mount point is there. This starts an automatic mount.
+    pub(super) async fn is_mounted(&self, point: &Path) -> bool {
+        self.locator.resolve(point).await.is_ok_and(|location| location.mount_point == point)
     }
 
     /// Returns the mount point above a folder whose disk is missing. Otherwise it remembers the current one.

@@ -14,7 +14,7 @@ use ring_runtime::KnownDir;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Signal, getpid, kill_process};
 
-use super::mounts;
+use ring_runtime::mounts;
 
 /// A rename or a deletion causes no event in the mount table.
 const CHECK_INTERVAL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };

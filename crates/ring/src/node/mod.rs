@@ -10,7 +10,6 @@ mod ingress;
 mod leftovers;
 mod logging;
 mod micro_vms;
-mod mounts;
 mod network;
 mod options;
 mod recovery;

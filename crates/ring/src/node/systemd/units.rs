@@ -12,15 +12,10 @@ use std::time::Duration;
 use ring_agent::Watched;
 use tokio::process::Command;
 
-use crate::node::mounts;
+use ring_runtime::mounts;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const MAX_DISKS: usize = 64;
-const DISK_TYPES: [&str; 14] =
-    ["ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs", "nfs", "nfs4", "cifs", "ceph", "virtiofs", "fuseblk"];
-/// Mounts of the system and of engines, which no instance uses as its disk.
-const OTHER_MOUNTS: [&str; 8] =
-    ["/boot", "/dev", "/etc", "/proc", "/run", "/sys", "/var/lib/containers/storage", "/var/lib/kubelet"];
 const START_MARK: &str = "mktemp start.XXXXXX >/dev/null";
 /// Without its stop mark, no start mark proves anything.
 const STOP_MARK: &str = "mktemp stop.XXXXXX >/dev/null || rm -f start.*";
@@ -93,13 +88,6 @@ fn list_containers(condition: &str, engines: &[&str]) -> String {
 }
 
 fn disk_units(service: &str) -> Vec<Unit> {
-    let table = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
-    let is_disk = |mount: &mounts::Mount| {
-        let is_other = mount.path.parent().is_none() || OTHER_MOUNTS.iter().any(|other| mount.path.starts_with(other));
-        // Engines mount the layers and volumes of containers below their own directory.
-        let is_in_engine = mount.path.parent().is_some_and(|parent| parent.starts_with("/var/lib/docker"));
-        !is_other && !is_in_engine && (DISK_TYPES.contains(&mount.file_system.as_str()) || mount.file_system.starts_with("fuse."))
-    };
     let unit = |mount: mounts::Mount| {
         let path = mount.path.to_str().filter(|path| !path.contains(['"', '\\', '%', '\n']))?;
         let properties = vec![
@@ -109,7 +97,7 @@ fn disk_units(service: &str) -> Vec<Unit> {
         ];
         Some(Unit { name: unit_name("disk", &mount.path.join(service)), properties, script: "true" })
     };
-    mounts::parse(&table).filter(is_disk).filter_map(unit).take(MAX_DISKS).collect()
+    mounts::current().into_iter().filter(mounts::Mount::is_disk).filter_map(unit).take(MAX_DISKS).collect()
 }
 
 /// If another release computes another hash, its units only exist beside the earlier ones.
