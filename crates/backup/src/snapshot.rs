@@ -55,6 +55,10 @@ pub struct Draft {
 }
 
 impl Draft {
+    pub const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     pub(crate) fn start(generation: u64) -> Self {
         let time = Timestamp::now();
         Self { generation, tree: TreeId::default(), packs: HashSet::new(), time, synced: time, bytes: 0, files: 0, added: 0 }

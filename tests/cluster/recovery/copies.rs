@@ -4,8 +4,8 @@ use std::fs;
 
 use ring_testkit::volumes::with_volume;
 use ring_testkit::wait;
-use ring_testkit::work::{IN_TIME, Runtime, worker};
-use serde_json::json;
+use ring_testkit::work::{IN_TIME, Runtime, job, manifest, worker};
+use serde_json::{Value, json};
 
 use super::shop::{Shop, hinted};
 
@@ -148,6 +148,29 @@ fn a_restore_can_be_undone_and_can_fill_another_namespace() {
         assert!(staging.line(line).unwrap().error().unwrap().contains("namespace"), "{line}");
     }
     assert_eq!(shop.starts().len(), 4);
+}
+
+#[test]
+fn a_change_of_the_data_under_a_version_is_named() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    let database = shop.database(json!({ "mode": "live" }));
+    let apply = |deployments: &[Value]| {
+        fs::write(shop.path("ring.json"), manifest(deployments.iter().cloned()).to_string()).unwrap();
+        shop.ok(&format!("apply --wait -f {}", shop.path("ring.json").display())).split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    shop.back_up("");
+    let with_migration = [database.clone(), job("migrate", Runtime::Process, "true")];
+    assert!(!apply(&with_migration).contains("--rerun"));
+    shop.ok("volume restore test/db");
+    shop.wait_rows("");
+    assert!(apply(&with_migration).contains("this job ran before volume 'db' got other data"));
+
+    shop.ok("volume restore test/db --to copy");
+    let mut on_copy = database;
+    on_copy["volumes"][0]["source"] = json!("copy");
+    assert!(apply(&[on_copy]).contains("the scheduled backups of volume db"));
+    let rollback = shop.ok("deployment rollback test/db --wait").split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(rollback.contains("removes the mount of copy"), "{rollback}");
 }
 
 #[test]

@@ -45,7 +45,12 @@ fn replace_all_hosts(shop: &Shop, option: &str) -> Outcome {
 #[test]
 fn new_hosts_take_the_places_of_the_lost_ones() {
     let Some(shop) = backed_up_shop() else { return };
+    // The role needs no port until a route exists.
+    let entrance = shop.other_node().name();
+    shop.ok(&format!("ingress enable {entrance}"));
     replace_all_hosts(&shop, "--hosts-lost");
+    let ingress = shop.cluster.get_any("/ingress").unwrap();
+    assert_eq!(ingress["nodes"].as_array().unwrap().iter().map(|node| &node["name"]).collect::<Vec<_>>(), [entrance]);
     shop.ok("volume restore --lost --yes");
     assert_eq!(shop.wait_rows("1"), "c1");
     assert_eq!(shop.starts(), ["", "1", "1"]);

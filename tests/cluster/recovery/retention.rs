@@ -102,6 +102,31 @@ fn a_dump_that_hangs_ends_and_gives_way_to_a_restore() {
 }
 
 #[test]
+fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
+    let Some(shop) = Shop::start(1, json!({ "mode": "live" })) else { return };
+    let script = shop.path("dump.sh");
+    shop.apply(shop.database(json!({ "mode": "dump", "command": ["sh", script], "keep": { "last": 1 } }))).ok().unwrap();
+    let back_up = |text: &str| {
+        fs::write(&script, text).unwrap();
+        shop.run("backup create test/db")
+    };
+    back_up("seq 1000 | base64").ok().unwrap();
+    let good = shop.backups();
+    for (text, cause) in [
+        ("(echo refused >&2; exit 1) | gzip", "is empty (refused)"),
+        (r"(printf -- '--\n-- PostgreSQL database dump\n'; seq 9000; exit 1) | gzip", "lacks the last line of pg_dump"),
+        ("(seq 10; echo cut >&2; exit 1) | base64", "less than half the size"),
+        ("(seq 10; echo cut >&2; exit 1) | base64", "less than half the size"),
+    ] {
+        let error = back_up(text).error().unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(error.contains(cause), "{text}: {error}");
+        assert_eq!(shop.backups()[0], good[0]);
+    }
+    back_up("seq 10 | base64").ok().unwrap();
+    assert!(!shop.backups().contains(&good[0]), "a quiet command can have less data");
+}
+
+#[test]
 fn a_frozen_instance_continues_when_its_agent_dies() {
     let Some(shop) = Shop::start(1, json!({ "mode": "pause", "max_pause": "10m" })) else { return };
     // A file that has changed shortly before the first pass is read again in the pause. Its holes take no space.

@@ -25,7 +25,9 @@ impl Shop {
         if !ring_guard::has(&[Need::Mounts, Need::Program("python3")]) {
             return None;
         }
-        let options = Options::default().short_waits().config("[server.webhooks]\nallow_local = true\n");
+        let options = Options::default()
+            .short_waits()
+            .config("[server.webhooks]\nallow_local = true\n[server.ingress]\naddress = \"127.0.0.1\"\n");
         let shop = Self { cluster: Cluster::loopback_with(1, agents, &options).unwrap(), dir: tempfile::tempdir().unwrap() };
         fs::write(shop.path("database.py"), include_str!("database.py")).unwrap();
         fs::create_dir(shop.path("target")).unwrap();

@@ -16,6 +16,8 @@ use super::{Result, UNSUPPORTED, dump, folder, marks, pause};
 
 /// A check reads one of this many parts of the stored data.
 const CHECK_PARTS: u32 = 10;
+/// The tag of a dump that has probably failed, although its command has succeeded.
+const DOUBTFUL: &str = "doubtful";
 
 pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), request: Backup) -> Result<()> {
     let policy = BackupPolicy::from_wire(request.policy.ok_or(UNSUPPORTED)?)?;
@@ -29,12 +31,12 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
         &place.password,
         Arc::clone(&job.progress),
     )?;
-    let draft = match policy.mode {
-        BackupMode::Live => repository.store_folder(&folder.path, None)?,
+    let (draft, complaint) = match policy.mode {
+        BackupMode::Live => (repository.store_folder(&folder.path, None)?, None),
         BackupMode::Pause => {
             let live = repository.store_folder(&folder.path, None)?;
             let limit = policy.max_pause.unwrap_or(BackupPolicy::MAX_PAUSE);
-            pause::while_frozen(job, volume, &runtime, limit, || repository.store_folder(&folder.path, Some(&live)))??
+            (pause::while_frozen(job, volume, &runtime, limit, || repository.store_folder(&folder.path, Some(&live)))??, None)
         }
         BackupMode::Dump => {
             let session = job.wait(dump::start(job, volume, &*runtime, &request.deployment, policy.command))??;
@@ -45,6 +47,19 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
     let content = request.content.parse::<VolumeId>().ok();
     let mut tags = vec![format!("mode={}", policy.mode), format!("runtime={}", runtime.kind())];
     tags.extend(content.map(|content| format!("{}={content}", StoredBackup::CONTENT)));
+    if let Some(complaint) = complaint
+        && let Some(larger) = larger_dump(&repository, content, draft.bytes())?
+    {
+        // The doubt can be wrong, so the dump stays. It must not displace the larger one.
+        tags.push(DOUBTFUL.to_owned());
+        let small = repository.commit(draft, &tags)?;
+        return Err(format!(
+            "the dump command has printed a message{complaint}, and dump {:.8} has less than half the size of {:.8}: check \
+             backup.command; if the dump is complete, keep the command from printing messages",
+            small.id, larger.id
+        )
+        .into());
+    }
     job.note(&VolumeNote::Backup(stored(&repository.commit(draft, &tags)?)))?;
     // The check comes first, because an old backup can be the only intact one.
     match request.check_part {
@@ -54,10 +69,23 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
     }
     let Retention { last, hourly, daily, weekly, monthly } = policy.keep;
     let group = |backup: &ring_backup::Backup| {
-        Some(stored(backup)).filter(|backup| backup.content() == content).map(|backup| backup.tag::<String>("mode"))
+        Some(stored(backup))
+            .filter(|backup| backup.content() == content)
+            .map(|backup| (backup.tag::<String>("mode"), is_doubtful(&backup)))
     };
     repository.forget(|all| Keep { last, hourly, daily, weekly, monthly }.expired(all, group))?;
     Ok(())
+}
+
+/// The last trusted dump of this data, if it has more than twice the size.
+fn larger_dump(repository: &Repository, content: Option<VolumeId>, bytes: u64) -> Result<Option<StoredBackup>> {
+    let is_trusted =
+        |one: &StoredBackup| one.content() == content && one.tag("mode") == Some(BackupMode::Dump) && !is_doubtful(one);
+    Ok(repository.list()?.iter().map(stored).rfind(is_trusted).filter(|last| last.bytes / 2 > bytes))
+}
+
+fn is_doubtful(backup: &StoredBackup) -> bool {
+    backup.tags.iter().any(|tag| tag == DOUBTFUL)
 }
 
 pub(super) fn forget(job: &Job, request: Forget) -> Result<()> {

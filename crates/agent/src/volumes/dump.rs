@@ -1,5 +1,6 @@
 //! Stores the output of a command as a backup.
 
+mod completeness;
 mod strict_shell;
 
 use std::time::Duration;
@@ -12,6 +13,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
+use self::completeness::{Completeness, Inspector};
 use super::Result;
 use super::job::{Job, POLL_INTERVAL};
 use super::pipe::{self, Feed};
@@ -47,21 +49,33 @@ pub(super) async fn start(
     Err(format!("no running instance of '{deployment}' mounts the volume: start it, or choose another mode").into())
 }
 
-pub(super) fn store(job: &Job, session: ExecSession, limit: Span, repository: &mut Repository) -> Result<Draft> {
-    let ((mut feed, input), (failed, mut failure)) = (pipe::open(), oneshot::channel());
+/// Also returns the last error output of the command, unless the content proves that the dump is complete.
+pub(super) fn store(
+    job: &Job,
+    session: ExecSession,
+    limit: Span,
+    repository: &mut Repository,
+) -> Result<(Draft, Option<String>)> {
+    let ((mut feed, input), (ended, mut end)) = (pipe::open(), oneshot::channel());
     let _command = AbortOnDropHandle::new(job.tokio.spawn(async move {
-        // The feed is dropped after this message, so the cause is known when the upload fails.
-        if let Err(cause) = forward(session, limit, &mut feed).await {
-            let _ = failed.send(cause);
+        let result = forward(session, limit, &mut feed).await;
+        let is_success = result.is_ok();
+        // The feed ends after this message, so the result is known when the upload ends.
+        let _ = ended.send(result);
+        if is_success {
+            let _ = feed.close().await;
         }
     }));
-    let stored = repository.store_stream(BackupPolicy::DUMP_FILE, input);
-    stored.map_err(|error| failure.try_recv().unwrap_or_else(|_| error.to_string()).into())
+    match (repository.store_stream(BackupPolicy::DUMP_FILE, input), end.try_recv().unwrap_or(Ok(None))) {
+        (Ok(draft), Ok(complaint)) => Ok((draft, complaint)),
+        (_, Err(cause)) => Err(cause.into()),
+        (Err(error), Ok(_)) => Err(error.to_string().into()),
+    }
 }
 
-/// Closes the feed only after a success of the command. If the upload ends first, it has an error of its own.
-async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Result<(), String> {
-    let (mut has_output, mut errors) = (false, Vec::new());
+/// If the upload ends first, it has an error of its own.
+async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Result<Option<String>, String> {
+    let (mut has_output, mut errors, mut inspector) = (false, Vec::new(), Inspector::new());
     let silent =
         |_| format!("the dump command has printed nothing for {limit}: check whether it waits for a lock, or raise max_pause");
     // Only the dump itself counts, because a command can repeat a message while it waits.
@@ -70,8 +84,9 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
         match event.map_err(|error| format!("the dump broke off: {error}: start the backup again"))? {
             ExecEvent::Stdout(bytes) => {
                 has_output |= !bytes.is_empty();
+                inspector.add(&bytes);
                 if feed.write(bytes).await.is_err() {
-                    return Ok(());
+                    return Ok(None);
                 }
                 deadline = Instant::now() + limit.duration();
             }
@@ -79,7 +94,13 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
                 errors.extend_from_slice(&bytes);
                 errors.drain(..errors.len().saturating_sub(KEPT_BYTES));
             }
-            ExecEvent::Exited(0) if has_output => return feed.close().await.or(Ok(())),
+            ExecEvent::Exited(0) if has_output => {
+                let complaint = last_line(&errors);
+                return match inspector.finish() {
+                    Ok(found) => Ok((found == Completeness::Unknown && !complaint.is_empty()).then_some(complaint)),
+                    Err(lack) => Err(format!("the dump is incomplete, because {lack}{complaint}: check backup.command")),
+                };
+            }
             // 128 plus the number of SIGKILL or SIGTERM.
             ExecEvent::Exited(code @ (137 | 143)) => {
                 return Err(format!(
