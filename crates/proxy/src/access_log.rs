@@ -172,6 +172,10 @@ impl LogBuffer {
             None => line.extend_from_slice(br#","route":null,"namespace":null,"deployment":null"#),
         }
         field(line, "instance", exchange.lease.borrow().as_ref().map(|lease| &lease.0.instance));
+        if exchange.sends.get() > 1 {
+            field(line, "attempts", exchange.sends.get());
+            field(line, "dropped_by", exchange.dropped_by.borrow().iter().map(|one| &one.instance).collect::<Vec<_>>());
+        }
         field(line, "method", request.and_then(|request| Some(short(request.method.as_ref()?.as_str()))));
         field(line, "host", request.and_then(|request| headers::host_name(request.authority.as_ref()?)));
         field(line, "path", request.and_then(|request| request.target.path(exchange.escaped.get())).as_deref().map(short));

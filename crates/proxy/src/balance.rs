@@ -99,9 +99,7 @@ impl<'a> Search<'a> {
             match self.select(choice, now) {
                 Some((version, upstream)) if !self.failed.contains(&upstream.id) => {
                     self.exchange.attempt.set(self.is_compared().then_some(version));
-                    upstream.active.fetch_add(1, Relaxed);
-                    self.exchange.lease.replace(Some(Lease(upstream.clone())));
-                    return Ok(upstream.clone());
+                    return Ok(self.lease(upstream));
                 }
                 // A route that has just lost its last instance may get a new one soon, so the request waits for it.
                 None if self.target.emptied.is_none_or(is_over) => return Err(Failure::NoInstance),
@@ -111,6 +109,29 @@ impl<'a> Search<'a> {
             self.lasting = 0;
             Box::pin(sleep(RETRY_PAUSE)).await;
         }
+    }
+
+    /// Makes an instance that of the current attempt.
+    pub(crate) fn lease(&self, upstream: &Arc<Upstream>) -> Arc<Upstream> {
+        upstream.active.fetch_add(1, Relaxed);
+        self.exchange.lease.replace(Some(Lease(upstream.clone())));
+        upstream.clone()
+    }
+
+    /// Whether the request may have ended all other instances of this version. It must then spare this one.
+    pub(crate) fn is_last(&self, upstream: &Upstream) -> bool {
+        let dropped = self.exchange.dropped_by.borrow();
+        let is_suspect = |one: &Upstream| dropped.iter().any(|other| other.id == one.id);
+        if dropped.is_empty() || is_suspect(upstream) {
+            return false;
+        }
+        let of = |version| self.target.instances(version).0;
+        let has = |all: &[Arc<Upstream>]| all.iter().any(|one| one.id == upstream.id);
+        let (own, other) =
+            if has(of(Version::Canary)) { (Version::Canary, Version::Stable) } else { (Version::Stable, Version::Canary) };
+        // The other version has other code, so its crash says nothing about this one.
+        let is_foreign = dropped.iter().all(|one| of(other).iter().any(|other| other.id == one.id));
+        !is_foreign && of(own).iter().all(|one| one.id == upstream.id || is_suspect(one) || self.failed.contains(&one.id))
     }
 
     fn failure(&self) -> Failure {

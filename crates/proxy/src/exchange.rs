@@ -12,7 +12,7 @@ use tokio::task::AbortHandle;
 
 use crate::access_log::LoggedRequest;
 use crate::answer::Failure;
-use crate::balance::Lease;
+use crate::balance::{Lease, Upstream};
 use crate::canary::{Choice, Outcome, Version};
 use crate::client::Client;
 use crate::forwarded::Peer;
@@ -63,6 +63,10 @@ pub(crate) struct Exchange {
     /// For each version, whether it has an outcome.
     counted: [Cell<bool>; 2],
     pub(crate) lease: RefCell<Option<Lease>>,
+    /// The number of connections on which the request was sent.
+    pub(crate) sends: Cell<u32>,
+    /// The instances that have received the request, and closed its connection without a response.
+    pub(crate) dropped_by: RefCell<Vec<Arc<Upstream>>>,
     /// The request body. It stays here, so it survives a failed attempt and ends with the exchange.
     pub(crate) body: RefCell<Option<Upload>>,
     pub(crate) body_reader: Cell<Option<Waker>>,
@@ -173,6 +177,8 @@ impl Active {
             attempt: Cell::default(),
             counted: Default::default(),
             lease: RefCell::default(),
+            sends: Cell::default(),
+            dropped_by: RefCell::default(),
             body: RefCell::default(),
             body_reader: Cell::default(),
             waiter: RefCell::default(),

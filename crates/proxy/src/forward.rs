@@ -35,8 +35,13 @@ pub(crate) async fn forward(
     let repeatable = !has_body && head.method.is_idempotent();
     let mut search = Search::new(exchange, target);
     let (mut use_pool, mut sends) = (true, 0);
+    // An instance whose idle connection has failed. Only a new connection shows whether it has ended.
+    let mut doubtful = None;
     loop {
-        let upstream = search.next().await?;
+        let mut upstream = search.next().await?;
+        if search.is_last(&upstream) {
+            upstream = search.lease(&doubtful.take().ok_or(Failure::BadResponse)?);
+        }
         // The instance may be closing an old idle connection just now. A request that cannot be repeated needs a fresh one.
         let pooled = if use_pool { worker.pool.take(&upstream, (!repeatable).then_some(POOL_FRESH)) } else { None };
         let is_new = pooled.is_none();
@@ -51,6 +56,7 @@ pub(crate) async fn forward(
             exchange.peer.describe(&mut sent.headers, origin.clone());
             link.send(request(sent, wishes, body, &upstream, exchange.escaped.get())?, exchange)
         };
+        exchange.sends.update(|sends| sends + 1);
         let error = match sending.await {
             Ok(response) => return accept(exchange, head, wishes, response, link),
             Err(error) => error,
@@ -63,6 +69,11 @@ pub(crate) async fn forward(
         }
         if !matches!(failure, Failure::BadResponse | Failure::Unreachable) {
             return Err(failure);
+        }
+        // No request causes the loss of a host, or the end of an instance that has left the route.
+        if !error.unsent && matches!(failure, Failure::BadResponse) && !upstream.is_removed() {
+            exchange.dropped_by.borrow_mut().push(upstream.clone());
+            doubtful = (!is_new).then(|| upstream.clone());
         }
         // Only a failure on a new connection counts, because a healthy instance may close an idle one.
         if is_new {

@@ -42,7 +42,7 @@ async fn only_a_safe_request_is_sent_again() {
     {
         let (lab, failing) = Lab::simple();
         let (mut client, wire) = (lab.send(request).await, failing.answer("").await);
-        lab.serve(root(), &[failing.address, Instance::new().named("other")]);
+        lab.serve(root(), &[failing.address, Instance::new().named("other"), Instance::new().named("third")]);
         drop(wire);
         assert_eq!(client.read().await.word(), status);
     }
@@ -56,6 +56,16 @@ async fn a_request_that_breaks_instances_is_sent_three_times() {
         instance.answer("").await;
     }
     assert_eq!(client.read().await.word(), "502");
+}
+
+#[tokio::test]
+async fn a_request_that_may_have_ended_the_other_instances_spares_the_last_one() {
+    let (lab, failing) = Lab::simple();
+    let (mut client, wire) = (lab.send(GET).await, failing.answer("").await);
+    lab.serve(root(), &[failing.address, Instance::new().named("last")]);
+    drop((wire, failing));
+    assert_eq!(client.read().await.word(), "502");
+    assert_eq!(lab.send(GET).await.read().await.word(), "200");
 }
 
 #[tokio::test]
