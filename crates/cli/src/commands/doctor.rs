@@ -4,6 +4,7 @@ mod check;
 mod cluster;
 mod engines;
 mod network;
+mod podman;
 mod service;
 
 use std::os::unix::fs::PermissionsExt;
@@ -71,6 +72,9 @@ async fn local_checks(context: &Context, host: Option<&dyn HostChecks>, args: &D
         ];
     }
     let mut checks = host_checks(context, host).await;
+    let has_podman = checks.iter().any(|check| check.check == "podman" && check.result == CheckResult::Ok);
+    checks.extend(podman::check_exit_delay().filter(|_| has_podman));
+    checks.extend(memory_protection(Path::new("/sys/fs/cgroup")));
     // Programs that read the list get all checks.
     let is_data = matches!(args.output.format, Format::Json | Format::Yaml);
     if args.micro_vms || is_data || wants_micro_vms(&context.file.server.runtime) {
@@ -237,6 +241,13 @@ fn process(cgroups: &Path) -> Check {
     Check::ok("process runtime", detail)
 }
 
+/// cgroup v1 lacks `memory.low`, and a way to let the kernel end one instance without a second victim.
+fn memory_protection(cgroups: &Path) -> Option<Check> {
+    let problem =
+        "with cgroup v1, a full host can also kill a database within its request; boot with systemd.unified_cgroup_hierarchy=1";
+    cgroups.join("memory/tasks").exists().then(|| Check::warning("memory", problem))
+}
+
 #[cfg(test)]
 mod tests {
     use futures::future::BoxFuture;
@@ -260,6 +271,7 @@ mod tests {
             std::fs::create_dir(dir.path().join("memory")).unwrap();
             std::fs::write(dir.path().join(file), "cpu io memory").unwrap();
             assert!(process(dir.path()).detail.ends_with(expected), "{file}");
+            assert_eq!(memory_protection(dir.path()).is_some(), expected == "(cgroup v1)");
             std::fs::write(dir.path().join("cgroup.controllers"), "cpuset").unwrap();
             assert!(process(dir.path()).detail.contains("without resource limits"));
         }
