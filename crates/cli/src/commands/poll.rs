@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::error::CliError;
 use crate::output::ProgressDisplay;
 
-/// First pause between two requests. It grows up to [`MAX_PAUSE`] while nothing changes.
+/// First pause between two requests. It grows up to [`MAX_PAUSE`].
 pub(super) const PAUSE: Duration = Duration::from_millis(10);
 pub(super) const MAX_PAUSE: Duration = Duration::from_secs(1);
 
@@ -27,7 +27,7 @@ pub(super) async fn poll<T, R>(
 ) -> Result<Option<R>, CliError> {
     let mut display = ProgressDisplay::start();
     let polling = async {
-        let (mut pause, mut last_answer) = (PAUSE, Instant::now());
+        let (start, mut last_answer) = (Instant::now(), Instant::now());
         loop {
             match fetch().await {
                 Ok(found) => {
@@ -40,8 +40,8 @@ pub(super) async fn poll<T, R>(
                 Err(error) if error.retryable() && last_answer.elapsed() < MAX_OUTAGE => display.show_problem(&error.to_string()),
                 Err(error) => return Err(error.into()),
             }
-            sleep(pause).await;
-            pause = pause.mul_f32(1.5).min(MAX_PAUSE);
+            // The last pause prolongs the command by 5 % at most.
+            sleep((start.elapsed() / 20).clamp(PAUSE, MAX_PAUSE)).await;
         }
     };
     tokio::select! {
