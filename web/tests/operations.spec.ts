@@ -87,7 +87,7 @@ test("the specification is complete, also as YAML", async ({ page }) => {
   await apply(cluster, {
     wiki: {
       replicas: 0,
-      environment: { MODE: "$fast", KEY: { secretRef: "shop-tls" } },
+      environment: { MODE: "$fast", KEY: { secretRef: "shop-tls" }, DB_PASSWORD: "a", DB: "pg://ann:b@db" },
       volumes: [{ type: "volume", source: "pages", destination: "/pages" }],
       depends_on: [{ deployment: "storefront", condition: "running" }],
       routes: [{ host: "wiki.example.com", port: 8082, tls: false }],
@@ -99,6 +99,8 @@ test("the specification is complete, also as YAML", async ({ page }) => {
   for (const text of [
     "http://wiki.example.com",
     "MODE=$fast",
+    "DB_PASSWORD=(hidden)",
+    "DB=pg://ann:(hidden)@db",
     "from the secret shop-tls",
     "volume pages",
     "storefront must be running",

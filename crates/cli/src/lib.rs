@@ -25,6 +25,7 @@ mod next_step;
 mod node;
 pub mod output;
 mod password;
+mod passwords;
 mod platform;
 mod reference;
 mod resolve;

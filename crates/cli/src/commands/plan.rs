@@ -14,6 +14,7 @@ use crate::amounts::{exact_memory, is_memory_field};
 use crate::error::CliError;
 use crate::format::Format;
 use crate::output::{ObjectView, TerminalInfo, View};
+use crate::passwords::hide_in_field;
 
 /// A plan that supports all output formats.
 pub(crate) struct PlanView(pub(crate) PlanDetails);
@@ -159,7 +160,11 @@ fn describe_strategy(one: &PlannedDeployment) -> Option<&str> {
 
 fn field_lines(change: &FieldChange, style: DiffStyle, lines: &mut Vec<String>) {
     let path = &change.path;
-    match (&with_exact_memory(path, &change.from), &with_exact_memory(path, &change.to)) {
+    let [from, to] = [&change.from, &change.to].map(|value| with_exact_memory(path, &hide_in_field(path, value)));
+    match (&from, &to) {
+        (old, new) if old == new && change.from != change.to && path.starts_with("environment.") => {
+            lines.push(format!("  ~ {path}: changed {NOT_SHOWN}"));
+        }
         (Value::String(old), Value::String(new)) if old.contains('\n') || new.contains('\n') => {
             lines.push(format!("    {path}:"));
             lines.extend(text_changes(old, new, style));

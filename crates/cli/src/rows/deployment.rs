@@ -39,7 +39,12 @@ impl View for DeploymentView {
         if format.is_for_programs() {
             return ObjectView(self).render(format, terminal);
         }
-        let (deployment, release) = (&self.details.deployment, self.details.release.as_deref());
+        let (deployment, release) = (&mut self.details.deployment.clone(), self.details.release.as_deref());
+        for (name, value) in &mut deployment.environment {
+            if let ring_types::EnvValue::Plain(text) = value {
+                *text = crate::passwords::hide(name, text);
+            }
+        }
         let (canary, further) = (self.canary.as_ref().map(canary_summary), only_in_manifest(&self.details));
         let text = ObjectView(ForPeople { deployment, release, canary, further }).render(format, terminal)?;
         // Only the id and two times precede the status.
