@@ -51,7 +51,7 @@ jobs:
           path: |
             ~/.cache/ccache
             ~/.cache/ring-tests
-          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/*-release', 'scripts/check-api', 'scripts/lib/install-docker', 'scripts/lib/newer-debian.sh') }}
+          key: native-${{ hashFiles('patches/librocksdb-sys/**', 'tests/*-release', 'scripts/check-api', 'scripts/lib/install-docker', 'scripts/lib/install-applications', 'scripts/lib/newer-debian.sh') }}
           restore-keys: native-
       - run: scripts/lib/prepare-cgroups
       - if: inputs.all

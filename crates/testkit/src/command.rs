@@ -116,11 +116,16 @@ pub fn command<I: IntoIterator<Item: AsRef<std::ffi::OsStr>>>(program: &str, arg
     command
 }
 
+/// Returns the folder in which `scripts/setup` installs the programs of a tool.
+pub fn tool_folder(tool: &str) -> PathBuf {
+    let cache = env::var_os("XDG_CACHE_HOME").map_or_else(|| env::home_dir().unwrap_or_default().join(".cache"), PathBuf::from);
+    cache.join(format!("ring-tests/{tool}/bin"))
+}
+
 /// Finds a program in the `folder` where `scripts/setup` installs it, or in `PATH`. The help of its `subcommand` must name
 /// `option`, which excludes old versions.
 pub fn find_tool(folder: &str, name: &str, subcommand: &[&str], option: &str) -> Option<PathBuf> {
-    let cache = env::var_os("XDG_CACHE_HOME").map_or_else(|| env::home_dir().unwrap_or_default().join(".cache"), PathBuf::from);
-    [cache.join(format!("ring-tests/{folder}/bin/{name}")), name.into()].into_iter().find(|program| {
+    [tool_folder(folder).join(name), name.into()].into_iter().find(|program| {
         let mut help = Command::new(program);
         help.args(subcommand).arg("--help");
         run(help).is_ok_and(|help| help.stdout.contains(option))

@@ -25,13 +25,13 @@ impl Workstation {
     /// Uses the login of the administrator of `cluster`.
     pub fn new(lab: &Lab, cluster: &Cluster) -> Result<Self> {
         let (host, binary) = (lab.host(HOST).clone(), cli::binary()?);
-        let path = format!("{}:{}", binary.parent().context("ring is in no folder")?.display(), std::env::var("PATH")?);
+        let path = format!("{}:{}", binary.parent().context("ring is in no folder")?.display(), crate::lab::docker_path());
         let ring = (cluster.cli().clone().at(host.place()).deadline(DEADLINE))
             .env("PATH", path)
             .env("XDG_CACHE_HOME", host.dir().join("cache").display().to_string())
             .env("DOCKER_HOST", lab.docker(HOST).url())
             .env("DOCKER_CONTEXT", "")
-            .env("DOCKER_CONFIG", host.dir().join("docker/client").display().to_string());
+            .env("DOCKER_CONFIG", lab.docker(HOST).client_config().display().to_string());
         Ok(Self { ring, host })
     }
 

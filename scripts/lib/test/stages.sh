@@ -15,7 +15,7 @@ stage fuzz "seeded fuzzers of the parsers and the REST API"
 stage dependencies "licences and versions of crates, and the client without the node"
 stage advisories "known vulnerabilities of crates"
 stage old-upgrades "clusters with nodes of an older cluster version (root)"
-stage current-docker "network, ingress and the containerd store with Docker 28 or later (root)"
+stage old-docker "network, ingress and builds with the Docker of the system (root)"
 stage pipelines "the GitHub Action and the GitLab template"
 stage installation "the packages and install.sh in a new Debian system (root)"
 stage kvm "micro-VMs with Cloud Hypervisor, virtiofsd and /dev/kvm (root)"
@@ -29,19 +29,18 @@ declare -A partners=([dashboard]=fuzz [api]=dependencies)
 emulated='binary(=runtime_vm) & test(/^vm::stock::/)'
 kvm='package(ring-runtime-vm) & test(/^(tiny|vm::real)::|with_the_real_vmm|the_real_virtiofsd/) | test(/^e2e::micro_vms::/)'
 machines='package(ring-tests) & test(/^e2e::servers::machine::/)'
-containerd='package(ring-tests) & test(/^e2e::.*containerd_store/)'
 old_upgrades='package(ring-tests) & test(/^(cluster::upgrades|e2e)::.*older_release/)'
 upgrades="test(/^(cluster::upgrades|e2e::servers::upgrade)::/) - ($old_upgrades)"
 lab='package(ring-tests) & test(/^(e2e|faults|cluster::memory)::/) | binary(/^(runtime_docker|runtime_vm|guest|devices)$/)'
 lab+=' | binary(=image) & test(/^engines::/) | package(ring-benches) & test(/^etcd::/)'
-lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades | $containerd)"
-default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines | $containerd)"
+lab="($lab) - ($machines | $upgrades | $emulated | $kvm | $old_upgrades)"
+default="not ($lab | $upgrades | $old_upgrades | $kvm | $emulated | $machines)"
 lab_second='test(/^e2e::(compose|databases|broken_engine|hung_services|ingress|network|volumes|stored_images|image_clean_up|registry)::/)'
 long='test(random_histories) | package(ring-tests) & test(/^cluster::/) - test(/^cluster::(api|ci|jobs|joining|rollouts|single_host)::/)'
 
 prepare_machine() {
     local packages=--checks name
-    for name in lab old-upgrades current-docker installation kvm emulated machines; do
+    for name in lab old-upgrades old-docker installation kvm emulated machines; do
         if [ -n "${selected[$name]-}" ]; then packages=--tests; fi
     done
     # Some tests of the default stage use programs of the lab, and must not be skipped.
@@ -68,7 +67,6 @@ prepare_stage() {
         api) step "tools of the API check" scripts/check-api --setup ;;
         fuzz) step "fuzz targets" scripts/fuzz -b ;;
         dependencies | advisories) step "cargo-deny for $1" have_tool cargo-deny 0.19.0 ;;
-        current-docker) step "current Docker" scripts/lib/install-docker ;;
         pipelines) step "tools of the pipelines" scripts/test-pipelines --setup ;;
         installation) step "Debian system" scripts/lib/test-install --setup ;;
     esac
@@ -83,6 +81,7 @@ build_tests() {
 }
 
 run_stage() {
+    local current
     case "$1" in
         default)
             step "tests of the scripts" test_scripts
@@ -100,6 +99,10 @@ run_stage() {
                 2) run_tests lab-2 "($lab) & $lab_second" ;;
                 *) run_tests lab "$lab" ;;
             esac
+            # The conformance suite starts the `dockerd` in PATH, so the run above has tested the Docker of the system.
+            if [ "${RING_LAB_PART-}" != 1 ] && current=$(scripts/lib/install-docker); then
+                PATH=$current:$PATH run_tests lab-conformance 'binary(=runtime_docker) & test(/^docker::/)'
+            fi
             ;;
         upgrades) run_tests upgrades "$upgrades" ;;
         dashboard) step dashboard scripts/test-dashboard ;;
@@ -111,7 +114,7 @@ run_stage() {
             ;;
         advisories) step advisories check_advisories ;;
         old-upgrades) run_tests old-upgrades "$old_upgrades" ;;
-        current-docker) PATH=$(scripts/lib/install-docker):$PATH run_tests current-docker "($lab) & test(/^e2e::(network|ingress)::/) | $containerd" ;;
+        old-docker) RING_LAB_DOCKER=path run_tests old-docker "($lab) & test(/^(e2e::(network|ingress)|engines)::/)" ;;
         pipelines) step pipelines scripts/test-pipelines ;;
         installation)
             local ring=${CARGO_TARGET_DIR:-target}/debug/ring

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
 
+use super::docker_programs::{self, docker_path};
 use super::host::Host;
 use crate::command::{Outcome, command, describe, run, run_within};
 use crate::process::Process;
@@ -27,6 +28,8 @@ const START_DEADLINE: Duration = Duration::from_secs(30);
 pub struct DockerOptions {
     /// Containers keep running while the daemon is stopped. Off by default, as in Docker.
     pub live_restore: bool,
+    /// A current Docker keeps images in its classic store, as after an upgrade from an old one.
+    pub classic_store: bool,
     /// Additional arguments for `dockerd`.
     pub arguments: Vec<String>,
 }
@@ -48,6 +51,10 @@ impl Docker {
         fs::create_dir_all(&dir)?;
         // An empty file replaces /etc/docker/daemon.json of this machine.
         fs::write(dir.join("daemon.json"), "{}")?;
+        if let Some(programs) = docker_programs::current() {
+            fs::create_dir_all(dir.join("client"))?;
+            fs::write(dir.join("client/config.json"), serde_json::json!({ "cliPluginsExtraDirs": [programs] }).to_string())?;
+        }
         let docker =
             Self { host: host.clone(), dir, cgroup: cgroup.to_owned(), options: options.clone(), process: Mutex::new(None) };
         docker.up()?;
@@ -63,6 +70,16 @@ impl Docker {
     /// Returns the address for `DOCKER_HOST`.
     pub fn url(&self) -> String {
         format!("unix://{}", self.socket().display())
+    }
+
+    /// Returns the folder for `DOCKER_CONFIG`.
+    pub fn client_config(&self) -> PathBuf {
+        self.dir.join("client")
+    }
+
+    /// Returns true if the daemon keeps its images in containerd.
+    pub fn has_containerd_store(&self) -> bool {
+        docker_programs::current().is_some() && !self.options.classic_store
     }
 
     /// Returns a `docker` command for this daemon.
@@ -204,13 +221,14 @@ impl Docker {
             format!("--live-restore={}", self.options.live_restore),
         ];
         let mut dockerd = self.host.command("dockerd", arguments);
+        dockerd.args(self.has_containerd_store().then_some("--feature=containerd-snapshotter=true")).env("PATH", docker_path());
         dockerd.args(&self.options.arguments).env("DBUS_SYSTEM_BUS_ADDRESS", super::firewall::bus_address(&self.host));
         dockerd
     }
 
     /// Sets the environment of a client, without the configuration of the user.
     fn environment(&self, client: &mut Command) {
-        client.env("DOCKER_HOST", self.url()).env("DOCKER_CONFIG", self.dir.join("client"));
+        client.env("DOCKER_HOST", self.url()).env("DOCKER_CONFIG", self.client_config()).env("PATH", docker_path());
         client.env_remove("DOCKER_CONTEXT").env_remove("DOCKER_TLS_VERIFY");
     }
 

@@ -12,6 +12,7 @@
 
 mod disk;
 mod docker;
+mod docker_programs;
 mod faults;
 mod faulty_disk;
 mod firewall;
@@ -32,6 +33,7 @@ use anyhow::{Context, Result, anyhow};
 
 pub use disk::SmallDisk;
 pub use docker::{Docker, DockerOptions, IMAGE};
+pub use docker_programs::docker_path;
 pub use faulty_disk::{FaultyDisk, PowerLoss};
 pub use firewall::Firewalls;
 pub use host::Host;

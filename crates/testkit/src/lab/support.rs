@@ -6,7 +6,8 @@ const HOSTS: &[Need<'static>] = &[Need::Mounts, Need::Networks, Need::Iptables, 
 
 /// Returns the reason why this machine cannot run a lab, or `None`.
 pub fn unsupported(with_docker: bool) -> Option<String> {
-    ring_guard::missing(HOSTS).or_else(|| with_docker.then_some(DOCKER).and_then(ring_guard::missing))
+    let docker = || ring_guard::missing(DOCKER).or_else(super::docker_programs::missing);
+    ring_guard::missing(HOSTS).or_else(|| with_docker.then(docker).flatten())
 }
 
 /// Returns true if all programs are installed. Otherwise, reports the test as skipped.
