@@ -148,6 +148,13 @@ impl StoredBackup {
     /// The key of the tag with the identity of the data.
     pub const CONTENT: &str = "content";
 
+    /// The tag of a dump that has probably failed, although its command has succeeded.
+    pub const DOUBTFUL: &str = "doubtful";
+
+    pub fn is_doubtful(&self) -> bool {
+        self.tags.iter().any(|tag| tag == Self::DOUBTFUL)
+    }
+
     /// The identity of the data. None for data from before cluster version 6.
     pub fn content(&self) -> Option<VolumeId> {
         self.tag(Self::CONTENT)

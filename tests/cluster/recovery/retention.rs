@@ -116,14 +116,17 @@ fn a_script_that_hides_the_failure_of_its_dump_displaces_no_backup() {
         ("(echo refused >&2; exit 1) | gzip", "is empty (refused)"),
         (r"(printf -- '--\n-- PostgreSQL database dump\n'; seq 9000; exit 1) | gzip", "lacks the last line of pg_dump"),
         ("(seq 10; echo cut >&2; exit 1) | base64", "less than half the size"),
-        ("(seq 10; echo cut >&2; exit 1) | base64", "less than half the size"),
+        ("(echo refused >&2; exit 1) 2>&1 | gzip", "less than a tenth of the size"),
     ] {
         let error = back_up(text).error().unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(error.contains(cause), "{text}: {error}");
         assert_eq!(shop.backups()[0], good[0]);
     }
-    back_up("seq 10 | base64").ok().unwrap();
-    assert!(!shop.backups().contains(&good[0]), "a quiet command can have less data");
+    let listed = shop.cluster.cli().json(["backup", "list", "test/db", "-o", "json"]).unwrap();
+    assert!(listed.as_array().unwrap().iter().all(|one| one["preferred"] != one["doubtful"]), "{listed}");
+    assert!(shop.ok("backup list test/db").contains("doubtful"));
+    back_up("seq 10 && echo dump complete >&2").ok().unwrap();
+    assert!(!shop.backups().contains(&good[0]), "a command can vouch for a small dump");
 }
 
 #[test]

@@ -16,8 +16,6 @@ use super::{Result, UNSUPPORTED, dump, folder, marks, pause};
 
 /// A check reads one of this many parts of the stored data.
 const CHECK_PARTS: u32 = 10;
-/// The tag of a dump that has probably failed, although its command has succeeded.
-const DOUBTFUL: &str = "doubtful";
 
 pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), request: Backup) -> Result<()> {
     let policy = BackupPolicy::from_wire(request.policy.ok_or(UNSUPPORTED)?)?;
@@ -48,17 +46,23 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
     let mut tags = vec![format!("mode={}", policy.mode), format!("runtime={}", runtime.kind())];
     tags.extend(content.map(|content| format!("{}={content}", StoredBackup::CONTENT)));
     if let Some(complaint) = complaint
-        && let Some(larger) = larger_dump(&repository, content, draft.bytes())?
+        && let Some(last) = last_trusted_dump(&repository, content)?
     {
-        // The doubt can be wrong, so the dump stays. It must not displace the larger one.
-        tags.push(DOUBTFUL.to_owned());
-        let small = repository.commit(draft, &tags)?;
-        return Err(format!(
-            "the dump command has printed a message{complaint}, and dump {:.8} has less than half the size of {:.8}: check \
-             backup.command; if the dump is complete, keep the command from printing messages",
-            small.id, larger.id
-        )
-        .into());
+        // A message of the command is a second sign of a failure.
+        let (divisor, part) = if complaint.is_empty() { (10, "a tenth of") } else { (2, "half") };
+        if last.bytes / divisor > draft.bytes() {
+            // The doubt can be wrong, so the dump stays. It must not displace the larger one.
+            tags.push(StoredBackup::DOUBTFUL.to_owned());
+            let small = repository.commit(draft, &tags)?;
+            return Err(format!(
+                "dump {:.8} has less than {part} the size of {:.8}{complaint}: check backup.command; if the data has shrunk, let \
+                 the command end with `&& echo {} >&2`",
+                small.id,
+                last.id,
+                dump::CONFIRMATION
+            )
+            .into());
+        }
     }
     job.note(&VolumeNote::Backup(stored(&repository.commit(draft, &tags)?)))?;
     // The check comes first, because an old backup can be the only intact one.
@@ -71,21 +75,16 @@ pub(super) fn create(job: &Job, (volume, data): (&StoredVolume, &VolumeData), re
     let group = |backup: &ring_backup::Backup| {
         Some(stored(backup))
             .filter(|backup| backup.content() == content)
-            .map(|backup| (backup.tag::<String>("mode"), is_doubtful(&backup)))
+            .map(|backup| (backup.tag::<String>("mode"), backup.is_doubtful()))
     };
     repository.forget(|all| Keep { last, hourly, daily, weekly, monthly }.expired(all, group))?;
     Ok(())
 }
 
-/// The last trusted dump of this data, if it has more than twice the size.
-fn larger_dump(repository: &Repository, content: Option<VolumeId>, bytes: u64) -> Result<Option<StoredBackup>> {
+fn last_trusted_dump(repository: &Repository, content: Option<VolumeId>) -> Result<Option<StoredBackup>> {
     let is_trusted =
-        |one: &StoredBackup| one.content() == content && one.tag("mode") == Some(BackupMode::Dump) && !is_doubtful(one);
-    Ok(repository.list()?.iter().map(stored).rfind(is_trusted).filter(|last| last.bytes / 2 > bytes))
-}
-
-fn is_doubtful(backup: &StoredBackup) -> bool {
-    backup.tags.iter().any(|tag| tag == DOUBTFUL)
+        |one: &StoredBackup| one.content() == content && one.tag("mode") == Some(BackupMode::Dump) && !one.is_doubtful();
+    Ok(repository.list()?.iter().map(stored).rfind(is_trusted))
 }
 
 pub(super) fn forget(job: &Job, request: Forget) -> Result<()> {

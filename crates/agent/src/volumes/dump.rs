@@ -18,6 +18,8 @@ use super::Result;
 use super::job::{Job, POLL_INTERVAL};
 use super::pipe::{self, Feed};
 
+/// With this last line of its error output, a command vouches for its dump.
+pub(super) const CONFIRMATION: &str = "dump complete";
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The last bytes of standard error that stay in memory.
 const KEPT_BYTES: usize = 4096;
@@ -49,7 +51,7 @@ pub(super) async fn start(
     Err(format!("no running instance of '{deployment}' mounts the volume: start it, or choose another mode").into())
 }
 
-/// Also returns the last error output of the command, unless the content proves that the dump is complete.
+/// Unless the content or the command confirms that the dump is complete, also returns its last error output, which can be empty.
 pub(super) fn store(
     job: &Job,
     session: ExecSession,
@@ -95,9 +97,9 @@ async fn forward(mut session: ExecSession, limit: Span, feed: &mut Feed) -> Resu
                 errors.drain(..errors.len().saturating_sub(KEPT_BYTES));
             }
             ExecEvent::Exited(0) if has_output => {
-                let complaint = last_line(&errors);
+                let (complaint, is_confirmed) = (last_line(&errors), errors.trim_ascii_end().ends_with(CONFIRMATION.as_bytes()));
                 return match inspector.finish() {
-                    Ok(found) => Ok((found == Completeness::Unknown && !complaint.is_empty()).then_some(complaint)),
+                    Ok(found) => Ok((found == Completeness::Unknown && !is_confirmed).then_some(complaint)),
                     Err(lack) => Err(format!("the dump is incomplete, because {lack}{complaint}: check backup.command")),
                 };
             }

@@ -52,6 +52,9 @@ pub struct Backup {
     /// The volume now has other data, or none. No retention deletes such a backup.
     #[serde(default)]
     pub earlier: bool,
+    /// The dump has probably failed, although its command has succeeded.
+    #[serde(default)]
+    pub doubtful: bool,
     /// A restore without an id takes this backup. Older releases take the newest one.
     #[serde(default)]
     pub preferred: bool,

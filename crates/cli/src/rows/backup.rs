@@ -23,7 +23,9 @@ impl Row for Backup {
             self.target.as_str().into(),
             self.mode.map_or("", BackupMode::as_str).into(),
             format_bytes(self.size_bytes).into(),
-            if self.earlier {
+            if self.doubtful {
+                Cell::status("doubtful")
+            } else if self.earlier {
                 format!("earlier {:.8}", self.content.as_deref().unwrap_or_default()).trim_end().into()
             } else {
                 "".into()

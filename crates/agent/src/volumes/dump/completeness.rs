@@ -7,6 +7,8 @@ use memchr::memmem::Finder;
 
 const GZIP: &[u8] = b"\x1f\x8b";
 const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
+/// The custom format of `pg_dump`. Its last number is a zero, but so is that of each table, which therefore proves nothing.
+const PG_ARCHIVE: (&[u8], &[u8]) = (b"\nPGDMP", &[0; 5]);
 /// The header of a known program is within these first bytes.
 const HEAD_BYTES: usize = 256;
 /// More than the length of each mark, because one can span two pieces.
@@ -91,16 +93,20 @@ pub(super) struct Marks {
     window: Vec<u8>,
     /// The positions in [`FORMATS`] of the headers that the dump begins with, and their dumps without an end.
     open: Vec<(usize, isize)>,
+    is_pg_archive: bool,
 }
 
 impl Marks {
     fn new() -> Self {
-        Self { bytes: 0, window: vec![b'\n'], open: Vec::new() }
+        Self { bytes: 0, window: vec![b'\n'], open: Vec::new(), is_pg_archive: false }
     }
 
     fn judge(&self) -> Result<Completeness, String> {
         match self.open.iter().find(|(_, open)| *open > 0) {
             _ if self.bytes == 0 => Err("its compressed data is empty".to_owned()),
+            _ if self.is_pg_archive && !self.window.ends_with(PG_ARCHIVE.1) => {
+                Err("the archive of pg_dump breaks off".to_owned())
+            }
             Some((format, _)) => Err(format!("it lacks the last line of {}", FORMATS[*format].0)),
             None if self.open.is_empty() => Ok(Completeness::Unknown),
             None => Ok(Completeness::Proven),
@@ -114,11 +120,12 @@ impl Write for Marks {
         let head_left = HEAD_BYTES.saturating_sub(self.bytes);
         let bytes = if head_left > 0 { &bytes[..bytes.len().min(head_left)] } else { bytes };
         self.bytes = self.bytes.saturating_add(bytes.len());
-        if head_left == 0 && self.open.is_empty() {
+        if head_left == 0 && self.open.is_empty() && !self.is_pg_archive {
             return Ok(bytes.len());
         }
         let known = self.window.len();
         self.window.extend_from_slice(bytes);
+        self.is_pg_archive |= self.window.len() > self.bytes && self.window.starts_with(PG_ARCHIVE.0);
         let count = |mark: &str| {
             let new = &self.window[known.saturating_sub(mark.len() - 1)..];
             isize::try_from(Finder::new(mark).find_iter(new).count()).unwrap_or(isize::MAX)
@@ -166,6 +173,8 @@ mod tests {
             (format!("{mysql}-- Dump completed on 2026-01-01\n"), Some(Proven)),
             (format!("{rows}{cut}"), Some(Unknown)),
             (format!("{cut}{whole}"), None),
+            (format!("PGDMP{rows}\0\0\0\0\0"), Some(Unknown)),
+            (format!("PGDMP{rows}"), None),
             (cut, None),
             (mysql, None),
         ] {

@@ -68,7 +68,8 @@ impl<'a> Choice<'a> {
         let all = self.all();
         let source = state.volume_named(&self.volume.0, &self.volume.1).and_then(|volume| volume.lineage.restored_from.as_ref());
         let origin = all.iter().find(|(_, one)| Some(&one.id) == source).map(|(_, one)| one.content());
-        all.into_iter().max_by_key(|(listed, one)| (!listed.is_earlier(state, one), Some(one.content()) == origin))
+        all.into_iter()
+            .max_by_key(|(listed, one)| (!one.is_doubtful(), !listed.is_earlier(state, one), Some(one.content()) == origin))
     }
 
     /// Finds a backup by the beginning of its id, or the preferred one.
@@ -83,7 +84,7 @@ impl<'a> Choice<'a> {
         let preferred = self.preferred(state).map(|(_, one)| &one.id);
         let view = |(listed, one): (&Listed<'_>, &StoredBackup)| {
             let mut backup = listed.view(state, one);
-            backup.preferred = Some(&one.id) == preferred;
+            (backup.preferred, backup.doubtful) = (Some(&one.id) == preferred, one.is_doubtful());
             backup
         };
         self.all().into_iter().map(view).collect()
